@@ -141,7 +141,7 @@ impl RocketmqFrontend {
                     let refused = refused.clone();
                     self.with(deferred.responder.session, cx, |connection, scope| {
                         connection.caller.continue_request(deferred.responder);
-                        connection.resume(deferred, &change.key, refused, scope);
+                        connection.resume(deferred, &change.wanted.key, refused, scope);
                     });
                 }
                 ChangeWaiter::Respond(responder) => match &refused {

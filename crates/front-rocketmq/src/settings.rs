@@ -17,7 +17,7 @@ use remoting::message::BODY_BYTES_MAX;
 pub struct RocketmqSettings {
     /// The name of the first broker group.
     pub broker: Box<str>,
-    /// Those of the other groups.
+    /// The names of the other broker groups.
     pub further_brokers: Vec<Box<str>>,
     pub cluster: Box<str>,
     /// The broker address in routes and offset message ids. Without it, each client gets the
@@ -36,7 +36,7 @@ pub struct RocketmqSettings {
     /// Maximum number of read and write queues of an automatically created topic; clients request
     /// fewer.
     pub template_queues: u32,
-    /// Of the body of a new message.
+    /// The limit for the body of a new message.
     pub message_bytes_max: usize,
     /// How far ahead a timed message may be due.
     pub timer_delay_ms_max: u64,

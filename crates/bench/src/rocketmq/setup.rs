@@ -7,10 +7,11 @@ use ::remoting::body::{
     SubscriptionData, to_vec,
 };
 use ::remoting::client::RemotingClient;
+pub use ::remoting::header::EmptyHeader;
 use ::remoting::header::Header;
 use ::remoting::header::client::UnregisterClient;
 use ::remoting::header::offset::OffsetResponse;
-use ::remoting::{CommandRef, ExtFields, FrameWriter, Prefix, RequestCode, ResponseCode, Version};
+use ::remoting::{CommandRef, FrameWriter, Prefix, RequestCode, ResponseCode, Version};
 
 use super::{CONSUMERS, PRODUCERS};
 use crate::socket::SetupSocket;
@@ -127,19 +128,6 @@ impl BenchRocketmqSetup {
     pub fn close(self) {
         self.socket.close();
     }
-}
-
-/// The header of a request without fields.
-pub struct EmptyHeader;
-
-impl<'a> Header<'a> for EmptyHeader {
-    const FIELDS: &'static [&'static str] = &[];
-
-    fn parse(_: &ExtFields<'a>) -> Result<Self, ::remoting::header::HeaderError> {
-        Ok(EmptyHeader)
-    }
-
-    fn emit(&self, _: &mut FrameWriter<'_, '_>) {}
 }
 
 pub fn producer_heartbeat(id: &str) -> HeartbeatData {

@@ -104,7 +104,7 @@ impl AccountEdit {
     }
 }
 
-/// Of a name that is listed twice, the last permission counts.
+/// If a name is listed twice, its last permission counts.
 fn listed_rules(kind: RuledKind, list: &str) -> Result<Vec<AccessRule>, String> {
     let (mut lists, mut names) = (Vec::new(), HashSet::new());
     for item in list.rsplit(',').filter(|item| !item.trim().is_empty()) {

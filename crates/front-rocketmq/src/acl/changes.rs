@@ -22,7 +22,7 @@ use remoting::ResponseCode;
 use super::account::AccountEdit;
 use super::policy::PolicyEdit;
 use super::user::UserEdit;
-use crate::connection::responder::Responder;
+use crate::connection::Responder;
 use crate::coordinator::user_turns::UserTurns;
 
 /// The internal session for these changes.

@@ -13,11 +13,11 @@ use remoting::{ExtFields, RequestCode, ResponseCode};
 
 use super::account::{AccountEdit, account};
 use super::changes::{AclEdit, AclRequest, AclSubject};
-use super::policy::{self, NO_SUBJECT, PolicyEdit, SUBJECT_PREFIX};
-use super::user::{self, UserEdit, UserFields};
+use super::policy::{NO_SUBJECT, PolicyEdit, SUBJECT_PREFIX};
+use super::user::{UserEdit, UserFields};
+use super::{policy, user};
 use crate::clients::heartbeat::unreadable;
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
 /// In 4.9, the numbers 209, 210 and 211 say that request 50, 51 or 53 has failed.

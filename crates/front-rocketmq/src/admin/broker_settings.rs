@@ -8,8 +8,7 @@ use remoting::body::{DataVersion, to_vec};
 use remoting::header::admin::BrokerConfigResponse;
 
 use crate::broker_groups::MASTER;
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::produce::storing::REGION;
@@ -60,7 +59,7 @@ pub fn broker_properties(
         ("slaveReadEnable", "false".to_owned()),
         ("traceOn", "true".to_owned()),
         ("traceTopicEnable", "true".to_owned()),
-        // Of the connections that the broker opens to name servers.
+        // The broker opens its connections to name servers without TLS.
         ("useTLS", "false".to_owned()),
     ]);
     properties.extend(

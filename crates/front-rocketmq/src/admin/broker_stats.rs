@@ -9,12 +9,10 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
 use remoting::ResponseCode;
-use remoting::body::to_vec;
 use remoting::header::Header;
 use remoting::header::admin::ViewBrokerStats;
 
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::traffic::topics::{MessageHistory, TrafficTotals};
 
@@ -35,9 +33,7 @@ pub fn broker_stats(
         "TOPIC_PUT_SIZE" | "GROUP_GET_SIZE" => |totals| totals.bytes,
         _ => |totals| totals.messages,
     };
-    let body = to_vec(&history.report(scope.cx.now, counted));
-    request.responder.body(&body, scope.cx);
-    Ok(())
+    request.answer(&history.report(scope.cx.now, counted), scope)
 }
 
 /// `None` if the statistic does not exist, or has counted nothing.

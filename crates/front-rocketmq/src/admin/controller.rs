@@ -13,14 +13,12 @@ use gateway::serving::ServingNode;
 use remoting::ResponseCode;
 use remoting::body::{
     BrokerReplicasInfo, ElectMasterBody, HaClientInfo, HaConnectionInfo, HaRuntimeInfo,
-    MemberGroup, ReplicaIdentity, ReplicasInfo, from_slice, to_vec,
+    MemberGroup, ReplicaIdentity, ReplicasInfo, to_vec,
 };
 use remoting::header::Header;
 use remoting::header::controller::{ControllerMetadataResponse, ElectMaster, ElectMasterResponse};
 
-use crate::clients::heartbeat::unreadable;
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 
@@ -83,8 +81,7 @@ pub fn ha_status(
             }
         }
     };
-    request.responder.body(&to_vec(&info), scope.cx);
-    Ok(())
+    request.answer(&info, scope)
 }
 
 /// Request 1005: the address for the other requests of a controller. It is the dialled one.
@@ -114,7 +111,7 @@ pub fn sync_state(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     caller.require_administrator(scope)?;
-    let names: Vec<String> = from_slice(request.command.body).map_err(unreadable)?;
+    let names: Vec<String> = request.body()?;
     let shared = &*scope.shared;
     let mut replicas_info_table = BTreeMap::new();
     for group in shared.groups.all() {
@@ -140,11 +137,10 @@ pub fn sync_state(
         };
         replicas_info_table.insert(name.to_owned(), info);
     }
-    let body = to_vec(&BrokerReplicasInfo {
+    let body = BrokerReplicasInfo {
         replicas_info_table,
-    });
-    request.responder.body(&body, scope.cx);
-    Ok(())
+    };
+    request.answer(&body, scope)
 }
 
 /// Request 1002: hands the lead to the node that has this id in the named group.
@@ -186,9 +182,7 @@ pub fn elect_master(
     };
     request
         .responder
-        .fields_and_body(None, &response, scope.cx, |out, _| {
-            out.extend_from_slice(&body)
-        });
+        .fields_and_bytes(&response, &body, scope.cx);
     let (name, user) = (chosen.node.name.clone(), caller.identity.user_name());
     let line = format!("user \"{user}\" hands the lead to {name} with electMaster");
     scope.shared.add_log_line(line);
@@ -265,10 +259,8 @@ fn successor<'r, 'n>(
         Some(_) if shared.wanted_leader.is_some() => "must wait: the lead is being handed over",
         Some(found) if found.node.is_leader => {
             let remark = format!("broker id {id} is the master already");
-            return Err(RocketmqError::new(
-                ResponseCode::ControllerMasterStillExist,
-                remark,
-            ));
+            let code = ResponseCode::ControllerMasterStillExist;
+            return Err(RocketmqError::new(code, remark));
         }
         Some(found) if !found.node.may_lead => "has no vote",
         Some(found) if !found.node.is_reachable => "takes no clients",
@@ -276,8 +268,6 @@ fn successor<'r, 'n>(
         Some(found) => return Ok(found),
     };
     let remark = format!("no master was elected: broker id {id} {obstacle}");
-    Err(RocketmqError::new(
-        ResponseCode::ControllerElectMasterFailed,
-        remark,
-    ))
+    let code = ResponseCode::ControllerElectMasterFailed;
+    Err(RocketmqError::new(code, remark))
 }

@@ -1,6 +1,5 @@
 //! Finds a message by its offset id (request 33).
 
-use broker::command_batch::Command;
 use broker::event::{CommandAnswer, FoundMessage};
 use broker::id::{BrokerGroup, MessageRef};
 use broker::record::Record;
@@ -8,14 +7,11 @@ use broker::refusal::Refusal;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
 use formats::convert::to_rocketmq::RocketmqLocation;
-use gateway::guard::Exception;
 use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::pull::ViewMessageById;
 
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
@@ -40,12 +36,7 @@ pub fn view(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<
         positions: None,
     };
     let continuation = RequestContinuation::View(Box::new(view));
-    scope.search_log(
-        Exception::CheckedAnswer,
-        request.responder,
-        continuation,
-        |token| Command::Locate { token, message },
-    )?;
+    scope.locate(message, request.responder, continuation)?;
     Ok(())
 }
 
@@ -64,18 +55,14 @@ pub fn lookup_answered(
                 positions: Some(places),
             });
             let continuation = RequestContinuation::View(view);
-            scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
-                Command::Find { token, message }
-            })
+            scope.fetch(message, responder, continuation)
         }
         (Ok(CommandAnswer::Message(_)), Some(places)) => {
             show(caller, responder, message, &places, scope)
         }
         (Ok(_) | Err(_), _) => Err(no_message(message.as_u64() as i64)),
     };
-    if let Err(refused) = next {
-        responder.refuse(&refused, scope.cx);
-    }
+    responder.refuse_if_failed(next, scope.cx);
 }
 
 fn show(

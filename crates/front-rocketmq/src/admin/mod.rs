@@ -1,11 +1,16 @@
-//! Requests of admin tools that create, change, show and delete a topic (17, 215, 351) and
+//! Requests of admin tools. This file has those that create, change, show and delete a topic (17, 215, 351) and
 //! a consumer group (200, 207, 352).
+//!
+//! Tools also find messages by id ([`lookup`]) and by key ([`query`]), read statistics ([`stats`], [`runtime`],
+//! [`broker_stats`]) and settings ([`broker_settings`]), and move the leader of a cluster ([`controller`]). Expensive
+//! requests take turns ([`surveys`]).
 
 pub(crate) mod broker_settings;
 pub(crate) mod broker_stats;
 pub(crate) mod controller;
 pub(crate) mod lookup;
 pub(crate) mod query;
+pub(crate) mod queue_question;
 pub(crate) mod runtime;
 pub(crate) mod stats;
 pub(crate) mod surveys;
@@ -17,17 +22,14 @@ use declarations::rocketmq::attributes::{RESERVE_TIME, altered, check_version};
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::group;
 use declarations::rocketmq::topic::{self, QUEUES_MAX, TopicExtras, TopicLookup};
-use remoting::body::{SubscriptionGroupConfig, TopicFilterType, from_slice, to_vec};
+use remoting::body::{SubscriptionGroupConfig, TopicFilterType, to_vec};
 use remoting::header::Header;
 use remoting::header::client::{DeleteSubscriptionGroup, Group};
 use remoting::header::topic::{CreateTopic, Topic};
 use remoting::{ResponseCode, Version};
 
-use crate::clients::heartbeat::unreadable;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
-use crate::coordinator::creation::{PermittedChange, RequestError, find};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::coordinator::creation::{PermittedChange, RequestError};
 use topic_change::{TopicEdit, WantedChange};
 
 /// All valid permission bits of a topic.
@@ -55,13 +57,11 @@ pub fn wanted_topic(
     if let Some(fault) = topic::name_error(&header.topic) {
         return Err(RocketmqError::invalid(responder.version, fault).into());
     }
-    let permit = caller
-        .rights()
-        .permit_changes_of(Resource::Address(&header.topic), scope.cx)?;
+    let permit = caller.permit_changes(Resource::Address(&header.topic), scope)?;
     if topic::is_system(scope.cx.names, &header.topic) {
         return Err(conflict(responder.version, &header.topic).into());
     }
-    let known = match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+    let known = match caller.topic(&header.topic, scope) {
         TopicLookup::Topic(_, partitions) => Some(partitions),
         TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
         TopicLookup::Absent => None,
@@ -103,11 +103,7 @@ pub fn wanted_topic(
     };
     let change = topic_change(caller, &header.topic, TopicEdit::Set(partitions));
     let key = format!("update {}", header.topic).into();
-    Ok(PermittedChange {
-        key,
-        change,
-        permit,
-    })
+    Ok(PermittedChange::new(key, change, permit))
 }
 
 fn topic_change(caller: &RocketmqCaller, name: &str, edit: TopicEdit) -> WantedChange {
@@ -129,24 +125,15 @@ pub fn delete_topic(
             RocketmqError::invalid(responder.version, "The specified topic is blank.").into(),
         );
     }
-    let permit = caller
-        .rights()
-        .permit_changes_of(Resource::Address(&header.topic), scope.cx)?;
+    let permit = caller.permit_changes(Resource::Address(&header.topic), scope)?;
     if topic::is_system(scope.cx.names, &header.topic) {
         return Err(conflict(responder.version, &header.topic).into());
     }
-    match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+    match caller.topic(&header.topic, scope) {
         TopicLookup::Topic(..) => {
             let change = topic_change(caller, &header.topic, TopicEdit::Delete);
             let key = format!("delete {}", header.topic).into();
-            scope.request_change(
-                PermittedChange {
-                    key,
-                    change,
-                    permit,
-                },
-                responder,
-            );
+            scope.request_change(PermittedChange::new(key, change, permit), responder);
             Ok(())
         }
         // RocketMQ tools cannot delete an AMQP exchange.
@@ -170,11 +157,9 @@ pub fn topic_config(
             .rights()
             .check_listed(Resource::Address(&header.topic), scope.cx)?;
     }
-    match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+    match caller.topic(&header.topic, scope) {
         TopicLookup::Topic(_, partitions) => {
-            let body = to_vec(&topic::config(&header.topic, partitions));
-            request.responder.body(&body, scope.cx);
-            Ok(())
+            request.answer(&topic::config(&header.topic, partitions), scope)
         }
         TopicLookup::Taken | TopicLookup::Absent => {
             let remark = format!("No topic in this broker. topic: {}", header.topic);
@@ -190,7 +175,7 @@ pub fn update_group(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let responder = request.responder;
-    let config: SubscriptionGroupConfig = from_slice(request.command.body).map_err(unreadable)?;
+    let config: SubscriptionGroupConfig = request.body()?;
     let wanted = wanted_group(caller, config, responder, scope)?;
     scope.request_change(wanted, responder);
     Ok(())
@@ -208,9 +193,7 @@ pub fn wanted_group(
                       allowing only ^[%|a-zA-Z0-9_-]+$";
         return Err(RocketmqError::invalid(responder.version, remark).into());
     }
-    let permit = caller
-        .rights()
-        .permit_changes_of(Resource::Group(&config.group_name), scope.cx)?;
+    let permit = caller.permit_changes(Resource::Group(&config.group_name), scope)?;
     // RocketMQ 5.3 supports no group attributes.
     if let Some(key) = config.attributes.keys().next() {
         let remark = format!("unsupported key: {}", key.trim_start_matches(['+', '-']));
@@ -220,11 +203,7 @@ pub fn wanted_group(
     let spec = ConsumerGroupSpec::new(name, to_vec(&config));
     let key = format!("update group {name}").into();
     let change = TopologyChange::SetGroup(spec).into();
-    Ok(PermittedChange {
-        key,
-        change,
-        permit,
-    })
+    Ok(PermittedChange::new(key, change, permit))
 }
 
 /// Request 207: delete a consumer group. Its offsets are kept unless `cleanOffset` is set, which the tools
@@ -236,9 +215,7 @@ pub fn delete_group(
 ) -> Result<(), RequestError> {
     let header = DeleteSubscriptionGroup::parse(&request.command.ext)?;
     let responder = request.responder;
-    let permit = caller
-        .rights()
-        .permit_changes_of(Resource::Group(&header.group_name), scope.cx)?;
+    let permit = caller.permit_changes(Resource::Group(&header.group_name), scope)?;
     if *header.group_name == *group::TRANSACTION_GROUP {
         let remark = format!("group[{}] belongs to the broker", group::TRANSACTION_GROUP);
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
@@ -250,14 +227,7 @@ pub fn delete_group(
         Some(false) | None => TopologyChange::RetireGroup { name },
     }
     .into();
-    scope.request_change(
-        PermittedChange {
-            key,
-            change,
-            permit,
-        },
-        responder,
-    );
+    scope.request_change(PermittedChange::new(key, change, permit), responder);
     Ok(())
 }
 
@@ -271,14 +241,8 @@ pub fn group_config(
     caller
         .rights()
         .check_listed(Resource::Group(&header.group), scope.cx)?;
-    let group = find(
-        scope.cx.names,
-        &header.group,
-        scope.shared.settings.auto_create_groups,
-    )?;
-    let body = to_vec(&*scope.shared.configs.of(group));
-    request.responder.body(&body, scope.cx);
-    Ok(())
+    let group = scope.group(&header.group)?;
+    request.answer(&*scope.shared.configs.of(group), scope)
 }
 
 fn conflict(version: Version, topic: &str) -> RocketmqError {

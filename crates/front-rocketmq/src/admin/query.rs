@@ -22,9 +22,7 @@ use remoting::header::Header;
 use remoting::header::pull::{QueryMessage, QueryMessageResponse, index_type};
 use remoting::message::{RemotingRecord as Stored, UniqueKey};
 
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
@@ -114,12 +112,9 @@ pub fn query(
         word: (&*header.key).into(),
         named: named.and_then(|key: UniqueKey| message_of_key(&key)),
     };
-    scope.search_log(
-        caller.rights(),
-        responder,
-        RequestContinuation::Query(Box::new(query)),
-        |token| Command::Search { token, search },
-    )?;
+    let continuation = RequestContinuation::Query(Box::new(query));
+    let command = |token| Command::Search { token, search };
+    scope.search_log(caller.rights(), responder, continuation, command)?;
     Ok(())
 }
 
@@ -141,12 +136,8 @@ pub fn queried(
         && let Some(message) = query.named.take()
     {
         let continuation = RequestContinuation::Query(Box::new(query));
-        let asked = scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
-            Command::Locate { token, message }
-        });
-        if let Err(refused) = asked {
-            responder.refuse(&refused, scope.cx);
-        }
+        let asked = scope.locate(message, responder, continuation);
+        responder.refuse_if_failed(asked, scope.cx);
         return;
     }
     let Some(address) = scope.cx.topology.address_by_id(query.topic) else {

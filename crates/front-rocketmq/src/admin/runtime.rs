@@ -10,9 +10,7 @@ use broker::command_batch::Command;
 use broker::id::{BrokerGroup, MessageRef, Millis};
 use remoting::body::{KvTable, to_vec};
 
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::IN_FLIGHT_MAX;
@@ -43,12 +41,8 @@ pub fn runtime_info(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let question = |token| Command::OldestTime { token };
-    Ok(scope.ask_broker(
-        caller.rights(),
-        request.responder,
-        ToolRequest::Runtime.into(),
-        question,
-    )?)
+    let continuation = ToolRequest::Runtime.into();
+    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, question)?)
 }
 
 /// Answers request 28. `oldest` is when the oldest message was stored.
@@ -145,22 +139,14 @@ impl RocketmqCoordinator {
         let [total, free] = disk.map_or([0, 0], |disk| [disk.total_bytes, disk.free_bytes]);
         let capacity = format!("Total : {}, Free : {}.", readable(total), readable(free));
         set("commitLogDirCapacity", capacity);
+        let (zero, capacity) = (|| "0".to_owned(), || IN_FLIGHT_MAX.to_string());
         for pool in ["send", "pull", "litePull", "query", "ack"] {
-            set(&format!("{pool}ThreadPoolQueueSize"), "0".to_owned());
-            set(
-                &format!("{pool}ThreadPoolQueueCapacity"),
-                IN_FLIGHT_MAX.to_string(),
-            );
-            set(
-                &format!("{pool}ThreadPoolQueueHeadWaitTimeMills"),
-                "0".to_owned(),
-            );
+            set(&format!("{pool}ThreadPoolQueueSize"), zero());
+            set(&format!("{pool}ThreadPoolQueueCapacity"), capacity());
+            set(&format!("{pool}ThreadPoolQueueHeadWaitTimeMills"), zero());
         }
-        set("EndTransactionQueueSize", "0".to_owned());
-        set(
-            "EndTransactionThreadPoolQueueCapacity",
-            IN_FLIGHT_MAX.to_string(),
-        );
+        set("EndTransactionQueueSize", zero());
+        set("EndTransactionThreadPoolQueueCapacity", capacity());
         table
     }
 }

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::command_batch::{Command, LeaseAnswer, LeaseCommand, PartitionRead};
+use broker::command_batch::LeaseAnswer;
 use broker::event::{CommandAnswer, PartitionBounds};
-use broker::id::{AddressId, BrokerGroup, ConsumerGroupId, Millis, PartitionId, Position};
+use broker::id::{Millis, PartitionId, Position};
 use broker::refusal::Refusal;
+use broker::topology::Address;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
@@ -19,13 +20,12 @@ use remoting::header::Header;
 use remoting::header::offset::ConsumeStats as ConsumeStatsOf;
 use remoting::header::topic::Topic;
 
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
-use crate::coordinator::RocketmqCoordinator;
+use super::queue_question::QueueQuestion;
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
-use crate::coordinator::token_map::{self, PARTS_MAX};
+use crate::coordinator::token_map;
+use crate::coordinator::token_map::PARTS_MAX;
 
 /// With more queues, no message times are reported: each time needs a read.
 const TIMES_MAX: usize = 1_024;
@@ -68,14 +68,6 @@ struct StatsRow {
     popped: Option<Position>,
     /// The time of the last message that the row covers; 0 if unknown.
     time: Millis,
-}
-
-/// A query to the broker for one row.
-enum StatsQuery {
-    Bounds,
-    Cursor(ConsumerGroupId),
-    /// The time of the message at an offset.
-    Time(Position),
 }
 
 impl StatsRequest {
@@ -125,7 +117,7 @@ impl StatsRequest {
 
     /// Queries for the time of the newest message in each queue, or of the last one that the group
     /// consumed.
-    fn times(&self) -> Vec<(usize, StatsQuery)> {
+    fn times(&self) -> Vec<(usize, QueueQuestion)> {
         let end = |row: &StatsRow| match self.kind {
             StatsKind::Topic => Some(row.bounds.next),
             StatsKind::Group | StatsKind::GroupWithCursor => row.cursor,
@@ -134,7 +126,7 @@ impl StatsRequest {
         let last = |(at, row): (usize, &StatsRow)| {
             let last = Position(end(row)?.0.checked_sub(1)?);
             let is_there = (row.bounds.first..row.bounds.next).contains(&last);
-            is_there.then_some((at, StatsQuery::Time(last)))
+            is_there.then_some((at, QueueQuestion::Time(last)))
         };
         self.rows.iter().enumerate().filter_map(last).collect()
     }
@@ -142,20 +134,20 @@ impl StatsRequest {
 
 /// A row for each queue of a topic.
 fn rows_of(
-    name: &str,
-    count: u32,
-    address: AddressId,
+    (address, count): (&Address, u32),
     group: &str,
-    (broker_group, broker): (BrokerGroup, &str),
+    caller: &RocketmqCaller,
+    scope: &RocketmqScope<'_, '_>,
 ) -> Vec<StatsRow> {
+    let broker = scope.shared.settings.broker_name(caller.broker_group);
     let row = |number: u32| StatsRow {
         group: group.into(),
         queue: MessageQueue {
             broker_name: broker.to_owned(),
             queue_id: number as i32,
-            topic: name.to_owned(),
+            topic: address.spec.name.to_string(),
         },
-        partition: PartitionId::new(address, broker_group, number),
+        partition: PartitionId::new(address.id, caller.broker_group, number),
         bounds: PartitionBounds::default(),
         cursor: None,
         popped: None,
@@ -164,20 +156,12 @@ fn rows_of(
     (0..count).map(row).collect()
 }
 
-/// The broker group of this connection, with its name.
-fn broker<'s>(caller: &RocketmqCaller, shared: &'s RocketmqCoordinator) -> (BrokerGroup, &'s str) {
-    (
-        caller.broker_group,
-        shared.settings.broker_name(caller.broker_group),
-    )
-}
-
 /// Sends queries for the rows; the request continues when all are answered.
 fn ask_about_rows(
     caller: &RocketmqCaller,
     responder: Responder,
     mut stats: StatsRequest,
-    questions: Vec<(usize, StatsQuery)>,
+    questions: Vec<(usize, QueueQuestion)>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
     if questions.is_empty() {
@@ -188,29 +172,9 @@ fn ask_about_rows(
     let rows = stats.rows.iter();
     let partitions: Vec<PartitionId> = rows.map(|row| row.partition).collect();
     let continuation = RequestContinuation::Stats(Box::new(stats));
-    let command = |token, (at, question): (usize, StatsQuery)| {
-        let partition = partitions[at];
-        let token = token_map::with_part(token, at * 2);
-        match question {
-            StatsQuery::Bounds => Command::Bounds { token, partition },
-            StatsQuery::Cursor(group) => Command::from(LeaseCommand::Progress {
-                token: token_map::with_part(token, at * 2 + 1),
-                group,
-                partition,
-            }),
-            StatsQuery::Time(offset) => Command::Read {
-                token,
-                read: PartitionRead {
-                    partition,
-                    offset,
-                    messages_max: 1,
-                    bytes_max: 1,
-                    tags: None,
-                    filter: None,
-                    wait_until: None,
-                },
-            },
-        }
+    let command = |token, (at, question): (usize, QueueQuestion)| {
+        let part = at * 2 + usize::from(matches!(question, QueueQuestion::Cursor(_)));
+        question.command(token_map::with_part(token, part), partitions[at])
     };
     let commands = |token| questions.into_iter().map(move |it| command(token, it));
     scope.ask_broker_all(caller.rights(), responder, continuation, commands)
@@ -226,16 +190,10 @@ pub fn topic_stats(
     let responder = request.responder;
     caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
     let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
-    let (rows, rate) = match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+    let (rows, rate) = match caller.topic(&header.topic, scope) {
         TopicLookup::Topic(address, partitions) => {
             let count = partitions.read.max(partitions.write);
-            let rows = rows_of(
-                &header.topic,
-                count,
-                address.id,
-                "",
-                broker(caller, scope.shared),
-            );
+            let rows = rows_of((address, count), "", caller, scope);
             (rows, traffic.sent_rate(address.id, scope.cx.now))
         }
         TopicLookup::Taken | TopicLookup::Absent => {
@@ -243,7 +201,7 @@ pub fn topic_stats(
             return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
         }
     };
-    let questions = (0..rows.len()).map(|at| (at, StatsQuery::Bounds));
+    let questions = (0..rows.len()).map(|at| (at, QueueQuestion::Bounds));
     let questions = questions.collect();
     let stats = StatsRequest {
         rate,
@@ -289,11 +247,7 @@ pub fn consume_stats(
             .collect(),
         StatsKind::Group | StatsKind::Topic | StatsKind::Groups => named,
     };
-    let may_read = |topic: &str| {
-        caller
-            .rights()
-            .permits(Action::Read, Resource::Address(topic), scope.cx)
-    };
+    let may_read = |topic: &str| caller.may_read(Resource::Address(topic), scope);
     topics.retain(|topic| wants(topic) && may_read(topic));
     let group = scope.cx.names.group(name).map(|group| group.id);
     let mut rows = Vec::new();
@@ -301,27 +255,19 @@ pub fn consume_stats(
     if let Some(group) = group {
         let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
         for topic in topics {
-            if let TopicLookup::Topic(address, partitions) =
-                topic::find_in(scope.cx.names, &topic, caller.broker_group)
-            {
+            if let TopicLookup::Topic(address, partitions) = caller.topic(&topic, scope) {
                 // A request can name a large topic thousands of times.
                 if (rows.len() + partitions.read as usize) * 2 > PARTS_MAX {
                     return Err(RocketmqError::busy("queues in one request").into());
                 }
                 rate += traffic.pulled_rate(address.id, group, scope.cx.now);
-                rows.extend(rows_of(
-                    &topic,
-                    partitions.read,
-                    address.id,
-                    "",
-                    broker(caller, scope.shared),
-                ));
+                rows.extend(rows_of((address, partitions.read), "", caller, scope));
             }
         }
     }
     let of_row = |at| {
-        let cursor = group.map(|group| (at, StatsQuery::Cursor(group)));
-        [(at, StatsQuery::Bounds)].into_iter().chain(cursor)
+        let cursor = group.map(|group| (at, QueueQuestion::Cursor(group)));
+        [(at, QueueQuestion::Bounds)].into_iter().chain(cursor)
     };
     let questions = (0..rows.len()).flat_map(of_row).collect();
     let stats = StatsRequest {
@@ -343,27 +289,15 @@ pub fn consumers_of_topic(
     caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
     let mut rows = Vec::new();
     let mut questions = Vec::new();
-    if let TopicLookup::Topic(address, partitions) =
-        topic::find_in(scope.cx.names, &header.topic, caller.broker_group)
-    {
-        let may_read = |name: &str| {
-            caller
-                .rights()
-                .permits(Action::Read, Resource::Group(name), scope.cx)
-        };
+    if let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) {
+        let may_read = |name: &str| caller.may_read(Resource::Group(name), scope);
         for group in scope.cx.names.groups().filter(|it| may_read(&it.spec.name)) {
             if (rows.len() + partitions.read as usize) * 2 > PARTS_MAX {
                 return Err(RocketmqError::busy("queues in one request").into());
             }
             let name = &group.spec.name;
-            for row in rows_of(
-                &header.topic,
-                partitions.read,
-                address.id,
-                name,
-                broker(caller, scope.shared),
-            ) {
-                questions.push((rows.len(), StatsQuery::Cursor(group.id)));
+            for row in rows_of((address, partitions.read), name, caller, scope) {
+                questions.push((rows.len(), QueueQuestion::Cursor(group.id)));
                 rows.push(row);
             }
         }
@@ -385,9 +319,8 @@ pub fn stats_answered(
         if times.len() > TIMES_MAX {
             times.clear();
         }
-        if let Err(refused) = ask_about_rows(caller, responder, stats, times, scope) {
-            responder.refuse(&refused, scope.cx);
-        }
+        let result = ask_about_rows(caller, responder, stats, times, scope);
+        responder.refuse_if_failed(result, scope.cx);
         return;
     }
     let body = match stats.kind {

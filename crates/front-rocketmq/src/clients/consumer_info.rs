@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use broker::command_batch::Command;
 use broker::event::CommandAnswer;
 use broker::id::{MessageRef, SessionId};
 use broker::record::Record;
@@ -14,7 +13,6 @@ use declarations::rocketmq::topic::{self, TopicLookup};
 use formats::convert::to_rocketmq::RocketmqLocation;
 use gateway::access::Action;
 use gateway::frontend::Context;
-use gateway::guard::Exception;
 use remoting::body::{ConsumerStatusBody, MessageQueue, from_slice, to_vec};
 use remoting::header::Header;
 use remoting::header::client::{ConsumeMessageDirectly, ConsumerRunningInfo};
@@ -23,10 +21,8 @@ use remoting::message::OffsetMessageId;
 use remoting::{RequestCode, ResponseCode, Version};
 
 use super::calls::{CallOrigin, CallOutcome, CallPurpose};
-use crate::clients::{RocketmqClients, once_each};
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use super::{RocketmqClients, once_each};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::{RequestContinuation, SharedContinuation};
@@ -99,7 +95,7 @@ impl MemberOffsets {
 #[derive(Debug)]
 pub struct DirectConsume {
     message: MessageRef,
-    /// It is in a topic that the user may read.
+    /// The message is in a topic that the user may read.
     is_readable: bool,
     session: SessionId,
     group: Box<str>,
@@ -123,28 +119,16 @@ pub fn running_info(
         group: group.into(),
         client_id: header.client_id.as_ref().into(),
     };
-    forward_call(
-        caller,
-        responder,
-        session,
-        forward,
-        request.code,
-        &header,
-        &[],
-        scope,
-    )?;
+    let call = (request.code, &header, &[][..]);
+    forward_call(caller, responder, (session, forward), call, scope)?;
     Ok(())
 }
 
-#[expect(clippy::too_many_arguments, reason = "a request and its recipient")]
 fn forward_call<'h>(
     caller: &RocketmqCaller,
     responder: Responder,
-    session: SessionId,
-    forward: ForwardedCall,
-    code: RequestCode,
-    header: &impl Header<'h>,
-    body: &[u8],
+    (session, forward): (SessionId, ForwardedCall),
+    (code, header, body): (RequestCode, &impl Header<'h>, &[u8]),
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
     let what = SharedContinuation::Client(CallPurpose::Forward(Box::new(forward)));
@@ -193,9 +177,7 @@ pub fn consume_directly(
         group_sys_flag: config.map_or(0, |config| config.group_sys_flag),
     };
     let continuation = RequestContinuation::Direct(Box::new(direct));
-    scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
-        Command::Find { token, message }
-    })?;
+    scope.fetch(message, responder, continuation)?;
     Ok(())
 }
 
@@ -222,28 +204,22 @@ pub fn consume_found(
                     .is_err() =>
         {
             let continuation = RequestContinuation::Direct(Box::new(direct));
-            scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
-                Command::Locate { token, message }
-            })
+            scope.locate(message, responder, continuation)
         }
         Ok(CommandAnswer::Found(places)) => {
             let authorized = caller.rights().check_message(message, &places, scope.cx);
             direct.is_readable = authorized.is_ok();
             let continuation = RequestContinuation::Direct(Box::new(direct));
-            authorized.map_err(RocketmqError::from).and_then(|()| {
-                scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
-                    Command::Find { token, message }
-                })
-            })
+            authorized
+                .map_err(RocketmqError::from)
+                .and_then(|()| scope.fetch(message, responder, continuation))
         }
         Ok(CommandAnswer::Message(message)) => {
             send_direct(caller, responder, direct, message, &id, scope)
         }
         Ok(_) | Err(_) => Err(no_message(&id)),
     };
-    if let Err(refused) = called {
-        responder.refuse(&refused, scope.cx);
-    }
+    responder.refuse_if_failed(called, scope.cx);
 }
 
 fn send_direct(
@@ -281,17 +257,8 @@ fn send_direct(
         group: direct.group,
         client_id: direct.client_id,
     };
-    let code = RequestCode::ConsumeMessageDirectly;
-    forward_call(
-        caller,
-        responder,
-        direct.session,
-        forward,
-        code,
-        &header,
-        &body,
-        scope,
-    )
+    let call = (RequestCode::ConsumeMessageDirectly, &header, &body[..]);
+    forward_call(caller, responder, (direct.session, forward), call, scope)
 }
 
 /// Request 223: the offsets of one client, or of all members of the group.

@@ -10,20 +10,18 @@ use gateway::access::Action;
 use gateway::frontend::Context;
 use remoting::body::{
     CheckClientBody, Connection, ConsumerConnection, ConsumerData, ConsumerIdList, HeartbeatData,
-    LockBatchBody, LockBatchResponse, ProducerConnection, ProducerInfo, ProducerTable, from_slice,
-    to_vec,
+    LockBatchBody, LockBatchResponse, ProducerConnection, ProducerInfo, ProducerTable,
 };
 use remoting::header::Header;
 use remoting::header::client::{ConsumerGroup, HeartbeatResponse, ProducerGroup, UnregisterClient};
 use remoting::{RequestCode, ResponseCode};
 
-use crate::clients::{RocketmqClient, once_each};
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use super::{RocketmqClient, once_each};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::consume::locks::LockClient;
 use crate::consume::selection::Selection;
 use crate::coordinator::RocketmqCoordinator;
-use crate::coordinator::creation::{Prerequisite, RequestError, find};
+use crate::coordinator::creation::{Prerequisite, RequestError};
 
 /// Request 34: heartbeat. Answered when the groups and their retry topics exist.
 pub fn heartbeat(
@@ -32,7 +30,7 @@ pub fn heartbeat(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let responder = request.responder;
-    let heartbeat: HeartbeatData = from_slice(request.command.body).map_err(unreadable)?;
+    let heartbeat: HeartbeatData = request.body()?;
     let clients = &scope.shared.clients;
     clients
         .check_room(responder.session, &heartbeat)
@@ -71,10 +69,8 @@ pub fn heartbeat(
         .iter()
         .filter(|data| group::is_legal(&data.group_name))
     {
-        scope
-            .shared
-            .clients
-            .register_producer(&data.group_name, responder.session, client.clone());
+        let clients = &mut scope.shared.clients;
+        clients.register_producer(&data.group_name, responder.session, client.clone());
     }
     // Members that must release queues are notified before the new member may lock them, as in
     // Apache.
@@ -103,11 +99,7 @@ fn prepare_group(
     if request.refusal_of(&format!("group {name}")).is_some() {
         return Ok(false);
     }
-    let group = match find(
-        scope.cx.names,
-        name,
-        scope.shared.settings.auto_create_groups,
-    ) {
+    let group = match scope.group(name) {
         Ok(group) => group,
         Err(RequestError::Refused(_)) => return Ok(false),
         Err(needs) => return Err(needs),
@@ -116,7 +108,7 @@ fn prepare_group(
     let retry = format!("{}{name}", topic::RETRY_PREFIX);
     let queues = u32::try_from(config.retry_queue_nums).unwrap_or(0);
     if queues > 0
-        && let TopicLookup::Absent = topic::find_in(scope.cx.names, &retry, caller.broker_group)
+        && let TopicLookup::Absent = caller.topic(&retry, scope)
     {
         let (group, groups) = (caller.broker_group, &scope.shared.groups);
         let prerequisite =
@@ -140,8 +132,7 @@ pub fn unregister(
         producer.as_deref(),
         consumer.as_deref(),
     );
-    request.responder.done(scope.cx);
-    Ok(())
+    request.done(scope)
 }
 
 /// Request 46: check a subscription.
@@ -149,12 +140,11 @@ pub fn check_client(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let body: CheckClientBody = from_slice(request.command.body).map_err(unreadable)?;
+    let body: CheckClientBody = request.body()?;
     if let Some(data) = body.subscription_data {
         Selection::parse(data.expression_type.as_deref(), &data.sub_string)?;
     }
-    request.responder.done(scope.cx);
-    Ok(())
+    request.done(scope)
 }
 
 /// Request 38: the client ids of a group, sorted so that every member gets the same order.
@@ -173,10 +163,7 @@ pub fn consumer_list(
             RocketmqError::new(ResponseCode::SystemError, remark)
         })?;
     let consumer_id_list = group.client_ids();
-    request
-        .responder
-        .body(&to_vec(&ConsumerIdList { consumer_id_list }), scope.cx);
-    Ok(())
+    request.answer(&ConsumerIdList { consumer_id_list }, scope)
 }
 
 /// Request 203: the members of a consumer group.
@@ -204,8 +191,7 @@ pub fn consumer_connections(
             .map(|(topic, known)| (topic.to_string(), known.data.clone()))
             .collect(),
     };
-    request.responder.body(&to_vec(&body), scope.cx);
-    Ok(())
+    request.answer(&body, scope)
 }
 
 /// No right names a producer group.
@@ -235,8 +221,7 @@ pub fn producer_connections(
             .map(shown)
             .collect(),
     };
-    request.responder.body(&to_vec(&body), scope.cx);
-    Ok(())
+    request.answer(&body, scope)
 }
 
 /// Request 328: all producers by group.
@@ -261,8 +246,7 @@ pub fn all_producers(
     let table = ProducerTable {
         data: groups.collect(),
     };
-    request.responder.body(&to_vec(&table), scope.cx);
-    Ok(())
+    request.answer(&table, scope)
 }
 
 /// Request 41: lock queues.
@@ -271,7 +255,7 @@ pub fn lock_queues(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let body: LockBatchBody = from_slice(request.command.body).map_err(unreadable)?;
+    let body: LockBatchBody = request.body()?;
     caller.authorize(Action::Read, Resource::Group(&body.consumer_group), scope)?;
     let LockBatchBody {
         client_id,
@@ -295,13 +279,10 @@ pub fn lock_queues(
             )
         })
         .collect();
-    request.responder.body(
-        &to_vec(&LockBatchResponse {
-            lock_ok_mq_set: held,
-        }),
-        scope.cx,
-    );
-    Ok(())
+    let body = LockBatchResponse {
+        lock_ok_mq_set: held,
+    };
+    request.answer(&body, scope)
 }
 
 /// Request 42: unlock queues.
@@ -310,7 +291,7 @@ pub fn unlock_queues(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let body: LockBatchBody = from_slice(request.command.body).map_err(unreadable)?;
+    let body: LockBatchBody = request.body()?;
     caller.authorize(Action::Read, Resource::Group(&body.consumer_group), scope)?;
     for mq in &body.mq_set {
         scope.shared.locks.unlock(
@@ -320,8 +301,7 @@ pub fn unlock_queues(
             &body.client_id,
         );
     }
-    request.responder.done(scope.cx);
-    Ok(())
+    request.done(scope)
 }
 
 impl RocketmqCoordinator {

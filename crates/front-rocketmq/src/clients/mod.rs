@@ -31,7 +31,7 @@ pub const EXPIRY_MS: u64 = 120_000;
 #[derive(Clone, Debug)]
 pub struct RocketmqClient {
     pub id: Box<str>,
-    /// Of its last heartbeat.
+    /// The user of its last heartbeat.
     pub user: Option<User>,
     pub address: SocketAddr,
     /// The address that it has dialled.

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use gateway::report::{GroupReport, SubscriptionReport};
 
-use crate::clients::{ConsumerGroupInfo, GroupSubscription, RocketmqClients, once_each};
+use super::{ConsumerGroupInfo, GroupSubscription, RocketmqClients, once_each};
 use crate::consume::selection::is_of_tags;
 
 impl RocketmqClients {

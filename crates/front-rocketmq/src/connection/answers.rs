@@ -5,17 +5,14 @@ use broker::id::{MessageRef, PartitionId, Position};
 use broker::refusal::Refusal;
 use gateway::frontend::Context;
 
-use super::grpc;
-use super::responder::Responder;
+use super::{Responder, RocketmqConnection, RocketmqScope, grpc};
 use crate::admin::{lookup, query, stats};
 use crate::clients::calls::CallPurpose;
 use crate::clients::consumer_info;
-use crate::connection::{RocketmqConnection, RocketmqScope};
 use crate::consume::{offset, reset};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::pending::{RequestContinuation, SharedContinuation};
-use crate::produce::recall;
-use crate::produce::{batch, send};
+use crate::produce::{batch, recall, send};
 use crate::tools;
 
 impl RocketmqConnection {

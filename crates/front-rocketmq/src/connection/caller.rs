@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use broker::id::{BrokerGroup, MessageRef, SessionId};
+use broker::id::{BrokerGroup, MessageRef, PartitionId, SessionId};
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
-use declarations::rocketmq::topic;
+use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::{Action, Denied};
 use gateway::frontend::{Context, EntryRefusal, Peer};
 use gateway::guard::{ChangePermit, Rights};
@@ -13,8 +13,7 @@ use remoting::message::OffsetMessageId;
 use remoting::{CommandRef, ResponseCode, grpc};
 
 use super::identity::ClientIdentity;
-use super::responder::Responder;
-use super::{RocketmqScope, UNSENT_BYTES_MAX};
+use super::{Responder, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::coordinator::RocketmqCoordinator;
 
 pub(crate) struct RocketmqCaller {
@@ -54,6 +53,33 @@ impl RocketmqCaller {
     #[inline]
     pub fn rights(&self) -> &Rights {
         self.identity.rights()
+    }
+
+    /// A topic with its queues in the caller's broker group.
+    #[inline]
+    pub fn topic<'c>(&self, name: &str, scope: &RocketmqScope<'_, 'c>) -> TopicLookup<'c> {
+        topic::find_in(scope.cx.names, name, self.broker_group)
+    }
+
+    pub fn partition(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        scope: &RocketmqScope<'_, '_>,
+    ) -> Option<PartitionId> {
+        topic::partition_in(scope.cx.names, topic, self.broker_group, queue_id)
+    }
+
+    pub fn may_read(&self, resource: Resource<'_>, scope: &RocketmqScope<'_, '_>) -> bool {
+        self.rights().permits(Action::Read, resource, scope.cx)
+    }
+
+    pub fn permit_changes(
+        &self,
+        resource: Resource<'_>,
+        scope: &RocketmqScope<'_, '_>,
+    ) -> Result<ChangePermit, RocketmqError> {
+        Ok(self.rights().permit_changes_of(resource, scope.cx)?)
     }
 
     /// Whether lists show a topic to the user of the current request. All clients need the broker's own topics.

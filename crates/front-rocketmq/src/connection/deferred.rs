@@ -3,8 +3,7 @@
 
 use declarations::rocketmq::error::RocketmqError;
 
-use super::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use super::{Responder, RocketmqConnection, RocketmqScope};
 use crate::coordinator::creation::{ChangeWaiter, Prerequisite};
 use crate::produce::retry;
 use crate::produce::retry::SendBack;
@@ -84,10 +83,8 @@ impl RocketmqConnection {
         match room.and_then(|()| Ok(prerequisite.for_user(self.caller.rights(), scope.cx)?)) {
             Ok(permit) => {
                 let waiter = ChangeWaiter::Retry(deferred);
-                scope
-                    .shared
-                    .changes
-                    .join(prerequisite.with(permit), user, waiter, scope.cx);
+                let changes = &mut scope.shared.changes;
+                changes.join(prerequisite.with(permit), user, waiter, scope.cx);
             }
             Err(refused) => self.resume(deferred, &prerequisite.key, Some(refused), scope),
         }

@@ -1,24 +1,21 @@
 //! Dispatches requests by their code.
 
 use declarations::rocketmq::error::RocketmqError;
+use remoting::body::{from_slice, to_vec};
+use remoting::json::Json;
 use remoting::{CommandRef, RemotingDecoder, RequestCode, ResponseCode};
 
 use super::deferred::{DeferredPayload, DeferredRequest};
-use super::grpc;
-use super::refused_change;
-use super::responder::Responder;
+use super::{Responder, RocketmqConnection, RocketmqScope, grpc, refused_change};
 use crate::admin::surveys::is_survey;
 use crate::admin::{broker_settings, broker_stats, controller, lookup, query, runtime, stats};
 use crate::clients::{consumer_info, heartbeat};
-use crate::connection::{RocketmqConnection, RocketmqScope};
 use crate::consume::{assignment, offset, pull, reset};
 use crate::coordinator::creation::RequestError;
 use crate::produce::{recall, retry};
-use crate::registry::RegistryVerdict;
-use crate::registry::route;
-use crate::tools;
+use crate::registry::{RegistryVerdict, route};
 use crate::tools::{changed_settings, forbidden, key_values, lists, maintenance, offsets, queues};
-use crate::{acl, admin, registry, transaction};
+use crate::{acl, admin, registry, tools, transaction};
 
 /// A request that is being executed.
 #[derive(Clone, Copy)]
@@ -31,6 +28,26 @@ pub struct Request<'r> {
 }
 
 impl Request<'_> {
+    pub fn body<T: Json>(&self) -> Result<T, RocketmqError> {
+        from_slice(self.command.body).map_err(heartbeat::unreadable)
+    }
+
+    /// Ends the request with a body.
+    pub fn answer(
+        &self,
+        body: &impl Json,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        self.responder.body(&to_vec(body), scope.cx);
+        Ok(())
+    }
+
+    /// Ends the request without content.
+    pub fn done(&self, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {
+        self.responder.done(scope.cx);
+        Ok(())
+    }
+
     /// Why a prerequisite could not be created, if that was tried.
     pub fn refusal_of(&self, key: &str) -> Option<&RocketmqError> {
         self.refused
@@ -190,11 +207,8 @@ impl RocketmqConnection {
             Code::SendMessage | Code::SendMessageV2 | Code::SendBatchMessage => {
                 let result = self.producer.send(caller, request, scope);
                 if let Err(RequestError::Refused(_)) = &result {
-                    scope
-                        .shared
-                        .traffic
-                        .of_mut(caller.broker_group)
-                        .put_failed(scope.cx.now);
+                    let traffic = scope.shared.traffic.of_mut(caller.broker_group);
+                    traffic.put_failed(scope.cx.now);
                 }
                 result
             }
@@ -271,7 +285,7 @@ impl RocketmqConnection {
             Code::GetSystemTopicListFromNameServer | Code::GetSystemTopicListFromBroker => {
                 route::system_topics(caller, request, scope)
             }
-            // Those of allowed brokers do not get here.
+            // The requests of allowed brokers do not get here.
             Code::RegisterBroker
             | Code::UnregisterBroker
             | Code::QueryDataVersion
@@ -295,10 +309,7 @@ impl RocketmqConnection {
             | Code::GetHasUnitSubTopicList
             | Code::GetHasUnitSubUnunitTopicList => key_values::unit_topics(caller, request, scope),
             // Routes contain no deleted topics, so there is nothing to do.
-            Code::DeleteTopicInNameServer => {
-                request.responder.done(scope.cx);
-                Ok(())
-            }
+            Code::DeleteTopicInNameServer => request.done(scope),
 
             Code::UpdateAndCreateTopic => admin::update_topic(caller, request, scope),
             Code::DeleteTopicInBroker => admin::delete_topic(caller, request, scope),

@@ -2,7 +2,7 @@
 //! groups, checks the type of a sent message, chooses its queue, cancels pops, and finds the message of a lease.
 //! [`remoting::grpc`] has the wire format.
 
-use broker::command_batch::{Command, PartitionRead};
+use broker::command_batch::Command;
 use broker::event::ReadResult;
 use broker::id::{BrokerGroup, PartitionId, Position};
 use broker::topology::{Address, PartitionsSpec};
@@ -16,9 +16,8 @@ use remoting::grpc::{GrpcDeadLetter, GrpcDescribe, GrpcPlacement};
 use remoting::header::Header;
 use remoting::{CommandRef, ResponseCode};
 
-use super::dispatch::Request;
-use super::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use super::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::admin::queue_question::read_one;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
@@ -34,24 +33,15 @@ pub fn dead_letter_leased(
     let header = GrpcDeadLetter::parse(&request.command.ext)?;
     caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
     caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let TopicLookup::Topic(address, partitions) =
-        topic::find_in(scope.cx.names, &header.topic, caller.broker_group)
-    else {
+    let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) else {
         return Err(RocketmqError::no_topic(&header.topic).into());
     };
     let number = u32::try_from(header.queue_id).ok();
     let number = number.filter(|number| *number < partitions.read);
     let offset = u64::try_from(header.queue_offset).ok().map(Position);
     let (number, offset) = number.zip(offset).ok_or_else(no_leased_message)?;
-    let read = PartitionRead {
-        partition: PartitionId::new(address.id, caller.broker_group, number),
-        offset,
-        messages_max: 1,
-        bytes_max: 1,
-        tags: None,
-        filter: None,
-        wait_until: None,
-    };
+    let partition = PartitionId::new(address.id, caller.broker_group, number);
+    let read = read_one(partition, offset);
     let continuation = RequestContinuation::DeadLetter(header.group.as_ref().into(), offset);
     let command = |token| Command::Read { token, read };
     Ok(scope.ask_broker(caller.rights(), request.responder, continuation, command)?)
@@ -72,7 +62,7 @@ pub fn dead_letter_read(
     }
 }
 
-/// [`grpc::DESCRIBE`]. Without a topic and a group, it only checks the credentials.
+/// [`remoting::grpc::DESCRIBE`]. Without a topic and a group, it only checks the credentials.
 pub fn describe(
     caller: &mut RocketmqCaller,
     responder: Responder,

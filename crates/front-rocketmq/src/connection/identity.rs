@@ -15,7 +15,7 @@ const SIGNERS_MAX: usize = 1024;
 /// The user and the code of a request. Others may be signed before it continues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RequestIdentity {
-    /// Its place among the signers of the connection, counted from 1. 0 without a signature.
+    /// The place of its user among the signers of the connection, counted from 1. 0 without a signature.
     signer: u16,
     code: i16,
 }
@@ -26,7 +26,6 @@ pub struct ClientIdentity {
     anonymous: Option<User>,
     /// The users who have signed requests.
     signers: Vec<User>,
-    /// Of the current request.
     current: RequestIdentity,
     rights: Rights,
     /// At least one request was authenticated.
@@ -56,7 +55,7 @@ impl ClientIdentity {
         &self.peer
     }
 
-    /// Those of the current request.
+    /// The rights of the current request.
     #[inline]
     pub fn rights(&self) -> &Rights {
         &self.rights

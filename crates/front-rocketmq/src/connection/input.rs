@@ -5,7 +5,7 @@ use gateway::frontend::{CloseMode, Context, UNAUTHENTICATED_UNSENT_BYTES_MAX};
 use remoting::CommandRef;
 use remoting::frame::{RemotingDecoder, RemotingLimits};
 
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use super::{RocketmqCaller, RocketmqScope};
 use crate::registry;
 
 /// Maximum frame size of an unauthenticated peer, unless users can sign requests.

@@ -7,31 +7,36 @@
 mod answers;
 mod caller;
 pub(crate) mod deferred;
-pub(crate) mod dispatch;
+mod dispatch;
 pub(crate) mod grpc;
 pub(crate) mod identity;
-pub(crate) mod input;
+mod input;
 mod refused_change;
-pub(crate) mod responder;
+mod responder;
+
+use std::sync::Arc;
 
 use broker::command_batch::{Command, KeySearch};
 use broker::counters::ClientCounters;
-use broker::id::{SessionId, Token};
+use broker::id::{MessageRef, SessionId, Token};
+use broker::topology::ConsumerGroup;
 use declarations::rocketmq::error::RocketmqError;
 use gateway::frontend::{Context, Peer};
-use gateway::guard::{PermitSource, PermittedCommand, Rights};
+use gateway::guard::{Exception, PermitSource, PermittedCommand, Rights};
 use gateway::report::{ConnectionReport, ConnectionState};
 
 use crate::consume::RocketmqConsumer;
 use crate::coordinator::RocketmqCoordinator;
+use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 use crate::produce::RocketmqProducer;
 use crate::registry;
 use deferred::DeferredQuota;
 use input::RocketmqInput;
-use responder::Responder;
 
 pub(crate) use caller::RocketmqCaller;
+pub(crate) use dispatch::Request;
+pub(crate) use responder::Responder;
 
 /// With more unsent bytes, responses with messages are delayed.
 pub const UNSENT_BYTES_MAX: usize = 32 << 20;
@@ -45,7 +50,35 @@ pub(crate) struct RocketmqScope<'a, 'c> {
     pub shared: &'a mut RocketmqCoordinator,
 }
 
-impl RocketmqScope<'_, '_> {
+impl<'c> RocketmqScope<'_, 'c> {
+    /// A consumer group, which is created on first use if the settings allow that.
+    #[inline]
+    pub fn group(&self, name: &str) -> Result<&'c Arc<ConsumerGroup>, RequestError> {
+        find(self.cx.names, name, self.shared.settings.auto_create_groups)
+    }
+
+    /// Asks for a message. The continuation must check the right to read it.
+    pub fn fetch(
+        &mut self,
+        message: MessageRef,
+        responder: Responder,
+        continuation: RequestContinuation,
+    ) -> Result<(), RocketmqError> {
+        let find = |token| Command::Find { token, message };
+        self.ask_broker(Exception::CheckedAnswer, responder, continuation, find)
+    }
+
+    /// Like [`RocketmqScope::fetch`], for the positions of a message in its queues.
+    pub fn locate(
+        &mut self,
+        message: MessageRef,
+        responder: Responder,
+        continuation: RequestContinuation,
+    ) -> Result<(), RocketmqError> {
+        let locate = |token| Command::Locate { token, message };
+        self.search_log(Exception::CheckedAnswer, responder, continuation, locate)
+    }
+
     /// Sends a command to the broker. The request continues when it is answered.
     pub fn ask_broker<'r>(
         &mut self,

@@ -10,7 +10,7 @@ use remoting::header::client::DeleteSubscriptionGroup;
 use remoting::header::offset::ResetOffset;
 use remoting::header::topic::Topic;
 
-use super::dispatch::Request;
+use super::Request;
 
 /// Does nothing unless the request is a change.
 pub(crate) fn report(request: &Request<'_>, error: &RocketmqError, cx: &mut Context<'_>) {

@@ -5,7 +5,8 @@ use declarations::rocketmq::error::RocketmqError;
 use gateway::frontend::Context;
 use remoting::header::Header;
 use remoting::{
-    CommandRef, FrameWriter, Language, Opaque, Prefix, ResponseCode, Serialization, Version,
+    CommandRef, FrameError, FrameWriter, Language, Opaque, Prefix, ResponseCode, Serialization,
+    Version,
 };
 
 use super::identity::RequestIdentity;
@@ -65,6 +66,20 @@ impl Responder {
         }
     }
 
+    pub fn refuse_if_failed(&self, result: Result<(), RocketmqError>, cx: &mut Context<'_>) {
+        if let Err(refused) = result {
+            self.refuse(&refused, cx);
+        }
+    }
+
+    #[inline]
+    fn refuse_if_unwritten(&self, written: Result<usize, FrameError>, cx: &mut Context<'_>) {
+        if let Err(error) = written {
+            let remark = error.to_string();
+            self.refuse(&RocketmqError::new(ResponseCode::SystemError, remark), cx);
+        }
+    }
+
     /// Forwards the response of another client.
     pub fn relay(&self, answer: &CommandRef<'_>, cx: &mut Context<'_>) {
         if self.oneway {
@@ -77,12 +92,7 @@ impl Responder {
         };
         let written =
             FrameWriter::begin(cx.connections.out(self.session), prefix).finish_with(answer.body);
-        if let Err(error) = written {
-            self.refuse(
-                &RocketmqError::new(ResponseCode::SystemError, error.to_string()),
-                cx,
-            );
-        }
+        self.refuse_if_unwritten(written, cx);
     }
 
     /// Success with header fields.
@@ -108,12 +118,7 @@ impl Responder {
         let written = FrameWriter::begin(cx.connections.out(self.session), prefix)
             .header(header)
             .finish();
-        if let Err(error) = written {
-            self.refuse(
-                &RocketmqError::new(ResponseCode::SystemError, error.to_string()),
-                cx,
-            );
-        }
+        self.refuse_if_unwritten(written, cx);
     }
 
     /// Success with a body.
@@ -124,12 +129,17 @@ impl Responder {
         let prefix = self.prefix(ResponseCode::Success);
         let written =
             FrameWriter::begin(cx.connections.out(self.session), prefix).finish_with(body);
-        if let Err(error) = written {
-            self.refuse(
-                &RocketmqError::new(ResponseCode::SystemError, error.to_string()),
-                cx,
-            );
-        }
+        self.refuse_if_unwritten(written, cx);
+    }
+
+    /// Success with header fields and a body.
+    pub fn fields_and_bytes<'h>(
+        &self,
+        header: &impl Header<'h>,
+        body: &[u8],
+        cx: &mut Context<'_>,
+    ) {
+        self.fields_and_body(None, header, cx, |out, _| out.extend_from_slice(body));
     }
 
     /// Success with header fields and a body, which `append` writes in place. Becomes an error if
@@ -156,11 +166,6 @@ impl Responder {
                 append(body.buffer(), records);
                 body.finish()
             });
-        if let Err(error) = written {
-            self.refuse(
-                &RocketmqError::new(ResponseCode::SystemError, error.to_string()),
-                cx,
-            );
-        }
+        self.refuse_if_unwritten(written, cx);
     }
 }

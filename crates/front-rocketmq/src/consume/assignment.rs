@@ -8,14 +8,12 @@ use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
 use remoting::body::{
     AssignmentMode, MessageModel, MessageQueue, MessageQueueAssignment, QueryAssignmentBody,
-    QueryAssignmentResponse, from_slice, to_vec,
+    QueryAssignmentResponse,
 };
 
 use super::pop::modes;
 use crate::clients::RocketmqClients;
-use crate::clients::heartbeat::unreadable;
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
 /// How queues are distributed. The result depends only on sorted lists, so it is the same for every
@@ -61,7 +59,7 @@ pub fn query_assignment(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let body: QueryAssignmentBody = from_slice(request.command.body).map_err(unreadable)?;
+    let body: QueryAssignmentBody = request.body()?;
     let resource = Resource::Group(&body.consumer_group);
     caller.authorize(Action::Read, resource, scope)?;
     let queues = readable_queues(&body.topic, scope);
@@ -79,8 +77,7 @@ pub fn query_assignment(
     let response = QueryAssignmentResponse {
         message_queue_assignments: own.map(|own| own.into_iter().map(assignment).collect()),
     };
-    request.responder.body(&to_vec(&response), scope.cx);
-    Ok(())
+    request.answer(&response, scope)
 }
 
 /// The queues of a topic on all brokers, sorted as clients sort them: a client asks only one broker.

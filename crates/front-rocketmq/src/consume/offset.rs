@@ -2,14 +2,13 @@
 
 use broker::command_batch::{Command, OffsetBoundary};
 use broker::event::CommandAnswer;
-use broker::id::{ConsumerGroupId, Millis, PartitionId, Position, SessionId};
+use broker::id::{ConsumerGroupId, Millis, PartitionId, Position};
 use broker::refusal::Refusal;
 use declarations::forbidden::Forbidden;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
-use gateway::guard::Exception;
 use remoting::RequestCode;
 use remoting::header::Header;
 use remoting::header::offset::{
@@ -17,9 +16,7 @@ use remoting::header::offset::{
     UpdateConsumerOffset,
 };
 
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 
@@ -53,12 +50,9 @@ fn ask_bounds(
     partition: PartitionId,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
-    scope.ask_broker(
-        caller.rights(),
-        responder,
-        RequestContinuation::Offset(asked),
-        |token| Command::Bounds { token, partition },
-    )?;
+    let continuation = RequestContinuation::Offset(asked);
+    let command = |token| Command::Bounds { token, partition };
+    scope.ask_broker(caller.rights(), responder, continuation, command)?;
     Ok(())
 }
 
@@ -71,12 +65,7 @@ pub fn query_offset(
     let header = QueryConsumerOffset::parse(&request.command.ext)?;
     let responder = request.responder;
     caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
-    let partition = topic::partition_in(
-        scope.cx.names,
-        &header.topic,
-        caller.broker_group,
-        header.queue_id,
-    );
+    let partition = caller.partition(&header.topic, header.queue_id, scope);
     let zero_if_none = header.set_zero_if_not_found != Some(false);
     let Some(partition) = partition else {
         if !zero_if_none {
@@ -114,7 +103,6 @@ pub fn query_offset(
 /// Stores the offset reported by a consumer.
 pub fn set_cursor(
     caller: &RocketmqCaller,
-    session: SessionId,
     group: ConsumerGroupId,
     partition: PartitionId,
     offset: Position,
@@ -127,7 +115,7 @@ pub fn set_cursor(
     };
     let command = caller.rights().permit(command, scope.cx)?;
     if scope.shared.resets.accept(group, partition, offset) {
-        scope.cx.commands.push(session, command);
+        scope.cx.commands.push(caller.session, command);
     }
     Ok(())
 }
@@ -161,22 +149,12 @@ pub fn update_offset(
         return Err(RocketmqError::invalid(responder.version, remark).into());
     };
     let partition = PartitionId::new(address, caller.broker_group, number);
-    set_cursor(
-        caller,
-        responder.session,
-        group,
-        partition,
-        Position(offset),
-        scope,
-    )?;
+    set_cursor(caller, group, partition, Position(offset), scope)?;
     // Answer after the offset is stored: the client may query it next.
     if !responder.oneway {
-        scope.ask_broker(
-            caller.rights(),
-            responder,
-            RequestContinuation::Offset(OffsetQuery::Stored),
-            |token| Command::Barrier { token },
-        )?;
+        let continuation = RequestContinuation::Offset(OffsetQuery::Stored);
+        let command = |token| Command::Barrier { token };
+        scope.ask_broker(caller.rights(), responder, continuation, command)?;
     }
     Ok(())
 }
@@ -190,12 +168,7 @@ pub fn search_offset(
     let header = SearchOffset::parse(&request.command.ext)?;
     let responder = request.responder;
     caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let Some(partition) = topic::partition_in(
-        scope.cx.names,
-        &header.topic,
-        caller.broker_group,
-        header.queue_id,
-    ) else {
+    let Some(partition) = caller.partition(&header.topic, header.queue_id, scope) else {
         responder.fields(&OffsetResponse { offset: 0 }, scope.cx);
         return Ok(());
     };
@@ -232,12 +205,7 @@ pub fn end_offset(
         RequestCode::GetEarliestMsgStoreTime => OffsetQuery::Earliest,
         _ => OffsetQuery::Min,
     };
-    match topic::partition_in(
-        scope.cx.names,
-        &header.topic,
-        caller.broker_group,
-        header.queue_id,
-    ) {
+    match caller.partition(&header.topic, header.queue_id, scope) {
         Some(partition) => ask_bounds(caller, responder, asked, partition, scope)?,
         None if request.code == RequestCode::GetEarliestMsgStoreTime => {
             responder.fields(&TimestampResponse { timestamp: -1 }, scope.cx);
@@ -275,11 +243,8 @@ pub fn offset_answered(
             },
             CommandAnswer::Offset(None),
         ) => {
-            if let Err(refused) =
-                ask_bounds(caller, responder, OffsetQuery::Start, partition, scope)
-            {
-                responder.refuse(&refused, scope.cx);
-            }
+            let result = ask_bounds(caller, responder, OffsetQuery::Start, partition, scope);
+            responder.refuse_if_failed(result, scope.cx);
         }
         (OffsetQuery::Start, CommandAnswer::Bounds(bounds))
             if bounds.first == Position(0) && bounds.next.0 < NEAR_MESSAGES_MAX =>
@@ -302,13 +267,8 @@ pub fn offset_answered(
                 return;
             };
             let continuation = RequestContinuation::Offset(OffsetQuery::EarliestRecord);
-            let asked =
-                scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
-                    Command::Find { token, message }
-                });
-            if let Err(refused) = asked {
-                responder.refuse(&refused, scope.cx);
-            }
+            let asked = scope.fetch(message, responder, continuation);
+            responder.refuse_if_failed(asked, scope.cx);
         }
         (OffsetQuery::EarliestRecord, CommandAnswer::Message(message)) => {
             let record = scope.cx.record(message);

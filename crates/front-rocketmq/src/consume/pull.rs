@@ -16,15 +16,11 @@ use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
 
-use super::RocketmqConsumer;
-use super::delivery;
-use super::offset;
-use super::selection::{self, Selection};
+use super::selection::Selection;
+use super::{RocketmqConsumer, delivery, offset, pop, selection};
 use crate::clients::RocketmqClients;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
-use crate::coordinator::creation::{RequestError, find};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 
 /// Limits for the response of one pull, whatever it asks for; the first message always fits.
@@ -193,19 +189,15 @@ impl RocketmqConsumer {
             }
             bytes = out.len() - start;
         });
-        scope
-            .shared
-            .traffic
-            .of_mut(caller.broker_group)
-            .topics
-            .add_pulled(
-                pull.partition.address,
-                pull.group,
-                result.messages.len(),
-                bytes,
-                scope.cx.now,
-                || scope.shared.connections.user(responder.session),
-            );
+        let traffic = scope.shared.traffic.of_mut(caller.broker_group);
+        traffic.topics.add_pulled(
+            pull.partition.address,
+            pull.group,
+            result.messages.len(),
+            bytes,
+            scope.cx.now,
+            || scope.shared.connections.user(responder.session),
+        );
     }
 }
 
@@ -234,11 +226,7 @@ fn start_pull(
     let group_name: &str = &header.consumer_group;
     caller.authorize(Action::Read, Resource::Group(group_name), scope)?;
     caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let group = find(
-        scope.cx.names,
-        group_name,
-        scope.shared.settings.auto_create_groups,
-    )?;
+    let group = scope.group(group_name)?;
     let tools = &scope.shared.tools;
     tools.check_readable(caller.broker_group, group.id, &header.topic)?;
     let config = scope.shared.configs.of(group);
@@ -246,12 +234,11 @@ fn start_pull(
         let remark = format!("subscription group no permission, {group_name}");
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
     }
-    let (address, partitions) =
-        match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
-            TopicLookup::Topic(address, partitions) => (address, partitions),
-            TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
-            TopicLookup::Absent => return Err(RocketmqError::no_topic(&header.topic).into()),
-        };
+    let (address, partitions) = match caller.topic(&header.topic, scope) {
+        TopicLookup::Topic(address, partitions) => (address, partitions),
+        TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
+        TopicLookup::Absent => return Err(RocketmqError::no_topic(&header.topic).into()),
+    };
     if partitions.permissions & topic::READ == 0 {
         let remark = format!("the topic[{}] pulling message is forbidden", header.topic);
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
@@ -260,10 +247,7 @@ fn start_pull(
         .ok()
         .filter(|id| *id < partitions.read);
     let Some(number) = number else {
-        let remark = format!(
-            "queueId[{}] is illegal, topic:[{}] topicConfig.readQueueNums:[{}]",
-            header.queue_id, header.topic, partitions.read
-        );
+        let remark = pop::illegal_queue(header.queue_id, &header.topic, partitions.read);
         return Err(RocketmqError::invalid(responder.version, remark).into());
     };
     let (selection, version) = selection(
@@ -272,21 +256,12 @@ fn start_pull(
         &scope.shared.clients,
     )?;
     let partition = PartitionId::new(address.id, caller.broker_group, number);
-    scope
-        .shared
-        .readers
-        .pulled(group.id, partition, caller.session);
+    let readers = &mut scope.shared.readers;
+    readers.pulled(group.id, partition, caller.session);
     if header.sys_flag & pull_flag::COMMIT_OFFSET != 0
         && let Ok(offset) = u64::try_from(header.commit_offset)
     {
-        offset::set_cursor(
-            caller,
-            responder.session,
-            group.id,
-            partition,
-            Position(offset),
-            scope,
-        )?;
+        offset::set_cursor(caller, group.id, partition, Position(offset), scope)?;
     }
     let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
     let resets = &mut scope.shared.resets;
@@ -304,7 +279,6 @@ fn start_pull(
         .unwrap_or(0)
         .min(HOLD_MS_MAX);
     let bytes_max = header.max_msg_bytes.and_then(|max| u32::try_from(max).ok());
-    let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
     let pull = PullRequest {
         group: group.id,
         partition,
@@ -397,10 +371,8 @@ fn selection(
             Ok((Selection::All, None))
         } else {
             let remark = "the consumer's subscription not latest";
-            Err(RocketmqError::new(
-                ResponseCode::SubscriptionNotLatest,
-                remark,
-            ))
+            let code = ResponseCode::SubscriptionNotLatest;
+            Err(RocketmqError::new(code, remark))
         };
     }
     let selection = known.selection.clone().ok_or_else(|| {

@@ -24,9 +24,7 @@ use remoting::header::offset::{ResetClientOffset, ResetOffset};
 use remoting::{Language, RequestCode, ResponseCode};
 
 use crate::clients::once_each;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::{RocketmqCoordinator, token_map};
@@ -213,9 +211,7 @@ pub fn reset_offsets(
     let name: &str = &header.group;
     caller.authorize(Action::Read, Resource::Group(name), scope)?;
     caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let TopicLookup::Topic(address, partitions) =
-        topic::find_in(scope.cx.names, &header.topic, caller.broker_group)
-    else {
+    let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) else {
         let remark = format!("Topic {} does not exist", header.topic);
         return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
     };
@@ -308,9 +304,7 @@ pub fn offsets_found(
     reset: OffsetReset,
     scope: &mut RocketmqScope<'_, '_>,
 ) {
-    if let Err(refused) = move_offsets(caller, responder, reset, scope) {
-        responder.refuse(&refused, scope.cx);
-    }
+    responder.refuse_if_failed(move_offsets(caller, responder, reset, scope), scope.cx);
 }
 
 fn move_offsets(
@@ -349,12 +343,9 @@ fn move_offsets(
         timestamp: reset.timestamp,
         is_force: reset.is_force,
     };
-    scope.ask_broker(
-        caller.rights(),
-        responder,
-        RequestContinuation::Moved(Box::new(stored)),
-        |token| Command::Barrier { token },
-    )?;
+    let continuation = RequestContinuation::Moved(Box::new(stored));
+    let command = |token| Command::Barrier { token };
+    scope.ask_broker(caller.rights(), responder, continuation, command)?;
     Ok(())
 }
 

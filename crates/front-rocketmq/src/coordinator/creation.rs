@@ -18,13 +18,12 @@ use gateway::guard::{ChangePermit, Rights};
 use remoting::body::{SubscriptionGroupConfig, to_vec};
 use remoting::header::HeaderError;
 
+use super::RocketmqCoordinator;
 use super::user_turns::UserTurns;
 use crate::admin::topic_change::{TopicEdit, WantedChange};
 use crate::broker_groups::BrokerGroups;
-use crate::connection::RocketmqScope;
 use crate::connection::deferred::DeferredRequest;
-use crate::connection::responder::Responder;
-use crate::coordinator::RocketmqCoordinator;
+use crate::connection::{Responder, RocketmqScope};
 use crate::tools::ListedChange;
 
 /// The internal session for all topology changes.
@@ -49,6 +48,16 @@ pub struct PermittedChange {
     pub permit: ChangePermit,
 }
 
+impl PermittedChange {
+    pub fn new(key: Box<str>, change: WantedChange, permit: ChangePermit) -> PermittedChange {
+        PermittedChange {
+            key,
+            change,
+            permit,
+        }
+    }
+}
+
 impl Prerequisite {
     /// Whoever may use a topic or a group may cause its creation.
     pub fn for_user(&self, rights: &Rights, cx: &Context<'_>) -> Result<ChangePermit, Forbidden> {
@@ -65,13 +74,9 @@ impl Prerequisite {
     }
 
     pub fn with(self, permit: ChangePermit) -> PermittedChange {
-        let Prerequisite { key, change } = self;
-        PermittedChange {
-            key,
-            change,
-            permit,
-        }
+        PermittedChange::new(self.key, self.change, permit)
     }
+
     /// A topic that `group` lacks. If it is new, all `groups` get it.
     pub fn topic(
         name: &str,
@@ -157,9 +162,7 @@ impl ChangeWaiter {
 
 #[derive(Debug)]
 pub struct PendingChange {
-    pub key: Box<str>,
-    change: WantedChange,
-    permit: ChangePermit,
+    pub wanted: PermittedChange,
     pub waiters: Vec<ChangeWaiter>,
 }
 
@@ -172,7 +175,7 @@ pub struct PendingChanges {
 impl PendingChanges {
     /// Whether [`PendingChanges::join`] is possible.
     pub fn check_room(&self, key: &str, user: &str) -> Result<(), RocketmqError> {
-        let is_pending = || self.changes.iter().any(|known| *known.key == *key);
+        let is_pending = || self.changes.iter().any(|known| *known.wanted.key == *key);
         if self.changes.has_room(user, CHANGES_MAX) || is_pending() {
             return Ok(());
         }
@@ -190,7 +193,7 @@ impl PendingChanges {
         let known = self
             .changes
             .iter_mut()
-            .find(|known| known.key == wanted.key);
+            .find(|known| known.wanted.key == wanted.key);
         match known {
             Some(known) => known.waiters.push(waiter),
             None => self.push(wanted, user, waiter, cx),
@@ -233,17 +236,8 @@ impl PendingChanges {
         waiter: ChangeWaiter,
         cx: &mut Context<'_>,
     ) {
-        let PermittedChange {
-            key,
-            change,
-            permit,
-        } = wanted;
-        let pending = PendingChange {
-            key,
-            change,
-            permit,
-            waiters: vec![waiter],
-        };
+        let waiters = vec![waiter];
+        let pending = PendingChange { wanted, waiters };
         if self.changes.push(user, pending) {
             self.send_first(cx);
         }
@@ -258,8 +252,9 @@ impl PendingChanges {
 
     fn send_first(&mut self, cx: &mut Context<'_>) {
         if let Some(first) = self.changes.front() {
-            let change = first.change.resolve(cx.names);
-            let command = first.permit.command(Token(0), cx.names.namespace(), change);
+            let change = first.wanted.change.resolve(cx.names);
+            let permit = &first.wanted.permit;
+            let command = permit.command(Token(0), cx.names.namespace(), change);
             let requester = first.waiters.first().and_then(ChangeWaiter::session);
             cx.commands
                 .push(SETUP_SESSION, command.requested_by(requester));

@@ -11,11 +11,12 @@ use broker::shared_table::TableUsage;
 use declarations::rocketmq::error::RocketmqError;
 
 use super::request_shares::RequestShares;
-use super::token_map::{self, TokenMap};
+use super::token_map;
+use super::token_map::TokenMap;
 use crate::admin::{lookup, query, stats};
 use crate::clients::calls::{CallOutcome, CallPurpose};
 use crate::clients::consumer_info;
-use crate::connection::responder::Responder;
+use crate::connection::Responder;
 use crate::consume::pop::PopContinuation;
 use crate::consume::{offset, pull, reset};
 use crate::produce::{batch, retry, send};
@@ -158,7 +159,7 @@ pub struct PendingRequests {
     in_flight: IdMap<SessionId, usize>,
     /// The same for surveys.
     surveys: IdMap<SessionId, usize>,
-    /// Of the open connections.
+    /// The users of the open connections.
     users: IdMap<SessionId, Arc<str>>,
     counted: RequestShares,
 }

@@ -14,18 +14,16 @@ use remoting::header::send::{SendMessage, SendMessageResponse};
 use remoting::message::properties::{RemotingProperties, append};
 use remoting::message::{BatchItems, sys_flag};
 
-use super::RocketmqProducer;
 use super::message::{DeliveryTime, SystemProperties};
 use super::send::check_size;
-use super::storing;
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::unique::InlineKey;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use super::{RocketmqProducer, storing};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
-use crate::coordinator::token_map::{self, PARTS_MAX};
+use crate::coordinator::token_map;
+use crate::coordinator::token_map::PARTS_MAX;
 
 /// A batch with messages that are not stored yet.
 #[derive(Debug)]

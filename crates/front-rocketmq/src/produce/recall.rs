@@ -19,9 +19,7 @@ use remoting::header::send::{RecallMessage, RecallMessageResponse};
 
 use super::message::tick_before;
 use super::storing::REGION;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 

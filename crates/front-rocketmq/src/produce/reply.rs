@@ -13,15 +13,12 @@ use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::sys_flag;
 use remoting::{RequestCode, ResponseCode};
 
-use super::RocketmqProducer;
 use super::message::{DeliveryTime, SystemProperties, with_property};
 use super::send::check_size;
 use super::storing::{MessageDraft, REGION, broker_properties};
-use super::{send, storing};
+use super::{RocketmqProducer, send, storing};
 use crate::clients::calls::{CallOrigin, CallOutcome, CallPurpose};
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::SharedContinuation;

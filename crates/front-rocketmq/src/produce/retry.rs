@@ -4,7 +4,6 @@
 
 use std::borrow::Cow;
 
-use broker::command_batch::Command;
 use broker::event::CommandAnswer;
 use broker::id::MessageRef;
 use broker::record::Record;
@@ -15,7 +14,6 @@ use declarations::rocketmq::topic::{self, TopicLookup};
 use formats::convert::to_rocketmq::RocketmqLocation;
 use formats::partition::Order;
 use gateway::access::Action;
-use gateway::guard::Exception;
 use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::send::ConsumerSendMsgBack;
@@ -27,19 +25,16 @@ use super::message::{DeliveryTime, SystemProperties, delay_ms};
 use super::retry_limit::{FIRST_LEVEL, retries_max};
 use super::storing::StoreTarget;
 use crate::connection::deferred::{DeferredPayload, DeferredRequest};
-use crate::connection::dispatch::Request;
-use crate::connection::grpc;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope, grpc};
 use crate::consume::delivery;
-use crate::coordinator::creation::{Prerequisite, RequestError, find};
+use crate::coordinator::creation::{Prerequisite, RequestError};
 use crate::coordinator::pending::RequestContinuation;
 
 /// A message to be retried.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SendBack {
     message: MessageRef,
-    /// It is in a topic that the user may read.
+    /// The message is in a topic that the user may read.
     is_readable: bool,
     group: Box<str>,
     /// 0 lets the broker choose; a negative level means dead-letter.
@@ -81,10 +76,7 @@ impl RocketmqProducer {
                         .is_err() =>
             {
                 let continuation = RequestContinuation::SendBack(Box::new(send_back.clone()));
-                let asked =
-                    scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
-                        Command::Locate { token, message }
-                    });
+                let asked = scope.locate(message, responder, continuation);
                 asked.map_err(RequestError::from)
             }
             Ok(CommandAnswer::Found(places)) => {
@@ -222,11 +214,7 @@ pub fn send_back(
     let header = ConsumerSendMsgBack::parse(&request.command.ext)?;
     let responder = request.responder;
     caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
-    let group = find(
-        scope.cx.names,
-        &header.group,
-        scope.shared.settings.auto_create_groups,
-    )?;
+    let group = scope.group(&header.group)?;
     let config = scope.shared.configs.of(group);
     let Some(queues) = u32::try_from(config.retry_queue_nums)
         .ok()
@@ -259,11 +247,10 @@ fn find_original(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
     let message = send_back.message;
-    scope.ask_broker(
-        Exception::CheckedAnswer,
+    scope.fetch(
+        message,
         responder,
         RequestContinuation::SendBack(Box::new(send_back)),
-        |token| Command::Find { token, message },
     )?;
     Ok(())
 }
@@ -279,9 +266,7 @@ pub fn send_back_again(
         Some((_, refused)) => Err(refused),
         None => find_original(responder, send_back, scope),
     };
-    if let Err(refused) = result {
-        responder.refuse(&refused, scope.cx);
-    }
+    responder.refuse_if_failed(result, scope.cx);
 }
 
 fn returned_properties(

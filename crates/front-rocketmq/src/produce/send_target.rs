@@ -12,7 +12,7 @@ use remoting::header::send::SendMessage;
 use remoting::{RequestCode, ResponseCode};
 
 use super::retry_limit::{is_exhausted, retries_max};
-use crate::connection::dispatch::Request;
+use crate::connection::Request;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{Prerequisite, RequestError, find};
 

@@ -22,8 +22,7 @@ use remoting::message::{RemotingRecord as Stored, UniqueKey, body_crc};
 
 use super::RocketmqProducer;
 use super::message::{AddedProperties, DeliveryTime, SystemProperties};
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::settings::RocketmqSettings;
 

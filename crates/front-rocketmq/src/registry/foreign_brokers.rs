@@ -7,11 +7,11 @@ use remoting::body::{BrokerData, ClusterInfo, DataVersion, QueueData, TopicRoute
 
 use crate::broker_groups::MASTER;
 
-/// Of broker names.
+/// The limit of broker names.
 pub const GROUPS_MAX: usize = 1024;
-/// Of a master and its slaves.
+/// The limit of brokers with one name: a master and its slaves.
 const MEMBERS_MAX: usize = 32;
-/// Of the topics of all brokers; a topic counts once for each name.
+/// The limit of topics of all brokers; a topic counts once for each name.
 const TOPICS_MAX: usize = 1_000_000;
 /// A broker has a connection through each node of a cluster. Older connections are forgotten.
 const SESSIONS_MAX: usize = 16;

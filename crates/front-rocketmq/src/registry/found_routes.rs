@@ -10,7 +10,7 @@ use declarations::rocketmq::topic;
 use remoting::body::QueueData;
 
 use super::foreign_brokers::GROUPS_MAX;
-use crate::connection::responder::Responder;
+use crate::connection::Responder;
 use crate::coordinator::RocketmqCoordinator;
 
 const ROUTES_MAX: usize = 10_000;
@@ -23,7 +23,7 @@ const WAIT_MS: u64 = 2_000;
 const RENEW_MS: u64 = 5_000;
 /// A route that no client has needed for this long is dropped.
 const UNUSED_MS: u64 = 120_000;
-/// Of the queues of a topic on all foreign brokers. With more, request 400 assigns nothing.
+/// The limit of queues of a topic on all foreign brokers. With more, request 400 assigns nothing.
 const QUEUES_MAX: u64 = 65_536;
 
 #[derive(Default)]

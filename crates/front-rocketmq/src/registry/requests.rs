@@ -19,11 +19,10 @@ use super::ALL_TOPICS_FIELD;
 use super::foreign_brokers::{BrokerRegistration, ForeignQueues};
 use crate::broker_groups::MASTER;
 use crate::clients::heartbeat::unreadable;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Responder, RocketmqCaller, RocketmqScope};
 use crate::settings::RocketmqSettings;
 
-/// Of the name of a broker or a cluster, and of an address.
+/// The longest name of a broker or a cluster, and the longest address.
 pub const NAME_BYTES_MAX: usize = 255;
 const TOPIC_BYTES_MAX: usize = 512;
 /// A registration lasts this long, unless the broker asks for another time.
@@ -196,7 +195,7 @@ fn serve_broker(
             let changed = stored != Some(&version);
             let body = stored.map(to_vec).unwrap_or_default();
             let answer = directory::QueryDataVersionResponse { changed };
-            responder.fields_and_body(None, &answer, scope.cx, |out, _| out.extend(body));
+            responder.fields_and_bytes(&answer, &body, scope.cx);
             return Ok(());
         }
         RequestCode::BrokerHeartbeat => {

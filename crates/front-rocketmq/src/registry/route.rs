@@ -13,9 +13,7 @@ use remoting::header::directory::{Cluster, RouteInfo};
 use remoting::{CommandRef, RequestCode, ResponseCode};
 
 use crate::broker_groups::RoutedGroup;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::tools;
@@ -123,8 +121,7 @@ pub fn cluster_info(
     }
     let foreign = &shared.registry.brokers;
     foreign.add_to_clusters(&mut info);
-    request.responder.body(&to_vec(&info), scope.cx);
-    Ok(())
+    request.answer(&info, scope)
 }
 
 /// Requests 206 and 224: all topics.
@@ -146,14 +143,11 @@ pub fn topic_list(
         .collect();
     let foreign = &scope.shared.registry.brokers;
     foreign.add_topics(cluster, &mut topic_list);
-    request.responder.body(
-        &to_vec(&TopicList {
-            broker_addr: None,
-            topic_list,
-        }),
-        scope.cx,
-    );
-    Ok(())
+    let body = TopicList {
+        broker_addr: None,
+        topic_list,
+    };
+    request.answer(&body, scope)
 }
 
 /// Requests 304 and 305: system topics, which tools hide.
@@ -180,14 +174,11 @@ pub fn system_topics(
         true => (!of_broker).then(|| caller.host.to_string()),
         false => foreign.any_address(),
     };
-    request.responder.body(
-        &to_vec(&TopicList {
-            broker_addr,
-            topic_list,
-        }),
-        scope.cx,
-    );
-    Ok(())
+    let body = TopicList {
+        broker_addr,
+        topic_list,
+    };
+    request.answer(&body, scope)
 }
 
 fn send_route(

@@ -1,6 +1,6 @@
 //! The conversation with one foreign name server.
 //!
-//! It runs [rounds](super::round), one request at a time: after connecting, after each change, and every
+//! A session runs [rounds](super::round), one request at a time: after connecting, after each change, and every
 //! [`CHECK_INTERVAL_MS`]. An error means that the connection must be closed.
 
 use std::sync::Arc;

@@ -16,11 +16,11 @@ use remoting::header::Header;
 use remoting::header::directory::{AddWritePermResponse, BrokerName, WipeWritePermResponse};
 
 use super::lists::ListedAnswer;
-use super::setting_keys::{self, BROKER_KEYS, NAME_SERVER_KEYS, PERMISSION};
+use super::setting_keys;
+use super::setting_keys::{BROKER_KEYS, NAME_SERVER_KEYS, PERMISSION};
 use crate::admin::broker_settings;
 use crate::admin::topic_change::WantedChange;
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{PermittedChange, RequestError};
 

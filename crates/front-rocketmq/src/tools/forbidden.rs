@@ -11,9 +11,8 @@ use remoting::header::Header;
 use remoting::header::client::GroupForbidden;
 
 use super::lists::ListedAnswer;
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
-use crate::coordinator::creation::{PermittedChange, RequestError, find};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
+use crate::coordinator::creation::{PermittedChange, RequestError};
 
 pub const FOLDER: &str = "\0rocketmq.forbidden/";
 
@@ -41,25 +40,15 @@ pub fn forbid_topic(
     }
     let mut wanted = Vec::new();
     if let Some(is_readable) = header.readable {
-        let permit = caller
-            .rights()
-            .permit_changes_of(Resource::Group(&header.group), scope.cx)?;
-        let group = find(
-            scope.cx.names,
-            &header.group,
-            scope.shared.settings.auto_create_groups,
-        )?;
+        let permit = caller.permit_changes(Resource::Group(&header.group), scope)?;
+        let group = scope.group(&header.group)?;
         let name = parameter_name(group.id, &header.topic);
         let (key, name) = (name.as_str().into(), name.into());
         let change = match is_readable {
             true => TopologyChange::DeleteParameter { name },
             false => scope.owned_parameter(caller.session, FOLDER, name, "")?,
         };
-        wanted.push(PermittedChange {
-            key,
-            change: change.into(),
-            permit,
-        });
+        wanted.push(PermittedChange::new(key, change.into(), permit));
     }
     let known = scope.cx.names.group(&header.group);
     let is_forbidden =

@@ -5,21 +5,20 @@ use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, QUEUES_MAX, TopicExtras};
 use gateway::guard::ChangePermit;
-use remoting::body::{KvTable, TopicList, to_vec};
+use remoting::body::{KvTable, TopicList};
 use remoting::header::Header;
 use remoting::header::directory::{KvKey, KvNamespace, KvValue, PutKvConfig};
 use remoting::{RequestCode, ResponseCode};
 
 use super::owned_value;
-use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError};
 use crate::settings::RocketmqSettings;
 
 pub const FOLDER: &str = "\0rocketmq.kv/";
 /// The namespace whose keys are topics, and whose values are `BROKER:QUEUES;…`.
 const ORDER_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
-/// Of namespace and key together.
+/// The limit for namespace and key together.
 const NAME_BYTES_MAX: usize = 240;
 /// All values that a namespace can have fit one frame.
 const VALUE_BYTES_MAX: usize = 1024;
@@ -65,9 +64,7 @@ fn authorize_entry(
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<ChangePermit, RocketmqError> {
     match namespace {
-        ORDER_NAMESPACE => Ok(caller
-            .rights()
-            .permit_changes_of(Resource::Address(key), scope.cx)?),
+        ORDER_NAMESPACE => Ok(caller.permit_changes(Resource::Address(key), scope)?),
         _ => caller.require_administrator(scope),
     }
 }
@@ -101,14 +98,7 @@ pub fn put_entry(
     let change = scope
         .owned_parameter(caller.session, FOLDER, name, &value)?
         .into();
-    scope.request_change(
-        PermittedChange {
-            key,
-            change,
-            permit,
-        },
-        request.responder,
-    );
+    scope.request_change(PermittedChange::new(key, change, permit), request.responder);
     Ok(())
 }
 
@@ -121,20 +111,12 @@ pub fn delete_entry(
     let header = KvKey::parse(&request.command.ext)?;
     let name = parameter_name(&header.namespace, &header.key);
     if scope.cx.topology.parameter(&name).is_none() {
-        request.responder.done(scope.cx);
-        return Ok(());
+        return request.done(scope);
     }
     let permit = authorize_entry(caller, &header.namespace, &header.key, scope)?;
     let (key, name) = (name.as_str().into(), name.into());
     let change = TopologyChange::DeleteParameter { name }.into();
-    scope.request_change(
-        PermittedChange {
-            key,
-            change,
-            permit,
-        },
-        request.responder,
-    );
+    scope.request_change(PermittedChange::new(key, change, permit), request.responder);
     Ok(())
 }
 
@@ -175,8 +157,7 @@ pub fn entries(
     if body.table.is_empty() {
         return Err(no_entry(format!("No config item, Namespace: {namespace}")));
     }
-    request.responder.body(&to_vec(&body), scope.cx);
-    Ok(())
+    request.answer(&body, scope)
 }
 
 /// Requests 311, 312 and 313: the topics with some bits in their system flag.
@@ -195,12 +176,11 @@ pub fn unit_topics(
         .filter(|(address, _)| caller.sees_topic(&address.spec.name, scope.cx))
         .map(|(address, _)| address.spec.name.to_string())
         .collect();
-    let body = to_vec(&TopicList {
+    let body = TopicList {
         broker_addr: None,
         topic_list,
-    });
-    request.responder.body(&body, scope.cx);
-    Ok(())
+    };
+    request.answer(&body, scope)
 }
 
 #[cfg(test)]

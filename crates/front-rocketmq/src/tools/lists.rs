@@ -12,7 +12,7 @@ use declarations::rocketmq::topic;
 use gateway::frontend::Context;
 use remoting::body::{
     DataVersion, SubscriptionGroupList, SubscriptionGroupWrapper, TopicConfig,
-    TopicConfigAndMapping, TopicConfigList, TopicFilterType, from_slice, to_vec,
+    TopicConfigAndMapping, TopicConfigList, TopicFilterType, to_vec,
 };
 use remoting::header::Header;
 use remoting::header::client::{AllSubscriptionGroups, AllSubscriptionGroupsResponse};
@@ -20,10 +20,7 @@ use remoting::header::directory::{AddWritePermResponse, WipeWritePermResponse};
 use remoting::header::topic::{AllTopicConfig, AllTopicConfigResponse, CreateTopic};
 
 use crate::admin;
-use crate::clients::heartbeat::unreadable;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{ChangeWaiter, PermittedChange, RequestError};
 
 /// Topics or groups in one request that changes them.
@@ -196,7 +193,7 @@ pub fn update_topics(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let responder = request.responder;
-    let list: TopicConfigList = from_slice(request.command.body).map_err(unreadable)?;
+    let list: TopicConfigList = request.body()?;
     let list = list.topic_config_list;
     check_names(list.iter().map(|it| it.topic_name.as_str()), responder)?;
     let mut wanted = Vec::new();
@@ -214,7 +211,7 @@ pub fn update_groups(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let responder = request.responder;
-    let list: SubscriptionGroupList = from_slice(request.command.body).map_err(unreadable)?;
+    let list: SubscriptionGroupList = request.body()?;
     let list = list.group_config_list;
     check_names(list.iter().map(|it| it.group_name.as_str()), responder)?;
     let mut wanted = Vec::new();
@@ -252,11 +249,7 @@ pub fn all_topics(
     let header = AllTopicConfigResponse {
         total_topic_num: i32::try_from(all.len()).ok(),
     };
-    request
-        .responder
-        .fields_and_body(None, &header, scope.cx, |out, _| {
-            out.extend_from_slice(&body)
-        });
+    request.responder.fields_and_bytes(&header, &body, scope.cx);
     Ok(())
 }
 
@@ -289,10 +282,6 @@ pub fn all_groups(
     let header = AllSubscriptionGroupsResponse {
         total_group_num: i32::try_from(all.len()).ok(),
     };
-    request
-        .responder
-        .fields_and_body(None, &header, scope.cx, |out, _| {
-            out.extend_from_slice(&body)
-        });
+    request.responder.fields_and_bytes(&header, &body, scope.cx);
     Ok(())
 }

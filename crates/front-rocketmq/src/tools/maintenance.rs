@@ -10,18 +10,14 @@ use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
 use gateway::guard::Exception;
 use remoting::ResponseCode;
-use remoting::body::{
-    DataVersion, DelayOffsets, QuerySubscriptionResponse, SubscriptionData, to_vec,
-};
+use remoting::body::{DataVersion, DelayOffsets, QuerySubscriptionResponse, SubscriptionData};
 use remoting::header::Header;
 use remoting::header::client::GroupAndTopic;
 use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{OffsetMessageId, RemotingRecord};
 
 use super::ToolRequest;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::produce::RocketmqProducer;
 use crate::produce::message::SystemProperties;
@@ -53,12 +49,8 @@ pub fn clean(
 ) -> Result<(), RequestError> {
     caller.require_administrator(scope)?;
     let question = |token| Command::Barrier { token };
-    Ok(scope.ask_broker(
-        caller.rights(),
-        request.responder,
-        ToolRequest::Durable.into(),
-        question,
-    )?)
+    let continuation = ToolRequest::Durable.into();
+    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, question)?)
 }
 
 /// Request 45. Delayed messages are kept by their due time, so no level has an offset.
@@ -70,8 +62,7 @@ pub fn delay_offsets(
         data_version: Some(DataVersion::default()),
         ..DelayOffsets::default()
     };
-    request.responder.body(&to_vec(&body), scope.cx);
-    Ok(())
+    request.answer(&body, scope)
 }
 
 /// What the running members of a group have subscribed to.
@@ -96,13 +87,12 @@ pub fn subscription_of(
 ) -> Result<(), RequestError> {
     let header = GroupAndTopic::parse(&request.command.ext)?;
     let topic = header.topic.unwrap_or_default();
-    let body = to_vec(&QuerySubscriptionResponse {
+    let body = QuerySubscriptionResponse {
         subscription_data: subscription(caller, &header.group, &topic, scope)?,
         group: header.group.into(),
         topic: topic.into(),
-    });
-    request.responder.body(&body, scope.cx);
-    Ok(())
+    };
+    request.answer(&body, scope)
 }
 
 /// Request 323: makes a new half message of one that was checked too often.

@@ -27,9 +27,7 @@ use gateway::refused_change::ChangeKind;
 use remoting::RequestCode;
 
 use crate::admin::runtime;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::produce::RocketmqProducer;

@@ -19,13 +19,10 @@ use remoting::header::admin::BrokerConsumeStats;
 use remoting::header::client::Group;
 use remoting::header::offset::{CloneGroupOffset, CorrectionOffset};
 
-use super::ToolRequest;
-use super::queues;
 use super::queues::{QueueSurvey, QueuesPurpose, ROWS_MAX, SurveyedQueue};
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
-use crate::coordinator::creation::{RequestError, find};
+use super::{ToolRequest, queues};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::coordinator::creation::RequestError;
 
 /// Offsets in one answer.
 const OFFSETS_MAX: usize = 250_000;
@@ -98,12 +95,7 @@ pub fn survey_offsets(
             let header = CloneGroupOffset::parse(fields)?;
             let source = one(&header.src_group)?;
             may_read(&header.dest_group)?;
-            let to = find(
-                names,
-                &header.dest_group,
-                scope.shared.settings.auto_create_groups,
-            )?
-            .id;
+            let to = scope.group(&header.dest_group)?.id;
             let only_subscribed = header.offline != Some(true);
             let topic = header.topic.filter(|name| !name.is_empty());
             (
@@ -124,12 +116,14 @@ pub fn survey_offsets(
         count: 0,
     };
     let question = |token| Command::ListCursors { token, after: None };
-    Ok(scope.ask_broker(
+    let continuation = ToolRequest::Offsets(survey).into();
+    let asked = scope.ask_broker(
         Exception::CheckedAnswer,
         request.responder,
-        ToolRequest::Offsets(survey).into(),
+        continuation,
         question,
-    )?)
+    );
+    Ok(asked?)
 }
 
 pub fn continue_offsets(
@@ -150,11 +144,7 @@ pub fn continue_offsets(
             && let Some(group) = topology.group_by_id(group)
             && let Some(address) = topology.address_by_id(partition.address)
             && address.spec.partitions_in(caller.broker_group).is_some()
-            && caller.rights().permits(
-                Action::Read,
-                Resource::Address(&address.spec.name),
-                scope.cx,
-            )
+            && caller.may_read(Resource::Address(&address.spec.name), scope)
             && survey
                 .topic
                 .as_ref()
@@ -173,12 +163,8 @@ pub fn continue_offsets(
         return Err(RocketmqError::busy("offsets in one request").into());
     }
     let question = |token| Command::ListCursors { token, after };
-    Ok(scope.ask_broker(
-        Exception::CheckedAnswer,
-        responder,
-        ToolRequest::Offsets(survey).into(),
-        question,
-    )?)
+    let continuation = ToolRequest::Offsets(survey).into();
+    Ok(scope.ask_broker(Exception::CheckedAnswer, responder, continuation, question)?)
 }
 
 fn offsets_listed(
@@ -242,8 +228,7 @@ fn progress_rows(
 ) -> Result<Vec<SurveyedQueue>, RocketmqError> {
     let mut rows = Vec::new();
     for (group, name) in found.keys() {
-        if let TopicLookup::Topic(address, partitions) =
-            topic::find_in(scope.cx.names, name, caller.broker_group)
+        if let TopicLookup::Topic(address, partitions) = caller.topic(name, scope)
             && (partitions.ordered || !only_ordered)
         {
             if rows.len() + partitions.write as usize > ROWS_MAX {

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::command_batch::{Command, LeaseAnswer, LeaseCommand, PartitionRead};
+use broker::command_batch::{Command, LeaseAnswer, PartitionRead};
 use broker::event::{CommandAnswer, PartitionBounds, ReadResult};
-use broker::id::{ConsumerGroupId, Millis, PartitionId, Position};
+use broker::id::{Millis, PartitionId, Position};
 use broker::refusal::Refusal;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
@@ -22,11 +22,9 @@ use remoting::header::offset::ConsumeTimeSpan as TimeSpanOf;
 use remoting::header::pull::QueryConsumeQueue;
 use remoting::java::tag_code;
 
-use super::ToolRequest;
-use super::maintenance;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use super::{ToolRequest, maintenance};
+use crate::admin::queue_question::{QueueQuestion, read_one};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::token_map;
@@ -201,29 +199,6 @@ impl QueueSurvey {
     }
 }
 
-enum QueueQuestion {
-    Bounds,
-    Cursor(ConsumerGroupId),
-    Time(Position),
-}
-
-fn read(
-    partition: PartitionId,
-    offset: Position,
-    messages_max: u32,
-    bytes_max: u32,
-) -> PartitionRead {
-    PartitionRead {
-        partition,
-        offset,
-        messages_max,
-        bytes_max,
-        tags: None,
-        filter: None,
-        wait_until: None,
-    }
-}
-
 impl EntriesQuery {
     pub fn respond(self, responder: Responder, result: &ReadResult, cx: &mut Context<'_>) {
         let entries = result.messages.iter().filter_map(|(_, message)| {
@@ -254,9 +229,7 @@ pub fn time_spans(
     let header = TimeSpanOf::parse(&request.command.ext)?;
     caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
     caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let TopicLookup::Topic(address, partitions) =
-        topic::find_in(scope.cx.names, &header.topic, caller.broker_group)
-    else {
+    let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) else {
         let remark = format!("topic[{}] not exist", header.topic);
         return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
     };
@@ -290,20 +263,8 @@ pub fn continue_queues(
     }
     survey.unanswered = questions.len();
     let continuation = RequestContinuation::from(ToolRequest::Queues(survey));
-    let command = |token, (part, partition, question)| {
-        let token = token_map::with_part(token, part);
-        match question {
-            QueueQuestion::Bounds => Command::Bounds { token, partition },
-            QueueQuestion::Cursor(group) => Command::from(LeaseCommand::Progress {
-                token,
-                group,
-                partition,
-            }),
-            QueueQuestion::Time(offset) => Command::Read {
-                token,
-                read: read(partition, offset, 1, 1),
-            },
-        }
+    let command = |token, (part, partition, question): (_, _, QueueQuestion)| {
+        question.command(token_map::with_part(token, part), partition)
     };
     let commands = |token| questions.into_iter().map(move |it| command(token, it));
     Ok(scope.ask_broker_all(caller.rights(), responder, continuation, commands)?)
@@ -377,10 +338,7 @@ pub fn queue_entries(
     let header = QueryConsumeQueue::parse(&request.command.ext)?;
     let (name, queue_id) = (header.topic.as_deref().unwrap_or_default(), header.queue_id);
     caller.authorize(Action::Read, Resource::Address(name), scope)?;
-    let partition = match (
-        topic::find_in(scope.cx.names, name, caller.broker_group),
-        u32::try_from(queue_id),
-    ) {
+    let partition = match (caller.topic(name, scope), u32::try_from(queue_id)) {
         (TopicLookup::Topic(address, it), Ok(number)) if number < it.read.max(it.write) => {
             PartitionId::new(address.id, caller.broker_group, number)
         }
@@ -403,11 +361,12 @@ pub fn queue_entries(
         let is_offline = answer.subscription_data.is_none();
         answer.filter_data = is_offline.then(|| format!("{group}@{name} is not online!"));
     }
-    let read = read(partition, Position(index), count, ENTRIES_BYTES_MAX);
+    let read = PartitionRead {
+        messages_max: count,
+        bytes_max: ENTRIES_BYTES_MAX,
+        ..read_one(partition, Position(index))
+    };
     let continuation = ToolRequest::Entries(EntriesQuery(answer)).into();
-    Ok(
-        scope.ask_broker(caller.rights(), request.responder, continuation, |token| {
-            Command::Read { token, read }
-        })?,
-    )
+    let command = |token| Command::Read { token, read };
+    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, command)?)
 }

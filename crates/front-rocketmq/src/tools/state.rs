@@ -12,9 +12,9 @@ use gateway::frontend::Context;
 use gateway::guard::Exception;
 use remoting::ResponseCode;
 
-use super::changed_settings::{self, SettingsEdit, WIPED};
-use super::forbidden;
-use super::setting_keys::{self, PERMISSION};
+use super::changed_settings::{SettingsEdit, WIPED};
+use super::setting_keys::PERMISSION;
+use super::{changed_settings, forbidden, setting_keys};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{ChangeWaiter, PermittedChange};
 use crate::produce::mirrored::MirroredTopics;

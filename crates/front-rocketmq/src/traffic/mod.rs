@@ -70,7 +70,7 @@ impl GroupTraffic {
         &mut self.groups[group.index().min(self.groups.len() - 1)]
     }
 
-    /// Of the fullest table of histories.
+    /// The usage of the fullest table of histories.
     pub fn usage(&self) -> TableUsage {
         let usages = self.groups.iter().map(|group| group.topics.usage());
         usages

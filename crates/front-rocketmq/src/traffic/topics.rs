@@ -156,7 +156,7 @@ impl TopicTraffic {
         pulled.map_or(0.0, |pulled| pulled.rate(now))
     }
 
-    /// Of the fullest table.
+    /// The usage of the fullest table.
     pub fn usage(&self) -> TableUsage {
         let tables = [
             &self.sent.shares,

@@ -13,10 +13,10 @@ use remoting::message::RemotingRecord as Stored;
 
 use super::half_messages::{DecisionEntry, DueStep, TransactionPhase};
 use super::half_record::HalfRecord;
+use super::{TransactionOutcome, TransactionTask};
 use crate::clients::RocketmqClient;
 use crate::coordinator::RocketmqCoordinator;
 use crate::produce::message::SystemProperties;
-use crate::transaction::{TransactionOutcome, TransactionTask};
 
 /// Maximum number of producers checked per round.
 const CHECKS_MAX: usize = 10_000;

@@ -31,10 +31,8 @@ use remoting::header::send::EndTransaction;
 use remoting::message::{RemotingRecord as Stored, sys_flag};
 use remoting::{Language, Opaque, ResponseCode, Serialization};
 
-use crate::connection::dispatch::Request;
 use crate::connection::identity::RequestIdentity;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::SharedContinuation;
@@ -118,7 +116,7 @@ pub fn end_transaction(
         caller.authorize(Action::Write, Resource::Address(half.topic()), scope)?;
     }
     let halves = &mut scope.shared.halves;
-    // It is compared with a time of the producer.
+    // The system's time, because it is compared with a time of the producer.
     let now = Millis(scope.cx.now.0 - scope.cx.ahead_ms);
     let Some(message) = halves.begin_decision(position, &header, now)? else {
         responder.done(scope.cx);

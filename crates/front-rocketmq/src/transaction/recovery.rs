@@ -11,10 +11,10 @@ use gateway::guard::Exception;
 use remoting::message::RemotingRecord as Stored;
 
 use super::half_messages::{DecisionEntry, HalfMessage};
+use super::{TRANSACTION_SESSION, TransactionTask};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{ChangeWaiter, Prerequisite};
 use crate::produce::message::SystemProperties;
-use crate::transaction::{TRANSACTION_SESSION, TransactionTask};
 
 /// Limits for one read.
 const READ_MESSAGES_MAX: u32 = 1024;

@@ -63,6 +63,7 @@ fn bad_name_servers_show_in_the_status_and_hold_up_no_other() {
     let settings = format!(
         "broker.name = \"west\"\nrocketmq.name_servers = [\"{at_silent}\", \"{at_lying}\", \"{dead}\", \"{good}\"]"
     );
+    let settings = format!("bridges.allow = []\n{settings}");
     let mut broker = start(of_broker, &settings, 0);
     let shows = |text: String| until(&text, || done(of_broker, "status").contains(&text));
     shows(format!("name server {dead}: cannot connect"));
@@ -86,6 +87,12 @@ fn bad_name_servers_show_in_the_status_and_hold_up_no_other() {
     until("a new topic", || has("orders"));
     done(of_broker, "topic delete orders");
     until("a deleted topic", || !has("orders"));
+    let listed = done(of_broker, "connection list");
+    assert!(!listed.contains(&good.to_string()), "{listed}");
+    done(of_broker, "rabbitmqctl suspend_listeners");
+    until("it withdraws", || !has("TBW102"));
+    done(of_broker, "rabbitmqctl resume_listeners");
+    until("it returns", || has("TBW102"));
 
     broker.process.end();
     until("it leaves", || !has("TBW102"));

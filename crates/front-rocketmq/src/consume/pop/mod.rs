@@ -18,13 +18,13 @@ use broker::refusal::Refusal;
 use remoting::RequestCode;
 use remoting::header::pop::{NotificationResponse, PollingInfoResponse};
 
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
-use crate::consume::RocketmqConsumer;
+use super::RocketmqConsumer;
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use receipts::ReceiptRequest;
 use response::PopRequest;
+
+pub use take::illegal_queue;
 
 /// The revive queue in the handles of ordered messages. All others get 0.
 const ORDERED_REVIVE_QUEUE: i32 = 999;
@@ -61,10 +61,9 @@ impl RocketmqConsumer {
             RequestCode::GetAllMessageRequestMode => {
                 return modes::consume_modes(caller, request, scope);
             }
-            // It moves Apache's leases from one of its two stores to the other.
+            // This request moves Apache's leases from one of its two stores to the other.
             RequestCode::PopRollback => {
-                request.responder.done(scope.cx);
-                return Ok(());
+                return request.done(scope);
             }
             other => unreachable!("{other:?} is no request of POP"),
         };

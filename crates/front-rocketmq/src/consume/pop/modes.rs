@@ -13,15 +13,10 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
 use remoting::ResponseCode;
-use remoting::body::{
-    AssignmentMode, MessageRequestModes, SetMessageRequestModeBody, from_slice, to_vec,
-};
+use remoting::body::{AssignmentMode, MessageRequestModes, SetMessageRequestModeBody};
 
-use crate::clients::heartbeat::unreadable;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
-use crate::coordinator::creation::{PermittedChange, RequestError, find};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::coordinator::creation::{PermittedChange, RequestError};
 use crate::tools::owned_value;
 
 pub const FOLDER: &str = "\0rocketmq.consume-mode/";
@@ -91,11 +86,9 @@ pub fn set_consume_mode(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let body: SetMessageRequestModeBody = from_slice(request.command.body).map_err(unreadable)?;
+    let body: SetMessageRequestModeBody = request.body()?;
     let (responder, names) = (request.responder, scope.cx.names);
-    let permit = caller
-        .rights()
-        .permit_changes_of(Resource::Group(&body.consumer_group), scope.cx)?;
+    let permit = caller.permit_changes(Resource::Group(&body.consumer_group), scope)?;
     if body.topic.starts_with(topic::RETRY_PREFIX) {
         let remark = "retry topic is not allowed to set mode";
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
@@ -111,21 +104,10 @@ pub fn set_consume_mode(
         .topology()
         .require_version(MACHINE_VERSION_THIRD, "a consume mode");
     version.map_err(|refusal| RocketmqError::from(&refusal))?;
-    let group = find(
-        names,
-        &body.consumer_group,
-        scope.shared.settings.auto_create_groups,
-    )?;
+    let group = scope.group(&body.consumer_group)?;
     let change = |change: TopologyChange, responder, scope: &mut RocketmqScope<'_, '_>| {
         let (key, change, permit) = ("consume mode".into(), change.into(), permit.clone());
-        scope.request_change(
-            PermittedChange {
-                key,
-                change,
-                permit,
-            },
-            responder,
-        );
+        scope.request_change(PermittedChange::new(key, change, permit), responder);
     };
     let outdated = all_modes(names.topology()).filter(|(_, setting)| setting.is_none());
     for (name, _) in outdated.take(OUTDATED_MAX) {
@@ -162,8 +144,7 @@ pub fn consume_modes(
                 .insert(setting.consumer_group.clone(), setting);
         }
     }
-    request.responder.body(&to_vec(&modes), scope.cx);
-    Ok(())
+    request.answer(&modes, scope)
 }
 
 #[cfg(test)]

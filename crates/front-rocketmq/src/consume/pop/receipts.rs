@@ -18,9 +18,7 @@ use remoting::header::pop::{AckMessage, ChangeInvisibleTime, ChangeInvisibleTime
 use super::take::illegal_queue;
 use super::{ORDERED_REVIVE_QUEUE, PopContinuation, response};
 use crate::clients::heartbeat::unreadable;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::consume::RocketmqConsumer;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
@@ -169,8 +167,7 @@ pub fn ack(
     let (group, partition) = leased_queue(caller, named, scope)?;
     let handle = PopHandle::parse(&header.extra_info)?;
     let Some(group) = group else {
-        request.responder.done(scope.cx);
-        return Ok(());
+        return request.done(scope);
     };
     let receipt = handle.receipt(group, partition, header.offset);
     let asked = continuation(ReceiptRequest::Ack);

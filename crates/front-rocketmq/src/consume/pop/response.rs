@@ -19,10 +19,8 @@ use remoting::message::RemotingRecord;
 use remoting::message::properties::name;
 
 use super::ORDERED_REVIVE_QUEUE;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
-use crate::consume::RocketmqConsumer;
-use crate::consume::delivery;
+use crate::connection::{Responder, RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::consume::{RocketmqConsumer, delivery};
 
 /// A pop or a peek in progress.
 #[derive(Debug)]

@@ -20,14 +20,12 @@ use remoting::header::pop::{Notification, PeekMessage, PollingInfo, PopMessage};
 use super::PopContinuation;
 use super::receipts::invisible_ms;
 use super::response::PopRequest;
-use crate::connection::dispatch::Request;
-use crate::connection::responder::Responder;
-use crate::connection::{RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::consume::RocketmqConsumer;
 use crate::consume::offset::NEAR_MESSAGES_MAX;
 use crate::consume::pull::{BYTES_MAX, HELD_MAX, HOLD_MS_MAX, MESSAGES_MAX, UNCOUNTED_MAX};
 use crate::consume::selection::Selection;
-use crate::coordinator::creation::{RequestError, find};
+use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 
 /// `initMode` of a group that starts with the oldest message.
@@ -218,7 +216,7 @@ fn pop_source(
         let remark = illegal_queue(queue, topic_name, partitions.read);
         return Err(RocketmqError::invalid(responder.version, remark).into());
     }
-    let group = find(names, group_name, scope.shared.settings.auto_create_groups)?;
+    let group = scope.group(group_name)?;
     let tools = &scope.shared.tools;
     tools.check_readable(caller.broker_group, group.id, topic_name)?;
     if !scope.shared.configs.of(group).consume_enable {
@@ -246,7 +244,7 @@ pub fn polling_info(
     Ok(scope.ask_broker(caller.rights(), request.responder, continuation, command)?)
 }
 
-pub(super) fn illegal_queue(queue: i32, topic: &str, count: u32) -> String {
+pub fn illegal_queue(queue: i32, topic: &str, count: u32) -> String {
     format!("queueId[{queue}] is illegal, topic:[{topic}] topicConfig.readQueueNums:[{count}]")
 }
 
