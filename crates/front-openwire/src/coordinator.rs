@@ -11,23 +11,23 @@ use formats::partition::PartitionChooser;
 use gateway::frontend::{Alarms, DiskUsage, ProcessMemory};
 use openwire::WireFormatOptions;
 
-use crate::cluster_clients::ClusterClients;
-use crate::consumer::{ConsumerKey, OpenwireConsumer};
-use crate::consumer_shares::ConsumerShares;
-use crate::enqueue_times::EnqueueTimes;
-use crate::housekeeping::Housekeeping;
-use crate::memory_usage::MemoryUsage;
+use crate::advisory::watchers::{UsageCounts, Watchers};
+use crate::connection::cluster_clients::ClusterClients;
+use crate::connection::registrations::OpenwireRegistrations;
+use crate::consume::consumer::{ConsumerKey, OpenwireConsumer};
+use crate::consume::consumer_shares::ConsumerShares;
+use crate::destination::retained_messages::RetainedMessages;
+use crate::destination::temporaries::TemporaryDestinations;
+use crate::destination::topics::KnownTopics;
 use crate::network::Networks;
+use crate::plugins::enqueue_times::EnqueueTimes;
 use crate::policy::PolicySteps;
-use crate::recovery_buffers::RecoveryBuffers;
-use crate::registrations::OpenwireRegistrations;
-use crate::retained_messages::RetainedMessages;
+use crate::policy::housekeeping::Housekeeping;
+use crate::policy::memory_usage::MemoryUsage;
+use crate::policy::recovery_buffers::RecoveryBuffers;
+use crate::policy::system_usage::SystemUsage;
 use crate::settings::OpenwireSettings;
-use crate::system_usage::SystemUsage;
-use crate::temporaries::TemporaryDestinations;
-use crate::topics::KnownTopics;
-use crate::watchers::{UsageCounts, Watchers};
-use crate::xa_branches::ActiveBranches;
+use crate::transaction::xa_branches::ActiveBranches;
 
 /// A quarter of what ActiveMQ offers: a client with transactions fills every slot with the id of a finished one.
 const CACHE_SLOTS: i32 = 256;

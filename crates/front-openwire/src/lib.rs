@@ -39,93 +39,32 @@
 //! Advisories ignore windows: a client that does not read them gets
 //! only those of temporary destinations, and is finally closed. A bridge gets all until it is closed.
 
-mod abandoned;
-mod ack_range;
-mod acknowledge;
 mod activemq_settings;
-mod advising;
 mod advisory;
-mod attachments;
-mod blocked_sends;
-mod claims;
-mod client;
-mod cluster_clients;
-mod codec;
-mod commands;
-mod committing;
-mod composite;
-mod composite_routes;
-mod connect;
 mod connection;
-mod connections;
-mod consumer;
-mod consumer_shares;
-mod consumers;
-mod consuming;
+mod consume;
 mod coordinator;
-mod deliver;
-mod dispatched;
-mod earlier_copies;
-mod enqueue_times;
-mod first_use;
-mod flow_control;
-mod hidden_topics;
-mod housekeeping;
-mod input;
-mod keep_alive;
-mod lifecycle;
+mod destination;
 mod limits;
-mod manage_destination;
-mod memory_usage;
-mod message_advisories;
 mod network;
-mod open_consumer;
-mod open_producer;
 mod operated;
 mod plugins;
 pub mod policy;
-mod policy_options;
 mod produce;
-mod pull;
-mod recovery_buffers;
-mod redelivery;
-mod refused_change;
-mod registrations;
-mod removal;
-mod report;
-mod requeue;
-mod retained_messages;
 pub mod scheduler;
-mod selection;
-mod sessions;
 mod settings;
-mod statistics;
 mod stomp;
-mod subscription;
-mod subscription_recovery;
-mod system_usage;
 mod tables;
-mod temporaries;
-mod token;
-mod topics;
-mod transactions;
-mod virtual_destinations;
-mod waiting;
-mod watchers;
-mod window;
-mod xa;
-mod xa_acks;
-mod xa_branches;
-mod xa_replay;
-mod xid;
+mod transaction;
+mod wire;
 
 pub use activemq_settings::ActivemqSettings;
-pub use cluster_clients::ClusterClientOptions;
+pub use connection::cluster_clients::ClusterClientOptions;
 pub use network::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
+pub use plugins::redelivery::{RedeliveryPlugin, RedeliveryPolicy};
 pub use plugins::{ActivemqPlugins, TimeStampingPlugin};
-pub use redelivery::{RedeliveryPlugin, RedeliveryPolicy};
+pub use policy::system_usage::SystemLimits;
 pub use settings::OpenwireSettings;
-pub use system_usage::SystemLimits;
 
 use std::collections::BTreeSet;
 
@@ -141,10 +80,11 @@ use gateway::guard::Exception;
 use gateway::operated::OperatedFrontend;
 use gateway::serving::ServingNodes;
 
+use connection::connections::OpenwireConnections;
 use connection::{OpenwireConnection, OpenwireScope};
-use connections::OpenwireConnections;
+use consume::selection;
 use coordinator::OpenwireCoordinator;
-use housekeeping::HOUSEKEEPING_SESSION;
+use policy::housekeeping::HOUSEKEEPING_SESSION;
 
 /// The state of all OpenWire connections.
 pub struct OpenwireFrontend {

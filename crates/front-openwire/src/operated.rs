@@ -16,7 +16,7 @@ use gateway::report::{
 };
 
 use crate::OpenwireFrontend;
-use crate::system_usage::SystemStore;
+use crate::policy::system_usage::SystemStore;
 use crate::tables::TABLES;
 
 impl OperatedFrontend for OpenwireFrontend {

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use gateway::frontend::Peer;
 
 use crate::activemq_settings::ActivemqSettings;
-use crate::cluster_clients::ClusterClientOptions;
+use crate::connection::cluster_clients::ClusterClientOptions;
 
 /// Settings of the OpenWire front end.
 #[derive(Clone, PartialEq, Eq, Debug)]

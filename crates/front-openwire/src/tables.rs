@@ -7,7 +7,7 @@ use gateway::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
 use openwire::DestinationKind;
 
 use crate::OpenwireFrontend;
-use crate::consumer::OpenwireConsumer;
+use crate::consume::consumer::OpenwireConsumer;
 
 pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {

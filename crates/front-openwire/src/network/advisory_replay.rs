@@ -12,12 +12,12 @@ use declarations::activemq::destination::DestinationName;
 use gateway::frontend::CloseMode;
 use openwire::ConsumerInfo;
 
-use crate::advising::AdvisoryAudience;
 use crate::advisory::Advisory;
+use crate::advisory::advising::AdvisoryAudience;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consumer::ConsumerKey;
-use crate::housekeeping::HOUSEKEEPING_SESSION;
+use crate::consume::consumer::ConsumerKey;
 use crate::limits::ADVISORY_UNSENT_BYTES_MAX;
+use crate::policy::housekeeping::HOUSEKEEPING_SESSION;
 
 /// Advisories and connections in one slice.
 const SLICE_MAX: usize = 1_024;

@@ -14,8 +14,8 @@ use openwire::DestinationKind;
 use super::demand::{DEMAND_MAX, Demand, DemandAttachment};
 use super::{Forwarder, quoted};
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::selection::matching;
-use crate::token::OpenwireToken;
+use crate::consume::selection::matching;
+use crate::wire::token::OpenwireToken;
 
 impl Forwarder {
     /// The changes for a demand are answered.

@@ -19,10 +19,10 @@ use openwire::{BrokerId, ConsumerId, ConsumerInfo, DestinationKind, JavaString};
 use super::topic_routes::RouteKey;
 use super::{Forwarder, quoted};
 use crate::advisory::Advisory;
+use crate::advisory::watchers::UsageCounts;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::manage_destination::owner;
-use crate::token::OpenwireToken;
-use crate::watchers::UsageCounts;
+use crate::destination::manage::owner;
+use crate::wire::token::OpenwireToken;
 
 /// Consumers and subscriptions of one peer, and the consumers that its bridge attaches, each.
 pub(super) const DEMAND_MAX: usize = 100_000;

@@ -6,9 +6,9 @@
 use gateway::frontend::{CloseMode, UNAUTHENTICATED_BYTES_MAX};
 use openwire::{OpenwireCommand, OpenwireMalformed, SIZE_PREFIX_BYTES, split_frame};
 
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
-use crate::lifecycle::OpenwirePhase;
+use crate::wire::lifecycle::OpenwirePhase;
 
 /// The type of a BrokerSubscriptionInfo.
 const LIST_TYPE: u8 = 92;

@@ -27,10 +27,10 @@ use super::recent_keys::{RecentKeys, key_of};
 use super::relayed_subscriptions::RelayedSubscriptions;
 use super::{BridgeOptions, NetworkPeer, quoted};
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::deliver::readdress;
+use crate::consume::deliver::readdress;
+use crate::destination::virtual_destinations::forwarding_topic;
 use crate::limits::PREFETCH_MAX;
-use crate::redelivery::redelivery_counter;
-use crate::virtual_destinations::forwarding_topic;
+use crate::plugins::redelivery::redelivery_counter;
 
 /// Deliveries pause while the unconfirmed messages are larger.
 const WINDOW_BYTES_MAX: usize = 16 << 20;

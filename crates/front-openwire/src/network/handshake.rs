@@ -8,7 +8,7 @@ use openwire::{BrokerInfo, ExceptionClass, OpenwireCommand, Throwable};
 
 use super::{BridgeOptions, Forwarder, NetworkPeer, quoted};
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::lifecycle::OpenwirePhase;
+use crate::wire::lifecycle::OpenwirePhase;
 
 /// Bytes of a peer's name and id.
 const NAME_MAX: usize = 255;

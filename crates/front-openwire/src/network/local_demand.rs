@@ -16,7 +16,7 @@ use openwire::{
 use super::returning::BridgedQueue;
 use crate::advisory::{Advisory, announced};
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::selection::is_followed;
+use crate::consume::selection::is_followed;
 
 /// The pause between two sweeps. It grows by a millisecond for every [`OBJECTS_PER_MS`] queues and consumers.
 const SWEEP_MS: u64 = 250;

@@ -16,8 +16,8 @@ use super::demand::{DemandHolder, DemandKey};
 use super::options::lists;
 use crate::advisory::announced;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::manage_destination::{creation, owner};
-use crate::token::OpenwireToken;
+use crate::destination::manage::{creation, owner};
+use crate::wire::token::OpenwireToken;
 
 /// Brokers in the path of a consumer, whatever `consumerTTL` says.
 const PATH_MAX: usize = 64;

@@ -13,7 +13,7 @@ use openwire::{Message, MessageDispatch, OpenwireCommand};
 use super::body_bytes;
 use super::recent_keys::key_of;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::token::OpenwireToken;
+use crate::wire::token::OpenwireToken;
 
 /// A reserved component. It has a parameter for each sender, with the time of its last connection.
 const SENDERS: &str = "\0network-sender";

@@ -18,8 +18,8 @@ use openwire::Message;
 
 use super::malformed;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::produce::PreparedMessage;
-use crate::retained_messages::is_marked;
+use crate::destination::retained_messages::is_marked;
+use crate::produce::send::PreparedMessage;
 
 const PREFIX: &[u8] = b"AMQ_SCHEDULED_";
 /// The shortest period of a job that repeats for ever. It limits the work that one message causes.

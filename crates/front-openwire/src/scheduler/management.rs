@@ -14,9 +14,9 @@ use gateway::access::Action;
 use openwire::{BaseCommand, DestinationKind, ExceptionClass, Message, encode_canonical};
 
 use super::malformed;
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
-use crate::token::OpenwireToken;
+use crate::wire::token::OpenwireToken;
 
 const ACTION: &str = "AMQ_SCHEDULER_ACTION";
 const START_TIME: &str = "ACTION_START_TIME";

@@ -8,9 +8,9 @@ use gateway::guard::{Exception, SendPermit, job_guard};
 use openwire::decode_canonical;
 
 use crate::connection::OpenwireScope;
-use crate::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken};
-use crate::produce::PreparedMessage;
-use crate::retained_messages::RetainAction;
+use crate::destination::retained_messages::RetainAction;
+use crate::policy::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken};
+use crate::produce::send::PreparedMessage;
 
 impl OpenwireScope<'_, '_> {
     /// Must be called when a lead begins, before overdue jobs fire.

@@ -9,10 +9,10 @@ use stomp::{StompCommand, StompFrame, StompVersion};
 
 use super::headers::flag;
 use super::subscriptions::{StompAckMode, StompDelivery};
-use crate::ack_range::AckedMessages;
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
-use crate::sessions::DEFAULT_SESSION;
+use crate::consume::ack_range::AckedMessages;
+use crate::produce::sessions::DEFAULT_SESSION;
 
 /// Separates the number of a subscription from the dispatch number in the name of a delivery.
 pub(super) const ACK_SEPARATOR: char = '-';

@@ -7,9 +7,9 @@ use gateway::frontend::{CLOSED_BY_CLIENT, CloseMode};
 use openwire::{BaseCommand, OpenwireCommand, RemoveInfo, Throwable};
 use stomp::{HEART_BEAT, StompCommand, StompFrame, StompWriter};
 
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
-use crate::requeue::LastDelivered;
+use crate::consume::requeue::LastDelivered;
 
 /// While unanswered requests need more memory, no frame is executed.
 const REQUESTS_BYTES_MAX: usize = 4 << 20;

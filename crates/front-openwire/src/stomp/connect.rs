@@ -8,8 +8,8 @@ use openwire::{ConnectionId, ConnectionInfo, JavaString, OpenwireCommand};
 use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
 
 use super::headers::kept;
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
 
 /// Each heart-beat costs a timer and a packet.
 const HEART_BEAT_MS_MIN: u64 = 100;

@@ -14,8 +14,8 @@ use openwire::DestinationKind;
 use stomp::StompFrame;
 
 use super::headers::{flag, number};
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
 
 const SUBSCRIPTION: &str = "stomp-subscription-";
 

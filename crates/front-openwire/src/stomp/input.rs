@@ -4,8 +4,8 @@ use declarations::activemq::error::OpenwireError;
 use stomp::{StompCommand, StompFrame};
 
 use super::headers::kept;
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
 
 impl OpenwireConnection {
     /// Executes frames from the front of `bytes`. Returns how many bytes are completed.

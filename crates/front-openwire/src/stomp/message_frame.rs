@@ -24,9 +24,9 @@ use super::map_forms::{self, StompForm};
 use super::subscriptions::{StompAckMode, StompDelivery};
 use super::{StompConnection, advisory_forms};
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consumer::ConsumerKey;
-use crate::deliver::readdress;
-use crate::dispatched::DispatchedId;
+use crate::consume::consumer::ConsumerKey;
+use crate::consume::deliver::readdress;
+use crate::consume::dispatched::DispatchedId;
 
 /// The server writes these headers. A property of such a name is left out.
 const OWN_HEADERS: [&str; 11] = [

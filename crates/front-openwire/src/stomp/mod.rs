@@ -47,7 +47,7 @@ use openwire::{CanonicalReader, JavaString};
 use stomp::{StompDecoder, StompLimits};
 
 use crate::connection::OpenwireConnection;
-use crate::sessions::DEFAULT_SESSION;
+use crate::produce::sessions::DEFAULT_SESSION;
 use answers::StompRequests;
 use subscriptions::StompSubscriptions;
 use temporaries::StompTemporaries;

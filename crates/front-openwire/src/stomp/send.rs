@@ -19,9 +19,9 @@ use super::declare::StompQueue;
 use super::destination::{JmsPart, StompDestination, TEMP_QUEUE, has_rabbitmq_prefix};
 use super::headers::{invalid, is_true, parsed};
 use super::map_forms::{self, StompForm};
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
-use crate::sessions::DEFAULT_SESSION;
+use crate::produce::sessions::DEFAULT_SESSION;
 
 type StompProperties = Vec<(JavaString, OpenwireValue)>;
 

@@ -18,11 +18,11 @@ use super::destination::{StompDestination, TEMP_QUEUE};
 use super::headers::{flag, invalid, kept, number, short};
 use super::map_forms::StompForm;
 use super::subscriptions::{StompAckMode, StompSubscription};
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
+use crate::consume::requeue::LastDelivered;
 use crate::limits::PREFETCH_MAX;
-use crate::requeue::LastDelivered;
-use crate::sessions::DEFAULT_SESSION;
+use crate::produce::sessions::DEFAULT_SESSION;
 
 /// ActiveMQ's windows. Other subscriptions have the largest one.
 const QUEUE_PREFETCH: i32 = 1_000;

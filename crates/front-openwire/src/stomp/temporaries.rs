@@ -10,8 +10,8 @@ use openwire::{Destination, DestinationInfo, DestinationKind, OpenwireCommand};
 
 use super::destination::JmsPart;
 use super::headers::short;
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
 
 /// The temporary destinations of a connection, and the client's names for them.
 #[derive(Default)]

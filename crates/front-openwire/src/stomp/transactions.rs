@@ -15,10 +15,10 @@ use super::StompConnection;
 use super::answers::StompEffect;
 use super::headers::kept;
 use super::subscriptions::StompDelivery;
+use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::input::CommandProgress;
 use crate::limits::TRANSACTION_STEPS_MAX;
-use crate::sessions::DEFAULT_SESSION;
+use crate::produce::sessions::DEFAULT_SESSION;
 
 #[derive(Default)]
 pub(super) struct StompTransactions {

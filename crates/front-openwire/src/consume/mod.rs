@@ -1,0 +1,21 @@
+//! Consumers: their queues, windows, deliveries and acknowledgements.
+
+mod abandoned;
+pub(crate) mod ack_range;
+mod acknowledge;
+mod attachments;
+pub(crate) mod consumer;
+pub(crate) mod consumer_shares;
+pub(crate) mod consumers;
+mod consuming;
+pub(crate) mod deliver;
+pub(crate) mod dispatched;
+mod earlier_copies;
+mod hidden_topics;
+mod open;
+mod pull;
+pub(crate) mod requeue;
+pub(crate) mod selection;
+pub(crate) mod subscription;
+pub(crate) mod subscription_recovery;
+pub(crate) mod window;

@@ -1,0 +1,255 @@
+//! Recovers messages for a new retroactive durable subscription: it first gets the messages of its
+//! topics that other durable subscriptions still hold. ActiveMQ does the same, because its store
+//! keeps a message until every durable subscription has acknowledged it.
+//!
+//! The other subscriptions are browsed. The messages found are stored again, in their original
+//! order and only for the new subscription, before its consumer opens. Messages that were routed to
+//! it in the meantime are skipped.
+//!
+//! Caveat: if the connection breaks during the recovery, the subscription exists but recovers
+//! nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker::command_batch::{
+    AckMode, Command as Ask, ConsumerOptions, Credit, Destination, Exclusivity, IfDeleted,
+    PublishCommand, StreamStart,
+};
+use broker::event::Delivery;
+use broker::id::{ConsumerId as Attached, MessageRef, QueueId};
+use broker::record::Record;
+use broker::topology::{BindingTarget, Pattern};
+use declarations::activemq::error::OpenwireError;
+use declarations::activemq::names::{SUBSCRIPTION, TOPICS};
+use declarations::activemq::wildcard::is_wildcard;
+use gateway::frontend::Context;
+use gateway::guard::{Exception, SessionCommand};
+use openwire::ExceptionClass;
+
+use super::consumer::ConsumerKey;
+use super::subscription::TopicSubscription;
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::limits::{ATTACHMENTS_MAX, RECOVERED_BYTES_MAX};
+use crate::wire::token::OpenwireToken;
+
+/// The recovery of one connection, which opens one consumer at a time.
+pub(crate) struct SubscriptionRecovery {
+    key: ConsumerKey,
+    queue: Option<QueueId>,
+    topics: Vec<Pattern>,
+    /// Browsers that have not finished yet.
+    browsers: BTreeSet<Attached>,
+    /// The browser of the new subscription, which finds the messages that it already has.
+    own_browser: Option<Attached>,
+    /// Keyed by the reference of the original message, which all its copies share.
+    found: BTreeMap<MessageRef, Box<[u8]>>,
+    existing: BTreeSet<MessageRef>,
+    bytes: usize,
+    is_done: bool,
+    /// Why nothing is recovered.
+    failure: Option<OpenwireError>,
+}
+
+impl SubscriptionRecovery {
+    /// Starts the recovery of a new subscription.
+    pub fn of(key: ConsumerKey) -> Box<SubscriptionRecovery> {
+        Box::new(SubscriptionRecovery {
+            key,
+            queue: None,
+            topics: Vec::new(),
+            browsers: BTreeSet::new(),
+            own_browser: None,
+            found: BTreeMap::new(),
+            existing: BTreeSet::new(),
+            bytes: 0,
+            is_done: false,
+            failure: None,
+        })
+    }
+}
+
+impl OpenwireConnection {
+    /// Returns whether the recovery is complete; until then the command waits.
+    pub fn recover_durable(
+        &mut self,
+        key: ConsumerKey,
+        subscription: &TopicSubscription,
+        queue: QueueId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<bool, OpenwireError> {
+        let Some(mut recovering) = self.recovering.take_if(|found| found.key == key) else {
+            return Ok(true);
+        };
+        if let Some(failure) = recovering.failure.take() {
+            // The recovery would be incomplete, so the subscription is removed again.
+            let token = OpenwireToken::Nothing.token(0);
+            let deletion = subscription.deletion(token, scope.cx.names.namespace());
+            let deletion = self.client.rights().permit(deletion, scope.cx)?;
+            scope.cx.commands.push(self.session, deletion);
+            return Err(failure);
+        }
+        if recovering.is_done {
+            return Ok(true);
+        }
+        let keys: Vec<&str> = subscription.keys().collect();
+        recovering.queue = Some(queue);
+        recovering.topics = keys.iter().map(|key| Pattern::new(*key)).collect();
+        for source in sources(queue, &keys, scope.cx) {
+            let browser = scope.cx.new_consumer();
+            recovering.browsers.insert(browser);
+            if source == queue {
+                recovering.own_browser = Some(browser);
+            }
+            let options = ConsumerOptions {
+                ack_mode: AckMode::Browse,
+                exclusivity: Exclusivity::Shared,
+                priority: 0,
+                filter: subscription.filter(),
+                credit: Credit::Unlimited,
+                start: StreamStart::Next,
+                ack_timeout_ms: None,
+            };
+            scope.cx.commands.push(
+                self.session,
+                Exception::Recovery.permit(Ask::Attach {
+                    token: OpenwireToken::Attach.token(browser.0),
+                    consumer: browser,
+                    queue: source,
+                    options,
+                }),
+            );
+        }
+        if recovering.browsers.is_empty() {
+            return Ok(true);
+        }
+        self.waiting.add_barrier();
+        self.recovering = Some(recovering);
+        Ok(false)
+    }
+
+    /// Records a browsed message; returns whether the delivery belonged to a recovery.
+    pub fn recovered(&mut self, delivery: &Delivery, scope: &mut OpenwireScope<'_, '_>) -> bool {
+        let Some(recovering) = &mut self.recovering else {
+            return false;
+        };
+        if !recovering.browsers.contains(&delivery.consumer) {
+            return false;
+        }
+        let Some(bytes) = scope.cx.records.record(delivery.message) else {
+            return true;
+        };
+        let Ok(Record { envelope, .. }) = Record::decode_in(bytes, delivery.queue) else {
+            return true;
+        };
+        let name = envelope.origin.unwrap_or(delivery.message);
+        if recovering.own_browser == Some(delivery.consumer) {
+            recovering.existing.insert(name);
+            return true;
+        }
+        let is_wanted = envelope.address == TOPICS
+            && recovering
+                .topics
+                .iter()
+                .any(|topic| topic.matches(envelope.key));
+        if is_wanted && !recovering.found.contains_key(&name) {
+            recovering.bytes += bytes.len();
+            // Beyond the limit nothing more is recorded, and the subscription is refused at the
+            // end.
+            if recovering.bytes <= RECOVERED_BYTES_MAX {
+                let bytes = Record::bytes_in(bytes, delivery.queue);
+                recovering.found.insert(name, bytes.into());
+            }
+        }
+        true
+    }
+
+    /// A browser has finished, or its queue was deleted.
+    pub fn browser_finished(&mut self, browser: Attached, scope: &mut OpenwireScope<'_, '_>) {
+        let Some(recovering) = &mut self.recovering else {
+            return;
+        };
+        if !recovering.browsers.remove(&browser) {
+            return;
+        }
+        scope.cx.commands.push(
+            self.session,
+            SessionCommand::Detach {
+                token: OpenwireToken::Nothing.token(0),
+                consumer: browser,
+            },
+        );
+        if !recovering.browsers.is_empty() {
+            return;
+        }
+        recovering.is_done = true;
+        let found = std::mem::take(&mut recovering.found);
+        let there = std::mem::take(&mut recovering.existing);
+        let missing = found.iter().filter(|(name, _)| !there.contains(name));
+        if recovering.bytes > RECOVERED_BYTES_MAX {
+            let what = "openwire-recovered-bytes";
+            recovering.failure = Some(OpenwireError::limit(what, RECOVERED_BYTES_MAX));
+        } else if scope.shared.alarms.any() && missing.clone().next().is_some() {
+            let text = "A retroactive subscription cannot copy messages during an alarm";
+            recovering.failure = Some(OpenwireError::new(ExceptionClass::ResourceAllocation, text));
+        }
+        let queue = recovering.queue.filter(|_| recovering.failure.is_none());
+        let destinations: Vec<_> = queue.map(Destination::Queue).into_iter().collect();
+        // The buffer of a recovery policy has the same messages.
+        if let Some(queue) = queue.filter(|_| missing.clone().next().is_some()) {
+            scope.shared.recovery_buffers.take_last_missed(queue);
+        }
+        // One barrier is removed when the copies are in the log.
+        let token = OpenwireToken::Retry.token(0);
+        scope.cx.commands.begin(self.session);
+        for (name, bytes) in missing {
+            let Ok(record) = Record::decode(bytes) else {
+                continue;
+            };
+            let mut envelope = record.envelope.clone();
+            envelope.origin = Some(*name);
+            envelope.attempts = 0;
+            let publish = PublishCommand {
+                token: None,
+                envelope: &envelope,
+                destinations: &destinations,
+                tag_hash: 0,
+                producer: None,
+                if_deleted: IfDeleted::Notify,
+            };
+            if !destinations.is_empty() {
+                let (commands, permit) =
+                    (&mut scope.cx.commands, Exception::Recovery.permit_send());
+                commands.publish(self.session, permit, publish, &[record.native]);
+            }
+        }
+        scope.cx.commands.commit(self.session, token);
+    }
+}
+
+/// The durable subscriptions that may hold messages of these topics, and the new one.
+fn sources(queue: QueueId, keys: &[&str], cx: &Context<'_>) -> Vec<QueueId> {
+    let Some(topics) = cx.names.address(TOPICS).map(|address| address.id) else {
+        return Vec::new();
+    };
+    let patterned = |key: &str| key.contains('#') || is_wildcard(key);
+    let meets = |one: &str, other: &str| match (patterned(one), patterned(other)) {
+        (false, false) => one == other,
+        (true, false) => Pattern::new(one).matches(other),
+        (false, true) => Pattern::new(other).matches(one),
+        // Assume an overlap: the browsed messages are checked anyway.
+        (true, true) => true,
+    };
+    let durable = cx
+        .names
+        .queues()
+        .filter(|queue| queue.spec.name.starts_with(SUBSCRIPTION));
+    durable
+        .map(|queue| queue.id)
+        .filter(|id| {
+            let bound = cx.topology.bindings_to(BindingTarget::Queue(*id));
+            let mut bound = bound.iter().filter(|one| one.spec.source == topics);
+            *id == queue || bound.any(|one| keys.iter().any(|key| meets(key, &one.spec.key)))
+        })
+        .take(ATTACHMENTS_MAX)
+        .collect()
+}

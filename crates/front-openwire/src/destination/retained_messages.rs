@@ -1,0 +1,284 @@
+//! Retained messages: a retroactive consumer gets the last message of a topic that its sender
+//! marked as retained. This is ActiveMQ's default behaviour. The messages of a recovery policy
+//! ([`crate::policy::recovery_buffers`]) follow it.
+//!
+//! As in ActiveMQ, retained messages are kept in memory only.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use broker::budget::OutOfSteps;
+use broker::exhaustion::MatcherKind;
+use broker::filter::Predicate;
+use broker::shared_table::TableUsage;
+use broker::topology::Pattern;
+use broker::user_shares::UserShares;
+use declarations::activemq::destination::{DestinationName, pattern, split_composite};
+use declarations::activemq::error::OpenwireError;
+use formats::openwire::view::OpenwireView;
+use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
+use openwire::{
+    CanonicalMessageRef, Destination, DestinationKind, Message, Stamp, encode_canonical,
+};
+
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumer::ConsumerKey;
+use crate::consume::dispatched::{Dispatched, DispatchedId};
+use crate::limits::RETAINED_BYTES_MAX;
+
+/// The property set by the sender, and the one set on a retained message when it is delivered.
+const RETAIN: &str = "ActiveMQ.Retain";
+const RETAINED: &str = "ActiveMQ.Retained";
+
+/// How a message changes the retained message of its topic.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum RetainAction {
+    Nothing,
+    /// Retain this record.
+    Keep(Box<RetainedRecord>),
+    /// A message without a body removes the retained one.
+    Clear,
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct RetainedRecord {
+    bytes: Box<[u8]>,
+    sender: Arc<str>,
+}
+
+#[derive(Default)]
+pub(crate) struct RetainedMessages {
+    records: BTreeMap<Box<str>, RetainedRecord>,
+    /// In bytes.
+    shares: UserShares,
+}
+
+impl RetainedMessages {
+    /// Returns the action that a message requests, and removes the property, which is only for the
+    /// broker.
+    pub fn retain_action(
+        &self,
+        message: &mut Message<'_>,
+        place: &DestinationName,
+        sender: Option<&Arc<str>>,
+    ) -> Result<RetainAction, OpenwireError> {
+        let Some(mut properties) = marked(message, place) else {
+            return Ok(RetainAction::Nothing);
+        };
+        let write = |properties: &[_]| {
+            let mut bytes = Vec::new();
+            encode_map(properties, &mut bytes);
+            Some(Cow::Owned(bytes))
+        };
+        properties.retain(|(name, _)| *name != *RETAIN);
+        let without_mark = write(&properties);
+        if message.content.as_ref().is_none_or(|body| body.is_empty()) {
+            message.marshalled_properties = without_mark;
+            return Ok(RetainAction::Clear);
+        }
+        properties.push((RETAINED.into(), OpenwireValue::Bool(true)));
+        message.marshalled_properties = write(&properties);
+        let mut record = Vec::new();
+        encode_canonical(message, &mut record).map_err(|error| {
+            OpenwireError::jms(format!("The message cannot be stored: {error}"))
+        })?;
+        message.marshalled_properties = without_mark;
+        let record = RetainedRecord {
+            bytes: record.into(),
+            sender: sender.cloned().unwrap_or_default(),
+        };
+        if !self.has_room(&place.name, &record) {
+            return Err(OpenwireError::limit(
+                "openwire-retained-bytes",
+                RETAINED_BYTES_MAX,
+            ));
+        }
+        Ok(RetainAction::Keep(Box::new(record)))
+    }
+
+    /// Applies the action of a message that is being sent. It is not retained if the memory limit
+    /// was reached since the check.
+    pub fn apply(&mut self, topic: &str, retain: &RetainAction) {
+        let record = match retain {
+            RetainAction::Nothing => return,
+            RetainAction::Keep(record) => Some(record).filter(|new| self.has_room(topic, new)),
+            RetainAction::Clear => None,
+        };
+        if let Some(before) = self.records.remove(topic) {
+            self.shares.release(&before.sender, before.bytes.len());
+        }
+        if let Some(record) = record {
+            self.shares.take(&record.sender, record.bytes.len());
+            self.records.insert(topic.into(), (**record).clone());
+        }
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(RETAINED_BYTES_MAX)
+    }
+
+    pub fn drop_sent_by(&mut self, user: &str) {
+        self.records.retain(|_, record| *record.sender != *user);
+        self.shares.release(user, self.shares.held_by(user));
+    }
+
+    /// Whether the record fits its sender's share, in place of the topic's present one.
+    fn has_room(&self, topic: &str, record: &RetainedRecord) -> bool {
+        let before = self.records.get(topic);
+        let own = before.filter(|before| before.sender == record.sender);
+        let freed = own.map_or(0, |own| own.bytes.len());
+        let added = record.bytes.len().saturating_sub(freed);
+        self.shares
+            .has_room(&record.sender, added, RETAINED_BYTES_MAX)
+    }
+}
+
+/// Whether the sender wants a message to be retained.
+pub(crate) fn is_marked(message: &Message<'_>, place: &DestinationName) -> bool {
+    marked(message, place).is_some()
+}
+
+/// The properties of a message to be retained; `None` for other messages.
+fn marked(
+    message: &Message<'_>,
+    place: &DestinationName,
+) -> Option<Vec<(openwire::JavaString, OpenwireValue)>> {
+    let bytes = message.marshalled_properties.as_deref()?;
+    // Search the raw bytes first: most messages do not contain the name, and need no decoding.
+    let names = |bytes: &[u8]| bytes == RETAIN.as_bytes();
+    if !place.kind.is_topic() || !bytes.windows(RETAIN.len()).any(names) {
+        return None;
+    }
+    let properties = decode_map(bytes, PrimitiveLimits::default()).ok()?;
+    let (_, value) = properties.iter().find(|(name, _)| *name == *RETAIN)?;
+    let is_true = match value {
+        OpenwireValue::Bool(value) => *value,
+        OpenwireValue::String(text) => text.to_str().eq_ignore_ascii_case("true"),
+        _ => false,
+    };
+    is_true.then_some(properties)
+}
+
+impl OpenwireConnection {
+    /// Sends the retained and the buffered messages of its topics to a new retroactive consumer.
+    pub fn recover(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
+        let Some(consumer) = self.consumers.get(key).filter(|it| !it.info.browser) else {
+            return;
+        };
+        let shared = &mut *scope.shared;
+        let last_missed = consumer
+            .attachments
+            .iter()
+            .find_map(|part| shared.recovery_buffers.take_last_missed(part.queue));
+        if shared.retained.records.is_empty() && last_missed.is_none() {
+            return;
+        }
+        let policies = &shared.settings.activemq.policies;
+        if !consumer.info.retroactive && !policies.all().any(|it| it.is_retroactive) {
+            return;
+        }
+        let places = consumer.info.destination.as_ref();
+        let places = places.and_then(|to| split_composite(to).ok());
+        let places = places.iter().flat_map(|(places, _)| places);
+        let places = places.filter(|place| place.kind.is_topic());
+        let patterns: Vec<_> = places
+            .map(|place| Pattern::new(pattern(&place.name)))
+            .collect();
+        let is_wanted = |topic: &str| {
+            patterns.iter().any(|pattern| pattern.matches(topic))
+                && (consumer.info.retroactive
+                    || policies.named(DestinationKind::Topic, topic).is_retroactive)
+        };
+        let (exhaustions, namespace) =
+            (scope.cx.topology.exhaustions(), scope.cx.names.namespace());
+        let is_selected = |topic: &str, record: &[u8]| {
+            consumer.filter.as_deref().is_none_or(|filter: &Predicate| {
+                let matches = filter.try_matches(&OpenwireView::new(record));
+                matches.unwrap_or_else(|OutOfSteps| {
+                    exhaustions.note(MatcherKind::Consumer, namespace, topic, "");
+                    false
+                })
+            })
+        };
+        let subscribed = consumer.info.destination.as_ref();
+        let is_readable =
+            |topic: &str| subscribed.is_some_and(|it| self.may_receive(it, topic, scope.cx));
+        let retained = shared.retained.records.iter();
+        let retained = retained.filter(|(topic, _)| is_wanted(topic));
+        let retained = retained.map(|(topic, record)| (&**topic, &*record.bytes));
+        let buffers = &shared.recovery_buffers;
+        let buffered =
+            last_missed.map(|last| buffers.missed(last, policies, scope.cx.now, is_wanted));
+        let found: Vec<_> = retained
+            .chain(buffered.into_iter().flatten())
+            .filter(|(topic, record)| is_selected(topic, record) && is_readable(topic))
+            .map(|(topic, record)| (Destination::topic(topic), record.to_vec()))
+            .collect();
+        for (destination, record) in found {
+            self.send_retained(key, &destination, &record, scope);
+        }
+    }
+
+    fn send_retained(
+        &mut self,
+        key: ConsumerKey,
+        destination: &Destination,
+        record: &[u8],
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let sequence = scope.shared.sequence.next();
+        let Some(consumer) = self.consumers.get_mut(key) else {
+            return;
+        };
+        let stamp = Stamp {
+            redelivery_counter: 0,
+            broker_sequence_id: Some(sequence),
+            arrival: None,
+            broker_in_time: None,
+            broker_out_time: Some(scope.cx.now.0.cast_signed()),
+            group_first_for_consumer: None,
+        };
+        let name = CanonicalMessageRef::parse(record)
+            .ok()
+            .and_then(|message| message.message_id);
+        if self.stomp.is_some() {
+            let id = name.map_or_else(DispatchedId::default, |id| DispatchedId::of(id, None));
+            consumer.add_dispatched(Dispatched::settled(id, sequence));
+            return self.send_stomp_record(key, record, &stamp, scope);
+        }
+        let out = scope.cx.connections.out(self.session);
+        if self
+            .codec
+            .encoder
+            .encode_record(&consumer.id, destination, record, &stamp, out)
+            .is_ok()
+        {
+            consumer.add_dispatched(Dispatched::settled(
+                name.map_or_else(DispatchedId::default, |id| DispatchedId::of(id, None)),
+                sequence,
+            ));
+            self.keep_alive.count_output(scope.cx.now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_leaves_room_for_the_messages_of_others() {
+        let mut retained = RetainedMessages::default();
+        let mut keep = |topic: &str, sender: &str, size: usize| {
+            let (bytes, sender) = (vec![0; size].into(), sender.into());
+            let record = RetainedRecord { bytes, sender };
+            retained.apply(topic, &RetainAction::Keep(Box::new(record)));
+            retained.records.contains_key(topic)
+        };
+        assert!(keep("a", "ann", RETAINED_BYTES_MAX) && !keep("b", "ann", 1));
+        assert!(keep("c", "bob", 1000));
+        assert!(keep("a", "ann", RETAINED_BYTES_MAX), "it replaces her own");
+        assert!(keep("a", "bob", 1) && keep("b", "ann", 1));
+    }
+}

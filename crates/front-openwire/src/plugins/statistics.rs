@@ -1,0 +1,439 @@
+//! ActiveMQ's statistics plugin: a message to `ActiveMQ.Statistics.…` with a reply destination is not stored, but
+//! answered with map messages. A user learns only of destinations that it may read.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use broker::counters::QueueCounters;
+use broker::id::QueueId;
+use declarations::activemq::destination::{DestinationName, single};
+use declarations::activemq::error::OpenwireError;
+use declarations::activemq::names::{LISTENER, SubscriptionQueue, TOPICS};
+use declarations::activemq::wildcard;
+use gateway::access::Action;
+use gateway::frontend::Context;
+use gateway::guard::SessionCommand;
+use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap, encode_map};
+use openwire::{DestinationKind, JavaString, MESSAGE_WINDOW_BYTES, Message, MessageKind};
+
+use super::enqueue_times::WaitedTimes;
+use crate::advisory::announced;
+use crate::connection::input::CommandProgress;
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumer::OpenwireConsumer;
+use crate::consume::selection::is_followed;
+use crate::limits::{STATISTICS_QUEUES_MAX, STATISTICS_REPLIES_MAX};
+use crate::policy::system_usage::SystemStore;
+use crate::wire::token::OpenwireToken;
+
+const BROKER: &str = "ActiveMQ.Statistics.Broker";
+const DESTINATION: &str = "ActiveMQ.Statistics.Destination";
+const SUBSCRIPTION: &str = "ActiveMQ.Statistics.Subscription";
+/// As a property or in the name, it asks for an empty reply after the others.
+const END_OF_LIST: &str = "ActiveMQ.Statistics.Destination.List.End.With.Null";
+const REFUSED_PROPERTIES: [&str; 2] = [
+    "ActiveMQ.Statistics.Broker.Reset",
+    "ActiveMQ.Statistics.Destination.Include.First.Message.Timestamp",
+];
+
+/// The body of a reply.
+#[derive(Default)]
+struct StatisticsReply(Vec<(JavaString, OpenwireValue)>);
+
+/// The sums over some queues.
+#[derive(Default)]
+struct QueueSums {
+    counters: QueueCounters,
+    messages: u64,
+    unsettled: u64,
+    consumers: u64,
+}
+
+impl QueueSums {
+    fn of(queues: impl IntoIterator<Item = QueueId>, cx: &Context<'_>) -> QueueSums {
+        let mut sums = QueueSums::default();
+        for report in queues.into_iter().filter_map(cx.queue_report) {
+            sums.counters.add(&report.counters);
+            sums.messages += report.status.messages();
+            sums.unsettled += report.status.unsettled;
+            sums.consumers += u64::from(report.status.consumers);
+        }
+        sums
+    }
+}
+
+impl StatisticsReply {
+    fn new(scope: &OpenwireScope<'_, '_>) -> StatisticsReply {
+        let mut reply = StatisticsReply::default();
+        reply.text("brokerName", &scope.shared.settings.broker_name);
+        reply.text("brokerId", &scope.shared.settings.broker_id);
+        reply
+    }
+
+    fn put(&mut self, key: &str, value: OpenwireValue) {
+        self.0.push((key.into(), value));
+    }
+
+    fn text(&mut self, key: &str, text: &str) {
+        self.put(key, OpenwireValue::String(text.into()));
+    }
+
+    fn long(&mut self, key: &str, number: u64) {
+        self.put(key, OpenwireValue::Long(number.cast_signed()));
+    }
+
+    /// What the replies for the broker and for a destination have in common.
+    fn add_counts(&mut self, sums: &QueueSums, enqueued: u64, producers: u64) {
+        let QueueCounters { stored, .. } = sums.counters;
+        let mean_bytes = stored.bytes.checked_div(stored.messages);
+        let mean_size = mean_bytes.map_or(0, |bytes| bytes + MESSAGE_WINDOW_BYTES as u64);
+        for (key, number) in [
+            ("size", sums.messages),
+            ("enqueueCount", enqueued),
+            ("dequeueCount", sums.counters.dequeued()),
+            ("dispatchCount", sums.counters.deliveries.delivered),
+            ("expiredCount", sums.counters.expired),
+            ("inflightCount", sums.unsettled),
+            ("averageMessageSize", mean_size),
+            ("consumerCount", sums.consumers),
+            ("producerCount", producers),
+        ] {
+            self.long(key, number);
+        }
+        // ActiveMQ never counts these either. A Java client fails when it reads a number that is absent.
+        self.long("messagesCached", 0);
+    }
+
+    fn add_enqueue_times(&mut self, times: WaitedTimes) {
+        for (key, ms) in [
+            ("averageEnqueueTime", times.mean_ms()),
+            ("maxEnqueueTime", times.max_ms as f64),
+            ("minEnqueueTime", times.min_ms as f64),
+        ] {
+            self.put(key, OpenwireValue::Double(ms));
+        }
+    }
+
+    /// `limit` is 0 if there is none.
+    fn add_usage(&mut self, part: &str, used: u64, limit: u64) {
+        let percent = (u128::from(used) * 100).checked_div(limit.into());
+        let percent = i32::try_from(percent.unwrap_or(0)).unwrap_or(i32::MAX);
+        self.long(&format!("{part}Usage"), used);
+        self.long(&format!("{part}Limit"), limit);
+        self.put(&format!("{part}PercentUsage"), OpenwireValue::Int(percent));
+    }
+}
+
+impl OpenwireConnection {
+    /// `None` if the message is no request for statistics.
+    pub fn answer_statistics(
+        &mut self,
+        request: &Message<'_>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<Option<CommandProgress>, OpenwireError> {
+        let (Some(destination), Some(_)) = (&request.destination, &request.reply_to) else {
+            return Ok(None);
+        };
+        let name = destination.physical_name.as_str().unwrap_or_default();
+        let subjects = [BROKER, DESTINATION, SUBSCRIPTION];
+        if !subjects.iter().any(|subject| name.starts_with(subject)) {
+            return Ok(None);
+        }
+        let place = single(destination)?;
+        self.check_send(&place, scope.cx)?;
+        if let Some(refused) = REFUSED_PROPERTIES.iter().find(|it| has(request, it)) {
+            return Err(OpenwireError::jms(format!("{refused} is not supported")));
+        }
+        // A request in a transaction has not waited for the end of the alarm.
+        if scope.shared.alarms.any() && request.transaction_id.is_some() {
+            let text = "Statistics cannot be sent during an alarm";
+            return Err(OpenwireError::new(
+                openwire::ExceptionClass::ResourceAllocation,
+                text,
+            ));
+        }
+        // The counts must include what this connection has sent before.
+        // The key has no command id, because a STOMP frame gets a new one at each attempt.
+        if self.waiting.must_synchronize((i64::MIN, 0)) {
+            let token = self.barrier(OpenwireToken::Retry, 0);
+            scope
+                .cx
+                .commands
+                .push(self.session, SessionCommand::Barrier { token });
+            return Ok(Some(CommandProgress::Retry));
+        }
+        for reply in self.statistics(&place, request, scope)? {
+            // Only the first reply can wait, for its queue.
+            let mut reply = reply_message(request, &reply, scope);
+            if self.send_message(&mut reply, scope)? == CommandProgress::Retry {
+                return Ok(Some(CommandProgress::Retry));
+            }
+        }
+        self.waiting.synchronized();
+        self.respond(request.base, scope);
+        self.acknowledge_window(request, scope);
+        Ok(Some(CommandProgress::Done))
+    }
+
+    fn statistics(
+        &self,
+        place: &DestinationName,
+        request: &Message<'_>,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> Result<Vec<StatisticsReply>, OpenwireError> {
+        let Some(query) = place.name.strip_prefix(DESTINATION) else {
+            return match place.name.starts_with(BROKER) {
+                true => Ok(vec![self.broker_statistics(scope)?]),
+                false => self.subscription_statistics(scope),
+            };
+        };
+        let query = query.strip_prefix('.').unwrap_or(query);
+        let wanted = DestinationName::new(place.kind, &query.replace(END_OF_LIST, ""));
+        let places = matching_destinations(&wanted, scope)?.into_iter();
+        let places = within_limit(places.filter(|place| self.may_read(place, scope.cx)))?;
+        let (mut replies, mut visited) = (Vec::new(), 0);
+        for place in &places {
+            let queues = queues_of(place, scope.cx);
+            visited += queues.len();
+            check_queue_count(visited)?;
+            replies.push(destination_statistics(place, queues, scope));
+        }
+        if query.contains(END_OF_LIST) || has(request, END_OF_LIST) {
+            replies.push(StatisticsReply::default());
+        }
+        Ok(replies)
+    }
+
+    fn may_read(&self, place: &DestinationName, cx: &Context<'_>) -> bool {
+        let rights = self.client.rights();
+        rights.permits_jms(Action::Read, &place.object(), cx)
+    }
+
+    fn broker_statistics(
+        &self,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> Result<StatisticsReply, OpenwireError> {
+        check_queue_count(scope.cx.topology.queue_count())?;
+        let sums = QueueSums::of(scope.cx.names.queues().map(|queue| queue.id), scope.cx);
+        let connections = scope.others.iter().chain([self]);
+        let producers = connections.map(|it| it.sessions.producers().count() as u64);
+        let mut reply = StatisticsReply::new(scope);
+        reply.add_counts(&sums, sums.counters.stored.messages, producers.sum());
+        reply.add_enqueue_times(scope.shared.enqueue_times.total);
+        let memory = scope.shared.memory;
+        reply.add_usage(
+            "memory",
+            memory.resident_bytes,
+            memory.bytes_max.unwrap_or(0),
+        );
+        let (total, free) =
+            (scope.shared.disk).map_or((0, 0), |it| (it.total_bytes, it.free_bytes));
+        for (part, store) in ["store", "temp"].into_iter().zip(SystemStore::ALL) {
+            // Without a limit, stored and spilled messages share one disk.
+            let own = scope.shared.system_usage.report(store);
+            let disk = (total.saturating_sub(free), total);
+            let (used, total) = own.map_or(disk, |it| (it.used, it.limit));
+            reply.add_usage(part, used, total);
+        }
+        let url = scope.shared.settings.url_for(self.client.peer());
+        reply.text("openwire", &url);
+        for key in ["stomp", "ssl", "stomp+ssl", "vm", "dataDirectory"] {
+            reply.text(key, "");
+        }
+        Ok(reply)
+    }
+
+    fn subscription_statistics(
+        &self,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> Result<Vec<StatisticsReply>, OpenwireError> {
+        let is_shown = |consumer: &OpenwireConsumer| {
+            let places = announced(consumer.info.destination.as_ref());
+            let is_open =
+                |it: &DestinationName| !it.kind.is_temporary() && self.may_read(it, scope.cx);
+            consumer.opening.is_none() && !places.is_empty() && places.iter().all(is_open)
+        };
+        let connections = scope.others.iter().chain([self]);
+        let consumers =
+            connections.flat_map(|owner| owner.consumers.iter().map(move |it| (owner, it)));
+        let consumers = within_limit(consumers.filter(|(_, consumer)| is_shown(consumer)))?;
+        let replies = consumers.into_iter();
+        Ok(replies
+            .map(|(owner, consumer)| consumer_statistics(owner, consumer, scope))
+            .collect())
+    }
+}
+
+fn has(request: &Message<'_>, property: &str) -> bool {
+    let bytes = request.marshalled_properties.as_deref();
+    let map = bytes.and_then(|bytes| PrimitiveMap::parse(bytes, PrimitiveLimits::default()).ok());
+    map.is_some_and(|map| matches!(map.lookup(property), Ok(Some(_))))
+}
+
+fn check_queue_count(count: usize) -> Result<(), OpenwireError> {
+    match count > STATISTICS_QUEUES_MAX {
+        true => Err(OpenwireError::limit(
+            "statistics-queues",
+            STATISTICS_QUEUES_MAX,
+        )),
+        false => Ok(()),
+    }
+}
+
+fn within_limit<T>(subjects: impl Iterator<Item = T>) -> Result<Vec<T>, OpenwireError> {
+    let subjects: Vec<T> = subjects.take(STATISTICS_REPLIES_MAX + 1).collect();
+    match subjects.len() > STATISTICS_REPLIES_MAX {
+        true => Err(OpenwireError::limit(
+            "statistics-replies",
+            STATISTICS_REPLIES_MAX,
+        )),
+        false => Ok(subjects),
+    }
+}
+
+/// The existing destinations that a name or pattern means.
+fn matching_destinations(
+    wanted: &DestinationName,
+    scope: &OpenwireScope<'_, '_>,
+) -> Result<Vec<DestinationName>, OpenwireError> {
+    let names = scope.cx.names;
+    if !wanted.kind.is_topic() && !wanted.is_wildcard() {
+        let queue = names.queue(&wanted.name);
+        return Ok(queue.map(|_| wanted.clone()).into_iter().collect());
+    }
+    check_queue_count(scope.cx.topology.queue_count())?;
+    let place = |name: &str| {
+        wildcard::matches(&wanted.name, name).then(|| DestinationName::new(wanted.kind, name))
+    };
+    Ok(if wanted.kind.is_topic() {
+        let topics = scope.shared.topics.all(names);
+        topics.iter().filter_map(|name| place(name)).collect()
+    } else {
+        let queues = names.queues().filter(|queue| is_followed(&queue.spec));
+        queues.filter_map(|queue| place(&queue.spec.name)).collect()
+    })
+}
+
+/// The queue itself, or those of a topic's subscribers.
+fn queues_of(place: &DestinationName, cx: &Context<'_>) -> BTreeSet<QueueId> {
+    if place.kind != DestinationKind::Topic {
+        return cx.names.queue(&place.name).iter().map(|it| it.id).collect();
+    }
+    let topics = cx.names.address(TOPICS).into_iter();
+    let bound = topics.flat_map(|topics| cx.topology.queues_bound(topics, &place.name));
+    let bound = bound.filter_map(|id| cx.topology.queue_by_id(id));
+    let subscriptions = bound.filter(|it| SubscriptionQueue::of(&it.spec.name).is_some());
+    subscriptions.map(|queue| queue.id).collect()
+}
+
+/// What counts for the memory limit of a destination, and that limit. Without one, the memory that its queues need
+/// in the server, and the server's limit.
+fn memory_of(
+    place: &DestinationName,
+    queues: &BTreeSet<QueueId>,
+    scope: &OpenwireScope<'_, '_>,
+) -> (u64, u64) {
+    let cx = &*scope.cx;
+    let policy = scope.shared.settings.activemq.policies.of(place);
+    let Some(limit) = policy.memory_limit(place.kind) else {
+        let sizes = queues.iter().copied().filter_map(cx.queue_sizes);
+        let used = sizes.map(|sizes| sizes.memory_bytes).sum();
+        return (used, scope.shared.memory.bytes_max.unwrap_or(0));
+    };
+    let counted = |id: &QueueId| {
+        let name = &cx.topology.queue_by_id(*id)?.spec.name;
+        if place.kind.is_topic() && !name.starts_with(LISTENER) {
+            return None;
+        }
+        let messages = (cx.queue_report)(*id)?.status.messages();
+        Some(messages * MESSAGE_WINDOW_BYTES as u64 + (cx.queue_sizes)(*id)?.body_bytes)
+    };
+    (queues.iter().filter_map(counted).max().unwrap_or(0), limit)
+}
+
+fn destination_statistics(
+    place: &DestinationName,
+    queues: BTreeSet<QueueId>,
+    scope: &OpenwireScope<'_, '_>,
+) -> StatisticsReply {
+    let sums = QueueSums::of(queues.iter().copied(), scope.cx);
+    let enqueued = match place.kind.is_topic() {
+        true => scope.shared.topics.published(&place.name),
+        false => sums.counters.stored.messages,
+    };
+    let producers = u64::try_from(scope.shared.producers.of(place)).unwrap_or(0);
+    let mut reply = StatisticsReply::new(scope);
+    reply.text("destinationName", &place.qualified());
+    reply.add_counts(&sums, enqueued, producers);
+    let (used, limit) = memory_of(place, &queues, scope);
+    reply.add_usage("memory", used, limit);
+    reply.add_enqueue_times(scope.shared.enqueue_times.of(queues));
+    reply
+}
+
+fn consumer_statistics(
+    owner: &OpenwireConnection,
+    consumer: &OpenwireConsumer,
+    scope: &OpenwireScope<'_, '_>,
+) -> StatisticsReply {
+    use OpenwireValue::{Bool, Int, Long, Null};
+    let text = |text: Option<&JavaString>| text.cloned().map_or(Null, OpenwireValue::String);
+    let (info, counters) = (&consumer.info, &consumer.counters);
+    let destination = info.destination.as_ref().map(|it| &it.physical_name);
+    let (prefetch, unsettled) = (consumer.window.prefetch(), consumer.dispatched.len());
+    let mut reply = StatisticsReply::new(scope);
+    for (key, value) in [
+        ("destinationName", text(destination)),
+        ("clientId", text(owner.client.client_id())),
+        ("connectionId", text(Some(&consumer.id.connection_id))),
+        ("sessionId", Long(consumer.id.session_id)),
+        ("selector", text(info.selector.as_ref())),
+        ("enqueueCounter", Long(counters.delivered.cast_signed())),
+        ("dequeueCounter", Long(counters.acknowledged.cast_signed())),
+        ("dispatchedCounter", Long(counters.delivered.cast_signed())),
+        ("dispatchedQueueSize", Long(unsettled.into())),
+        ("prefetchSize", Int(prefetch.cast_signed())),
+        (
+            "maximumPendingMessageLimit",
+            Int(info.maximum_pending_message_limit),
+        ),
+        ("exclusive", Bool(info.exclusive)),
+        ("retroactive", Bool(info.retroactive)),
+        ("slowConsumer", Bool(prefetch > 0 && consumer.room() == 0)),
+    ] {
+        reply.put(key, value);
+    }
+    reply
+}
+
+fn reply_message(
+    request: &Message<'_>,
+    reply: &StatisticsReply,
+    scope: &mut OpenwireScope<'_, '_>,
+) -> Message<'static> {
+    let now = scope
+        .cx
+        .now
+        .0
+        .saturating_sub(scope.cx.ahead_ms)
+        .cast_signed();
+    let mut id = scope.shared.watchers.next_message_id(0);
+    // The numbers begin again with each lead, and a client that has failed over drops ids that it knows.
+    if let Some(producer) = &mut id.producer_id {
+        producer.session_id = now;
+    }
+    let mut body = Vec::new();
+    encode_map(&reply.0, &mut body);
+    Message {
+        kind: MessageKind::Map,
+        producer_id: id.producer_id.clone(),
+        message_id: Some(id),
+        destination: request.reply_to.clone(),
+        correlation_id: request.correlation_id.clone(),
+        message_type: Some("Advisory".into()),
+        priority: 4,
+        timestamp: now,
+        content: Some(Cow::Owned(body)),
+        ..Message::default()
+    }
+}

@@ -1,0 +1,10 @@
+//! Producers, and the way of a message from a client to the broker.
+
+pub(crate) mod blocked_sends;
+mod claims;
+mod composite;
+mod composite_routes;
+mod flow_control;
+mod open;
+pub(crate) mod send;
+pub(crate) mod sessions;

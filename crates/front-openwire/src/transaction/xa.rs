@@ -1,0 +1,518 @@
+//! The steps of XA transactions.
+//!
+//! | step | effect |
+//! |---|---|
+//! | BEGIN | starts, joins or resumes an [active branch](super::xa_branches) |
+//! | END | none; its response shows that all earlier work has arrived |
+//! | PREPARE | gives the work of all connections to the broker, which logs and hides it |
+//! | COMMIT_ONE_PHASE | stores that work like a local transaction |
+//! | COMMIT_TWO_PHASE, ROLLBACK, FORGET | the broker decides the prepared branch |
+//! | RECOVER | the broker lists the prepared branches |
+//!
+//! The guard says which branches of other users a client may use and see. All others are unknown to it.
+//!
+//! Acknowledged messages stay in the list of their consumer until the decision. The broker tells each
+//! connection the outcome, whoever has decided.
+//!
+//! After a failover, a client repeats all steps of its undecided branches, without the acknowledgements:
+//! see [`super::xa_replay`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use broker::command_batch::{BranchCommand, BranchDecider, BranchPreparation};
+use broker::event::BranchReport;
+use broker::id::{Position, QueueId, Token};
+use broker::refusal::Refusal;
+use broker::shard_state::TransactionDecision;
+use declarations::activemq::error::{OpenwireError, XaErrorCode};
+use gateway::guard::Exception;
+use openwire::{
+    AnyStructure, BaseCommand, DataArrayResponse, IntegerResponse, OpenwireCommand,
+    OpenwireIdentity, TransactionId, TransactionStep, XaTransactionId,
+};
+
+use super::transactions::{OpenwireTransaction, not_started};
+use super::xa_acks::{BranchAcks, DetachedDeliveries};
+use super::xa_branches::EndedBranch;
+use super::xid::{branch_name, fingerprint, xid_of};
+use crate::connection::input::CommandProgress;
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumer::ConsumerKey;
+use crate::destination::retained_messages::RetainAction;
+use crate::limits::TRANSACTION_BYTES_MAX;
+use crate::produce::send::PreparedMessage;
+use crate::wire::token::OpenwireToken;
+
+/// What a connection has asked the broker, by the number of the token.
+#[derive(Default)]
+pub(crate) struct XaRequests {
+    pending: BTreeMap<u64, XaRequest>,
+    last: u64,
+    /// Of all [`XaPart`]s.
+    shown_bytes: usize,
+}
+
+enum XaRequest {
+    Prepare {
+        base: BaseCommand,
+        sends: u64,
+        /// The answer if the branch is only asked for, and the broker does not know it.
+        unknown: Option<Result<i32, OpenwireError>>,
+    },
+    CommitOnePhase {
+        base: BaseCommand,
+        sends: u64,
+    },
+    Decide {
+        base: BaseCommand,
+        decision: TransactionDecision,
+        /// The answer if the branch is not prepared.
+        unknown: Result<(), OpenwireError>,
+        /// An active branch with the same Xid, which ends with the prepared one.
+        repeated: Option<(TransactionId, Arc<str>)>,
+    },
+    Recover(BaseCommand),
+    Outcome(XaPart),
+}
+
+/// What a connection must do when a branch is decided.
+#[derive(Default)]
+struct XaPart {
+    acknowledged: Vec<(ConsumerKey, i64)>,
+    detached: DetachedDeliveries,
+    /// See [`is_shown_later`].
+    shown: Vec<PreparedMessage>,
+    shown_bytes: usize,
+}
+
+impl XaRequests {
+    /// That of the request that is added next.
+    fn next_token(&self) -> Token {
+        OpenwireToken::Branch.token(self.last + 1)
+    }
+
+    fn add(&mut self, request: XaRequest) -> Token {
+        self.last += 1;
+        self.pending.insert(self.last, request);
+        OpenwireToken::Branch.token(self.last)
+    }
+}
+
+/// Whether [`OpenwireConnection::show_sent`] needs a prepared message at the commit.
+fn is_shown_later(send: &PreparedMessage, scope: &OpenwireScope<'_, '_>) -> bool {
+    send.retain != RetainAction::Nothing || scope.shared.policy_steps.publishing
+}
+
+fn rolled_back(id: &TransactionId) -> OpenwireError {
+    let text = format!("Transaction '{id}' has been rolled back");
+    OpenwireError::xa(XaErrorCode::RolledBack, text)
+}
+
+/// The broker has refused the work of a branch.
+fn refused(refusal: &Refusal) -> OpenwireError {
+    match refusal == &Refusal::AlreadyPrepared {
+        true => OpenwireError::xa(XaErrorCode::Protocol, refusal.to_string()),
+        false => {
+            let text = format!("Transaction rolled back: {refusal}");
+            OpenwireError::xa(XaErrorCode::RolledBackOther, text)
+        }
+    }
+}
+
+impl OpenwireConnection {
+    pub fn transact_xa(
+        &mut self,
+        base: BaseCommand,
+        step: TransactionStep,
+        xid: &XaTransactionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<CommandProgress, OpenwireError> {
+        let name = branch_name(xid)?;
+        let id = &TransactionId::Xa(xid.clone());
+        let is_active = self.is_branch_active(&name, scope);
+        let stores = matches!(
+            step,
+            TransactionStep::Prepare | TransactionStep::CommitOnePhase
+        );
+        if stores && let Some(queue) = self.missing_queue_of_branch(id, &name, scope) {
+            self.create_queue(&queue, scope)?;
+            return Ok(CommandProgress::Retry);
+        }
+        // A client does not wait for the answer to BEGIN, so END must fail, too.
+        if !is_active && matches!(step, TransactionStep::Begin | TransactionStep::End) {
+            self.check_xid_is_free(id, &name, scope)?;
+        }
+        match step {
+            TransactionStep::Begin => {
+                self.join_branch(id, name, scope)?;
+                self.respond(base, scope);
+            }
+            TransactionStep::End => self.respond(base, scope),
+            TransactionStep::Prepare => self.prepare_branch(base, id, name, scope),
+            TransactionStep::CommitOnePhase if is_active => {
+                self.commit_in_one_phase(base, id, &name, scope)?;
+            }
+            TransactionStep::CommitOnePhase | TransactionStep::CommitTwoPhase => {
+                // A prepared branch is active again if a client has repeated its part after a failover.
+                let unknown = match is_active {
+                    true => OpenwireError::xa(
+                        XaErrorCode::Protocol,
+                        "Cannot do 2 phase commit if the transaction has not been prepared",
+                    ),
+                    false => not_started(id),
+                };
+                let repeated = is_active.then(|| (id.clone(), Arc::clone(&name)));
+                let request = XaRequest::Decide {
+                    base,
+                    decision: TransactionDecision::Commit,
+                    unknown: Err(unknown),
+                    repeated,
+                };
+                self.decide(name, TransactionDecision::Commit, request, scope)?;
+            }
+            TransactionStep::Rollback | TransactionStep::Forget => {
+                let ended = self.end_branch(id, &name, scope);
+                // A replayed rollback may have arrived before.
+                let is_known = ended.is_some() || self.replay.is_some();
+                if let Some(ended) = ended {
+                    ended.roll_back(scope.cx);
+                }
+                let request = XaRequest::Decide {
+                    base,
+                    decision: TransactionDecision::Abort,
+                    unknown: is_known.then_some(()).ok_or_else(|| not_started(id)),
+                    repeated: None,
+                };
+                self.decide(name, TransactionDecision::Abort, request, scope)?;
+            }
+            TransactionStep::Recover => self.recover_branches(base, scope)?,
+        }
+        Ok(CommandProgress::Done)
+    }
+
+    /// The answer can be large, so the next command waits for it.
+    pub fn recover_branches(
+        &mut self,
+        base: BaseCommand,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        let list = BranchCommand::List {
+            token: self.xa.next_token(),
+        };
+        self.ask_about_branches(list, XaRequest::Recover(base), scope)?;
+        self.waiting.add_barrier();
+        Ok(())
+    }
+
+    fn decide(
+        &mut self,
+        name: Arc<str>,
+        decision: TransactionDecision,
+        request: XaRequest,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        let decide = BranchCommand::Decide {
+            token: self.xa.next_token(),
+            name,
+            by: BranchDecider::Owner(self.client.user_name().cloned().unwrap_or_default()),
+            decision,
+        };
+        self.ask_about_branches(decide, request, scope)
+    }
+
+    /// The command must have the next token.
+    fn ask_about_branches(
+        &mut self,
+        command: BranchCommand,
+        request: XaRequest,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        let command = self.client.rights().permit(command.into(), scope.cx)?;
+        self.xa.add(request);
+        scope.cx.commands.push(self.session, command);
+        Ok(())
+    }
+
+    fn prepare_branch(
+        &mut self,
+        base: BaseCommand,
+        id: &TransactionId,
+        name: Arc<str>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let own = self.transactions.get(id).ok();
+        let last_send = own.map_or(0, OpenwireTransaction::last_sequence);
+        let work = match self.end_branch(id, &name, scope) {
+            None => Err(Err(OpenwireError::illegal_state(format!(
+                "Cannot prepare a transaction that had not been started or previously returned \
+                 XA_RDONLY: {id}"
+            )))),
+            Some(ended) if ended.is_rollback_only => {
+                ended.roll_back(scope.cx);
+                Err(Err(rolled_back(id)))
+            }
+            Some(ended) if ended.is_empty() => Err(Ok(IntegerResponse::XA_RDONLY)),
+            Some(ended) => Ok(ended),
+        };
+        let info = self.client.info();
+        let fingerprint = info.fault_tolerant.then(|| {
+            let connection = self.client.connection_id().value;
+            fingerprint(&[
+                name.as_bytes(),
+                connection.as_bytes(),
+                &last_send.to_le_bytes(),
+            ])
+        });
+        let preparation = BranchPreparation {
+            name,
+            user: self.client.user_name().cloned().unwrap_or_default(),
+            fingerprint,
+            is_reconnected: info.failover_reconnect,
+            only_repeats: work.is_err(),
+        };
+        scope.cx.commands.begin_branch(self.session, preparation);
+        let (sends, unknown) = match work {
+            Ok(ended) => (self.submit_parts(ended, scope), None),
+            Err(unknown) => (0, Some(unknown)),
+        };
+        let token = self.xa.add(XaRequest::Prepare {
+            base,
+            sends,
+            unknown,
+        });
+        scope.cx.commands.commit(self.session, token);
+    }
+
+    fn commit_in_one_phase(
+        &mut self,
+        base: BaseCommand,
+        id: &TransactionId,
+        name: &str,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        let ended = self.end_branch(id, name, scope);
+        let ended = ended.ok_or_else(|| not_started(id))?;
+        if ended.is_rollback_only {
+            ended.roll_back(scope.cx);
+            return Err(rolled_back(id));
+        }
+        if ended.is_empty() {
+            self.respond(base, scope);
+            return Ok(());
+        }
+        scope.cx.commands.begin(self.session);
+        let sends = self.submit_parts(ended, scope);
+        let token = self.xa.add(XaRequest::CommitOnePhase { base, sends });
+        scope.cx.commands.commit(self.session, token);
+        Ok(())
+    }
+
+    /// Adds the work of all connections to the broker's transaction. Returns the number of sends.
+    fn submit_parts(&mut self, ended: EndedBranch, scope: &mut OpenwireScope<'_, '_>) -> u64 {
+        let (mut sends, mut acks) = (Vec::new(), Vec::new());
+        let count = ended.parts.iter().map(|(_, part)| part.send_count()).sum();
+        for (session, part) in ended.parts {
+            let (own_sends, own_acks) = part.into_branch_work();
+            sends.extend(own_sends.map(|(arrival, send)| (arrival, session, send)));
+            acks.push((session, own_acks));
+        }
+        sends.sort_unstable_by_key(|(arrival, ..)| *arrival);
+        let mut sends = sends.into_iter().peekable();
+        while let Some((_, session, first)) = sends.next() {
+            let rest = std::iter::from_fn(|| sends.next_if(|(_, of, _)| *of == session));
+            let run = std::iter::once(first).chain(rest.map(|(.., send)| send));
+            self.with_participant(session, scope, |connection, scope| {
+                connection.submit_sends(run, scope);
+            });
+        }
+        for (session, acks) in acks.into_iter().filter(|(_, acks)| acks.count() > 0) {
+            self.with_participant(session, scope, |connection, scope| {
+                connection.submit_acks(acks, scope);
+            });
+        }
+        count
+    }
+
+    fn submit_sends(
+        &mut self,
+        sends: impl Iterator<Item = PreparedMessage>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let mut part = XaPart::default();
+        for send in sends {
+            self.publish(&send, None, scope);
+            let bytes = part.shown_bytes + send.record.len();
+            // Like all retaining, it ends at a limit.
+            if scope.cx.commands.is_preparing()
+                && is_shown_later(&send, scope)
+                && self.xa.shown_bytes + bytes <= TRANSACTION_BYTES_MAX
+            {
+                part.shown_bytes = bytes;
+                part.shown.push(send);
+            }
+        }
+        if !part.shown.is_empty() {
+            self.xa.shown_bytes += part.shown_bytes;
+            self.await_outcome(part, Vec::new(), scope);
+        }
+    }
+
+    fn submit_acks(&mut self, acks: BranchAcks, scope: &mut OpenwireScope<'_, '_>) {
+        let mut deliveries: BTreeMap<QueueId, Vec<Position>> = BTreeMap::new();
+        for (_, queue, position) in &acks.detached.0 {
+            deliveries.entry(*queue).or_default().push(*position);
+        }
+        let mut part = XaPart {
+            detached: acks.detached,
+            ..XaPart::default()
+        };
+        for (key, sequences) in acks.by_consumer {
+            let Some(consumer) = self.consumers.get_mut(key) else {
+                continue;
+            };
+            for sequence in sequences {
+                // A client acknowledges a message at each end of a branch, until one is committed.
+                if !consumer.dispatched.can_commit(sequence) {
+                    continue;
+                }
+                if let Some((queue, position)) = consumer.dispatched.start_commit(sequence) {
+                    deliveries.entry(queue).or_default().push(position);
+                }
+                part.acknowledged.push((key, sequence));
+            }
+        }
+        self.await_outcome(part, deliveries.into_iter().collect(), scope);
+    }
+
+    fn await_outcome(
+        &mut self,
+        part: XaPart,
+        deliveries: Vec<(QueueId, Vec<Position>)>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let token = self.xa.add(XaRequest::Outcome(part));
+        let acknowledge = BranchCommand::Acknowledge { token, deliveries };
+        scope.cx.commands.push(
+            self.session,
+            Exception::HeldDelivery.permit(acknowledge.into()),
+        );
+    }
+
+    /// The broker has answered a request other than RECOVER.
+    pub fn branch_answered(
+        &mut self,
+        number: u64,
+        result: Result<(), Refusal>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let Some(request) = self.xa.pending.remove(&number) else {
+            return;
+        };
+        match request {
+            XaRequest::Prepare {
+                base,
+                sends,
+                unknown,
+            } => {
+                let vote = match (result, unknown) {
+                    (Ok(()), _) => {
+                        self.count_confirmed(sends, scope);
+                        Ok(IntegerResponse::XA_OK)
+                    }
+                    (Err(_), Some(unknown)) => unknown,
+                    (Err(refusal), None) => Err(refused(&refusal)),
+                };
+                match vote {
+                    Ok(vote) if base.response_required => {
+                        let response = IntegerResponse::to(base.command_id, vote);
+                        self.send(&OpenwireCommand::IntegerResponse(response), scope);
+                    }
+                    Ok(_) => {}
+                    Err(failure) => self.fail(base, &failure, scope),
+                }
+            }
+            XaRequest::CommitOnePhase { base, sends } => match result {
+                Ok(()) => {
+                    self.count_confirmed(sends, scope);
+                    self.respond(base, scope);
+                }
+                Err(refusal) => self.fail(base, &refused(&refusal), scope),
+            },
+            XaRequest::Decide {
+                base,
+                unknown,
+                repeated,
+                ..
+            } => {
+                if let Some((id, name)) = repeated.filter(|_| result.is_ok())
+                    && let Some(ended) = self.end_branch(&id, &name, scope)
+                {
+                    ended.roll_back(scope.cx);
+                }
+                match result.or(unknown) {
+                    Ok(()) => self.respond(base, scope),
+                    Err(failure) => self.fail(base, &failure, scope),
+                }
+            }
+            XaRequest::Outcome(part) => {
+                self.xa.shown_bytes -= part.shown_bytes;
+                if result.is_ok() {
+                    for sent in &part.shown {
+                        self.show_sent(sent, scope);
+                    }
+                    for (key, ..) in part.detached.0 {
+                        self.count_acknowledged(key, 1, scope);
+                    }
+                } else {
+                    part.detached.release(self.session, scope.cx);
+                }
+                self.end_acknowledged(&part.acknowledged, &result, scope);
+            }
+            XaRequest::Recover(_) => unreachable!("a list is never refused"),
+        }
+    }
+
+    /// The broker has listed the prepared branches, or has answered a decision with the branch of another user.
+    pub fn branches_listed(
+        &mut self,
+        token: Token,
+        branches: &[BranchReport],
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let (_, number) = OpenwireToken::of(token);
+        let visible = self.client.rights().visible_branches(branches, scope.cx);
+        match (self.xa.pending.get(&number), &visible[..]) {
+            (Some(&XaRequest::Recover(base)), _) => {
+                self.xa.pending.remove(&number);
+                let xids = visible.iter().filter_map(|branch| xid_of(&branch.name));
+                let ids = xids.map(|xid| OpenwireIdentity::Transaction(TransactionId::Xa(xid)));
+                let response = DataArrayResponse::to(
+                    base.command_id,
+                    ids.map(AnyStructure::Identity).collect(),
+                );
+                self.send(&OpenwireCommand::DataArrayResponse(response), scope);
+                self.barrier_removed(scope);
+            }
+            (Some(&XaRequest::Decide { base, decision, .. }), [branch]) => {
+                match self
+                    .client
+                    .rights()
+                    .permit_decision(token, branch, decision, scope.cx)
+                {
+                    Ok(decide) => scope.cx.commands.push(self.session, decide),
+                    // With XAER_NOTA, a transaction manager would forget the branch.
+                    Err(forbidden) => {
+                        self.xa.pending.remove(&number);
+                        let text = format!(
+                            "User {} is not authorized to decide another user's transaction",
+                            forbidden.user
+                        );
+                        self.fail(base, &OpenwireError::xa(XaErrorCode::Failed, text), scope);
+                    }
+                }
+            }
+            _ => self.branch_answered(number, Err(Refusal::NoTransaction), scope),
+        }
+    }
+}

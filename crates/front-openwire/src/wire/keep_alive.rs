@@ -1,0 +1,214 @@
+//! The timer of a connection: limits the handshake, sends keep-alives, closes silent connections,
+//! ends pulls that have timed out, and checks blocked sends.
+
+use broker::id::Millis;
+use gateway::frontend::CloseMode;
+use openwire::{KeepAliveInfo, Negotiated, OpenwireCommand};
+
+use super::lifecycle::OpenwirePhase;
+use crate::connection::{OpenwireConnection, OpenwireScope};
+
+/// While the connection is not read, or its peer does not read, the limit is this many times longer.
+const UNREAD_FACTOR: u64 = 4;
+/// About 35 years.
+const NEVER_MS: u64 = 1 << 40;
+
+pub(crate) struct KeepAlive {
+    timer: Option<Millis>,
+    /// Limit for a silent peer; 0 without keep-alives.
+    silence_ms_max: u64,
+    /// A keep-alive is sent after this time without output.
+    interval_ms: u64,
+    last_received: Millis,
+    last_sent: Millis,
+    /// When to close a refused connection.
+    close_at: Option<Millis>,
+}
+
+/// What to do when the timer has expired.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum KeepAliveCheck {
+    /// There are no keep-alives, or something else was sent.
+    Idle,
+    Send,
+    /// Nothing was received for this many seconds.
+    Silent {
+        seconds: u64,
+    },
+}
+
+impl KeepAlive {
+    pub fn new(now: Millis) -> KeepAlive {
+        KeepAlive {
+            timer: None,
+            silence_ms_max: 0,
+            interval_ms: 0,
+            last_received: now,
+            last_sent: now,
+            close_at: None,
+        }
+    }
+
+    pub fn timer(&self) -> Option<Millis> {
+        self.timer
+    }
+
+    /// Schedules a check of the connection at this time or earlier.
+    pub fn check_at(&mut self, at: Millis) {
+        self.timer = Some(self.timer.map_or(at, |known| known.min(at)));
+    }
+
+    /// Schedules the close of the connection.
+    pub fn close_at(&mut self, at: Millis) {
+        self.close_at = Some(at);
+        self.check_at(at);
+    }
+
+    /// The handshake is over. Starts the keep-alives, if the peers have agreed on them.
+    pub fn start(&mut self, agreed: &Negotiated, now: Millis) {
+        self.timer = None;
+        self.silence_ms_max = u64::try_from(agreed.inactivity_millis_max).unwrap_or(0);
+        self.interval_ms = (self.silence_ms_max / 3).max(1);
+        if self.silence_ms_max > 0 {
+            let delay_ms = u64::try_from(agreed.inactivity_initial_delay_millis).unwrap_or(0);
+            self.check_at(now.plus(delay_ms.max(1)));
+        }
+    }
+
+    /// The same for STOMP, where each direction has its own time, or 0 for none.
+    pub fn start_heart_beats(&mut self, interval_ms: u64, silence_ms_max: u64, now: Millis) {
+        let or_never = |ms: u64| if ms == 0 { NEVER_MS } else { ms.min(NEVER_MS) };
+        (self.interval_ms, self.silence_ms_max) = (or_never(interval_ms), or_never(silence_ms_max));
+        let first_ms = self.interval_ms.min(self.silence_ms_max);
+        self.timer = (first_ms < NEVER_MS).then(|| now.plus(first_ms));
+    }
+
+    pub fn stop(&mut self) {
+        self.timer = None;
+    }
+
+    pub fn count_input(&mut self, now: Millis) {
+        self.last_received = now;
+    }
+
+    /// The skipped time does not count as silence, nor for the handshake.
+    pub fn time_skipped(&mut self, ms: u64) {
+        self.timer = self.timer.map(|at| at.plus(ms));
+        self.last_received = self.last_received.plus(ms);
+        self.close_at = self.close_at.map(|at| at.plus(ms));
+    }
+
+    pub fn count_output(&mut self, now: Millis) {
+        self.last_sent = now;
+    }
+
+    /// The timer has expired. Returns whether the connection must be closed.
+    fn expire(&mut self, now: Millis) -> bool {
+        self.timer = None;
+        self.close_at.is_some_and(|at| at <= now)
+    }
+
+    /// Starts the timer again. `is_reading` is false if silence may not be the peer's fault.
+    fn check(&mut self, now: Millis, is_reading: bool) -> KeepAliveCheck {
+        if let Some(at) = self.close_at {
+            self.check_at(at);
+        }
+        if self.silence_ms_max == 0 {
+            return KeepAliveCheck::Idle;
+        }
+        let silence_ms_max = match is_reading {
+            true => self.silence_ms_max,
+            false => self.silence_ms_max.saturating_mul(UNREAD_FACTOR),
+        };
+        if now.since(self.last_received) > silence_ms_max {
+            let seconds = silence_ms_max / 1000;
+            return KeepAliveCheck::Silent { seconds };
+        }
+        let interval_ms = self.interval_ms;
+        let is_idle = now.since(self.last_sent) >= interval_ms;
+        if is_idle {
+            self.last_sent = now;
+        }
+        let next_silence = self.last_received.plus(silence_ms_max.saturating_add(1));
+        let next = self.last_sent.plus(interval_ms).min(next_silence);
+        self.check_at(next.max(now.plus(1)));
+        match is_idle {
+            true => KeepAliveCheck::Send,
+            false => KeepAliveCheck::Idle,
+        }
+    }
+}
+
+impl OpenwireConnection {
+    /// Must be called when the timer has expired.
+    pub fn on_timer(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+        let now = scope.cx.now;
+        let is_over = self.keep_alive.expire(now);
+        if self.lifecycle.is_closing() {
+            return;
+        }
+        if self.lifecycle.phase() == OpenwirePhase::Negotiating {
+            self.close_connection(CloseMode::Now, scope);
+            return;
+        }
+        if is_over {
+            self.close_connection(CloseMode::AfterFlush, scope);
+            return;
+        }
+        self.wake_blocked(scope);
+        self.continue_sliced_replay(scope);
+        self.expire_pulls(scope);
+        if let Some(at) = self.next_pull_end() {
+            self.keep_alive.check_at(at);
+        }
+        // Silence does not count while reading is paused; an alarm may last long.
+        let is_stomp_paused = self.stomp.as_ref().is_some_and(|it| it.is_read_paused());
+        if self.blocked_sends.is_read_paused() || is_stomp_paused {
+            self.keep_alive.count_input(now);
+        }
+        let has_unsent = scope.cx.connections.unsent(self.session) > 0;
+        let is_reading = !self.waiting.is_blocked() && !has_unsent;
+        match self.keep_alive.check(now, is_reading) {
+            KeepAliveCheck::Idle => {}
+            KeepAliveCheck::Send => {
+                let info = KeepAliveInfo::default();
+                self.send(&OpenwireCommand::KeepAliveInfo(info), scope);
+            }
+            KeepAliveCheck::Silent { seconds } => {
+                let reason = format!("nothing received for {seconds} s");
+                scope.shared.networks.note_failure(self.session, &reason);
+                scope.cx.connections.set_end_reason(self.session, &reason);
+                self.close_connection(CloseMode::Now, scope);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_peer_gets_keep_alives_until_its_limit() {
+        let mut keep_alive = KeepAlive::new(Millis(0));
+        let agreed = Negotiated {
+            inactivity_millis_max: 30_000,
+            inactivity_initial_delay_millis: 10_000,
+            ..Negotiated::CANONICAL
+        };
+        keep_alive.start(&agreed, Millis(0));
+        for (at, is_reading, expected) in [
+            (10_000, true, KeepAliveCheck::Send),
+            (20_000, true, KeepAliveCheck::Send),
+            (30_000, true, KeepAliveCheck::Send),
+            (30_001, false, KeepAliveCheck::Idle),
+            (40_000, false, KeepAliveCheck::Send),
+            (50_000, true, KeepAliveCheck::Silent { seconds: 30 }),
+        ] {
+            assert_eq!(keep_alive.timer(), Some(Millis(at)));
+            assert!(!keep_alive.expire(Millis(at)));
+            assert_eq!(keep_alive.check(Millis(at), is_reading), expected);
+        }
+        assert_eq!(keep_alive.timer(), None);
+    }
+}
