@@ -19,7 +19,7 @@ pub fn run(data: &[u8]) {
     let (mut world, session);
     if plan % 2 == 0 {
         let mut settings = openwire_client::settings();
-        settings.activemq.networks.connectors = vec![NetworkConnector {
+        settings.networks.connectors = vec![NetworkConnector {
             peers: ConnectorPeers::Listed(vec![vec![Endpoint::new(Protocol::Openwire, "b", 1)]]),
             first_delay_ms: 1_000_000,
             delay_ms_max: 1_000_000,

@@ -24,11 +24,11 @@ pub fn exchange_messages(count: u64) {
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".into(),
         cluster_clients: Default::default(),
-        activemq: Default::default(),
+        networks: Default::default(),
     };
     let mut world = ConversationWorld::new(
         Protocol::Openwire,
-        Box::new(OpenwireFrontend::new(settings)),
+        Box::new(OpenwireFrontend::new(settings, Default::default())),
     );
     // Loose encoding without cache, so that frames differ only in their numbers.
     let options = WireFormatOptions {

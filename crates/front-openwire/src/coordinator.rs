@@ -1,31 +1,21 @@
-//! State that all OpenWire connections of a node share. Names of queues and exclusive consumers are
-//! shared through the broker.
+//! State that only OpenWire and STOMP connections share. What they share with all JMS clients is in [`jms`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker::command_batch::Destination;
 use broker::counters::{ClientCounters, ProducerCounters};
 use broker::id::{Millis, SessionId};
 use broker::topology::RouteCache;
+use declarations::activemq::destination::DestinationName;
 use formats::partition::PartitionChooser;
 use gateway::frontend::{Alarms, DiskUsage, ProcessMemory};
-use openwire::WireFormatOptions;
+use jms::ConsumerKey;
+use openwire::{DestinationInfo, MessageId, ProducerId, WireFormatOptions};
 
-use crate::advisory::watchers::{UsageCounts, Watchers};
 use crate::connection::cluster_clients::ClusterClients;
-use crate::connection::registrations::OpenwireRegistrations;
-use crate::consume::consumer::{ConsumerKey, OpenwireConsumer};
-use crate::consume::consumer_shares::ConsumerShares;
 use crate::destination::retained_messages::RetainedMessages;
-use crate::destination::temporaries::TemporaryDestinations;
-use crate::destination::topics::KnownTopics;
 use crate::network::Networks;
 use crate::plugins::enqueue_times::EnqueueTimes;
-use crate::policy::PolicySteps;
-use crate::policy::housekeeping::Housekeeping;
-use crate::policy::memory_usage::MemoryUsage;
-use crate::policy::recovery_buffers::RecoveryBuffers;
-use crate::policy::system_usage::SystemUsage;
 use crate::settings::OpenwireSettings;
 use crate::transaction::xa_branches::ActiveBranches;
 
@@ -36,25 +26,17 @@ pub(crate) struct OpenwireCoordinator {
     pub settings: OpenwireSettings,
     /// The server's side of the negotiation.
     pub options: WireFormatOptions,
-    pub registrations: OpenwireRegistrations,
     pub cluster_clients: ClusterClients,
     pub branches: ActiveBranches,
-    pub temporaries: TemporaryDestinations,
-    pub topics: KnownTopics,
     pub retained: RetainedMessages,
-    pub recovery_buffers: RecoveryBuffers,
-    pub policy_steps: PolicySteps,
-    pub memory_usage: MemoryUsage,
-    pub system_usage: SystemUsage,
-    pub housekeeping: Housekeeping,
     pub networks: Networks,
-    pub watchers: Watchers,
-    /// Consumers and producers per destination, for advisories.
-    pub consumers: UsageCounts,
-    pub producers: UsageCounts,
+    /// The commands that have created temporary destinations. New watchers get them unchanged.
+    pub temporary_infos: BTreeMap<(SessionId, DestinationName), DestinationInfo>,
+    /// The producer of all advisories, and the number of its messages.
+    advisory_producer: ProducerId,
+    advisories_sent: i64,
     /// Consumers that attach to matching queues created later.
     pub followers: BTreeSet<(SessionId, ConsumerKey)>,
-    pub consumer_shares: ConsumerShares,
     pub sequence: DispatchSequence,
     pub routing: OpenwireRouting,
     /// The record of the current message; kept to reuse its memory.
@@ -79,10 +61,7 @@ pub(crate) struct OpenwireRouting {
 }
 
 impl OpenwireCoordinator {
-    pub fn new(mut settings: OpenwireSettings) -> OpenwireCoordinator {
-        if let Some(plugin) = &settings.activemq.plugins.redelivery {
-            plugin.keep_idle_queues(&mut settings.activemq.policies);
-        }
+    pub fn new(settings: OpenwireSettings) -> OpenwireCoordinator {
         let frame_bytes_max = i64::try_from(settings.frame_bytes_max).unwrap_or(i64::MAX);
         let platform = format!("Troika {}", env!("CARGO_PKG_VERSION"));
         let options = WireFormatOptions {
@@ -90,25 +69,20 @@ impl OpenwireCoordinator {
             ..WireFormatOptions::broker(&settings.provider_version, &platform, frame_bytes_max)
         };
         OpenwireCoordinator {
-            watchers: Watchers::new(&settings.broker_id),
             cluster_clients: ClusterClients::new(settings.cluster_clients),
-            recovery_buffers: RecoveryBuffers::default(),
-            policy_steps: PolicySteps::of(&settings.activemq),
-            memory_usage: MemoryUsage::default(),
-            system_usage: SystemUsage::new(settings.activemq.system_limits),
-            housekeeping: Housekeeping::new(&settings.activemq.policies),
-            networks: Networks::new(&settings.activemq.networks),
+            networks: Networks::new(&settings.networks),
+            temporary_infos: BTreeMap::new(),
+            advisory_producer: ProducerId {
+                connection_id: format!("{}:1", settings.broker_id).into(),
+                value: 0,
+                session_id: 0,
+            },
+            advisories_sent: 0,
             settings,
             options,
-            registrations: OpenwireRegistrations::default(),
             branches: ActiveBranches::default(),
-            temporaries: TemporaryDestinations::default(),
-            topics: KnownTopics::default(),
             retained: RetainedMessages::default(),
-            consumers: UsageCounts::default(),
-            producers: UsageCounts::default(),
             followers: BTreeSet::new(),
-            consumer_shares: ConsumerShares::default(),
             sequence: DispatchSequence::default(),
             routing: OpenwireRouting::default(),
             record_buffer: Vec::new(),
@@ -121,17 +95,15 @@ impl OpenwireCoordinator {
         }
     }
 
-    /// The consumer is closed: it gets no more advisories or queues.
-    pub fn forget_consumer(
-        &mut self,
-        session: SessionId,
-        key: ConsumerKey,
-        consumer: &OpenwireConsumer,
-    ) {
-        if consumer.receives_advisories {
-            self.watchers.remove(session, key);
+    /// The id of the next advisory, with its dispatch number.
+    pub fn next_advisory_id(&mut self, sequence: i64) -> MessageId {
+        self.advisories_sent += 1;
+        MessageId {
+            text_view: None,
+            producer_id: Some(self.advisory_producer.clone()),
+            producer_sequence_id: self.advisories_sent,
+            broker_sequence_id: sequence,
         }
-        self.followers.remove(&(session, key));
     }
 }
 

@@ -20,7 +20,7 @@
 //! | temporary queue, topic | volatile queue, volatile address of the session |
 //! | prefetch, DELIVERED, pull | credit |
 //! | local transaction | buffered here, one batch at commit |
-//! | destination policy | queue options, and more: see [`policy`] |
+//! | destination policy | queue options, and more: see [`jms::policy`] |
 //! | scheduled message | job of the broker, routed when it is due |
 //! | XA transaction | buffered here until it is prepared, then a branch of the broker |
 //! | advisory | created when an event occurs, never stored |
@@ -39,7 +39,6 @@
 //! Advisories ignore windows: a client that does not read them gets
 //! only those of temporary destinations, and is finally closed. A bridge gets all until it is closed.
 
-mod activemq_settings;
 mod advisory;
 mod connection;
 mod consume;
@@ -49,26 +48,20 @@ mod limits;
 mod network;
 mod operated;
 mod plugins;
-pub mod policy;
 mod produce;
-pub mod scheduler;
+mod scheduler;
 mod settings;
 mod stomp;
 mod tables;
 mod transaction;
 mod wire;
 
-pub use activemq_settings::ActivemqSettings;
 pub use connection::cluster_clients::ClusterClientOptions;
 pub use network::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
-pub use plugins::redelivery::{RedeliveryPlugin, RedeliveryPolicy};
-pub use plugins::{ActivemqPlugins, TimeStampingPlugin};
-pub use policy::system_usage::SystemLimits;
 pub use settings::OpenwireSettings;
 
 use std::collections::BTreeSet;
 
-use broker::command_batch::Command as Ask;
 use broker::counters::{ClientCounters, ProducerCounters};
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId};
@@ -76,19 +69,19 @@ use broker::topology::TopologyFact;
 use gateway::access::{Denied, User};
 use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{Alarms, Context, Frontend, Peer};
-use gateway::guard::Exception;
 use gateway::operated::OperatedFrontend;
 use gateway::serving::ServingNodes;
+use jms::{HOUSEKEEPING_SESSION, SharedJms, is_followed};
 
-use connection::connections::OpenwireConnections;
-use connection::{OpenwireConnection, OpenwireScope};
-use consume::selection;
-use coordinator::OpenwireCoordinator;
-use policy::housekeeping::HOUSEKEEPING_SESSION;
+use crate::connection::connections::OpenwireConnections;
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::coordinator::OpenwireCoordinator;
 
 /// The state of all OpenWire connections.
 pub struct OpenwireFrontend {
     shared: OpenwireCoordinator,
+    /// This front end is its host.
+    jms: SharedJms,
     connections: OpenwireConnections,
     timers: BTreeSet<(Millis, SessionId)>,
     /// Connections with windows that changed during this batch.
@@ -99,9 +92,10 @@ pub struct OpenwireFrontend {
 }
 
 impl OpenwireFrontend {
-    pub fn new(settings: OpenwireSettings) -> OpenwireFrontend {
+    pub fn new(settings: OpenwireSettings, jms: SharedJms) -> OpenwireFrontend {
         OpenwireFrontend {
             shared: OpenwireCoordinator::new(settings),
+            jms,
             connections: OpenwireConnections::default(),
             timers: BTreeSet::new(),
             touched: Vec::new(),
@@ -118,6 +112,7 @@ impl OpenwireFrontend {
         work(&mut OpenwireScope {
             cx,
             shared: &mut self.shared,
+            jms: &mut self.jms.state(),
             others: &mut self.connections,
         })
     }
@@ -125,7 +120,7 @@ impl OpenwireFrontend {
     /// Does nothing unless the session belongs to a bridge.
     fn link_ended(&mut self, session: SessionId, cx: &mut Context<'_>) {
         if let Some(line) = self.shared.networks.ended(session, cx) {
-            self.shared.housekeeping.log(line);
+            self.jms.state().log(line);
         }
     }
 
@@ -247,7 +242,10 @@ impl Frontend for OpenwireFrontend {
                 token,
                 result,
             } => {
-                for session in self.scoped(cx, |scope| scope.housekeeping_answered(token, result)) {
+                let listeners = |topic: &_| self.connections.listeners(topic);
+                let (woken, advisories) = self.jms.state().answered(token, result, listeners, cx);
+                self.scoped(cx, |scope| scope.advise_all(advisories));
+                for session in woken {
                     self.with(session, cx, OpenwireConnection::wake_blocked);
                 }
             }
@@ -312,7 +310,8 @@ impl Frontend for OpenwireFrontend {
     }
 
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
-        self.scoped(cx, |scope| scope.follow_topology(fact));
+        let advisory = self.jms.state().follow_topology(fact, cx);
+        self.scoped(cx, |scope| scope.advise_all(advisory));
         if matches!(
             fact,
             TopologyFact::ComponentParameterSet { .. }
@@ -323,10 +322,10 @@ impl Frontend for OpenwireFrontend {
         match fact {
             TopologyFact::QueueSet { id, spec } => {
                 let is_ours = spec.namespace == cx.names.namespace();
-                if !is_ours || !selection::is_followed(spec) {
+                if !is_ours || !is_followed(spec) {
                     return;
                 }
-                self.scoped(cx, |scope| scope.advise_queue_set(*id, &spec.name));
+
                 self.scoped(cx, |scope| scope.bridges_follow(*id, &spec.name));
                 for (session, key) in self.shared.followers.clone() {
                     self.with(session, cx, |connection, scope| {
@@ -337,7 +336,6 @@ impl Frontend for OpenwireFrontend {
             TopologyFact::QueueRemoved { id } => {
                 self.shared.enqueue_times.forget(*id);
                 self.shared.networks.forget_queue(*id);
-                self.scoped(cx, |scope| scope.advise_queue_removed(*id));
             }
             TopologyFact::UserSet(_) | TopologyFact::UserRemoved { .. } => {
                 if let Some((name, state)) = gateway::access::locked_out(fact) {
@@ -381,8 +379,8 @@ impl Frontend for OpenwireFrontend {
     fn tick(&mut self, cx: &mut Context<'_>) {
         self.shared.networks.tick(cx);
         self.scoped(cx, |scope| scope.sweep_networks());
-        self.scoped(cx, |scope| scope.keep_house());
-        self.shared.system_usage.tick(cx);
+        let advisories = self.jms.state().tick(cx);
+        self.scoped(cx, |scope| scope.advise_all(advisories));
         while let Some((at, session)) = self.timers.first().copied()
             && at <= cx.now
         {
@@ -394,14 +392,13 @@ impl Frontend for OpenwireFrontend {
         let timer = self.timers.first().map(|(at, _)| *at);
         timer
             .into_iter()
-            .chain(self.shared.housekeeping.deadline())
-            .chain(self.shared.system_usage.deadline())
+            .chain(self.jms.state().deadline())
             .chain(self.shared.networks.deadline())
             .min()
     }
 
     fn take_log_lines(&mut self) -> Vec<String> {
-        self.shared.housekeeping.take_log_lines()
+        self.jms.state().take_log_lines()
     }
 
     fn time_skipped(&mut self, ms: u64, cx: &mut Context<'_>) {
@@ -424,13 +421,7 @@ impl Frontend for OpenwireFrontend {
         }
         // Kept to reuse its memory.
         self.touched = touched;
-        if let Some(is_watched) = self.shared.watchers.take_removals_change() {
-            let namespace = is_watched.then(|| cx.names.namespace());
-            cx.commands.push(
-                HOUSEKEEPING_SESSION,
-                Exception::Housekeeping.permit(Ask::WatchRemovals(namespace)),
-            );
-        }
+        self.jms.state().finish(cx);
     }
 
     fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {

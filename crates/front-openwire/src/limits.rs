@@ -13,7 +13,6 @@ pub(crate) const PULL_IMMEDIATE_MS: u64 = 50;
 pub(crate) const SESSIONS_MAX: usize = 10_000;
 pub(crate) const CONSUMERS_MAX: usize = 10_000;
 pub(crate) const PRODUCERS_MAX: usize = 50_000;
-pub(crate) const TEMPORARIES_MAX: usize = 10_000;
 pub(crate) const TRANSACTIONS_MAX: usize = 1_024;
 /// Messages of all open transactions of a connection, held in memory until commit.
 pub(crate) const TRANSACTION_BYTES_MAX: usize = 64 << 20;
@@ -26,15 +25,8 @@ pub(crate) const TRANSACTION_STEPS_MAX: usize = 1_000_000;
 /// The global id and the branch qualifier of an Xid, each. The XA specification allows 64.
 pub(crate) const XID_PART_BYTES_MAX: usize = 128;
 
-/// The largest share of a user in the topics announced to new watchers. Topics beyond it work, but
-/// have no advisories.
-pub(crate) const TOPICS_MAX: usize = 10_000;
-
 /// The largest share of a user in the messages retained for retroactive consumers.
 pub(crate) const RETAINED_BYTES_MAX: usize = 16 << 20;
-
-/// The largest share of a user in the messages that recovery policies keep. Each counts 1 KB more than its size.
-pub(crate) const RECOVERY_BUFFER_BYTES_MAX: usize = 32 << 20;
 
 /// Per consumer: the advisories that wait for the acknowledgement of their messages. Further ones are not sent.
 pub(crate) const CONSUMED_ADVISORY_BYTES_MAX: usize = 1 << 20;
@@ -48,15 +40,6 @@ pub(crate) const PREFETCH_MAX: u32 = 32_767;
 pub(crate) const UNACKNOWLEDGED_MAX: u32 = 1_000_000;
 /// Messages per consumer that got ahead of others in the client: at most one per rollback.
 pub(crate) const AHEAD_MAX: usize = 64;
-/// Queues attached to one composite or wildcard consumer.
-pub(crate) const ATTACHMENTS_MAX: usize = 4_096;
-/// A user's share of the pairs of such a consumer and a queue. Each needs about 800 bytes.
-pub(crate) const WILDCARD_QUEUES_MAX: usize = 100_000;
-/// A user's share of the consumers of all connections.
-pub(crate) const USER_CONSUMERS_MAX: usize = 1_000_000;
-/// Messages waiting for a topic consumer beyond its window, without a policy; older ones are
-/// dropped. Same as `pendingMessageLimitStrategy` in ActiveMQ's default configuration.
-pub(crate) const PENDING_MAX: u64 = 1_000;
 /// Replies to one request for statistics, and the queues that it may look at.
 pub(crate) const STATISTICS_REPLIES_MAX: usize = 10_000;
 pub(crate) const STATISTICS_QUEUES_MAX: usize = 100_000;

@@ -14,9 +14,9 @@ use gateway::report::{
     ActivemqReport, ConnectionReport, ConsumerReport, NetworkDemandReport, TopicReport,
     TrafficReport,
 };
+use jms::SystemStore;
 
 use crate::OpenwireFrontend;
-use crate::policy::system_usage::SystemStore;
 use crate::tables::TABLES;
 
 impl OperatedFrontend for OpenwireFrontend {
@@ -88,11 +88,12 @@ impl OperatedFrontend for OpenwireFrontend {
 
 impl OperatedActivemq for OpenwireFrontend {
     fn activemq_report(&self) -> ActivemqReport {
-        let (settings, usage) = (&self.shared.settings, &self.shared.system_usage);
+        let jms = self.jms.state();
+        let (settings, usage) = (&jms.settings, &jms.system_usage);
         ActivemqReport {
-            broker_name: settings.broker_name.clone(),
-            authorization: settings.activemq.authorization.clone(),
-            memory_bytes_max: settings.activemq.system_limits.memory,
+            broker_name: self.shared.settings.broker_name.clone(),
+            authorization: settings.authorization.clone(),
+            memory_bytes_max: settings.system_limits.memory,
             store: usage.report(SystemStore::Persistent),
             temp: usage.report(SystemStore::Temporary),
             forwarded: self.shared.networks.forwarded.clone(),
@@ -104,6 +105,7 @@ impl OperatedActivemq for OpenwireFrontend {
     }
 
     fn topic_reports(&self, last: Option<&str>, count_max: usize) -> Vec<TopicReport> {
-        self.shared.topics.reports(last).take(count_max).collect()
+        let jms = self.jms.state();
+        jms.topics.reports(last).take(count_max).collect()
     }
 }

@@ -4,8 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use gateway::frontend::Peer;
 
-use crate::activemq_settings::ActivemqSettings;
 use crate::connection::cluster_clients::ClusterClientOptions;
+use crate::network::NetworkSettings;
 
 /// Settings of the OpenWire front end.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,7 +21,7 @@ pub struct OpenwireSettings {
     /// The version of ActiveMQ reported to clients; informative.
     pub provider_version: String,
     pub cluster_clients: ClusterClientOptions,
-    pub activemq: ActivemqSettings,
+    pub networks: NetworkSettings,
 }
 
 impl OpenwireSettings {

@@ -13,7 +13,7 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "jms-consumers",
         unit: "consumers",
-        usage: |frontend, _| frontend.shared.consumer_shares.consumers.usage(),
+        usage: |frontend, _| frontend.jms.state().consumer_shares.consumers.usage(),
         release: TableRelease::Free {
             effect: "closes the user's OpenWire and STOMP connections that have consumers, and its bridges; their \
                      temporary queues are lost",
@@ -23,7 +23,7 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "wildcard-queues",
         unit: "pairs of consumer and queue",
-        usage: |frontend, _| frontend.shared.consumer_shares.wildcard_queues.usage(),
+        usage: |frontend, _| frontend.jms.state().consumer_shares.wildcard_queues.usage(),
         release: TableRelease::Free {
             effect: "closes the user's connections that have wildcard or composite consumers, and its bridges; \
                      their temporary queues are lost",
@@ -37,7 +37,8 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
         unit: "temporary queues",
         usage: |frontend, topology| {
             frontend
-                .shared
+                .jms
+                .state()
                 .temporaries
                 .usage(DestinationKind::TempQueue, topology)
         },
@@ -51,7 +52,8 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
         unit: "temporary topics",
         usage: |frontend, topology| {
             frontend
-                .shared
+                .jms
+                .state()
                 .temporaries
                 .usage(DestinationKind::TempTopic, topology)
         },
@@ -63,12 +65,12 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "topic-names",
         unit: "announced topics",
-        usage: |frontend, _| frontend.shared.topics.usage(),
+        usage: |frontend, _| frontend.jms.state().topics.usage(),
         release: TableRelease::Free {
             effect: "forgets the names and counters of the JMS topics that the user has used first; their \
                      subscriptions and messages stay",
             free: |frontend, user, _| {
-                frontend.shared.topics.forget_user(user);
+                frontend.jms.state().topics.forget_user(user);
                 Vec::new()
             },
         },
@@ -88,11 +90,11 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "recovery-buffers",
         unit: "bytes",
-        usage: |frontend, _| frontend.shared.recovery_buffers.usage(),
+        usage: |frontend, _| frontend.jms.state().recovery_buffers.usage(),
         release: TableRelease::Free {
             effect: "drops the messages that recovery policies keep for the topics to which the user has sent",
             free: |frontend, user, _| {
-                frontend.shared.recovery_buffers.drop_sent_by(user);
+                frontend.jms.state().recovery_buffers.drop_sent_by(user);
                 Vec::new()
             },
         },
@@ -123,7 +125,8 @@ impl OpenwireFrontend {
         user: &str,
         cx: &mut Context<'_>,
     ) -> Vec<Command> {
-        for session in self.shared.temporaries.owners(kind, user) {
+        let owners = self.jms.state().temporaries.owners(kind, user);
+        for session in owners {
             self.disconnect(session, TABLE_FREED, cx);
         }
         Vec::new()

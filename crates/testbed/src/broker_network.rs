@@ -65,7 +65,7 @@ fn frontends(settings: &OpenwireSettings) -> Vec<(Protocol, Box<dyn Frontend>)> 
     let mut frontends = crate::amqp_client::frontends();
     frontends.push((
         Protocol::Openwire,
-        Box::new(OpenwireFrontend::new(settings.clone())),
+        Box::new(OpenwireFrontend::new(settings.clone(), Default::default())),
     ));
     frontends
 }
@@ -77,7 +77,7 @@ impl BrokerNetwork {
             let mut settings = openwire_client::settings();
             (settings.broker_name, settings.broker_id) = (name.into(), format!("ID:troika-{name}"));
             let own = connectors.iter().filter(|(at, _)| *at == number);
-            settings.activemq.networks.connectors = own.map(|(_, it)| it.clone()).collect();
+            settings.networks.connectors = own.map(|(_, it)| it.clone()).collect();
             settings
         };
         let settings = Vec::from_iter(NAMES.into_iter().enumerate().map(of_broker));

@@ -32,14 +32,14 @@ pub fn settings() -> OpenwireSettings {
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".to_owned(),
         cluster_clients: Default::default(),
-        activemq: Default::default(),
+        networks: Default::default(),
     }
 }
 
 pub fn frontends() -> Vec<(Protocol, Box<dyn Frontend>)> {
     vec![(
         Protocol::Openwire,
-        Box::new(OpenwireFrontend::new(settings())),
+        Box::new(OpenwireFrontend::new(settings(), Default::default())),
     )]
 }
 
@@ -51,7 +51,7 @@ pub fn harness() -> GatewayHarness {
 pub fn dialled_peer(settings: OpenwireSettings) -> (GatewayHarness, OpenwireTestClient) {
     let mut world = GatewayHarness::new(vec![(
         Protocol::Openwire,
-        Box::new(OpenwireFrontend::new(settings)),
+        Box::new(OpenwireFrontend::new(settings, Default::default())),
     )]);
     world.run();
     let (session, endpoint) = world.take_dials().remove(0);

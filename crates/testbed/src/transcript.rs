@@ -19,8 +19,9 @@ use broker::topology::{
     QueueType, TopicPermissionSpec, TopologyChange, UserSpec,
 };
 use front_amqp::AmqpSettings;
-use front_openwire::{ActivemqSettings, OpenwireFrontend};
+use front_openwire::OpenwireFrontend;
 use gateway::frontend::{Alarms, CloseMode, Frontend, Protocol};
+use jms::{ActivemqSettings, SharedJms};
 
 use crate::harness::GatewayHarness;
 use crate::transcript_amqp::{self, AmqpTranscriptClient};
@@ -69,12 +70,14 @@ fn frontends_with(settings: AmqpSettings) -> Vec<(Protocol, Box<dyn Frontend>)> 
 }
 
 fn frontends_for(activemq: &ActivemqSettings) -> Vec<(Protocol, Box<dyn Frontend>)> {
-    let mut settings = openwire_client::settings();
-    settings.activemq = activemq.clone();
+    let (settings, jms) = (
+        openwire_client::settings(),
+        SharedJms::new(activemq.clone()),
+    );
     let mut all = frontends();
     let mut places = all.iter_mut();
     let openwire = places.find(|(protocol, _)| *protocol == Protocol::Openwire);
-    openwire.expect("it is installed").1 = Box::new(OpenwireFrontend::new(settings));
+    openwire.expect("it is installed").1 = Box::new(OpenwireFrontend::new(settings, jms));
     all
 }
 

@@ -1,12 +1,12 @@
 //! ActiveMQ's destination policies in transcripts: `destinations queue=A.> prioritized`.
 
-use front_openwire::ActivemqSettings;
-use front_openwire::policy::{
+use gateway::access::Action;
+use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
+use jms::ActivemqSettings;
+use jms::policy::{
     DeadLetterPolicy, DeadLetterQueues, DestinationPolicy, OptionalAdvisories, PendingLimit,
     RecoveryPolicy,
 };
-use gateway::access::Action;
-use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 
 use crate::transcript_words::{TranscriptWords, duration};
 

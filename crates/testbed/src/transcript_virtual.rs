@@ -6,7 +6,7 @@ use broker::topology::{
     ForwardRule, NameAffixes, Pattern, RoutingRules, RulePlace, RuleTarget, SourceKeeps,
     SubscriptionRule,
 };
-use front_openwire::{ActivemqPlugins, RedeliveryPlugin, RedeliveryPolicy};
+use jms::{ActivemqPlugins, RedeliveryPlugin, RedeliveryPolicy};
 
 use crate::transcript_words::{TranscriptWords, duration};
 

@@ -11,16 +11,18 @@ use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use front_rocketmq::RocketmqFrontend;
 use gateway::frontend::{Frontend, FrontendKind, Protocol};
 use gateway::frontends::Frontends;
+use jms::SharedJms;
 use server::engine_settings::retention_hours;
 use server::parts::FrontendSetup;
 use server::vhosts;
 use server::websocket::WebSocketBinding;
 
-use crate::activemq_settings::activemq_settings;
+use crate::activemq_settings::{activemq_settings, networks};
 
 /// One row of the table of front ends.
 struct FrontendSpec {
-    create: fn(&FrontendSetup<'_>) -> Box<dyn Frontend>,
+    /// All front ends that serve JMS clients keep a handle to the same state.
+    create: fn(&FrontendSetup<'_>, &SharedJms) -> Box<dyn Frontend>,
     /// The virtual host of all clients. `None`: each client or bridge chooses its own.
     vhost: Option<fn(&ListenersConfig) -> &str>,
     websocket: Option<(Protocol, &'static WebSocketBinding)>,
@@ -29,22 +31,22 @@ struct FrontendSpec {
 fn spec(kind: FrontendKind) -> FrontendSpec {
     match kind {
         FrontendKind::Amqp => FrontendSpec {
-            create: |it| Box::new(AmqpFrontend::new(amqp_settings(&it.config.amqp, it.node))),
+            create: |it, _| Box::new(AmqpFrontend::new(amqp_settings(&it.config.amqp, it.node))),
             vhost: None,
             websocket: None,
         },
         FrontendKind::Openwire => FrontendSpec {
-            create: |it| Box::new(OpenwireFrontend::new(openwire_settings(it))),
+            create: |it, jms| Box::new(OpenwireFrontend::new(openwire_settings(it), jms.clone())),
             vhost: Some(|listeners| &listeners.openwire_vhost),
             websocket: Some((Protocol::Stomp, &STOMP_OVER_WEBSOCKET)),
         },
         FrontendKind::Rocketmq => FrontendSpec {
-            create: |it| Box::new(RocketmqFrontend::new(rocketmq_settings(it.config))),
+            create: |it, _| Box::new(RocketmqFrontend::new(rocketmq_settings(it.config))),
             vhost: Some(|listeners| &listeners.remoting_vhost),
             websocket: None,
         },
         FrontendKind::Bridges => FrontendSpec {
-            create: |it| Box::new(BridgeFrontend::new(it.config.amqp.max_message_size)),
+            create: |it, _| Box::new(BridgeFrontend::new(it.config.amqp.max_message_size)),
             vhost: None,
             websocket: None,
         },
@@ -59,12 +61,13 @@ const STOMP_OVER_WEBSOCKET: WebSocketBinding = WebSocketBinding {
 
 pub fn create(setup: &FrontendSetup<'_>) -> Frontends {
     let mut frontends = Frontends::default();
+    let jms = SharedJms::new(activemq_settings(&setup.config.activemq));
     for kind in FrontendKind::ALL {
         let FrontendSpec { create, vhost, .. } = spec(kind);
         let namespace = vhost.map_or(NamespaceId::DEFAULT, |name| {
             vhosts::find(setup.topology, name(&setup.config.listeners))
         });
-        frontends.insert(kind, create(setup), namespace);
+        frontends.insert(kind, create(setup, &jms), namespace);
     }
     frontends
 }
@@ -155,7 +158,7 @@ fn openwire_settings(
             update_on_remove: config.openwire.update_cluster_clients_on_remove,
             rebalance: config.openwire.rebalance_cluster_clients,
         },
-        activemq: activemq_settings(&config.activemq),
+        networks: networks(&config.activemq),
     }
 }
 

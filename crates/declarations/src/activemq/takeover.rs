@@ -47,7 +47,8 @@ pub fn subscription_changes(
         Ok(filter) => filter.flatten().map(Arc::new),
         Err(error) => return Err(format!("the subscription's selector is refused: {error}")),
     };
-    let arguments = binding_arguments(info, &topics);
+    let selector = info.selector.as_ref().map(|text| text.as_bytes());
+    let arguments = binding_arguments(&topics, selector, info.no_local);
     let bindings = topics.iter().map(|topic| TopologyChange::Bind {
         source: TOPICS.into(),
         target: BindingTargetName::Queue(queue.into()),
@@ -60,14 +61,16 @@ pub fn subscription_changes(
 }
 
 /// What a subscriber must repeat to resume a durable subscription.
-pub fn binding_arguments(info: &ConsumerInfo, topics: &[DestinationName]) -> Arc<[u8]> {
-    let mut words = vec![u8::from(info.no_local)];
+pub fn binding_arguments(
+    topics: &[DestinationName],
+    selector: Option<&[u8]>,
+    no_local: bool,
+) -> Arc<[u8]> {
+    let mut words = vec![u8::from(no_local)];
     for place in topics {
         words.extend_from_slice(place.name.as_bytes());
         words.push(b'\n');
     }
-    if let Some(selector) = &info.selector {
-        words.extend_from_slice(selector.as_bytes());
-    }
+    words.extend_from_slice(selector.unwrap_or_default());
     words.into()
 }

@@ -5,24 +5,18 @@
 //! gets its response, and are replayed to new watchers. Neither the window nor noLocal suppresses
 //! them.
 
-use std::sync::Arc;
-
-use broker::id::{QueueId, SessionId};
+use broker::id::SessionId;
 use broker::topology::Pattern;
 use declarations::activemq::destination::{DestinationName, pattern};
 use gateway::frontend::CloseMode;
+use jms::{Advisory, ConsumerKey, HOUSEKEEPING_SESSION, JmsState};
 use openwire::{ConsumerInfo, Destination, DestinationInfo, MessageDispatch, ProducerInfo};
 
-use crate::advisory::{
-    Advisory, CONNECTION, QUEUE, TEMP_QUEUE, TEMP_TOPIC, TOPIC, announced, consumer_topic,
-    producer_topic,
-};
+use super::{OpenwireAdvisory, announced};
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::consumer::{ConsumerKey, OpenwireConsumer};
+use crate::consume::consumer::OpenwireConsumer;
 use crate::consume::dispatched::{Dispatched, DispatchedId};
-use crate::coordinator::OpenwireCoordinator;
 use crate::limits::{ADVISORY_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX};
-use crate::policy::housekeeping::HOUSEKEEPING_SESSION;
 
 /// The recipients of an advisory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,71 +36,49 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         for place in topics {
-            scope.shared.watchers.add(&place.name, self.session, key);
+            scope.jms.watchers.add(&place.name, self.session, key);
         }
-        let patterns: Vec<Pattern> = topics
-            .iter()
-            .map(|place| Pattern::new(pattern(&place.name)))
-            .collect();
+        let patterns = Vec::from_iter(topics.iter().map(|it| Pattern::new(pattern(&it.name))));
         let wants = |topic: &str| patterns.iter().any(|pattern| pattern.matches(topic));
-        let temporaries = scope.shared.temporaries.iter().cloned();
-        let mut replayed: Vec<Advisory> = temporaries.map(Advisory::of_temporary).collect();
-        replayed.retain(|advisory| wants(advisory.topic()));
-        let is_for_temporaries = topics
-            .iter()
-            .all(|place| *place.name == *TEMP_QUEUE || *place.name == *TEMP_TOPIC);
+        let temporaries = scope.shared.temporary_infos.values();
+        let mut replayed = Vec::from_iter(temporaries.map(OpenwireAdvisory::of_temporary));
+        let is_for_temporaries = (topics.iter()).all(|it| Advisory::is_temporaries_topic(&it.name));
         let is_sliced = !is_for_temporaries && self.may_slice_replay();
         if !is_for_temporaries {
-            if wants(TOPIC) {
-                let topics = scope.shared.topics.all(scope.cx.names);
-                let topics = topics.iter();
-                replayed.extend(
-                    topics.map(|name| Advisory::of_topic(name, DestinationInfo::ADD, None)),
-                );
-            }
-            if wants(QUEUE) {
-                let queues = scope.shared.watchers.queues(scope.cx.names);
-                replayed.extend(queues.map(|name| Advisory::of_queue(name, DestinationInfo::ADD)));
-            }
+            let existing = scope.jms.existing_destinations(wants, scope.cx.names);
+            replayed.extend(existing.into_iter().map(OpenwireAdvisory::from));
             for other in scope.others.iter().chain([&*self]) {
-                other.replay_connection(&wants, &mut replayed);
-                if !is_sliced {
-                    other.replay_consumers(scope.shared, &wants, &mut replayed);
+                if other.client.is_authenticated() && !other.is_dialled() {
+                    replayed.push(OpenwireAdvisory::of_connection(&other.client));
                 }
-                other.replay_producers(scope.shared, &wants, &mut replayed);
+                if !is_sliced {
+                    other.replay_consumers(scope.jms, &wants, &mut replayed);
+                }
+                other.replay_producers(scope.jms, &wants, &mut replayed);
             }
             if !is_sliced {
                 scope.replay_other_protocols(&wants, &mut replayed);
             }
         }
-        for advisory in replayed {
-            self.send_advisory(key, &advisory, AdvisoryAudience::NewWatcher, scope);
+        for advisory in replayed.iter().filter(|it| wants(it.topic())) {
+            self.send_advisory(key, advisory, AdvisoryAudience::NewWatcher, scope);
         }
         if is_sliced {
             self.begin_sliced_replay(key, patterns, scope);
         }
     }
 
-    fn replay_connection(&self, wants: &dyn Fn(&str) -> bool, out: &mut Vec<Advisory>) {
-        if wants(CONNECTION) && self.client.is_authenticated() && !self.is_dialled() {
-            out.push(Advisory::of_connection(&self.client));
-        }
-    }
-
     /// The advisories that announced the consumers of this connection.
     pub fn replay_consumers(
         &self,
-        shared: &OpenwireCoordinator,
+        jms: &JmsState,
         wants: &dyn Fn(&str) -> bool,
-        out: &mut Vec<Advisory>,
+        out: &mut Vec<OpenwireAdvisory>,
     ) {
         let mut advise = |place: &DestinationName, info: &ConsumerInfo| {
-            if wants(&consumer_topic(place)) {
-                out.push(Advisory::of_consumer(
-                    place,
-                    info,
-                    shared.consumers.of(place),
-                ));
+            let advisory = jms.advisory_of_consumer(place);
+            if wants(&advisory.topic) {
+                out.push(OpenwireAdvisory::of_consumer(advisory, info));
             }
         };
         let consumers = self.consumers.iter();
@@ -120,30 +92,36 @@ impl OpenwireConnection {
 
     fn replay_producers(
         &self,
-        shared: &OpenwireCoordinator,
+        jms: &JmsState,
         wants: &dyn Fn(&str) -> bool,
-        out: &mut Vec<Advisory>,
+        out: &mut Vec<OpenwireAdvisory>,
     ) {
         for producer in self.sessions.producers() {
             for place in announced(producer.info.destination.as_ref()) {
-                if wants(&producer_topic(&place)) {
-                    let count = shared.producers.of(&place);
-                    out.push(Advisory::of_producer(&place, &producer.info, count));
+                let advisory = jms.advisory_of_producer(&place);
+                if wants(&advisory.topic) {
+                    out.push(OpenwireAdvisory::of_producer(advisory, &producer.info));
                 }
             }
         }
     }
 
-    /// Sends an advisory to all watchers, also to those of this connection.
-    pub fn publish_advisory(&mut self, advisory: &Advisory, scope: &mut OpenwireScope<'_, '_>) {
+    /// Sends advisories to all watchers, also to those of this connection.
+    pub fn advise(
+        &mut self,
+        advisories: impl IntoIterator<Item = OpenwireAdvisory>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
         let audience = AdvisoryAudience::AllWatchers(self.session);
-        for (session, key) in scope.shared.watchers.of(advisory.topic()) {
-            if session == self.session {
-                self.send_advisory(key, advisory, audience, scope);
-            } else {
-                scope.with_other(session, |other, scope| {
-                    other.send_advisory(key, advisory, audience, scope);
-                });
+        for advisory in advisories {
+            for (session, key) in scope.jms.watchers.of(advisory.topic()) {
+                if session == self.session {
+                    self.send_advisory(key, &advisory, audience, scope);
+                } else {
+                    scope.with_other(session, |other, scope| {
+                        other.send_advisory(key, &advisory, audience, scope);
+                    });
+                }
             }
         }
     }
@@ -151,7 +129,7 @@ impl OpenwireConnection {
     pub fn send_advisory(
         &mut self,
         key: ConsumerKey,
-        advisory: &Advisory,
+        advisory: &OpenwireAdvisory,
         audience: AdvisoryAudience,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
@@ -169,20 +147,20 @@ impl OpenwireConnection {
         }
         // A bridge must miss none.
         if unsent > ADVISORY_UNSENT_BYTES_MAX
-            && !advisory.is_about_temporary()
+            && !Advisory::is_temporaries_topic(advisory.topic())
             && self.network.is_none()
         {
             return;
         }
         let (rights, is_broker) = (self.client.rights(), self.network.is_some());
-        let Some(advisory) = advisory.shown_to(rights, is_broker, scope.cx) else {
+        if !advisory.advisory.is_shown_to(rights, is_broker, scope.cx) {
             return;
-        };
+        }
         let Some(consumer) = self.consumers.get_mut(key) else {
             return;
         };
         let sequence = scope.shared.sequence.next();
-        let message_id = scope.shared.watchers.next_message_id(sequence);
+        let message_id = scope.shared.next_advisory_id(sequence);
         let id = consumer.id.clone();
         let target = match audience {
             AdvisoryAudience::NewWatcher => Some(id.clone()),
@@ -192,9 +170,9 @@ impl OpenwireConnection {
         let message = advisory.message(
             message_id,
             target,
-            self.client.peer(),
+            (&self.client, is_broker),
             settings,
-            scope.cx.now,
+            scope.cx,
         );
         let name = message.message_id.as_ref().map(DispatchedId::from_wire);
         consumer.add_dispatched(Dispatched::settled(name.unwrap_or_default(), sequence));
@@ -209,115 +187,99 @@ impl OpenwireConnection {
 
     /// A temporary destination was created or removed.
     pub fn advise_temporary(&mut self, info: &DestinationInfo, scope: &mut OpenwireScope<'_, '_>) {
-        self.publish_advisory(&Advisory::of_temporary(info.clone()), scope);
+        self.advise([OpenwireAdvisory::of_temporary(info)], scope);
     }
 
-    /// A topic was used for the first time or removed.
-    pub fn advise_topic(&mut self, name: &str, operation: i8, scope: &mut OpenwireScope<'_, '_>) {
-        if scope.shared.watchers.watch_others() {
-            let advisory = Advisory::of_topic(name, operation, Some(self.client.connection_id()));
-            self.publish_advisory(&advisory, scope);
-        }
-    }
-
-    pub fn advise_connection(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        if scope.shared.watchers.watch_others() {
-            self.publish_advisory(&Advisory::of_connection(&self.client), scope);
+    /// Records the use of a topic and announces the first one.
+    #[inline]
+    pub fn register_topic(&mut self, place: &DestinationName, scope: &mut OpenwireScope<'_, '_>) {
+        if let Some(user) = self.client.user_name()
+            && let Some(added) = scope.jms.use_topic(place, user)
+        {
+            self.advise_topic(added, scope);
         }
     }
 
-    pub fn advise_connection_removed(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        if scope.shared.watchers.watch_others() {
-            self.publish_advisory(&Advisory::of_removed_connection(&self.client), scope);
+    pub fn advise_topic(&mut self, advisory: Advisory, scope: &mut OpenwireScope<'_, '_>) {
+        let id = self.client.connection_id();
+        self.advise([OpenwireAdvisory::caused_by(advisory, Some(id))], scope);
+    }
+
+    pub fn advise_consumer_opened(
+        &mut self,
+        info: &ConsumerInfo,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        if info.subscription_name.is_some() {
+            self.note_subscription(info, scope);
+        }
+        for place in announced(info.destination.as_ref()) {
+            let advisory = scope.jms.count_consumer(&place, 1);
+            self.advise(
+                advisory.map(|it| OpenwireAdvisory::of_consumer(it, info)),
+                scope,
+            );
         }
     }
 
-    pub fn advise_consumer_opened(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(consumer) = self.consumers.get(key) else {
-            return;
-        };
-        let mut advisories = Vec::new();
-        let durable = consumer.is_durable().then(|| consumer.info.clone());
-        for place in announced(consumer.info.destination.as_ref()) {
-            let count = scope.shared.consumers.count(&place, 1);
-            if scope.shared.watchers.watch_others() {
-                advisories.push(Advisory::of_consumer(&place, &consumer.info, count));
-            }
-        }
-        if let Some(info) = durable {
-            self.note_subscription(&info, scope);
-        }
-        for advisory in advisories {
-            self.publish_advisory(&advisory, scope);
-        }
-    }
-
+    /// A consumer that never opened was not announced.
     pub fn advise_consumer_closed(
         &mut self,
         consumer: &OpenwireConsumer,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        for place in announced(consumer.info.destination.as_ref()) {
-            let count = scope.shared.consumers.count(&place, -1);
-            if scope.shared.watchers.watch_others() {
-                let id = consumer.id.clone();
-                self.publish_advisory(&Advisory::of_removed_consumer(&place, id, count), scope);
-            }
+        let destination = consumer.info.destination.as_ref();
+        for place in announced(destination.filter(|_| consumer.opening.is_none())) {
+            let advisory = scope.jms.count_consumer(&place, -1);
+            let removal = |it| OpenwireAdvisory::of_removal(it, consumer.id.clone());
+            self.advise(advisory.map(removal), scope);
         }
     }
 
-    pub fn advise_producer_opened(
+    /// A producer was opened (1) or closed (-1).
+    pub fn advise_producer(
         &mut self,
         info: &ProducerInfo,
+        change: i32,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         for place in announced(info.destination.as_ref()) {
-            let count = scope.shared.producers.count(&place, 1);
-            if scope.shared.watchers.watch_others() {
-                self.publish_advisory(&Advisory::of_producer(&place, info, count), scope);
-            }
-        }
-    }
-
-    pub fn advise_producer_closed(
-        &mut self,
-        info: &ProducerInfo,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        for place in announced(info.destination.as_ref()) {
-            let count = scope.shared.producers.count(&place, -1);
-            if scope.shared.watchers.watch_others() {
-                self.publish_advisory(&Advisory::of_removed_producer(&place, info, count), scope);
-            }
+            let advisory = scope.jms.count_producer(&place, change);
+            let advisory = advisory.map(|it| match &info.producer_id {
+                Some(id) if change < 0 => OpenwireAdvisory::of_removal(it, id.clone()),
+                Some(_) | None => OpenwireAdvisory::of_producer(it, info),
+            });
+            self.advise(advisory, scope);
         }
     }
 }
 
 impl OpenwireScope<'_, '_> {
-    /// A non-exclusive queue exists. It may replace an earlier one of the same name.
-    pub fn advise_queue_set(&mut self, id: QueueId, name: &Arc<str>) {
-        if self.shared.watchers.add_queue(id, name) {
-            self.advise_queue(name, DestinationInfo::ADD);
+    /// Sends advisories to all watchers, while no connection is the current one.
+    pub fn advise_all(
+        &mut self,
+        advisories: impl IntoIterator<Item = impl Into<OpenwireAdvisory>>,
+    ) {
+        let audience = AdvisoryAudience::AllWatchers(HOUSEKEEPING_SESSION);
+        for advisory in advisories.into_iter().map(Into::into) {
+            for (session, key) in self.jms.watchers.of(advisory.topic()) {
+                self.with_other(session, |connection, scope| {
+                    connection.send_advisory(key, &advisory, audience, scope);
+                });
+            }
         }
     }
 
-    pub fn advise_queue_removed(&mut self, id: QueueId) {
-        if let Some(name) = self.shared.watchers.remove_queue(id) {
-            self.advise_queue(&name, DestinationInfo::REMOVE);
+    /// The consumer is closed: it gets no more advisories or queues.
+    pub fn forget_consumer(
+        &mut self,
+        session: SessionId,
+        key: ConsumerKey,
+        consumer: &OpenwireConsumer,
+    ) {
+        if consumer.receives_advisories {
+            self.jms.watchers.remove(session, key);
         }
-    }
-
-    fn advise_queue(&mut self, name: &str, operation: i8) {
-        self.advise(&Advisory::of_queue(name, operation));
-    }
-
-    /// Sends an advisory to all watchers, while no connection is the current one.
-    pub fn advise(&mut self, advisory: &Advisory) {
-        for (session, key) in self.shared.watchers.of(advisory.topic()) {
-            self.with_other(session, |connection, scope| {
-                let audience = AdvisoryAudience::AllWatchers(HOUSEKEEPING_SESSION);
-                connection.send_advisory(key, advisory, audience, scope);
-            });
-        }
+        self.shared.followers.remove(&(session, key));
     }
 }

@@ -10,9 +10,9 @@ use gateway::access::{Access, Action, Credentials, Denied, Login, User, UserKind
 use gateway::frontend::{Context, Peer};
 use gateway::guard::{Rights, SendPermit};
 use gateway::sender::MessageSender;
+use jms::temporary_owner;
 use openwire::{ConnectionId, ConnectionInfo, ExceptionClass, JavaString};
 
-use crate::destination::manage::owner;
 use crate::limits::NAME_SHOWN_MAX;
 use crate::network::BridgeOptions;
 
@@ -137,7 +137,7 @@ impl OpenwireClientInfo {
             // Another connection's has an error of its own.
             _ if action != Action::Write
                 && is_temporary_destination(place.kind, &place.name)
-                && owner(place, cx).flatten().is_some() =>
+                && temporary_owner(place, cx).flatten().is_some() =>
             {
                 self.rights.entries_permit(action, &place.object())
             }
@@ -172,7 +172,7 @@ impl OpenwireClientInfo {
         }
     }
 
-    fn unauthorized(&self, what: &str, place: &DestinationName) -> OpenwireError {
+    pub fn unauthorized(&self, what: &str, place: &DestinationName) -> OpenwireError {
         let user = self.user_name().map_or("", |name| name);
         let place = place
             .exchange()
@@ -186,5 +186,10 @@ impl OpenwireClientInfo {
 
     pub fn is_user(&self, name: &str) -> bool {
         self.user_name().is_some_and(|user| **user == *name)
+    }
+
+    /// The name of the user; empty before the login.
+    pub fn user(&self) -> Arc<str> {
+        self.user_name().cloned().unwrap_or_default()
     }
 }

@@ -7,7 +7,7 @@ use gateway::frontend::{Peer, TlsIdentity};
 use gateway::serving::{ServingNode, ServingNodes};
 use openwire::{ConnectionControl, OpenwireCommand};
 
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::{OpenwireConnection, OpenwireScope};
 use crate::wire::lifecycle::OpenwirePhase;
 
 /// ActiveMQ's options of a transport connector.

@@ -10,8 +10,7 @@ use openwire::{
 };
 
 use super::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::subscription;
+use super::{OpenwireConnection, OpenwireScope};
 use crate::transaction::xa_replay::FailoverReplay;
 use crate::wire::lifecycle::OpenwirePhase;
 use crate::wire::token::OpenwireToken;
@@ -328,7 +327,9 @@ fn refused_during(
                 },
             )
         }
-        OpenwireCommand::RemoveSubscriptionInfo(_) => subscription::unsubscribing(refusal),
+        OpenwireCommand::RemoveSubscriptionInfo(_) => {
+            OpenwireError::of(refusal, RefusedOperation::Unsubscribing)
+        }
         OpenwireCommand::TransactionInfo(info)
             if TransactionStep::from_wire(info.step) != Some(TransactionStep::Begin) =>
         {

@@ -13,7 +13,8 @@ use openwire::{
 };
 
 use super::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::{OpenwireConnection, OpenwireScope};
+use crate::advisory::OpenwireAdvisory;
 use crate::consume::requeue::LastDelivered;
 use crate::limits::{HANDSHAKE_MS, REFUSED_MS};
 use crate::wire::lifecycle::OpenwirePhase;
@@ -81,7 +82,7 @@ impl OpenwireConnection {
         entered.map_err(|refusal| entry_error(refusal, &user.name))?;
         self.admit_peer(&user, scope)?;
         // The client reconnected before the old connection was closed.
-        if let Some(old) = scope.shared.registrations.session(&id)
+        if let Some(old) = scope.jms.client_ids.session(id.value.as_bytes())
             && old != self.session
         {
             // Advisories tell every client the ids of other connections.
@@ -95,7 +96,7 @@ impl OpenwireConnection {
             }
             self.replace(old, scope);
         }
-        if let Some(address) = scope.shared.registrations.address(&client) {
+        if let Some(address) = scope.jms.client_ids.address(client.as_bytes()) {
             let broker = &scope.shared.settings.broker_name;
             let message = format!(
                 "Broker: {broker} - Client: {client} already connected from tcp://{address}"
@@ -103,15 +104,20 @@ impl OpenwireConnection {
             return Err(OpenwireError::new(ExceptionClass::InvalidClientId, message));
         }
         let address = self.client.peer().remote;
-        let registrations = &mut scope.shared.registrations;
-        registrations.register(&id, &client, self.session, address);
+        let ids = &mut scope.jms.client_ids;
+        ids.register(
+            id.value.as_bytes(),
+            client.as_bytes(),
+            self.session,
+            address,
+        );
         let connections = &mut scope.cx.connections;
         connections.set_client(self.session, &user.name, &client.to_str());
         connections.set_authenticated(self.session);
         // An administrator of the HTTP API can change all rights, so no entry limits it.
         let is_operator = connections.local_user(self.session).is_some()
             && user.tags.iter().any(|tag| &**tag == "administrator");
-        let entries = scope.shared.settings.activemq.authorization.clone();
+        let entries = scope.jms.settings.authorization.clone();
         let rights = Rights::jms(user, self.session, entries.filter(|_| !is_operator));
         self.client.register(rights, info);
         self.lifecycle.enter(OpenwirePhase::Open);
@@ -122,7 +128,7 @@ impl OpenwireConnection {
         if manageable {
             self.send_nodes(scope);
         }
-        self.advise_connection(scope);
+        self.advise([OpenwireAdvisory::of_connection(&self.client)], scope);
         self.peer_registered(scope);
         Ok(CommandProgress::Done)
     }

@@ -1,10 +1,16 @@
 //! All connections of the node. The one that handles an event is removed meanwhile, so that it can
 //! notify the others.
 
-use broker::id::SessionId;
-use broker::map::IdMap;
+use std::collections::BTreeSet;
 
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use broker::command_batch::AckMode;
+use broker::id::{QueueId, SessionId};
+use broker::map::IdMap;
+use declarations::activemq::destination::DestinationName;
+use declarations::activemq::wildcard;
+use openwire::Destination;
+
+use super::{OpenwireConnection, OpenwireScope};
 
 #[derive(Default)]
 pub(crate) struct OpenwireConnections(IdMap<SessionId, Box<OpenwireConnection>>);
@@ -46,6 +52,24 @@ impl OpenwireConnections {
         let mut sessions: Vec<_> = wanted.map(|connection| connection.session).collect();
         sessions.sort_unstable();
         sessions
+    }
+
+    pub fn get_mut(&mut self, session: SessionId) -> Option<&mut OpenwireConnection> {
+        self.0.get_mut(&session).map(|connection| &mut **connection)
+    }
+
+    /// The queues of a topic's non-durable subscribers.
+    pub fn listeners(&self, topic: &DestinationName) -> BTreeSet<QueueId> {
+        let subscribes = |to: &Destination| {
+            let matches = |name: &str| wildcard::matches(name.trim(), &topic.name);
+            to.kind == topic.kind && to.physical_name.to_str().split(',').any(matches)
+        };
+        let consumers = self.iter().flat_map(|it| it.consumers.iter());
+        let listeners = consumers
+            .filter(|it| !it.is_durable() && it.info.destination.as_ref().is_some_and(subscribes));
+        let parts = listeners.flat_map(|it| it.attachments.iter());
+        let parts = parts.filter(|part| part.ack_mode == AckMode::Auto);
+        parts.map(|part| part.queue).collect()
     }
 }
 

@@ -5,7 +5,7 @@ use declarations::activemq::error::OpenwireError;
 use gateway::frontend::{CloseMode, UNAUTHENTICATED_UNSENT_BYTES_MAX};
 use openwire::{BaseCommand, ExceptionClass, OpenwireMalformed};
 
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::{OpenwireConnection, OpenwireScope};
 use crate::wire::lifecycle::OpenwirePhase;
 
 /// The result of a command.

@@ -7,7 +7,6 @@ mod commands;
 mod connect;
 pub(crate) mod connections;
 pub(crate) mod input;
-pub(crate) mod registrations;
 mod removal;
 mod report;
 
@@ -20,6 +19,7 @@ use declarations::activemq::destination::RecentDestination;
 use declarations::activemq::error::OpenwireError;
 use declarations::forbidden::Forbidden;
 use gateway::frontend::{Context, Peer, Protocol};
+use jms::JmsState;
 use openwire::{BaseCommand, ConnectionError, ExceptionResponse, OpenwireCommand, Response};
 
 use crate::consume::consumers::OpenwireConsumers;
@@ -45,6 +45,7 @@ use connections::OpenwireConnections;
 pub(crate) struct OpenwireScope<'a, 'c> {
     pub cx: &'a mut Context<'c>,
     pub shared: &'a mut OpenwireCoordinator,
+    pub jms: &'a mut JmsState,
     /// All connections but the current one.
     pub others: &'a mut OpenwireConnections,
 }
@@ -173,17 +174,25 @@ impl OpenwireConnection {
         name: Arc<str>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), Forbidden> {
-        let condition = DeleteCondition {
-            if_unused: true,
-            if_empty: false,
-        };
-        let namespace = scope.cx.names.namespace();
-        let deletion = |token| Ask::DeleteQueue {
-            token,
-            namespace,
-            name,
-            condition,
-        };
+        let deletion = unused_deletion(name, scope.cx);
         self.ask_and_wait((OpenwireToken::Retry, 0), deletion, scope)
+    }
+}
+
+/// The command that deletes a queue unless it has consumers.
+pub(crate) fn unused_deletion(
+    name: Arc<str>,
+    cx: &Context<'_>,
+) -> impl FnOnce(Token) -> Ask + use<> {
+    let namespace = cx.names.namespace();
+    let condition = DeleteCondition {
+        if_unused: true,
+        if_empty: false,
+    };
+    move |token| Ask::DeleteQueue {
+        token,
+        namespace,
+        name,
+        condition,
     }
 }

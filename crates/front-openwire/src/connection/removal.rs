@@ -2,10 +2,12 @@
 
 use declarations::activemq::error::OpenwireError;
 use gateway::guard::SessionCommand;
-use openwire::{OpenwireIdentity, RemoveInfo};
+use jms::Advisory;
+use openwire::{JavaString, OpenwireIdentity, RemoveInfo};
 
 use super::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::{OpenwireConnection, OpenwireScope};
+use crate::advisory::OpenwireAdvisory;
 use crate::consume::requeue::{LastDelivered, requeue};
 use crate::wire::lifecycle::OpenwirePhase;
 use crate::wire::token::OpenwireToken;
@@ -33,7 +35,7 @@ impl OpenwireConnection {
             Some(OpenwireIdentity::Producer(id)) => {
                 let removed = self.sessions.remove_producer(id);
                 let removed = removed.ok_or_else(|| unknown("a producer", id.to_string()))?;
-                self.advise_producer_closed(&removed.info, scope);
+                self.advise_producer(&removed.info, -1, scope);
             }
             Some(OpenwireIdentity::Session(id)) => {
                 let producers = self.sessions.close(id);
@@ -42,7 +44,7 @@ impl OpenwireConnection {
                     self.close_consumer(key, LastDelivered::of_several(last_delivered), scope);
                 }
                 for producer in producers {
-                    self.advise_producer_closed(&producer.info, scope);
+                    self.advise_producer(&producer.info, -1, scope);
                 }
             }
             Some(OpenwireIdentity::Connection(_)) => {
@@ -84,7 +86,7 @@ impl OpenwireConnection {
         let mut rest = Vec::new();
         for (key, consumer) in &consumers {
             rest.append(&mut requeue(self.session, consumer, seen, scope.cx));
-            scope.shared.forget_consumer(self.session, *key, consumer);
+            scope.forget_consumer(self.session, *key, consumer);
         }
         // Ending the session releases the remaining deliveries as seen, so these must be returned
         // before it.
@@ -94,18 +96,19 @@ impl OpenwireConnection {
         }
         self.end(scope);
         self.end_transactions(scope);
-        let opened = consumers.values();
-        for consumer in opened.filter(|consumer| consumer.opening.is_none()) {
+        for consumer in consumers.values() {
             self.advise_consumer_closed(consumer, scope);
         }
         for producer in self.sessions.close_all() {
-            self.advise_producer_closed(&producer.info, scope);
+            self.advise_producer(&producer.info, -1, scope);
         }
         self.remove_temporaries(scope);
         let (id, client) = (self.client.connection_id(), self.client.client_id());
-        let registrations = &mut scope.shared.registrations;
-        if registrations.unregister(&id, client, self.session) {
-            self.advise_connection_removed(scope);
+        let (id, client) = (id.value.as_bytes(), client.map(JavaString::as_bytes));
+        if scope.jms.client_ids.unregister(id, client, self.session) {
+            let advisory = Advisory::of_connection(self.client.user());
+            let id = self.client.connection_id();
+            self.advise([OpenwireAdvisory::of_removal(advisory, id)], scope);
         }
     }
 

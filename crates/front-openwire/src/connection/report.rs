@@ -2,9 +2,10 @@
 
 use broker::command_batch::{AckMode, Exclusivity};
 use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport};
+use jms::ConsumerKey;
 
-use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::consumer::{ConsumerKey, OpenwireConsumer};
+use super::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumer::OpenwireConsumer;
 use crate::wire::lifecycle::OpenwirePhase;
 
 impl OpenwireConnection {

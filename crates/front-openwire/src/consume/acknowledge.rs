@@ -18,10 +18,11 @@ use broker::id::{Millis, SessionId};
 use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::{DEAD_LETTERS, dead_letter};
 use gateway::frontend::Context;
+use jms::ConsumerKey;
 use openwire::{AckType, MessageAck, MessageId, Throwable, TransactionId};
 
 use super::ack_range::AckedMessages;
-use super::consumer::{ConsumerKey, OpenwireConsumer};
+use super::consumer::OpenwireConsumer;
 use super::earlier_copies::NamedMessage;
 use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
@@ -62,7 +63,7 @@ impl OpenwireConnection {
             self.count_acknowledged(key, acknowledged, scope);
         } else {
             let session = self.session;
-            let redelivery = scope.shared.settings.activemq.plugins.redelivery.as_ref();
+            let redelivery = scope.jms.settings.plugins.redelivery.as_ref();
             match kind {
                 AckType::Delivered => {
                     consumer.window.extend(count);

@@ -14,9 +14,6 @@ use super::dispatched::{Dispatched, DispatchedMessages};
 use super::window::PrefetchWindow;
 use crate::advisory::messages::ConsumerAdvisories;
 
-/// Session and consumer number, both assigned by the client.
-pub(crate) type ConsumerKey = (i64, i64);
-
 pub(crate) struct OpenwireConsumer {
     pub id: ConsumerId,
     pub info: Box<ConsumerInfo>,

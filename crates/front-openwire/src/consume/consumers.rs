@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use broker::command_batch::Credit;
 use broker::id::ConsumerId as Attached;
 use declarations::activemq::error::OpenwireError;
+use jms::ConsumerKey;
 
 use super::attachments::QueueAttachment;
-use super::consumer::{ConsumerKey, OpenwireConsumer};
+use super::consumer::OpenwireConsumer;
 use crate::limits::CONSUMERS_MAX;
 
 #[derive(Default)]

@@ -4,10 +4,10 @@ use broker::command_batch::{AckMode, ConsumerOptions, StreamStart};
 use broker::id::{ConsumerId as Attached, QueueId};
 use declarations::activemq::error::OpenwireError;
 use gateway::guard::SessionCommand;
+use jms::ConsumerKey;
 use openwire::{BaseCommand, ConsumerControl};
 
 use super::attachments::{AttachmentSource, QueueAttachment};
-use super::consumer::ConsumerKey;
 use super::requeue::{LastDelivered, requeue};
 use crate::advisory::messages::ConsumedOrder;
 use crate::connection::input::CommandProgress;
@@ -32,10 +32,9 @@ impl OpenwireConnection {
         let Some(known) = known.filter(|known| known.accepts(queue)) else {
             return Ok(());
         };
-        let claim = known
-            .is_shared()
-            .then(|| self.claim_wildcard_queue(known.len(), scope));
-        let claim = claim.transpose()?;
+        let shares = &scope.jms.consumer_shares;
+        let claim = || shares.claim_wildcard_queue(&self.client.user(), known.len());
+        let claim = known.is_shared().then(claim).transpose()?;
         let attached = scope.cx.new_consumer();
         let Some(consumer) = self.consumers.get_mut(key) else {
             return Ok(());
@@ -46,7 +45,7 @@ impl OpenwireConnection {
             AttachmentSource::Topic { .. } => None,
         };
         let mut exclusivity = consumer.exclusivity();
-        let policies = &scope.shared.settings.activemq.policies;
+        let policies = &scope.jms.settings.policies;
         if let AttachmentSource::Queue(queue) = &source
             && !consumer.info.browser
             && policies
@@ -121,7 +120,7 @@ impl OpenwireConnection {
         let user = self.client.user_name().map_or("", |user| user);
         let line =
             format!("a consumer of user {user:?} does not get the new queue {queue:?}: {limit}");
-        scope.shared.housekeeping.log(line);
+        scope.jms.log(line);
         failure.message = format!(
             "Consumer {id} does not get queue://{queue}, and may miss further ones: {limit}"
         );
@@ -203,10 +202,8 @@ impl OpenwireConnection {
         }
         let rest = requeue(self.session, &consumer, seen, scope.cx);
         self.requeue_later(rest, scope);
-        scope.shared.forget_consumer(self.session, key, &consumer);
-        if consumer.opening.is_none() {
-            self.advise_consumer_closed(&consumer, scope);
-        }
+        scope.forget_consumer(self.session, key, &consumer);
+        self.advise_consumer_closed(&consumer, scope);
     }
 
     /// Resizes a consumer's window; failover clients also open it this way.

@@ -12,6 +12,7 @@ use formats::convert;
 use formats::language::StoredLanguage;
 use formats::openwire::part_label::{address_to_part, destination_of_part};
 use gateway::frontend::Context;
+use jms::ConsumerKey;
 use openwire::{
     Destination, Message, MessageDispatch, MessageIdRef, OpenwireCommand, ProducerIdRef, Stamp,
     Unencodable, decode_canonical,
@@ -21,7 +22,7 @@ use super::attachments::AttachmentSource;
 use super::dispatched::{Dispatched, DispatchedId};
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::destination::virtual_destinations::forwarding_topic;
-use crate::plugins::redelivery::{delayed_redeliveries, redelivery_counter};
+use crate::plugins::redelivery::{add_delay, delayed_redeliveries, redelivery_counter};
 
 impl OpenwireConnection {
     pub fn deliver(&mut self, delivery: &Delivery, scope: &mut OpenwireScope<'_, '_>) {
@@ -60,7 +61,7 @@ impl OpenwireConnection {
                 dispatched.held = lease.then_some((delivery.queue, delivery.position));
                 dispatched.in_group = delivery.in_message_group != InMessageGroup::No;
                 dispatched.expires = expires;
-                if scope.shared.settings.activemq.plugins.redelivery.is_some()
+                if scope.jms.settings.plugins.redelivery.is_some()
                     && let Some(record) = scope.cx.record(delivery.message)
                 {
                     dispatched.redeliveries = redelivery_counter(delivery, &record.envelope);
@@ -70,7 +71,7 @@ impl OpenwireConnection {
                 if consumer.attachments.is_shared() {
                     self.consumers.touch(key);
                 }
-                if scope.shared.policy_steps.delivering {
+                if scope.jms.policy_steps.delivering {
                     scope.count_enqueue_time(delivery);
                     self.advise_dispatched(key, delivery, sequence, scope);
                 }
@@ -91,7 +92,7 @@ impl OpenwireConnection {
     /// Returns the message's id and expiration.
     fn write(
         &mut self,
-        key: super::consumer::ConsumerKey,
+        key: ConsumerKey,
         delivery: &Delivery,
         sequence: i64,
         scope: &mut OpenwireScope<'_, '_>,
@@ -119,7 +120,7 @@ impl OpenwireConnection {
             }
             Some(_) | None => None,
         };
-        let redelivery = scope.shared.settings.activemq.plugins.redelivery.as_ref();
+        let redelivery = scope.jms.settings.plugins.redelivery.as_ref();
         let stamp = Stamp {
             redelivery_counter: i32::try_from(redelivery_counter(delivery, &record.envelope))
                 .unwrap_or(i32::MAX),
@@ -163,7 +164,7 @@ impl OpenwireConnection {
             readdress(&mut message, &destination);
             add_dead_letter_properties(&mut message, &record.envelope);
             if let Some(plugin) = redelivery {
-                plugin.add_delay(&mut message, delayed);
+                add_delay(plugin, &mut message, delayed);
             }
             stamp.apply(&mut message);
             dispatch(self, id, destination, message, &stamp, out)?;
@@ -179,7 +180,7 @@ impl OpenwireConnection {
         message.destination = Some(destination.clone());
         add_dead_letter_properties(&mut message, &record.envelope);
         if let Some(plugin) = redelivery {
-            plugin.add_delay(&mut message, delayed);
+            add_delay(plugin, &mut message, delayed);
         }
         stamp.apply(&mut message);
         let name = foreign_id(delivery.message, like.as_ref());
@@ -188,11 +189,7 @@ impl OpenwireConnection {
     }
 
     /// Ends a browse, or answers a pull without a message.
-    pub fn dispatch_nothing(
-        &mut self,
-        key: super::consumer::ConsumerKey,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    pub fn dispatch_nothing(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
         if let Some(consumer) = self.consumers.get(key) {
             let nothing = MessageDispatch::empty(consumer.id.clone());
             self.send(&OpenwireCommand::MessageDispatch(nothing), scope);

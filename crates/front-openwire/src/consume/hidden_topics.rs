@@ -5,10 +5,10 @@ use broker::event::Delivery;
 use declarations::activemq::destination::pattern;
 use declarations::activemq::names::TOPICS;
 use gateway::frontend::Context;
+use jms::ConsumerKey;
 use openwire::Destination;
 
 use super::attachments::AttachmentSource;
-use super::consumer::ConsumerKey;
 use crate::advisory::announced;
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::destination::virtual_destinations::forwarding_topic;

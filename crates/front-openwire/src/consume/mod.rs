@@ -5,7 +5,6 @@ pub(crate) mod ack_range;
 mod acknowledge;
 mod attachments;
 pub(crate) mod consumer;
-pub(crate) mod consumer_shares;
 pub(crate) mod consumers;
 mod consuming;
 pub(crate) mod deliver;

@@ -14,15 +14,15 @@ use declarations::activemq::destination::{DestinationName, pattern, split_compos
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
 use gateway::access::Action;
 use gateway::guard::SessionCommand;
+use jms::{ConsumerKey, check_own_temporary};
 use openwire::{ConsumerId, ConsumerInfo, DestinationKind, ExceptionClass};
 
 use super::attachments::{AttachmentSource, QueueAttachments};
-use super::consumer::{ConsumerKey, OpenwireConsumer, PendingConsumer};
+use super::consumer::{OpenwireConsumer, PendingConsumer};
 use super::dispatched::DispatchedMessages;
 use super::earlier_copies::EarlierCopies;
 use super::requeue::LastDelivered;
-use super::selection::{ConsumerSources, apply_options, filter, foreign};
-use super::subscription::TopicSubscription;
+use super::selection::{ConsumerSources, apply_options, filter};
 use super::window::PrefetchWindow;
 use crate::advisory::messages::ConsumerAdvisories;
 use crate::connection::input::CommandProgress;
@@ -104,36 +104,24 @@ impl OpenwireConnection {
             return Ok(CommandProgress::Retry);
         }
         self.waiting.synchronized();
-        let claim = self.claim_consumer(scope)?;
+        let (shares, user) = (&scope.jms.consumer_shares, self.client.user());
+        let claim = shares.claim_consumer(&user)?;
         let queues = wanted.matching_queues(self.client.rights(), scope.cx);
         if wanted.shares_window() {
             let added = queues.len() + usize::from(!wanted.topics.is_empty());
-            self.check_wildcard_room((0, added), scope)?;
+            shares.check_wildcard_room(&user, 0, added)?;
         }
         // A composite does not create topics.
         if let ([place], true) = (&*wanted.topics, wanted.queues.is_empty()) {
             self.register_topic(place, scope);
         }
-        let subscribed = if wanted.topics.is_empty() {
-            None
-        } else {
-            let policies = &scope.shared.settings.activemq.policies;
-            let mut subscription =
-                TopicSubscription::of(self, &info, &wanted.topics, filter.clone(), policies)?;
-            if !wanted.queues.is_empty() {
-                subscription.shares_window(&PrefetchWindow::new(info.prefetch_size));
+        let mut subscribed = None;
+        if !wanted.topics.is_empty() {
+            subscribed = self.prepare_subscription(key, &info, &wanted, filter.clone(), scope)?;
+            if subscribed.is_none() {
+                return Ok(CommandProgress::Retry);
             }
-            match self.prepare_subscription(key, &subscription, scope)? {
-                Some(queue) => {
-                    self.client.rights().permit_consumer(queue, scope.cx)?;
-                    if !self.recover_durable(key, &subscription, queue, scope)? {
-                        return Ok(CommandProgress::Retry);
-                    }
-                    Some((queue, subscription.mode()))
-                }
-                None => return Ok(CommandProgress::Retry),
-            }
-        };
+        }
         let found = FoundSources {
             queues,
             subscribed,
@@ -150,19 +138,8 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<CommandProgress, OpenwireError> {
         if place.kind == DestinationKind::TempQueue {
-            let owner = scope
-                .cx
-                .names
-                .queue(&place.name)
-                .map(|queue| queue.spec.owner);
-            return match owner {
-                Some(owner) if owner == Some(self.session) => Ok(CommandProgress::Done),
-                Some(_) => Err(foreign("queue")),
-                None => Err(OpenwireError::new(
-                    ExceptionClass::InvalidDestination,
-                    format!("The destination {} does not exist.", place.qualified()),
-                )),
-            };
+            return check_own_temporary(place, self.session, scope.cx)
+                .map(|()| CommandProgress::Done);
         }
         match place.missing_queue(scope.cx.names) {
             // A wildcard below a virtual topic also names a queue, which gets the messages of
@@ -308,7 +285,8 @@ impl OpenwireConnection {
             }
             (base, Ok(())) => {
                 consumer.opening = None;
-                self.advise_consumer_opened(key, scope);
+                let info = consumer.info.clone();
+                self.advise_consumer_opened(&info, scope);
                 self.recover(key, scope);
                 self.consumers.touch(key);
                 self.respond(base, scope);

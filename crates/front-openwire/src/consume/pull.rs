@@ -5,9 +5,9 @@ use broker::event::Delivery;
 use broker::id::{ConsumerId as Attached, Millis, Token};
 use declarations::activemq::error::OpenwireError;
 use gateway::guard::Exception;
+use jms::ConsumerKey;
 use openwire::MessagePull;
 
-use super::consumer::ConsumerKey;
 use crate::advisory::messages::ConsumedOrder;
 use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
@@ -135,7 +135,7 @@ impl OpenwireConnection {
             consumer.attachments.grant(room, |command| {
                 scope.cx.commands.push(self.session, command);
             });
-            if scope.shared.policy_steps.delivering {
+            if scope.jms.policy_steps.delivering {
                 self.advise_consumed(key, ConsumedOrder::OfDispatch, scope);
             }
         }

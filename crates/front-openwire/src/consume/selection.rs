@@ -8,15 +8,14 @@ use broker::id::QueueId;
 use broker::topology::Pattern;
 use declarations::activemq::destination::{DestinationName, DestinationOptions, pattern};
 use declarations::activemq::error::OpenwireError;
-use declarations::activemq::names::SUBSCRIPTION;
 use formats::openwire::view::SENDER;
 use formats::selector;
 use gateway::frontend::Context;
 use gateway::guard::Rights;
+use jms::{ATTACHMENTS_MAX, is_followed};
 use openwire::{ConsumerInfo, DestinationKind, ExceptionClass};
 
 use crate::connection::OpenwireConnection;
-use crate::limits::ATTACHMENTS_MAX;
 
 /// The sources of a consumer, by kind.
 pub(crate) struct ConsumerSources {
@@ -59,12 +58,6 @@ impl ConsumerSources {
     }
 }
 
-pub(crate) fn foreign(kind: &str) -> OpenwireError {
-    let message =
-        format!("Subscribing to a temporary {kind} created by another connection is not permitted");
-    OpenwireError::new(ExceptionClass::InvalidDestination, message)
-}
-
 /// The queues that match a destination. Wildcards match only those that the user may read, and none of a
 /// subscription.
 pub(crate) fn matching(
@@ -90,11 +83,6 @@ pub(crate) fn matching(
     });
     let named = named.map(|queue| (queue.id, place.clone()));
     named.into_iter().chain(matched.into_iter().flatten())
-}
-
-/// Whether wildcards match a queue.
-pub(crate) fn is_followed(spec: &broker::topology::QueueSpec) -> bool {
-    spec.owner.is_none() && !spec.name.is_empty() && !spec.name.starts_with(SUBSCRIPTION)
 }
 
 /// Applies options from the destination name. Java clients do this themselves; others may not.

@@ -10,6 +10,7 @@
 //! nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use broker::command_batch::{
     AckMode, Command as Ask, ConsumerOptions, Credit, Destination, Exclusivity, IfDeleted,
@@ -24,12 +25,11 @@ use declarations::activemq::names::{SUBSCRIPTION, TOPICS};
 use declarations::activemq::wildcard::is_wildcard;
 use gateway::frontend::Context;
 use gateway::guard::{Exception, SessionCommand};
+use jms::{ATTACHMENTS_MAX, ConsumerKey, TopicSubscription};
 use openwire::ExceptionClass;
 
-use super::consumer::ConsumerKey;
-use super::subscription::TopicSubscription;
-use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::limits::{ATTACHMENTS_MAX, RECOVERED_BYTES_MAX};
+use crate::connection::{OpenwireConnection, OpenwireScope, unused_deletion};
+use crate::limits::RECOVERED_BYTES_MAX;
 use crate::wire::token::OpenwireToken;
 
 /// The recovery of one connection, which opens one consumer at a time.
@@ -82,8 +82,8 @@ impl OpenwireConnection {
         };
         if let Some(failure) = recovering.failure.take() {
             // The recovery would be incomplete, so the subscription is removed again.
-            let token = OpenwireToken::Nothing.token(0);
-            let deletion = subscription.deletion(token, scope.cx.names.namespace());
+            let deletion =
+                unused_deletion(subscription.queue(), scope.cx)(OpenwireToken::Nothing.token(0));
             let deletion = self.client.rights().permit(deletion, scope.cx)?;
             scope.cx.commands.push(self.session, deletion);
             return Err(failure);
@@ -91,9 +91,9 @@ impl OpenwireConnection {
         if recovering.is_done {
             return Ok(true);
         }
-        let keys: Vec<&str> = subscription.keys().collect();
+        let keys = subscription.keys();
         recovering.queue = Some(queue);
-        recovering.topics = keys.iter().map(|key| Pattern::new(*key)).collect();
+        recovering.topics = keys.iter().map(|key| Pattern::new(&**key)).collect();
         for source in sources(queue, &keys, scope.cx) {
             let browser = scope.cx.new_consumer();
             recovering.browsers.insert(browser);
@@ -196,7 +196,7 @@ impl OpenwireConnection {
         let destinations: Vec<_> = queue.map(Destination::Queue).into_iter().collect();
         // The buffer of a recovery policy has the same messages.
         if let Some(queue) = queue.filter(|_| missing.clone().next().is_some()) {
-            scope.shared.recovery_buffers.take_last_missed(queue);
+            scope.jms.recovery_buffers.take_last_missed(queue);
         }
         // One barrier is removed when the copies are in the log.
         let token = OpenwireToken::Retry.token(0);
@@ -227,7 +227,7 @@ impl OpenwireConnection {
 }
 
 /// The durable subscriptions that may hold messages of these topics, and the new one.
-fn sources(queue: QueueId, keys: &[&str], cx: &Context<'_>) -> Vec<QueueId> {
+fn sources(queue: QueueId, keys: &[Arc<str>], cx: &Context<'_>) -> Vec<QueueId> {
     let Some(topics) = cx.names.address(TOPICS).map(|address| address.id) else {
         return Vec::new();
     };

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use broker::id::{Durability, SessionId};
 use broker::refusal::Refusal;
-use broker::topology::{AddressSpec, QueueSpec, Router, TopologyChange, UnusedCondition};
+use broker::topology::{TopologyChange, UnusedCondition};
 use declarations::activemq::destination::{DestinationName, single, split_composite};
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
 use gateway::access::Action;
-use gateway::frontend::Context;
 use openwire::{DestinationInfo, DestinationKind, ExceptionClass};
 
 use crate::connection::input::CommandProgress;
@@ -71,44 +69,16 @@ impl OpenwireConnection {
             DestinationKind::TempQueue | DestinationKind::TempTopic => {
                 self.client
                     .check_entries(Action::Configure, &place, "create")?;
-                // It needs no right of its own, so it must not get the messages of a virtual topic.
-                if place.kind == DestinationKind::TempQueue
-                    && scope.cx.topology.subscribes_by_name(&place.name)
-                {
-                    let message = format!(
-                        "{} has the name of a queue of a virtual topic",
-                        place.qualified()
-                    );
-                    return Err(OpenwireError::new(
-                        ExceptionClass::InvalidDestination,
-                        message,
-                    ));
-                }
-                scope.shared.temporaries.check_room(session)?;
-                let user = self.client.user_name().cloned().unwrap_or_default();
-                match owner(&place, scope.cx) {
-                    None => {
-                        let topology = scope.cx.names.topology();
-                        scope
-                            .shared
-                            .temporaries
-                            .check_share(&user, &place, topology)?;
-                        self.change_topology(creation(&place, session), scope)?;
-                        return Ok(CommandProgress::Retry);
-                    }
-                    Some(owner) if owner != Some(session) => {
-                        let message =
-                            format!("{} belongs to another connection", place.qualified());
-                        return Err(OpenwireError::new(
-                            ExceptionClass::InvalidDestination,
-                            message,
-                        ));
-                    }
-                    Some(_) => {}
+                let (temporaries, user) = (&scope.jms.temporaries, self.client.user());
+                if let Some(creation) = temporaries.prepare(session, &user, &place, scope.cx)? {
+                    self.change_topology(creation, scope)?;
+                    return Ok(CommandProgress::Retry);
                 }
                 // Announce it to all watchers before its creator, which may pass the name on to
                 // others.
-                if scope.shared.temporaries.add(session, user, place, info) {
+                let infos = &mut scope.shared.temporary_infos;
+                infos.insert((session, place.clone()), info.clone());
+                if scope.jms.temporaries.add(session, user, place) {
                     self.advise_temporary(info, scope);
                 }
             }
@@ -156,10 +126,16 @@ impl OpenwireConnection {
                         },
                     ));
                 }
-                self.unregister_topic(place, scope);
+                if let Some(removed) = scope.jms.remove_topic(place) {
+                    self.advise_topic(removed, scope);
+                }
             }
         }
-        if scope.shared.temporaries.remove(self.session, place) {
+        if scope.jms.temporaries.remove(self.session, place) {
+            scope
+                .shared
+                .temporary_infos
+                .remove(&(self.session, place.clone()));
             self.advise_temporary(info, scope);
         }
         Ok(CommandProgress::Done)
@@ -177,36 +153,27 @@ impl OpenwireConnection {
 
     /// Removes the temporary destinations of a closed connection and notifies watchers.
     pub fn remove_temporaries(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        for info in scope.shared.temporaries.remove_all(self.session) {
+        for place in scope.jms.temporaries.remove_all(self.session) {
+            let info = scope.shared.temporary_infos.remove(&(self.session, place));
             let removed = DestinationInfo {
                 operation_type: DestinationInfo::REMOVE,
-                ..info
+                ..info.unwrap_or_default()
             };
             self.advise_temporary(&removed, scope);
         }
     }
-}
 
-/// The owner of a temporary destination; `None` if it does not exist.
-pub(crate) fn owner(place: &DestinationName, cx: &Context<'_>) -> Option<Option<SessionId>> {
-    if place.kind == DestinationKind::TempTopic {
-        cx.names
-            .address(&place.name)
-            .map(|address| address.spec.owner)
-    } else {
-        cx.names.queue(&place.name).map(|queue| queue.spec.owner)
+    /// # Errors
+    /// The destination does not exist, and the client may not create it.
+    #[inline]
+    pub fn authorize_first_use(
+        &self,
+        place: &DestinationName,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        match scope.jms.permits_use(place, self.client.rights(), scope.cx) {
+            true => Ok(()),
+            false => Err(self.client.unauthorized("create", place)),
+        }
     }
-}
-
-pub(crate) fn creation(place: &DestinationName, session: SessionId) -> TopologyChange {
-    if place.kind == DestinationKind::TempTopic {
-        return TopologyChange::DeclareAddress(AddressSpec {
-            owner: Some(session),
-            ..AddressSpec::new(&*place.name, Router::Fanout, Durability::Volatile)
-        });
-    }
-    TopologyChange::DeclareQueue(QueueSpec {
-        owner: Some(session),
-        ..QueueSpec::new(&*place.name, Durability::Volatile)
-    })
 }

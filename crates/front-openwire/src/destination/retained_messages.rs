@@ -17,13 +17,13 @@ use broker::user_shares::UserShares;
 use declarations::activemq::destination::{DestinationName, pattern, split_composite};
 use declarations::activemq::error::OpenwireError;
 use formats::openwire::view::OpenwireView;
+use jms::ConsumerKey;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
 use openwire::{
     CanonicalMessageRef, Destination, DestinationKind, Message, Stamp, encode_canonical,
 };
 
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::consumer::ConsumerKey;
 use crate::consume::dispatched::{Dispatched, DispatchedId};
 use crate::limits::RETAINED_BYTES_MAX;
 
@@ -166,15 +166,15 @@ impl OpenwireConnection {
         let Some(consumer) = self.consumers.get(key).filter(|it| !it.info.browser) else {
             return;
         };
-        let shared = &mut *scope.shared;
+        let (shared, jms) = (&*scope.shared, &mut *scope.jms);
         let last_missed = consumer
             .attachments
             .iter()
-            .find_map(|part| shared.recovery_buffers.take_last_missed(part.queue));
+            .find_map(|part| jms.recovery_buffers.take_last_missed(part.queue));
         if shared.retained.records.is_empty() && last_missed.is_none() {
             return;
         }
-        let policies = &shared.settings.activemq.policies;
+        let policies = &jms.settings.policies;
         if !consumer.info.retroactive && !policies.all().any(|it| it.is_retroactive) {
             return;
         }
@@ -207,7 +207,7 @@ impl OpenwireConnection {
         let retained = shared.retained.records.iter();
         let retained = retained.filter(|(topic, _)| is_wanted(topic));
         let retained = retained.map(|(topic, record)| (&**topic, &*record.bytes));
-        let buffers = &shared.recovery_buffers;
+        let buffers = &jms.recovery_buffers;
         let buffered =
             last_missed.map(|last| buffers.missed(last, policies, scope.cx.now, is_wanted));
         let found: Vec<_> = retained

@@ -10,14 +10,13 @@ use broker::id::SessionId;
 use broker::topology::Pattern;
 use declarations::activemq::destination::DestinationName;
 use gateway::frontend::CloseMode;
+use jms::{ConsumerKey, HOUSEKEEPING_SESSION};
 use openwire::ConsumerInfo;
 
-use crate::advisory::Advisory;
+use crate::advisory::OpenwireAdvisory;
 use crate::advisory::advising::AdvisoryAudience;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::consumer::ConsumerKey;
 use crate::limits::ADVISORY_UNSENT_BYTES_MAX;
-use crate::policy::housekeeping::HOUSEKEEPING_SESSION;
 
 /// Advisories and connections in one slice.
 const SLICE_MAX: usize = 1_024;
@@ -30,7 +29,7 @@ pub(super) struct AdvisoryReplay {
     topics: Vec<Pattern>,
     /// The connections whose consumers are not listed yet. The housekeeping session has those of other protocols.
     unlisted: BTreeSet<SessionId>,
-    waiting: VecDeque<Advisory>,
+    waiting: VecDeque<OpenwireAdvisory>,
 }
 
 impl OpenwireConnection {
@@ -86,7 +85,7 @@ impl OpenwireConnection {
             let mut listed = Vec::new();
             let own = (session == self.session).then_some(&*self);
             if let Some(connection) = own.or(scope.others.get(session)) {
-                connection.replay_consumers(scope.shared, &wants, &mut listed);
+                connection.replay_consumers(scope.jms, &wants, &mut listed);
             } else if session == HOUSEKEEPING_SESSION {
                 scope.replay_other_protocols(&wants, &mut listed);
             }
@@ -102,13 +101,13 @@ impl OpenwireConnection {
     pub fn leaves_to_replay(
         &mut self,
         watcher: ConsumerKey,
-        advisory: &Advisory,
+        advisory: &OpenwireAdvisory,
         origin: SessionId,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
         let replay = self.network.as_mut().and_then(|peer| peer.replay.as_mut());
         let Some(replay) =
-            replay.filter(|it| it.watcher == watcher && advisory.is_about_consumers())
+            replay.filter(|it| it.watcher == watcher && advisory.advisory.is_about_consumers())
         else {
             return false;
         };
@@ -136,10 +135,14 @@ impl OpenwireConnection {
 
 impl OpenwireScope<'_, '_> {
     /// The advisories that announced the consumers of other protocols.
-    pub fn replay_other_protocols(&self, wants: &dyn Fn(&str) -> bool, out: &mut Vec<Advisory>) {
+    pub fn replay_other_protocols(
+        &self,
+        wants: &dyn Fn(&str) -> bool,
+        out: &mut Vec<OpenwireAdvisory>,
+    ) {
         let advised = self.shared.networks.local.advised.iter();
         let all = advised.map(|(place, info)| {
-            Advisory::of_consumer(place, info, self.shared.consumers.of(place))
+            OpenwireAdvisory::of_consumer(self.jms.advisory_of_consumer(place), info)
         });
         out.extend(all.filter(|advisory| wants(advisory.topic())));
     }

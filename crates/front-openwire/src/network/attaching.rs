@@ -12,7 +12,8 @@ use gateway::guard::{ConsumerPermit, SessionCommand};
 use openwire::DestinationKind;
 
 use super::demand::{DEMAND_MAX, Demand, DemandAttachment};
-use super::{Forwarder, quoted};
+use super::forwarding::Forwarder;
+use super::quoted;
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::consume::selection::matching;
 use crate::wire::token::OpenwireToken;
@@ -101,10 +102,11 @@ impl Forwarder {
         if self.demands.sources.len() >= DEMAND_MAX {
             return Err(format!("the peer asks for more than {DEMAND_MAX} queues"));
         }
+        let (shares, user) = (&scope.jms.consumer_shares, conn.client.user());
         // A demand has no window to share, so it may have any number of queues.
         let claim = match demand.key.place().is_wildcard() && !place.kind.is_topic() {
-            true => conn.claim_wildcard_queue(0, scope),
-            false => conn.claim_consumer(scope),
+            true => shares.claim_wildcard_queue(&user, 0),
+            false => shares.claim_consumer(&user),
         };
         let claim = claim.map_err(|failure| failure.message)?;
         let filter = (!place.kind.is_topic()).then(|| self.filter(demand));

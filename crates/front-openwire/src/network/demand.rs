@@ -14,14 +14,14 @@ use broker::user_shares::ShareClaim;
 use declarations::activemq::destination::DestinationName;
 use formats::selector;
 use gateway::access::Action;
+use jms::{UsageCounts, temporary_owner};
 use openwire::{BrokerId, ConsumerId, ConsumerInfo, DestinationKind, JavaString};
 
+use super::forwarding::Forwarder;
+use super::quoted;
 use super::topic_routes::RouteKey;
-use super::{Forwarder, quoted};
-use crate::advisory::Advisory;
-use crate::advisory::watchers::UsageCounts;
+use crate::advisory::OpenwireAdvisory;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::destination::manage::owner;
 use crate::wire::token::OpenwireToken;
 
 /// Consumers and subscriptions of one peer, and the consumers that its bridge attaches, each.
@@ -173,7 +173,7 @@ impl Forwarder {
             return false;
         }
         if place.kind.is_temporary() {
-            return owner(place, scope.cx) == Some(Some(conn.session));
+            return temporary_owner(place, scope.cx) == Some(Some(conn.session));
         }
         if conn.is_dialled() {
             return true;
@@ -282,8 +282,11 @@ impl Forwarder {
         if is_durable {
             conn.note_subscription(&info, scope);
         }
-        let count = scope.shared.consumers.count(&place, 1);
-        conn.publish_advisory(&Advisory::of_consumer(&place, &info, count), scope);
+        let advisory = scope.jms.count_consumer(&place, 1);
+        conn.advise(
+            advisory.map(|it| OpenwireAdvisory::of_consumer(it, &info)),
+            scope,
+        );
         if place.kind == DestinationKind::Queue {
             self.demands.followers.insert(follower(&place, number));
         } else if place.kind == DestinationKind::Topic {
@@ -409,10 +412,11 @@ impl Forwarder {
             .networks
             .routes
             .remove(demand, conn.session, number);
-        let (id, count) = (
-            demand.info.consumer_id.clone().unwrap_or_default(),
-            scope.shared.consumers.count(place, -1),
+        let id = demand.info.consumer_id.clone().unwrap_or_default();
+        let advisory = scope.jms.count_consumer(place, -1);
+        conn.advise(
+            advisory.map(|it| OpenwireAdvisory::of_removal(it, id)),
+            scope,
         );
-        conn.publish_advisory(&Advisory::of_removed_consumer(place, id, count), scope);
     }
 }

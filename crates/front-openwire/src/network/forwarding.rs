@@ -23,9 +23,10 @@ use openwire::{
 
 use super::demand::Demands;
 use super::handshake::describe;
+use super::options::BridgeOptions;
 use super::recent_keys::{RecentKeys, key_of};
 use super::relayed_subscriptions::RelayedSubscriptions;
-use super::{BridgeOptions, NetworkPeer, quoted};
+use super::{NetworkPeer, quoted};
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::consume::deliver::readdress;
 use crate::destination::virtual_destinations::forwarding_topic;
@@ -336,7 +337,7 @@ impl Forwarder {
         {
             self.has_warned_of_virtual_topic = true;
             let (peer, topic, queue) = (&self.peer_name, quoted(topic), quoted(queue));
-            scope.shared.housekeeping.log(format!(
+            scope.jms.log(format!(
                 "broker {peer} gets both the virtual topic {topic} and its queue {queue}, so their \
                  consumers can get a message twice: exclude one of them in the network connector"
             ));

@@ -6,7 +6,9 @@ use declarations::activemq::error::OpenwireError;
 use gateway::access::User;
 use openwire::{BrokerInfo, ExceptionClass, OpenwireCommand, Throwable};
 
-use super::{BridgeOptions, Forwarder, NetworkPeer, quoted};
+use super::forwarding::Forwarder;
+use super::options::BridgeOptions;
+use super::{NetworkPeer, quoted};
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::wire::lifecycle::OpenwirePhase;
 
@@ -71,7 +73,7 @@ impl OpenwireConnection {
             .map_err(|why| OpenwireError::new(ExceptionClass::Io, why))?;
         if peer.is_duplex && !ignored.is_empty() {
             let (name, ignored) = (&peer.name, ignored.join(", "));
-            scope.shared.housekeeping.log(format!(
+            scope.jms.log(format!(
                 "the duplex bridge of broker {name} asks for what has no effect here: {ignored}"
             ));
         }
@@ -146,7 +148,7 @@ impl OpenwireConnection {
         };
         self.client.register_dialled(self.session, &peer.options);
         self.codec.allow_frames_of(ours.frame_bytes_max);
-        let user = self.client.user_name().cloned().unwrap_or_default();
+        let user = self.client.user();
         scope
             .cx
             .connections
@@ -165,7 +167,7 @@ impl OpenwireConnection {
         if peer.name == scope.shared.settings.broker_name
             || others.any(|it| it.name == peer.name && it.id != peer.id)
         {
-            scope.shared.housekeeping.log(format!(
+            scope.jms.log(format!(
                 "two brokers of the network are named {}: their bridges and durable subscriptions can collide; \
                  set activemq.broker_name",
                 peer.name

@@ -11,11 +11,12 @@ use gateway::bridges::{
 use gateway::dial::{Backoff, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{CloseMode, Context, Protocol};
 
+use super::NetworkPeer;
 use super::local_demand::LocalDemand;
+use super::options::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
 use super::receiving::SENDERS_MAX;
 use super::recent_keys::RecentKeys;
 use super::topic_routes::TopicRoutes;
-use super::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkPeer, NetworkSettings};
 use crate::limits::HANDSHAKE_MS;
 
 /// What the bridges of a lead share.

@@ -9,14 +9,14 @@ use declarations::activemq::destination::{DestinationName, is_plain, pattern};
 use declarations::activemq::names::{SubscriptionQueue, TOPICS};
 use declarations::predeclared::is_reserved_name;
 use gateway::frontend::Context;
+use jms::is_followed;
 use openwire::{
     BrokerId, BrokerSubscriptionInfo, ConsumerId, ConsumerInfo, DestinationKind, OpenwireCommand,
 };
 
 use super::returning::BridgedQueue;
-use crate::advisory::{Advisory, announced};
+use crate::advisory::{OpenwireAdvisory, announced};
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::selection::is_followed;
 
 /// The pause between two sweeps. It grows by a millisecond for every [`OBJECTS_PER_MS`] queues and consumers.
 const SWEEP_MS: u64 = 250;
@@ -179,9 +179,8 @@ impl OpenwireScope<'_, '_> {
                 local.subscriptions.insert((client, name), topics);
                 continue;
             }
-            for topic in topics {
-                self.advise(&Advisory::of_removed_subscription(&topic, &client, &name));
-            }
+            let removal = |topic| OpenwireAdvisory::of_removed_subscription(topic, &client, &name);
+            self.advise_all(topics.iter().map(removal));
         }
     }
 
@@ -194,19 +193,16 @@ impl OpenwireScope<'_, '_> {
                     destination: Some(place.destination()),
                     ..ConsumerInfo::default()
                 };
-                let count = self.shared.consumers.count(&place, 1);
-                self.advise(&Advisory::of_consumer(&place, &info, count));
+                let advisory = self.jms.count_consumer(&place, 1);
+                self.advise_all(advisory.map(|it| OpenwireAdvisory::of_consumer(it, &info)));
                 info
             });
             self.shared.networks.local.advised.insert(place, info);
         }
         for (place, info) in gone {
-            let count = self.shared.consumers.count(&place, -1);
-            self.advise(&Advisory::of_removed_consumer(
-                &place,
-                info.consumer_id.unwrap_or_default(),
-                count,
-            ));
+            let id = info.consumer_id.unwrap_or_default();
+            let advisory = self.jms.count_consumer(&place, -1);
+            self.advise_all(advisory.map(|it| OpenwireAdvisory::of_removal(it, id)));
         }
     }
 
@@ -240,12 +236,9 @@ impl OpenwireConnection {
             .local
             .subscriptions
             .insert(key.clone(), topics.clone());
-        for topic in before.filter(|it| *it != topics).into_iter().flatten() {
-            self.publish_advisory(
-                &Advisory::of_removed_subscription(&topic, &key.0, &key.1),
-                scope,
-            );
-        }
+        let ended = before.iter().filter(|it| **it != topics).flatten();
+        let removal = |topic| OpenwireAdvisory::of_removed_subscription(topic, &key.0, &key.1);
+        self.advise(ended.map(removal), scope);
     }
 
     /// Lists the durable subscriptions for `syncDurableSubs`. Those that collect for the peer itself are left out.

@@ -10,9 +10,8 @@ use declarations::activemq::wildcard;
 use declarations::predeclared::is_reserved_name;
 use gateway::bridges::Password;
 use gateway::dial::{Endpoint, MulticastGroup};
+use jms::{TEMP_QUEUE, TEMP_TOPIC, consumer_topic};
 use openwire::{Destination, DestinationKind};
-
-use crate::advisory::{TEMP_QUEUE, TEMP_TOPIC, consumer_topic};
 
 /// Attributes that have no effect here, with the value that describes what happens instead.
 const FIXED: [(&str, &str); 7] = [

@@ -6,17 +6,17 @@ use broker::command_batch::{Command as Ask, DeleteCondition};
 use broker::topology::{TopologyChange, UnusedCondition};
 use declarations::activemq::destination::{ADVISORY, single};
 use declarations::activemq::names::{SubscriptionQueue, subscription_queue};
+use jms::temporary_owner;
 use openwire::{
     AckType, AnyStructure, BrokerId, BrokerSubscriptionInfo, ConsumerInfo, DestinationInfo,
     DestinationKind, Message, MessageAck, OpenwireCommand, OpenwireIdentity,
 };
 
-use super::Forwarder;
 use super::demand::{DemandHolder, DemandKey};
+use super::forwarding::Forwarder;
 use super::options::lists;
 use crate::advisory::announced;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::destination::manage::{creation, owner};
 use crate::wire::token::OpenwireToken;
 
 /// Brokers in the path of a consumer, whatever `consumerTTL` says.
@@ -217,27 +217,27 @@ impl Forwarder {
         };
         let (session, nothing) = (conn.session, OpenwireToken::Nothing.token(0));
         if info.operation_type == DestinationInfo::ADD {
-            let user = conn.client.user_name().cloned().unwrap_or_default();
-            let temporaries = &mut scope.shared.temporaries;
-            let create = scope.cx.change(creation(&place, session));
-            let rights = conn.client.rights();
-            let permitted = rights.permit(create(OpenwireToken::Continue.token(0)), scope.cx);
-            let may_create = owner(&place, scope.cx).is_none()
-                && !scope.cx.topology.subscribes_by_name(&place.name)
-                && temporaries.check_room(session).is_ok()
-                && temporaries
-                    .check_share(&user, &place, scope.cx.topology)
-                    .is_ok();
-            if let Ok(command) = permitted
-                && may_create
-                && temporaries.add(session, user, place.clone(), &info)
+            let (temporaries, user) = (&mut scope.jms.temporaries, conn.client.user());
+            if !scope.cx.topology.subscribes_by_name(&place.name)
+                && let Ok(Some(creation)) = temporaries.prepare(session, &user, &place, scope.cx)
+                && let create = scope.cx.change(creation)(OpenwireToken::Continue.token(0))
+                && let Ok(command) = conn.client.rights().permit(create, scope.cx)
             {
+                let infos = &mut scope.shared.temporary_infos;
+                infos.insert((session, place.clone()), info.clone());
+                if !temporaries.add(session, user, place) {
+                    return;
+                }
                 conn.waiting.add_barrier();
                 scope.cx.commands.push(session, command);
                 conn.advise_temporary(&info, scope);
             }
-        } else if scope.shared.temporaries.remove(session, &place) {
-            if owner(&place, scope.cx) == Some(Some(session)) {
+        } else if scope.jms.temporaries.remove(session, &place) {
+            scope
+                .shared
+                .temporary_infos
+                .remove(&(session, place.clone()));
+            if temporary_owner(&place, scope.cx) == Some(Some(session)) {
                 let (name, namespace) = (Arc::clone(&place.name), scope.cx.names.namespace());
                 let command = match place.kind.is_topic() {
                     true => scope.cx.change(TopologyChange::DeleteAddress {

@@ -9,8 +9,8 @@ use declarations::activemq::destination::pattern;
 use declarations::activemq::names::{LISTENER, TOPICS, subscription_queue};
 use formats::openwire::view::{HOPS, PASSED};
 
-use super::Forwarder;
 use super::demand::Demand;
+use super::forwarding::Forwarder;
 use crate::connection::{OpenwireConnection, OpenwireScope};
 
 fn has(property: String) -> Predicate {
@@ -43,7 +43,7 @@ impl Forwarder {
         conn: &OpenwireConnection,
         scope: &OpenwireScope<'_, '_>,
     ) -> Vec<TopologyChange> {
-        let (place, policies) = (demand.key.place(), &scope.shared.settings.activemq.policies);
+        let (place, policies) = (demand.key.place(), &scope.jms.settings.policies);
         let declared_by = conn
             .client
             .user_name()
@@ -54,10 +54,8 @@ impl Forwarder {
                 .missing_queue(scope.cx.names)
                 .filter(|name| !place.is_wildcard() || scope.cx.topology.subscribes_by_name(name));
             let spec = |name: Arc<str>| QueueSpec {
-                implicit: true,
                 declared_by,
-                options: policies.queue_options(&name),
-                ..QueueSpec::new(name, Durability::Durable)
+                ..policies.implicit_queue(&name)
             };
             return name
                 .map(spec)
@@ -114,7 +112,8 @@ impl Forwarder {
                 }));
             }
             None => {
-                let options = policies.listener_options(std::slice::from_ref(place), &demand.info);
+                let options =
+                    policies.listener_options(std::slice::from_ref(place), self.prefetch(), 0);
                 let spec = QueueSpec::new(name, Durability::Volatile);
                 changes.push(TopologyChange::DeclareQueue(QueueSpec {
                     options,

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use broker::bookmark::Bookmark;
 use broker::deduplication_key::DeduplicationKey;
-
 use openwire::Message;
 
 /// The oldest keys leave first.

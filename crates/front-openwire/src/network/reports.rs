@@ -7,7 +7,7 @@ use broker::id::QueueId;
 use gateway::bridges::{LinkId, LinkStatus};
 use gateway::report::{ConsumerReport, NetworkDemandReport};
 
-use super::Forwarder;
+use super::forwarding::Forwarder;
 use super::links::NetworkLink;
 use crate::OpenwireFrontend;
 

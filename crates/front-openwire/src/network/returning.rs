@@ -9,7 +9,7 @@ use declarations::activemq::destination::DestinationName;
 use gateway::guard::Rights;
 use openwire::DestinationKind;
 
-use super::Forwarder;
+use super::forwarding::Forwarder;
 use crate::connection::OpenwireScope;
 
 /// The demand consumers of all bridges on one queue.

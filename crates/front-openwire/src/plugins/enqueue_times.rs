@@ -55,7 +55,7 @@ impl EnqueueTimes {
 
 impl OpenwireScope<'_, '_> {
     pub fn count_enqueue_time(&mut self, delivery: &Delivery) {
-        if self.shared.settings.activemq.plugins.statistics
+        if self.jms.settings.plugins.statistics
             && self.cx.topology.queue_by_id(delivery.queue).is_some()
             && let Some(record) = self.cx.record(delivery.message)
         {

@@ -13,6 +13,7 @@ use declarations::activemq::wildcard;
 use gateway::access::Action;
 use gateway::frontend::Context;
 use gateway::guard::SessionCommand;
+use jms::{SystemStore, is_followed};
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap, encode_map};
 use openwire::{DestinationKind, JavaString, MESSAGE_WINDOW_BYTES, Message, MessageKind};
 
@@ -21,9 +22,7 @@ use crate::advisory::announced;
 use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::consume::consumer::OpenwireConsumer;
-use crate::consume::selection::is_followed;
 use crate::limits::{STATISTICS_QUEUES_MAX, STATISTICS_REPLIES_MAX};
-use crate::policy::system_usage::SystemStore;
 use crate::wire::token::OpenwireToken;
 
 const BROKER: &str = "ActiveMQ.Statistics.Broker";
@@ -230,7 +229,7 @@ impl OpenwireConnection {
             (scope.shared.disk).map_or((0, 0), |it| (it.total_bytes, it.free_bytes));
         for (part, store) in ["store", "temp"].into_iter().zip(SystemStore::ALL) {
             // Without a limit, stored and spilled messages share one disk.
-            let own = scope.shared.system_usage.report(store);
+            let own = scope.jms.system_usage.report(store);
             let disk = (total.saturating_sub(free), total);
             let (used, total) = own.map_or(disk, |it| (it.used, it.limit));
             reply.add_usage(part, used, total);
@@ -306,7 +305,7 @@ fn matching_destinations(
         wildcard::matches(&wanted.name, name).then(|| DestinationName::new(wanted.kind, name))
     };
     Ok(if wanted.kind.is_topic() {
-        let topics = scope.shared.topics.all(names);
+        let topics = scope.jms.topics.all(names);
         topics.iter().filter_map(|name| place(name)).collect()
     } else {
         let queues = names.queues().filter(|queue| is_followed(&queue.spec));
@@ -334,7 +333,7 @@ fn memory_of(
     scope: &OpenwireScope<'_, '_>,
 ) -> (u64, u64) {
     let cx = &*scope.cx;
-    let policy = scope.shared.settings.activemq.policies.of(place);
+    let policy = scope.jms.settings.policies.of(place);
     let Some(limit) = policy.memory_limit(place.kind) else {
         let sizes = queues.iter().copied().filter_map(cx.queue_sizes);
         let used = sizes.map(|sizes| sizes.memory_bytes).sum();
@@ -358,10 +357,10 @@ fn destination_statistics(
 ) -> StatisticsReply {
     let sums = QueueSums::of(queues.iter().copied(), scope.cx);
     let enqueued = match place.kind.is_topic() {
-        true => scope.shared.topics.published(&place.name),
+        true => scope.jms.topics.published(&place.name),
         false => sums.counters.stored.messages,
     };
-    let producers = u64::try_from(scope.shared.producers.of(place)).unwrap_or(0);
+    let producers = u64::try_from(scope.jms.producers.of(place)).unwrap_or(0);
     let mut reply = StatisticsReply::new(scope);
     reply.text("destinationName", &place.qualified());
     reply.add_counts(&sums, enqueued, producers);
@@ -417,7 +416,7 @@ fn reply_message(
         .0
         .saturating_sub(scope.cx.ahead_ms)
         .cast_signed();
-    let mut id = scope.shared.watchers.next_message_id(0);
+    let mut id = scope.shared.next_advisory_id(0);
     // The numbers begin again with each lead, and a client that has failed over drops ids that it knows.
     if let Some(producer) = &mut id.producer_id {
         producer.session_id = now;

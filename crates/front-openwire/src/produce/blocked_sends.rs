@@ -15,12 +15,13 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use declarations::activemq::error::OpenwireError;
+use jms::SpaceVerdict;
 use openwire::{
     BaseCommand, Message, OpenwireCommand, OpenwireIdentity, RemoveInfo, TransactionId,
     TransactionInfo, TransactionStep, decode_canonical, encode_canonical,
 };
 
-use super::flow_control::{SpaceRequest, SpaceVerdict};
+use super::flow_control::SendSpace;
 use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::limits::{BLOCKED_AWAITED_BYTES_MAX, BLOCKED_UNAWAITED_BYTES_MAX};
@@ -47,7 +48,7 @@ pub(crate) struct BlockedSends {
 
 struct BlockedSend {
     command: BlockedCommand,
-    space: SpaceRequest,
+    space: SendSpace,
 }
 
 enum BlockedCommand {
@@ -103,8 +104,7 @@ impl OpenwireConnection {
     pub fn may_block(&self, scope: &OpenwireScope<'_, '_>) -> bool {
         !self.blocked_sends.is_resuming
             && (scope.shared.alarms.any()
-                || scope.shared.policy_steps.admitting
-                || scope.shared.system_usage.may_be_full
+                || scope.jms.may_be_full()
                 || !self.blocked_sends.is_empty())
     }
 
@@ -121,8 +121,8 @@ impl OpenwireConnection {
         let mut space = self.space_for_message(message, scope);
         match self.judge_new(&mut space, scope) {
             SpaceVerdict::Go => return None,
-            SpaceVerdict::Fail => return Some(Err(space.error())),
-            SpaceVerdict::Wait => {}
+            SpaceVerdict::Fail => return Some(Err(space.request.error())),
+            SpaceVerdict::Wait(_) => {}
         }
         let (mut record, base) = (Vec::new(), message.base);
         if let Err(error) = encode_canonical(message, &mut record) {
@@ -155,11 +155,11 @@ impl OpenwireConnection {
                 match verdict {
                     SpaceVerdict::Go => {}
                     SpaceVerdict::Fail => self.doom_commit(info),
-                    SpaceVerdict::Wait => {
+                    SpaceVerdict::Wait(_) => {
                         self.keep_blocked(BlockedCommand::Commit(info.clone()), space, scope)
                     }
                 }
-                verdict == SpaceVerdict::Wait
+                matches!(verdict, SpaceVerdict::Wait(_))
             }
             OpenwireCommand::RemoveInfo(info)
                 if (!self.blocked_sends.commands.is_empty() || self.removal_awaits_held())
@@ -167,7 +167,7 @@ impl OpenwireConnection {
             {
                 self.keep_blocked(
                     BlockedCommand::Remove(info.clone()),
-                    SpaceRequest::default(),
+                    SendSpace::default(),
                     scope,
                 );
                 true
@@ -185,38 +185,38 @@ impl OpenwireConnection {
 
     fn judge_new(
         &mut self,
-        space: &mut SpaceRequest,
+        space: &mut SendSpace,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> SpaceVerdict {
         if scope.shared.alarms.any() {
-            self.judge_alarm(space, scope)
+            self.judge_space(space, scope)
         } else if self.blocked_sends.commands.is_empty() {
             self.judge_next(space, scope)
         } else {
-            SpaceVerdict::Wait
+            SpaceVerdict::Wait(None)
         }
     }
 
     /// Judges the command whose turn it is.
     fn judge_next(
         &mut self,
-        space: &mut SpaceRequest,
+        space: &mut SendSpace,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> SpaceVerdict {
         let lanes = &self.blocked_sends.held_lanes;
         match space.lane.is_some_and(|lane| lanes.contains(&lane)) {
-            true => SpaceVerdict::Wait,
-            false => self.judge_limits(space, scope),
+            true => SpaceVerdict::Wait(None),
+            false => self.judge_space(space, scope),
         }
     }
 
     fn keep_blocked(
         &mut self,
         command: BlockedCommand,
-        space: SpaceRequest,
+        space: SendSpace,
         scope: &OpenwireScope<'_, '_>,
     ) {
-        if let Some(at) = space.fails_at {
+        if let Some(at) = space.request.fails_at {
             self.keep_alive.check_at(at);
         }
         let blocked = &mut self.blocked_sends;
@@ -248,7 +248,7 @@ impl OpenwireConnection {
         all.append(&mut self.blocked_sends.commands);
         self.blocked_sends.held_lanes.clear();
         for kept in all {
-            match kept.space.fails_at {
+            match kept.space.request.fails_at {
                 Some(at) if at <= now && may_execute => self.fail_blocked(&kept, scope),
                 Some(at) => {
                     self.keep_alive.check_at(at.max(now.plus(TIMEOUT_CHECK_MS)));
@@ -263,7 +263,9 @@ impl OpenwireConnection {
     fn fail_blocked(&mut self, kept: &BlockedSend, scope: &mut OpenwireScope<'_, '_>) {
         self.blocked_sends.release(&kept.command);
         match &kept.command {
-            BlockedCommand::Message { base, .. } => self.fail(*base, &kept.space.error(), scope),
+            BlockedCommand::Message { base, .. } => {
+                self.fail(*base, &kept.space.request.error(), scope)
+            }
             BlockedCommand::Commit(info) => {
                 self.doom_commit(info);
                 self.execute_blocked(&kept.command, scope);
@@ -286,12 +288,12 @@ impl OpenwireConnection {
                 BlockedCommand::Remove(_)
                     if self.removal_awaits_held() && !self.blocked_sends.held.is_empty() =>
                 {
-                    SpaceVerdict::Wait
+                    SpaceVerdict::Wait(None)
                 }
                 _ => self.judge_next(&mut kept.space, scope),
             };
             match verdict {
-                SpaceVerdict::Wait => self.blocked_sends.hold(kept),
+                SpaceVerdict::Wait(_) => self.blocked_sends.hold(kept),
                 SpaceVerdict::Fail => self.fail_blocked(&kept, scope),
                 SpaceVerdict::Go => match self.execute_blocked(&kept.command, scope) {
                     CommandProgress::Done => self.blocked_sends.release(&kept.command),

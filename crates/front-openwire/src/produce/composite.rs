@@ -10,7 +10,7 @@ use broker::record::Envelope;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
 use gateway::guard::{SendPermit, SessionCommand};
-use openwire::{Message, decode_canonical, encode_canonical};
+use openwire::Message;
 
 use super::composite_routes::{CompositeRecord, CompositeRoutes};
 use super::send::{PreparedMessage, producer_of_part};
@@ -20,20 +20,6 @@ use crate::wire::token::OpenwireToken;
 
 fn too_many_copies() -> OpenwireError {
     OpenwireError::of(&MessageCopies::refusal(), RefusedOperation::Other)
-}
-
-impl PreparedMessage {
-    /// A record that names one of its destinations.
-    pub fn record_for(&self, place: &DestinationName) -> Option<Box<[u8]>> {
-        if *place == self.destination {
-            return Some(self.record.as_slice().into());
-        }
-        let mut message = decode_canonical(&self.record).ok()?;
-        message.destination = Some(place.destination());
-        let mut record = Vec::new();
-        encode_canonical(&message, &mut record).ok()?;
-        Some(record.into())
-    }
 }
 
 impl OpenwireConnection {

@@ -54,7 +54,7 @@ impl OpenwireConnection {
                 }
                 self.register_topic(place, scope);
             }
-            self.advise_producer_opened(&info, scope);
+            self.advise_producer(&info, 1, scope);
             let user = self.client.user_name().map_or("", |user| user);
             self.sessions.add_producer(&id, info, user);
         }

@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use broker::command_batch::{ProducerSequence as Numbered, PublishCommand};
-use broker::id::{Durability, Millis, Token};
+use broker::id::{Millis, Token};
 use broker::message_group::MessageGroup;
 use broker::record::Envelope;
-use broker::topology::{QueueSpec, TopologyChange, TopologyScope};
+use broker::topology::{TopologyChange, TopologyScope};
 use declarations::activemq::destination::{DestinationName, is_plain, split_composite};
 use declarations::activemq::error::OpenwireError;
 use declarations::activemq::exchange_name::no_exchange;
@@ -18,16 +18,15 @@ use formats::openwire::view::OpenwireView;
 use formats::partition::{self, Order};
 use gateway::frontend::Context;
 use gateway::guard::SendPermit;
+use jms::SentMessage;
 use openwire::{
     DestinationKind, ExceptionClass, Message, OpenwireCommand, ProducerAck, encode_canonical,
 };
 
-use crate::advisory::Advisory;
 use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::destination::retained_messages::RetainAction;
 use crate::destination::virtual_destinations::missing_target;
-use crate::policy::system_usage::SystemStore;
 use crate::scheduler::{ScheduledJob, is_management};
 use crate::wire::token::OpenwireToken;
 
@@ -97,11 +96,7 @@ impl OpenwireConnection {
         name: &str,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), Forbidden> {
-        let spec = QueueSpec {
-            implicit: true,
-            options: scope.shared.settings.activemq.policies.queue_options(name),
-            ..QueueSpec::new(name, Durability::Durable)
-        };
+        let spec = scope.jms.settings.policies.implicit_queue(name);
         self.change_topology(TopologyChange::DeclareQueue(spec), scope)
     }
 
@@ -127,7 +122,8 @@ impl OpenwireConnection {
             return Ok(CommandProgress::Done);
         }
         self.correct_claims(message, scope.cx);
-        if scope.shared.settings.activemq.plugins.see_sends()
+        let plugins = &scope.jms.settings.plugins;
+        if (plugins.statistics || plugins.time_stamping.is_some())
             && let Some(progress) = self.apply_plugins(message, scope)?
         {
             return Ok(progress);
@@ -146,9 +142,7 @@ impl OpenwireConnection {
             Some(DestinationName::new(destination.kind, name))
         });
         match plain {
-            Some(place)
-                if is_management(&place) && scope.shared.settings.activemq.scheduler.is_on =>
-            {
+            Some(place) if is_management(&place) && scope.jms.settings.scheduler.is_on => {
                 return self.manage_jobs(message, scope);
             }
             Some(place) => {
@@ -361,7 +355,7 @@ impl OpenwireConnection {
         let counters = &mut scope.shared.producer_counters;
         counters.publish(sent.body.len(), awaits_confirm);
         if place.kind == DestinationKind::Topic {
-            scope.shared.topics.count_published(&place.name);
+            scope.jms.topics.count_published(&place.name);
         }
     }
 
@@ -379,12 +373,21 @@ impl OpenwireConnection {
         is_routed: bool,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        if !scope.shared.policy_steps.publishing || scope.cx.commands.is_preparing() {
+        if !scope.jms.policy_steps.publishing || scope.cx.commands.is_preparing() {
             return;
         }
-        for advisory in scope.apply_sent_policy(sent, place, self.client.user_name(), is_routed) {
-            self.publish_advisory(&advisory, scope);
-        }
+        let sent = SentMessage {
+            place,
+            record: &sent.record,
+            named: &sent.destination,
+            body_bytes: sent.body.len(),
+            persistent: sent.persistent,
+            expires: sent.expires,
+            sender: &self.client.user(),
+            is_routed,
+        };
+        let advisories = scope.jms.apply_sent_policy(&sent, scope.cx.now);
+        self.advise(advisories.into_iter().map(Into::into), scope);
     }
 
     /// A prepared message is committed: it has the effects outside its queues that others have at once.
@@ -455,34 +458,7 @@ impl OpenwireScope<'_, '_> {
         destinations: usize,
     ) {
         self.shared.producer_counters.destinations += destinations as u64;
-        if self.shared.system_usage.is_on
-            && let Some(store) = SystemStore::of(place.kind, sent.persistent)
-        {
-            self.shared.system_usage.count(store, sent.body.len());
-        }
-    }
-
-    /// Counts and keeps a message as the policy of its destination says. Returns the advisories to send.
-    pub fn apply_sent_policy(
-        &mut self,
-        sent: &PreparedMessage,
-        place: &DestinationName,
-        sender: Option<&Arc<str>>,
-        is_routed: bool,
-    ) -> Vec<Advisory> {
-        let shared = &mut *self.shared;
-        shared.memory_usage.count(place, sent.body.len());
-        let policy = shared.settings.activemq.policies.of(place);
-        if let Some(recovery) = policy.recovery
-            && place.kind == DestinationKind::Topic
-            && let Some(sender) = sender
-        {
-            shared
-                .recovery_buffers
-                .keep((sent, place), recovery, sender, self.cx.now);
-        }
-        let wanted = policy.advisories;
-        self.advisories_of_sent(sent, place, wanted, is_routed)
+        (self.jms.system_usage).count(place.kind, sent.persistent, sent.body.len());
     }
 }
 

@@ -49,7 +49,7 @@ impl ScheduledJob {
             .is_some_and(|bytes| {
                 bytes.contains(&b'Q') && bytes.windows(PREFIX.len()).any(|part| part == PREFIX)
             });
-        match is_named && scope.shared.settings.activemq.scheduler.is_on {
+        match is_named && scope.jms.settings.scheduler.is_on {
             true => ScheduledJob::read(message, place, copy, rights, scope),
             false => Ok(None),
         }
@@ -75,7 +75,7 @@ impl ScheduledJob {
             return Err(malformed("A scheduled message cannot be retained"));
         }
         let (job, sender) = (job_id(message, copy, scope)?, sender(rights, scope.cx)?);
-        let settings = &scope.shared.settings.activemq.scheduler;
+        let settings = &scope.jms.settings.scheduler;
         let repeats = match properties.number(REPEAT)?.unwrap_or(0) {
             ..0 => Repeats::Endless,
             count if count <= i64::from(settings.repeats_max) => Repeats::times(count as u32),

@@ -14,19 +14,20 @@ use formats::convert::{self, PortableBody, json, to_openwire};
 use formats::language::StoredLanguage;
 use formats::openwire::part_label::address_to_part;
 use formats::openwire::temporary::stored_name;
+use jms::ConsumerKey;
 use openwire::primitive::{OpenwireValueRef, PrimitiveLimits, PrimitiveMap};
 use openwire::{Destination, Message, MessageDispatch, MessageKind, Stamp, Unencodable};
 use stomp::{StompCommand, StompVersion, StompWriter};
 
+use super::StompConnection;
 use super::acknowledge::ACK_SEPARATOR;
 use super::destination::{REPLY_QUEUE, ShownJmsDestination, ShownRoute, has_rabbitmq_prefix};
-use super::map_forms::{self, StompForm};
+use super::map_forms::StompForm;
 use super::subscriptions::{StompAckMode, StompDelivery};
-use super::{StompConnection, advisory_forms};
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::consumer::ConsumerKey;
 use crate::consume::deliver::readdress;
 use crate::consume::dispatched::DispatchedId;
+use crate::stomp::{advisory_forms, map_forms};
 
 /// The server writes these headers. A property of such a name is left out.
 const OWN_HEADERS: [&str; 11] = [

@@ -45,13 +45,13 @@ mod transactions;
 use gateway::frontend::StompDialect;
 use openwire::{CanonicalReader, JavaString};
 use stomp::{StompDecoder, StompLimits};
+use transactions::StompTransactions;
 
 use crate::connection::OpenwireConnection;
 use crate::produce::sessions::DEFAULT_SESSION;
 use answers::StompRequests;
 use subscriptions::StompSubscriptions;
 use temporaries::StompTemporaries;
-use transactions::StompTransactions;
 
 /// The largest frame before the login.
 const CONNECT_BYTES_MAX: usize = 6 << 10;

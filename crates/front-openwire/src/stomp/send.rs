@@ -18,10 +18,11 @@ use super::answers::StompEffect;
 use super::declare::StompQueue;
 use super::destination::{JmsPart, StompDestination, TEMP_QUEUE, has_rabbitmq_prefix};
 use super::headers::{invalid, is_true, parsed};
-use super::map_forms::{self, StompForm};
+use super::map_forms::StompForm;
 use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::produce::sessions::DEFAULT_SESSION;
+use crate::stomp::map_forms;
 
 type StompProperties = Vec<(JavaString, OpenwireValue)>;
 

@@ -8,11 +8,11 @@
 use broker::command_batch::{DeliveryOutcome, Positions};
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
 use gateway::frontend::Context;
+use jms::ConsumerKey;
 use openwire::{BaseCommand, ExceptionClass, TransactionId, TransactionInfo, TransactionStep};
 
 use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::consumer::ConsumerKey;
 use crate::wire::token::OpenwireToken;
 
 impl OpenwireConnection {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
+use jms::ConsumerKey;
 use openwire::TransactionId;
 
 use super::xa_acks::BranchAcks;
 use super::xid::branch_name;
-use crate::consume::consumer::ConsumerKey;
 use crate::consume::dispatched::DispatchedMessages;
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, TRANSACTIONS_MAX};
 use crate::produce::send::PreparedMessage;

@@ -27,6 +27,7 @@ use broker::refusal::Refusal;
 use broker::shard_state::TransactionDecision;
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
 use gateway::guard::Exception;
+use jms::ConsumerKey;
 use openwire::{
     AnyStructure, BaseCommand, DataArrayResponse, IntegerResponse, OpenwireCommand,
     OpenwireIdentity, TransactionId, TransactionStep, XaTransactionId,
@@ -38,7 +39,6 @@ use super::xa_branches::EndedBranch;
 use super::xid::{branch_name, fingerprint, xid_of};
 use crate::connection::input::CommandProgress;
 use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::consumer::ConsumerKey;
 use crate::destination::retained_messages::RetainAction;
 use crate::limits::TRANSACTION_BYTES_MAX;
 use crate::produce::send::PreparedMessage;
@@ -101,7 +101,7 @@ impl XaRequests {
 
 /// Whether [`OpenwireConnection::show_sent`] needs a prepared message at the commit.
 fn is_shown_later(send: &PreparedMessage, scope: &OpenwireScope<'_, '_>) -> bool {
-    send.retain != RetainAction::Nothing || scope.shared.policy_steps.publishing
+    send.retain != RetainAction::Nothing || scope.jms.policy_steps.publishing
 }
 
 fn rolled_back(id: &TransactionId) -> OpenwireError {
@@ -215,7 +215,7 @@ impl OpenwireConnection {
         let decide = BranchCommand::Decide {
             token: self.xa.next_token(),
             name,
-            by: BranchDecider::Owner(self.client.user_name().cloned().unwrap_or_default()),
+            by: BranchDecider::Owner(self.client.user()),
             decision,
         };
         self.ask_about_branches(decide, request, scope)
@@ -266,7 +266,7 @@ impl OpenwireConnection {
         });
         let preparation = BranchPreparation {
             name,
-            user: self.client.user_name().cloned().unwrap_or_default(),
+            user: self.client.user(),
             fingerprint,
             is_reconnected: info.failover_reconnect,
             only_repeats: work.is_err(),

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::id::{Position, QueueId, SessionId};
 use gateway::frontend::Context;
+use jms::ConsumerKey;
 
-use crate::consume::consumer::ConsumerKey;
 use crate::consume::dispatched::DispatchedMessages;
 
 #[derive(Default)]

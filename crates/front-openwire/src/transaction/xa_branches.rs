@@ -105,7 +105,7 @@ impl OpenwireConnection {
             return Err(failure);
         }
         let branch = branches.entry(name).or_insert_with(|| ActiveBranch {
-            user: self.client.user_name().cloned().unwrap_or_default(),
+            user: self.client.user(),
             ..ActiveBranch::default()
         });
         branch.sessions.insert(self.session);

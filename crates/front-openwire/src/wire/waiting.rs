@@ -2,9 +2,9 @@
 //! the start when everything that it requested is answered; until then, later commands wait.
 
 use broker::refusal::Refusal;
+use jms::ConsumerKey;
 
 use crate::connection::input::CommandProgress;
-use crate::consume::consumer::ConsumerKey;
 
 #[derive(Default)]
 pub(crate) struct WaitingCommand {

@@ -138,7 +138,7 @@ fn a_peer_gets_only_what_its_user_may_read_or_the_lists_permit() {
     // A dialled peer that ignores the lists.
     let excluded = vec![queue("secret")];
     let mut settings = testbed::openwire_client::settings();
-    settings.activemq.networks.connectors = vec![connector(
+    settings.networks.connectors = vec![connector(
         "b",
         BridgeOptions {
             excluded,

@@ -2,8 +2,8 @@
 
 use broker::topology::{PermissionSpec, TopologyChange, TopologyLimits, UserSpec};
 use front_openwire::OpenwireFrontend;
-use front_openwire::scheduler::SchedulerSettings;
 use gateway::frontend::Protocol;
+use jms::{ActivemqSettings, SchedulerSettings, SharedJms};
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
 use openwire::{ConnectionInfo, Destination, DestinationKind, Message, OpenwireCommand};
 
@@ -15,9 +15,11 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// A client that consumes the queue `q`.
 fn start(scheduler: SchedulerSettings) -> (GatewayHarness, OpenwireTestClient) {
-    let mut settings = settings();
-    settings.activemq.scheduler = scheduler;
-    let frontend = Box::new(OpenwireFrontend::new(settings));
+    let jms = SharedJms::new(ActivemqSettings {
+        scheduler,
+        ..ActivemqSettings::default()
+    });
+    let frontend = Box::new(OpenwireFrontend::new(settings(), jms));
     let mut world = GatewayHarness::new(vec![(Protocol::Openwire, frontend)]);
     let mut client = OpenwireTestClient::open(&mut world, "ID:a");
     let info = client.consumer(1, queue("q"), 100);
@@ -273,7 +275,7 @@ fn a_user_has_a_share_of_the_jobs() {
         jobs: 2,
         ..TopologyLimits::default()
     };
-    let frontend = Box::new(OpenwireFrontend::new(settings()));
+    let frontend = Box::new(OpenwireFrontend::new(settings(), Default::default()));
     let mut world = GatewayHarness::limited(vec![(Protocol::Openwire, frontend)], limits);
     let mut accepted = |user| {
         let mut client = log_in(&mut world, user, [".*"; 3]);

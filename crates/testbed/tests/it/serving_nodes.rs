@@ -193,7 +193,7 @@ fn jms_harness(update: bool, update_on_remove: bool, rebalance: bool) -> Gateway
     };
     let mut world = GatewayHarness::new(vec![(
         Protocol::Openwire,
-        Box::new(OpenwireFrontend::new(settings)),
+        Box::new(OpenwireFrontend::new(settings, Default::default())),
     )]);
     world.set_nodes(&three_nodes());
     world

@@ -247,7 +247,7 @@ fn no_sender_forges_a_field_for_any_consumer() {
 #[test]
 fn a_dialled_broker_passes_the_user_id_on() {
     let mut settings = openwire_client::settings();
-    settings.activemq.networks.connectors = vec![connector("b", duplex())];
+    settings.networks.connectors = vec![connector("b", duplex())];
     let (mut world, mut peer) = openwire_client::dialled_peer(settings);
     peer.receive(&mut world);
     let mut message = peer.text(queue("q"), "text");

@@ -1,4 +1,4 @@
-//! Converts the table `[activemq]` to the settings of the OpenWire front end.
+//! Converts the table `[activemq]` to the settings of JMS clients and of networks of brokers.
 
 mod authorization;
 mod networks;
@@ -7,7 +7,9 @@ mod policies;
 mod scheduler;
 
 use config::activemq::ActivemqConfig;
-use front_openwire::{ActivemqSettings, SystemLimits};
+use jms::{ActivemqSettings, SystemLimits};
+
+pub(crate) use networks::networks;
 
 pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
     ActivemqSettings {
@@ -18,7 +20,6 @@ pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
         system_limits: system_limits(config),
         plugins: plugins::plugins(config),
         scheduler: scheduler::scheduler_settings(config),
-        networks: networks::networks(config),
     }
 }
 

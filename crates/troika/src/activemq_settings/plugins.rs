@@ -1,7 +1,7 @@
 //! Converts the settings of ActiveMQ's plugins.
 
 use config::activemq::{ActivemqConfig, RedeliveryConfig, RedeliveryPolicyConfig};
-use front_openwire::{ActivemqPlugins, RedeliveryPlugin, RedeliveryPolicy, TimeStampingPlugin};
+use jms::{ActivemqPlugins, RedeliveryPlugin, RedeliveryPolicy, TimeStampingPlugin};
 
 pub(super) fn plugins(config: &ActivemqConfig) -> ActivemqPlugins {
     let time_stamping = config.time_stamping_plugin.as_ref();

@@ -3,7 +3,7 @@
 use config::activemq::{
     ActivemqConfig, DeadLetterConfig, DeadLetterKind, PolicyEntryConfig, RecoveryConfig,
 };
-use front_openwire::policy::{
+use jms::policy::{
     DeadLetterPolicy, DeadLetterQueues, DestinationPolicies, DestinationPolicy, OptionalAdvisories,
     PendingLimit, RecoveryPolicy,
 };

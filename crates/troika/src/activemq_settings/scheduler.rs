@@ -1,7 +1,7 @@
 //! The settings of the scheduler, with the time zone of the system as the default.
 
 use config::activemq::ActivemqConfig;
-use front_openwire::scheduler::SchedulerSettings;
+use jms::SchedulerSettings;
 use server::time_zone::system_time_zone;
 
 pub(super) fn scheduler_settings(config: &ActivemqConfig) -> SchedulerSettings {

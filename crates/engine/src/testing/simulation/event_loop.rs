@@ -40,7 +40,7 @@ pub(crate) fn frontends(identity: u128) -> Frontends {
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".into(),
         cluster_clients: Default::default(),
-        activemq: Default::default(),
+        networks: Default::default(),
     };
     let frontends: [(Protocol, Box<dyn Frontend>); 3] = [
         (
@@ -49,7 +49,7 @@ pub(crate) fn frontends(identity: u128) -> Frontends {
         ),
         (
             Protocol::Openwire,
-            Box::new(OpenwireFrontend::new(openwire)),
+            Box::new(OpenwireFrontend::new(openwire, Default::default())),
         ),
         (
             Protocol::Rocketmq,

@@ -10,18 +10,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use broker::command_batch::{AckMode, Command as Ask};
+use broker::command_batch::Command as Ask;
 use broker::event::CommandAnswer;
-use broker::id::{Millis, SessionId};
+use broker::id::{Millis, QueueId, SessionId};
 use declarations::activemq::destination::DestinationName;
-use declarations::activemq::wildcard::matches;
 use gateway::frontend::Context;
 use gateway::guard::{Exception, SessionCommand};
 use openwire::MESSAGE_WINDOW_BYTES;
 
-use super::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken};
-use crate::connection::OpenwireScope;
-use crate::consume::consumer::OpenwireConsumer;
+use crate::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken, ask};
+use crate::state::JmsState;
 
 /// A measurement that found a destination full is valid for this time.
 pub(crate) const FULL_MS: u64 = 50;
@@ -120,31 +118,26 @@ impl MemoryUsage {
     }
 }
 
-impl OpenwireScope<'_, '_> {
+impl JmsState {
     /// The sends before a measurement are stored, so the broker is asked.
-    pub fn measure(&mut self, number: u64) {
-        let Some(UsageMeasurement { place, .. }) =
-            self.shared.memory_usage.measurements.get(&number)
+    pub(crate) fn measure(
+        &self,
+        number: u64,
+        listeners: impl Fn(&DestinationName) -> BTreeSet<QueueId>,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(UsageMeasurement { place, .. }) = self.memory_usage.measurements.get(&number)
         else {
             return;
         };
         let token = HousekeepingToken::Measured(number).token();
         if place.kind.is_topic() {
-            let consumers = self.others.iter().flat_map(|it| it.consumers.iter());
-            let subscribers = consumers.filter(|it| !it.is_durable() && subscribes(it, place));
-            let parts = subscribers.flat_map(|it| it.attachments.iter());
-            let parts = parts.filter(|part| part.ack_mode == AckMode::Auto);
-            let queues: BTreeSet<_> = parts.map(|part| part.queue).collect();
             let token = HousekeepingToken::Pending(number).token();
-            for queue in queues {
-                self.cx.commands.push(
-                    HOUSEKEEPING_SESSION,
-                    Exception::Housekeeping.permit(Ask::Status { token, queue }),
-                );
+            for queue in listeners(place) {
+                ask(Ask::Status { token, queue }, cx);
             }
         }
-        let queue = self
-            .cx
+        let queue = cx
             .names
             .queue(&place.name)
             .filter(|_| !place.kind.is_topic());
@@ -152,12 +145,17 @@ impl OpenwireScope<'_, '_> {
             Some(queue) => Exception::Housekeeping.permit(Ask::Measure { token, queue }),
             None => SessionCommand::Barrier { token }.into(),
         };
-        self.cx.commands.push(HOUSEKEEPING_SESSION, command);
+        cx.commands.push(HOUSEKEEPING_SESSION, command);
     }
 
     /// Ends a measurement. Returns the connections that have waited for it.
-    pub fn measured(&mut self, number: u64, answer: Option<CommandAnswer>) -> Vec<SessionId> {
-        let memory = &mut self.shared.memory_usage;
+    pub(crate) fn measured(
+        &mut self,
+        number: u64,
+        answer: Option<CommandAnswer>,
+        now: Millis,
+    ) -> Vec<SessionId> {
+        let memory = &mut self.memory_usage;
         let Some(UsageMeasurement {
             place,
             waiting,
@@ -176,7 +174,7 @@ impl OpenwireScope<'_, '_> {
             // A topic, or a queue that does not exist.
             _ => pending_max * usage.message_bytes.max(MESSAGE_WINDOW_BYTES as u64),
         };
-        let policy = self.shared.settings.activemq.policies.of(&place);
+        let policy = self.settings.policies.of(&place);
         let valid_ms = match policy.memory_limit(place.kind) {
             // A send must not fail for what was acknowledged before it.
             Some(max) if bytes >= max && policy.space_timeout_ms == Some(0) => 1,
@@ -184,19 +182,8 @@ impl OpenwireScope<'_, '_> {
             Some(_) | None => 0,
         };
         usage.bytes = Some(bytes);
-        usage.full_until = self.cx.now.plus(valid_ms);
+        usage.full_until = now.plus(valid_ms);
         usage.measurement = None;
         waiting.into_iter().collect()
     }
-}
-
-fn subscribes(consumer: &OpenwireConsumer, topic: &DestinationName) -> bool {
-    let destination = consumer.info.destination.as_ref();
-    let destination = destination.filter(|destination| destination.kind == topic.kind);
-    destination.is_some_and(|destination| {
-        let names = destination.physical_name.to_str();
-        names
-            .split(',')
-            .any(|name| matches(name.trim(), &topic.name))
-    })
 }

@@ -11,16 +11,15 @@ use broker::id::{Millis, QueueId};
 use broker::shared_table::TableUsage;
 use broker::topology::{BindingTarget, TopologyFact, TopologyScope};
 use broker::user_shares::UserShares;
-use declarations::activemq::destination::DestinationName;
 use declarations::activemq::names::{LISTENER, SUBSCRIPTION};
-use openwire::{DestinationKind, MESSAGE_WINDOW_BYTES};
+use openwire::{DestinationKind, MESSAGE_WINDOW_BYTES, decode_canonical, encode_canonical};
 
+use crate::advisory::messages::SentMessage;
 use crate::limits::RECOVERY_BUFFER_BYTES_MAX;
 use crate::policy::{DestinationPolicies, RecoveryPolicy};
-use crate::produce::send::PreparedMessage;
 
 #[derive(Default)]
-pub(crate) struct RecoveryBuffers {
+pub struct RecoveryBuffers {
     topics: BTreeMap<Arc<str>, RecoveryBuffer>,
     /// Of the last message that was kept.
     serial: u64,
@@ -76,14 +75,9 @@ impl RecoveryBuffer {
 impl RecoveryBuffers {
     /// If the sender's share is used up, older messages of the topic make room. If that is not enough, the topic
     /// keeps nothing: an outdated last message would be worse.
-    pub fn keep(
-        &mut self,
-        (message, place): (&PreparedMessage, &DestinationName),
-        policy: RecoveryPolicy,
-        sender: &Arc<str>,
-        now: Millis,
-    ) {
-        let (topic, bytes) = (&place.name, counted_bytes(&message.record));
+    pub(crate) fn keep(&mut self, message: &SentMessage<'_>, policy: RecoveryPolicy, now: Millis) {
+        let (topic, sender) = (&message.place.name, message.sender);
+        let bytes = counted_bytes(message.record);
         let buffer = self.topics.entry(Arc::clone(topic)).or_default();
         let has_room =
             |shares: &UserShares| shares.has_room(sender, bytes, RECOVERY_BUFFER_BYTES_MAX);
@@ -91,7 +85,7 @@ impl RecoveryBuffers {
             buffer.drop_oldest(&mut self.shares);
         }
         if has_room(&self.shares)
-            && let Some(record) = message.record_for(place)
+            && let Some(record) = addressed_record(message)
         {
             let bytes = counted_bytes(&record);
             self.serial += 1;
@@ -112,7 +106,7 @@ impl RecoveryBuffers {
     }
 
     /// Drops the messages that are too old.
-    pub fn trim_all(&mut self, policies: &DestinationPolicies, now: Millis) {
+    pub(crate) fn trim_all(&mut self, policies: &DestinationPolicies, now: Millis) {
         self.topics.retain(|topic, buffer| {
             if let Some(policy) = policies.named(DestinationKind::Topic, topic).recovery {
                 buffer.trim(policy, now, &mut self.shares);
@@ -121,7 +115,7 @@ impl RecoveryBuffers {
         });
     }
 
-    pub fn remove(&mut self, topic: &str) {
+    pub(crate) fn remove(&mut self, topic: &str) {
         let mut buffer = self.topics.remove(topic).unwrap_or_default();
         while !buffer.messages.is_empty() {
             buffer.drop_oldest(&mut self.shares);
@@ -144,7 +138,7 @@ impl RecoveryBuffers {
         }
     }
 
-    pub fn follow_topology(&mut self, fact: &TopologyFact, names: TopologyScope<'_>) {
+    pub(crate) fn follow_topology(&mut self, fact: &TopologyFact, names: TopologyScope<'_>) {
         if let Some(BindingTarget::Queue(queue)) = fact.removed_target() {
             self.bound_at.remove(&queue);
         }
@@ -197,4 +191,16 @@ impl RecoveryBuffers {
             .map(|(_, topic, record)| (topic, record))
             .collect()
     }
+}
+
+/// A record that names the destination from which the message was routed.
+fn addressed_record(sent: &SentMessage<'_>) -> Option<Box<[u8]>> {
+    if sent.place == sent.named {
+        return Some(sent.record.into());
+    }
+    let mut message = decode_canonical(sent.record).ok()?;
+    message.destination = Some(sent.place.destination());
+    let mut record = Vec::new();
+    encode_canonical(&message, &mut record).ok()?;
+    Some(record.into())
 }

@@ -15,15 +15,19 @@ use broker::user_shares::UserShares;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::names::{SUBSCRIPTION, TOPICS};
 use declarations::activemq::wildcard::is_wildcard;
+use gateway::access::Action;
+use gateway::frontend::Context;
+use gateway::guard::Rights;
 use gateway::report::TopicReport;
-use openwire::{DestinationInfo, DestinationKind};
+use openwire::DestinationKind;
 
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::advisory::Advisory;
 use crate::limits::TOPICS_MAX;
+use crate::state::JmsState;
 
 /// Topics that were used and not removed since.
 #[derive(Default)]
-pub(crate) struct KnownTopics {
+pub struct KnownTopics {
     topics: BTreeMap<Box<str>, KnownTopic>,
     shares: UserShares,
 }
@@ -37,7 +41,7 @@ struct KnownTopic {
 
 impl KnownTopics {
     /// Returns whether the topic is new. Topics beyond the user's share are not announced.
-    pub fn add(&mut self, name: &str, user: &Arc<str>) -> bool {
+    pub(crate) fn add(&mut self, name: &str, user: &Arc<str>) -> bool {
         let is_new = !self.topics.contains_key(name) && self.shares.has_room(user, 1, TOPICS_MAX);
         if is_new {
             self.shares.take(user, 1);
@@ -70,10 +74,7 @@ impl KnownTopics {
         self.shares.release(user, self.shares.held_by(user));
     }
 
-    pub fn contains(&self, name: &str) -> bool {
-        self.topics.contains_key(name)
-    }
-
+    #[inline]
     pub fn count_published(&mut self, name: &str) {
         if let Some(topic) = self.topics.get_mut(name) {
             topic.published += 1;
@@ -94,7 +95,7 @@ impl KnownTopics {
 
     /// Removes the topics that were idle for too long, and returns them. `idle_ms` is `None` for a topic that is in
     /// use or is never removed.
-    pub fn remove_idle(
+    pub(crate) fn remove_idle(
         &mut self,
         idle_ms: impl Fn(&str) -> Option<u64>,
         names: TopologyScope<'_>,
@@ -117,7 +118,7 @@ impl KnownTopics {
     }
 
     /// The topics that durable subscriptions name.
-    pub fn subscribed(names: TopologyScope<'_>) -> BTreeSet<Box<str>> {
+    pub(crate) fn subscribed(names: TopologyScope<'_>) -> BTreeSet<Box<str>> {
         let mut known = BTreeSet::new();
         let Some(topics) = names.address(TOPICS).map(|address| address.id) else {
             return known;
@@ -148,25 +149,40 @@ impl KnownTopics {
     }
 }
 
-impl OpenwireConnection {
-    /// Records the use of a topic and announces the first one.
-    pub fn register_topic(&mut self, place: &DestinationName, scope: &mut OpenwireScope<'_, '_>) {
-        let is_topic = place.kind == DestinationKind::Topic;
-        if is_topic
+impl JmsState {
+    /// Records the use of a destination. Returns the advisory for the first use of a topic.
+    #[inline]
+    pub fn use_topic(&mut self, place: &DestinationName, user: &Arc<str>) -> Option<Advisory> {
+        let is_new = place.kind == DestinationKind::Topic
             && !place.is_wildcard()
             && !place.is_advisory()
-            && let Some(user) = self.client.user_name()
-            && scope.shared.topics.add(&place.name, user)
-        {
-            self.advise_topic(&place.name, DestinationInfo::ADD, scope);
-        }
+            && self.topics.add(&place.name, user);
+        is_new.then(|| Advisory::of_added(place.clone()))
     }
 
-    /// Removes a topic. An unused one is not announced.
-    pub fn unregister_topic(&mut self, place: &DestinationName, scope: &mut OpenwireScope<'_, '_>) {
-        scope.shared.recovery_buffers.remove(&place.name);
-        if scope.shared.topics.remove(&place.name) {
-            self.advise_topic(&place.name, DestinationInfo::REMOVE, scope);
+    /// Removes a topic. An unused one has no advisory.
+    pub fn remove_topic(&mut self, place: &DestinationName) -> Option<Advisory> {
+        self.recovery_buffers.remove(&place.name);
+        let was_known = self.topics.remove(&place.name);
+        was_known.then(|| Advisory::of_removed(place.clone()))
+    }
+
+    /// The first use of a queue or topic creates it. With ActiveMQ's authorization, that needs the right `admin`.
+    #[inline]
+    pub fn permits_use(&self, place: &DestinationName, rights: &Rights, cx: &Context<'_>) -> bool {
+        if !rights.has_entries() || place.kind.is_temporary() || place.is_advisory() {
+            return true;
+        }
+        let may_create = || rights.entries_permit(Action::Configure, &place.object());
+        match place.kind {
+            DestinationKind::Queue => place.missing_queue(cx.names).is_none() || may_create(),
+            // After a restart, only the settings and the durable subscriptions say which topics exist.
+            _ => {
+                self.topics.topics.contains_key(&*place.name)
+                    || may_create()
+                    || self.settings.topics.iter().any(|it| **it == *place.name)
+                    || KnownTopics::subscribed(cx.names).contains(&*place.name)
+            }
         }
     }
 }

@@ -1,46 +1,45 @@
-//! The names that connected clients have registered. Both are unique on a node.
+//! The connection ids and client ids that connected clients have registered. Both are unique on a node. They are
+//! bytes, because a Java string need not be valid Unicode.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
 use broker::id::SessionId;
-use openwire::{ConnectionId, JavaString};
 
 #[derive(Default)]
-pub(crate) struct OpenwireRegistrations {
-    connections: HashMap<JavaString, SessionId>,
-    clients: HashMap<JavaString, (SessionId, SocketAddr)>,
+pub struct ClientIds {
+    connections: HashMap<Box<[u8]>, SessionId>,
+    clients: HashMap<Box<[u8]>, (SessionId, SocketAddr)>,
 }
 
-impl OpenwireRegistrations {
+impl ClientIds {
     /// The session that has registered a connection id.
-    pub fn session(&self, connection: &ConnectionId) -> Option<SessionId> {
-        self.connections.get(&connection.value).copied()
+    pub fn session(&self, connection: &[u8]) -> Option<SessionId> {
+        self.connections.get(connection).copied()
     }
 
     /// The address of the connection that uses a client id.
-    pub fn address(&self, client: &JavaString) -> Option<SocketAddr> {
+    pub fn address(&self, client: &[u8]) -> Option<SocketAddr> {
         self.clients.get(client).map(|(_, address)| *address)
     }
 
     pub fn register(
         &mut self,
-        connection: &ConnectionId,
-        client: &JavaString,
+        connection: &[u8],
+        client: &[u8],
         session: SessionId,
         address: SocketAddr,
     ) {
-        let connection = connection.value.clone();
-        self.connections.insert(connection, session);
-        self.clients.insert(client.clone(), (session, address));
+        self.connections.insert(connection.into(), session);
+        self.clients.insert(client.into(), (session, address));
     }
 
     /// Releases those names that the session has registered itself. Returns whether the connection
     /// id was one of them.
     pub fn unregister(
         &mut self,
-        connection: &ConnectionId,
-        client: Option<&JavaString>,
+        connection: &[u8],
+        client: Option<&[u8]>,
         session: SessionId,
     ) -> bool {
         if let Some(client) = client
@@ -50,7 +49,7 @@ impl OpenwireRegistrations {
         }
         let was_registered = self.session(connection) == Some(session);
         if was_registered {
-            self.connections.remove(&connection.value);
+            self.connections.remove(connection);
         }
         was_registered
     }
@@ -64,12 +63,9 @@ mod tests {
     #[test]
     fn a_session_releases_only_its_own_names() {
         let (old, new) = (Protocol::Openwire.session(1), Protocol::Openwire.session(2));
-        let connection = ConnectionId {
-            value: "ID:1".into(),
-        };
-        let client = JavaString::from("client");
+        let (connection, client) = (*b"ID:1", *b"client");
         let address: SocketAddr = "127.0.0.1:50000".parse().unwrap();
-        let mut registrations = OpenwireRegistrations::default();
+        let mut registrations = ClientIds::default();
         registrations.register(&connection, &client, new, address);
         assert!(!registrations.unregister(&connection, Some(&client), old));
         assert_eq!(registrations.session(&connection), Some(new));

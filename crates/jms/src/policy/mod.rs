@@ -2,24 +2,20 @@
 //!
 //! | part of a policy | takes effect in |
 //! |---|---|
-//! | priorities, dead letters, idle queues, pending limit | the options of the queue: `policy_options`, `housekeeping` |
-//! | memory limit, failing sends | `memory_usage`, `flow_control`, `blocked_sends` |
+//! | priorities, dead letters, idle queues, pending limit | the options of the queue: `options`, `housekeeping` |
+//! | memory limit, failing sends | `flow_control` |
 //! | recovery | `recovery_buffers` |
-//! | advisories | `message_advisories` |
+//! | advisories | `advisory` |
 
-pub(crate) mod housekeeping;
-pub(crate) mod memory_usage;
 mod options;
-pub(crate) mod recovery_buffers;
-pub(crate) mod system_usage;
 
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::names::DEAD_LETTERS;
 use declarations::activemq::wildcard::closest;
 use openwire::DestinationKind;
 
-use crate::ActivemqSettings;
 use crate::limits::PENDING_MAX;
+use crate::settings::ActivemqSettings;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DestinationPolicies {
@@ -118,11 +114,11 @@ pub struct OptionalAdvisories {
 }
 
 impl DestinationPolicies {
-    pub(crate) fn of(&self, place: &DestinationName) -> &DestinationPolicy {
+    pub fn of(&self, place: &DestinationName) -> &DestinationPolicy {
         self.named(place.kind, &place.name)
     }
 
-    pub(crate) fn named(&self, kind: DestinationKind, name: &str) -> &DestinationPolicy {
+    pub fn named(&self, kind: DestinationKind, name: &str) -> &DestinationPolicy {
         let entries = match kind {
             DestinationKind::Queue => &self.queues,
             DestinationKind::Topic => &self.topics,
@@ -132,20 +128,20 @@ impl DestinationPolicies {
         closest(entries, name).unwrap_or(&self.others)
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &DestinationPolicy> {
+    pub fn all(&self) -> impl Iterator<Item = &DestinationPolicy> {
         let entries = self.queues.iter().chain(&self.topics);
         entries.map(|(_, policy)| policy).chain([&self.others])
     }
 }
 
 impl DestinationPolicy {
-    pub(crate) fn memory_limit(&self, kind: DestinationKind) -> Option<u64> {
+    pub fn memory_limit(&self, kind: DestinationKind) -> Option<u64> {
         self.memory_bytes_max
             .filter(|_| kind.is_topic() || self.counts_queued)
     }
 
     /// Whether it has a say in when a send waits or fails.
-    pub(crate) fn controls_sends(&self) -> bool {
+    pub fn controls_sends(&self) -> bool {
         let OptionalAdvisories {
             full,
             fast_producer,
@@ -157,7 +153,7 @@ impl DestinationPolicy {
 
 /// The steps of a message in which any policy, or the statistics plugin, takes part. The others look up no policy.
 #[derive(Clone, Copy)]
-pub(crate) struct PolicySteps {
+pub struct PolicySteps {
     pub admitting: bool,
     pub publishing: bool,
     pub delivering: bool,

@@ -1,23 +1,24 @@
-//! The temporary destinations of all connections, as they were announced.
+//! The temporary destinations of all connections.
 //!
 //! They need no permission. So a user may have only as many as the server has room left for: the
 //! limits of queues and addresses are those of all users.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use broker::id::SessionId;
+use broker::id::{Durability, SessionId};
 use broker::shared_table::{HolderKind, TableHolder, TableUsage};
-use broker::topology::Topology;
+use broker::topology::{AddressSpec, QueueSpec, Router, Topology, TopologyChange};
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
+use gateway::frontend::Context;
 use gateway::limited_counts::LimitedCounts;
-use openwire::{DestinationInfo, DestinationKind};
+use openwire::{DestinationKind, ExceptionClass};
 
 use crate::limits::TEMPORARIES_MAX;
 
 #[derive(Default)]
-pub(crate) struct TemporaryDestinations {
+pub struct TemporaryDestinations {
     /// By the session that owns them.
     owned: BTreeMap<SessionId, OwnedTemporaries>,
     /// By user, and whether they are topics.
@@ -27,7 +28,7 @@ pub(crate) struct TemporaryDestinations {
 #[derive(Default)]
 struct OwnedTemporaries {
     user: Arc<str>,
-    places: BTreeMap<DestinationName, DestinationInfo>,
+    places: BTreeSet<DestinationName>,
 }
 
 /// How many more destinations of this kind the server may have.
@@ -63,14 +64,14 @@ impl TemporaryDestinations {
     /// The sessions of a user that have destinations of this kind.
     pub fn owners(&self, kind: DestinationKind, user: &str) -> Vec<SessionId> {
         let owners = self.owned.iter().filter(|(_, own)| {
-            *own.user == *user && own.places.keys().any(|place| place.kind == kind)
+            *own.user == *user && own.places.iter().any(|place| place.kind == kind)
         });
         owners.map(|(session, _)| *session).collect()
     }
 
     /// # Errors
     /// The session has [`TEMPORARIES_MAX`] destinations.
-    pub fn check_room(&self, session: SessionId) -> Result<(), OpenwireError> {
+    fn check_room(&self, session: SessionId) -> Result<(), OpenwireError> {
         let count = self.owned.get(&session).map_or(0, |own| own.places.len());
         if count >= TEMPORARIES_MAX {
             let what = "openwire-temporaries";
@@ -81,7 +82,7 @@ impl TemporaryDestinations {
 
     /// # Errors
     /// The user has as many of this kind as there is room left for.
-    pub fn check_share(
+    fn check_share(
         &self,
         user: &Arc<str>,
         place: &DestinationName,
@@ -97,17 +98,11 @@ impl TemporaryDestinations {
     }
 
     /// Returns whether the destination is new.
-    pub fn add(
-        &mut self,
-        session: SessionId,
-        user: Arc<str>,
-        place: DestinationName,
-        info: &DestinationInfo,
-    ) -> bool {
+    pub fn add(&mut self, session: SessionId, user: Arc<str>, place: DestinationName) -> bool {
         let counted = (Arc::clone(&user), place.kind.is_topic());
         let own = self.owned.entry(session).or_default();
         own.user = user;
-        let is_new = own.places.insert(place, info.clone()).is_none();
+        let is_new = own.places.insert(place);
         if is_new {
             self.counts.enter(&counted, u64::MAX);
         }
@@ -119,7 +114,7 @@ impl TemporaryDestinations {
         let Some(own) = self.owned.get_mut(&session) else {
             return false;
         };
-        let was_there = own.places.remove(place).is_some();
+        let was_there = own.places.remove(place);
         if was_there {
             self.counts
                 .leave(&(Arc::clone(&own.user), place.kind.is_topic()));
@@ -128,19 +123,90 @@ impl TemporaryDestinations {
     }
 
     /// Removes all destinations of a closed connection.
-    pub fn remove_all(
-        &mut self,
-        session: SessionId,
-    ) -> impl Iterator<Item = DestinationInfo> + use<> {
+    pub fn remove_all(&mut self, session: SessionId) -> BTreeSet<DestinationName> {
         let own = self.owned.remove(&session).unwrap_or_default();
-        for place in own.places.keys() {
+        for place in &own.places {
             self.counts
                 .leave(&(Arc::clone(&own.user), place.kind.is_topic()));
         }
-        own.places.into_values()
+        own.places
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &DestinationInfo> {
-        self.owned.values().flat_map(|own| own.places.values())
+    /// The change that creates a destination for a session; `None` if the session owns it already.
+    ///
+    /// # Errors
+    /// The name is taken, or a limit is reached.
+    pub fn prepare(
+        &self,
+        session: SessionId,
+        user: &Arc<str>,
+        place: &DestinationName,
+        cx: &Context<'_>,
+    ) -> Result<Option<TopologyChange>, OpenwireError> {
+        // A temporary queue needs no right of its own, so it must not get the messages of a virtual topic.
+        if place.kind == DestinationKind::TempQueue && cx.topology.subscribes_by_name(&place.name) {
+            let why = "has the name of a queue of a virtual topic";
+            return Err(invalid(format!("{} {why}", place.qualified())));
+        }
+        self.check_room(session)?;
+        match temporary_owner(place, cx) {
+            None => {
+                self.check_share(user, place, cx.names.topology())?;
+                Ok(Some(creation(place, session)))
+            }
+            Some(owner) if owner == Some(session) => Ok(None),
+            Some(_) => {
+                let place = place.qualified();
+                Err(invalid(format!("{place} belongs to another connection")))
+            }
+        }
     }
+}
+
+/// The owner of a temporary destination; `None` if it does not exist.
+pub fn temporary_owner(place: &DestinationName, cx: &Context<'_>) -> Option<Option<SessionId>> {
+    if place.kind == DestinationKind::TempTopic {
+        cx.names
+            .address(&place.name)
+            .map(|address| address.spec.owner)
+    } else {
+        cx.names.queue(&place.name).map(|queue| queue.spec.owner)
+    }
+}
+
+fn creation(place: &DestinationName, session: SessionId) -> TopologyChange {
+    if place.kind == DestinationKind::TempTopic {
+        return TopologyChange::DeclareAddress(AddressSpec {
+            owner: Some(session),
+            ..AddressSpec::new(&*place.name, Router::Fanout, Durability::Volatile)
+        });
+    }
+    TopologyChange::DeclareQueue(QueueSpec {
+        owner: Some(session),
+        ..QueueSpec::new(&*place.name, Durability::Volatile)
+    })
+}
+
+/// # Errors
+/// The session cannot consume from this temporary destination, because it does not own it.
+pub fn check_own_temporary(
+    place: &DestinationName,
+    session: SessionId,
+    cx: &Context<'_>,
+) -> Result<(), OpenwireError> {
+    let kind = match place.kind.is_topic() {
+        true => "topic",
+        false => "queue",
+    };
+    Err(invalid(match temporary_owner(place, cx) {
+        Some(owner) if owner == Some(session) => return Ok(()),
+        Some(_) => format!(
+            "Subscribing to a temporary {kind} created by another connection is not permitted"
+        ),
+        None => format!("The destination {} does not exist.", place.qualified()),
+    }))
+}
+
+fn invalid(message: String) -> OpenwireError {
+    OpenwireError::new(ExceptionClass::InvalidDestination, message)
 }

@@ -6,15 +6,15 @@
 
 use std::sync::Arc;
 
+use broker::id::Durability;
 use broker::topology::{
-    BindingTarget, DeadLetter, Pattern, Queue, QueueOptions, RemovalOptions, Topology,
+    BindingTarget, DeadLetter, Pattern, Queue, QueueOptions, QueueSpec, RemovalOptions, Topology,
 };
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::names::{DEAD_LETTERS, SubscriptionQueue, dead_letter};
-use openwire::{ConsumerInfo, DestinationKind};
+use openwire::DestinationKind;
 
-use crate::consume::window::PrefetchWindow;
-use crate::policy::{
+use super::{
     DeadLetterPolicy, DeadLetterQueues, DestinationPolicies, DestinationPolicy, PendingLimit,
 };
 
@@ -22,8 +22,8 @@ use crate::policy::{
 const NAME_BYTES_MAX: usize = 255;
 
 impl DestinationPolicies {
-    /// Of a queue that a JMS client creates by using it.
-    pub(crate) fn queue_options(&self, name: &str) -> QueueOptions {
+    /// The options of a queue that a JMS client creates by using it.
+    fn queue_options(&self, name: &str) -> QueueOptions {
         let policy = self.named(DestinationKind::Queue, name);
         let target = match &policy.dead_letters.queues {
             DeadLetterQueues::Shared(queue) => Some(queue.clone()),
@@ -43,8 +43,8 @@ impl DestinationPolicies {
         }
     }
 
-    /// Of the queue of a durable subscription that is bound with these keys.
-    pub(crate) fn durable_options<'k>(
+    /// The options of a durable subscription that is bound with these keys.
+    pub fn durable_options<'k>(
         &self,
         queue: &str,
         keys: impl Iterator<Item = &'k str>,
@@ -85,22 +85,23 @@ impl DestinationPolicies {
         }
     }
 
-    /// Of the queue of a non-durable subscription. Its consumer may ask for a lower pending limit.
-    pub(crate) fn listener_options(
+    /// The options of a non-durable subscription. Its consumer may ask for a lower pending limit.
+    pub fn listener_options(
         &self,
         topics: &[DestinationName],
-        info: &ConsumerInfo,
+        prefetch: u32,
+        requested_limit: i32,
     ) -> QueueOptions {
         let policy = topics.first().map_or(&self.others, |topic| self.of(topic));
-        let prefetch = u64::from(PrefetchWindow::new(info.prefetch_size).prefetch());
+
         let limit = match policy.pending {
             PendingLimit::Count(count) => Some(count),
             PendingLimit::PercentOfPrefetch(percent) => {
-                Some(prefetch.saturating_mul(percent) / 100)
+                Some(u64::from(prefetch).saturating_mul(percent) / 100)
             }
             PendingLimit::Unlimited => None,
         };
-        let requested = u64::try_from(info.maximum_pending_message_limit).ok();
+        let requested = u64::try_from(requested_limit).ok();
         let requested = requested.filter(|requested| *requested > 0);
         let removal = RemovalOptions {
             reports_overflow: policy.advisories.discarded,
@@ -127,6 +128,15 @@ impl DestinationPolicies {
                     .filter(|binding| !binding.spec.arguments.is_empty());
                 Some(self.durable_options(name, own.map(|binding| &*binding.spec.key)))
             }
+        }
+    }
+
+    /// A queue that a JMS client creates by using it.
+    pub fn implicit_queue(&self, name: &str) -> QueueSpec {
+        QueueSpec {
+            implicit: true,
+            options: self.queue_options(name),
+            ..QueueSpec::new(name, Durability::Durable)
         }
     }
 }

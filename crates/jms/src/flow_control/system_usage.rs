@@ -2,7 +2,7 @@
 //! storage for the others. A message counts as its body and [`HEAD_BYTES`], once for each queue, and once for all
 //! subscriptions of a topic.
 //!
-//! As in [`super::memory_usage`], each send adds to an upper bound, and the queues are measured when that reaches a
+//! As in `memory_usage`, each send adds to an upper bound, and the queues are measured when that reaches a
 //! limit. They are also measured periodically, for what other protocols and the broker itself have added.
 //!
 //! Caveats: the sizes of long queues are estimates, and a limit can be exceeded by 1 % or by one transaction.
@@ -15,13 +15,13 @@ use broker::id::{Millis, SessionId};
 use broker::topology::BindingTarget;
 use declarations::activemq::names::SubscriptionQueue;
 use gateway::frontend::Context;
-use gateway::guard::{Exception, SessionCommand};
+use gateway::guard::SessionCommand;
 use gateway::report::UsedBytes;
 use openwire::DestinationKind;
 
-use super::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken};
 use super::memory_usage::{DestinationRoom, FULL_MS};
-use crate::connection::OpenwireScope;
+use crate::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken, ask};
+use crate::state::JmsState;
 
 /// About the size of a message's headers in the log.
 const HEAD_BYTES: u64 = 256;
@@ -45,18 +45,18 @@ pub struct SystemLimits {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SystemStore {
+pub enum SystemStore {
     Persistent,
     Temporary,
 }
 
-pub(crate) struct SystemUsage {
+pub struct SystemUsage {
     /// By [`SystemStore`].
     stores: [SystemStoreUsage; 2],
     /// There is a limit.
-    pub is_on: bool,
+    pub(crate) is_on: bool,
     /// Else no send needs to ask for room.
-    pub may_be_full: bool,
+    pub(crate) may_be_full: bool,
     measured_at: Option<Millis>,
     /// At the last measurement.
     queues: u64,
@@ -116,7 +116,7 @@ impl SystemStoreUsage {
 }
 
 impl SystemUsage {
-    pub fn new(limits: SystemLimits) -> SystemUsage {
+    pub(crate) fn new(limits: SystemLimits) -> SystemUsage {
         let is_on = limits.store.is_some() || limits.temp.is_some();
         SystemUsage {
             stores: [limits.store, limits.temp].map(|bytes_max| SystemStoreUsage {
@@ -133,14 +133,19 @@ impl SystemUsage {
     }
 
     /// A message was sent.
-    pub fn count(&mut self, store: SystemStore, body_bytes: usize) {
-        let usage = &mut self.stores[store as usize];
-        usage.added += HEAD_BYTES + body_bytes as u64;
-        self.may_be_full |= !usage.has_room();
+    #[inline]
+    pub fn count(&mut self, kind: DestinationKind, is_persistent: bool, body_bytes: usize) {
+        if self.is_on
+            && let Some(store) = SystemStore::of(kind, is_persistent)
+        {
+            let usage = &mut self.stores[store as usize];
+            usage.added += HEAD_BYTES + body_bytes as u64;
+            self.may_be_full |= !usage.has_room();
+        }
     }
 
     /// `is_final`: the send fails if there is no room, so what was acknowledged before it must not count.
-    pub fn room(
+    pub(crate) fn room(
         &mut self,
         store: SystemStore,
         is_final: bool,
@@ -164,12 +169,12 @@ impl SystemUsage {
     }
 
     /// When the periodic measurement is due.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         let next = self.measured_at.map(|at| at.plus(PERIOD_MS + self.queues));
         (self.is_on && self.measurement.is_none()).then(|| next.unwrap_or(Millis(0)))
     }
 
-    pub fn tick(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn tick(&mut self, cx: &mut Context<'_>) {
         if self.deadline().is_some_and(|at| at <= cx.now) {
             self.begin(cx);
         }
@@ -220,10 +225,7 @@ impl SystemMeasurement {
             let is_durable = queue.spec.is_declared_durable();
             let number = SYNCED + 1 + 2 * group as u64 + u64::from(is_durable);
             let (token, queue) = (HousekeepingToken::System(number).token(), queue.id);
-            cx.commands.push(
-                HOUSEKEEPING_SESSION,
-                Exception::Housekeeping.permit(Ask::Measure { token, queue }),
-            );
+            ask(Ask::Measure { token, queue }, cx);
             self.unanswered += 1;
         }
         queues
@@ -253,16 +255,17 @@ impl SystemMeasurement {
     }
 }
 
-impl OpenwireScope<'_, '_> {
+impl JmsState {
     /// Handles an answer of the measurement. After the last one, returns the connections that have waited.
-    pub fn system_measured(
+    pub(crate) fn system_measured(
         &mut self,
         number: u64,
         answer: Option<CommandAnswer>,
+        cx: &mut Context<'_>,
     ) -> Vec<SessionId> {
-        let system = &mut self.shared.system_usage;
+        let system = &mut self.system_usage;
         match (&mut system.measurement, number) {
-            (Some(measurement), SYNCED) => system.queues = measurement.ask(self.cx),
+            (Some(measurement), SYNCED) => system.queues = measurement.ask(cx),
             (Some(measurement), _) => measurement.note(number, answer),
             (None, _) => {}
         }
@@ -273,13 +276,13 @@ impl OpenwireScope<'_, '_> {
             usage.measured = done.groups.iter().map(|group| group[at]).sum();
             usage.added -= done.included[at];
         }
-        system.measured_at = Some(self.cx.now);
+        system.measured_at = Some(cx.now);
         system.may_be_full = !system.stores.iter().all(SystemStoreUsage::has_room);
         let kinds = [("persistent", "store"), ("non-persistent", "temp")];
         for (usage, (kind, key)) in system.stores.iter().zip(kinds) {
-            if usage.is_full() && !done.waiting.is_empty() && system.next_warning <= self.cx.now {
-                system.next_warning = self.cx.now.plus(WARNING_MS);
-                self.shared.housekeeping.log(format!(
+            if usage.is_full() && !done.waiting.is_empty() && system.next_warning <= cx.now {
+                system.next_warning = cx.now.plus(WARNING_MS);
+                self.housekeeping.log(format!(
                     "JMS and STOMP producers cannot send {kind} messages: {} bytes of them wait for consumers; \
                      see activemq.{key}_usage",
                     usage.measured

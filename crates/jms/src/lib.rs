@@ -1,0 +1,59 @@
+//! What the JMS clients of all protocols share, as ActiveMQ defines it: client ids, subscriptions, temporary
+//! destinations, destination policies and advisories.
+//!
+//! A front end names a client by its session, a consumer by a [`ConsumerKey`], and a message by its stored record.
+//! Each call *decides*: it returns the changes of the topology, the verdict or the [`Advisory`], and the front end
+//! asks the broker or writes to its clients. Nothing here calls a front end or reads a frame.
+//!
+//! # Ownership
+//!
+//! A lead has one [`JmsState`]. It is created with the front ends, and each of them that serves JMS clients gets a
+//! [`SharedJms`]. The event loop calls one front end at a time, so a front end borrows the state for a whole call. A
+//! panic ends the lead and drops the state, which is therefore never seen half changed.
+//!
+//! One front end is the *host*, that of [`HOUSEKEEPING_SESSION`]. It alone calls the methods in `housekeeping`: it
+//! passes on the time, the changes of the topology and that session's events.
+//!
+//! # Invariants
+//!
+//! - Nothing here is durable. Durable subscriptions and the options of queues are in the topology.
+//! - Every table that clients can grow has a limit, most of them a share for each user.
+//!
+//! # Caveats
+//!
+//! A front end can send an advisory only to its own watchers. With a second one, the others need a queue here, which
+//! their front end empties when it finishes a batch.
+
+mod advisory;
+mod client_ids;
+mod consumer_shares;
+mod flow_control;
+mod housekeeping;
+mod jobs;
+mod limits;
+pub mod policy;
+mod recovery_buffers;
+mod redelivery;
+mod settings;
+mod state;
+mod subscription;
+mod temporaries;
+mod time_stamping;
+mod topics;
+mod usage_counts;
+
+pub use advisory::messages::{MessageEvent, SentMessage, destination_in};
+pub use advisory::{
+    Advisory, AdvisorySubject, AdvisoryValue, TEMP_QUEUE, TEMP_TOPIC, consumer_topic, is_followed,
+};
+pub use flow_control::system_usage::{SystemLimits, SystemStore};
+pub use flow_control::{SpaceRequest, SpaceVerdict};
+pub use housekeeping::HOUSEKEEPING_SESSION;
+pub use limits::ATTACHMENTS_MAX;
+pub use redelivery::{RedeliveryPlugin, RedeliveryPolicy};
+pub use settings::{ActivemqPlugins, ActivemqSettings, SchedulerSettings};
+pub use state::{JmsState, SharedJms};
+pub use subscription::{ConsumerKey, SubscriptionStep, TopicSubscription};
+pub use temporaries::{check_own_temporary, temporary_owner};
+pub use time_stamping::TimeStampingPlugin;
+pub use usage_counts::UsageCounts;
