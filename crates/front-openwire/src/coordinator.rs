@@ -46,9 +46,15 @@ pub(crate) struct OpenwireCoordinator {
     pub disk: Option<DiskUsage>,
     pub memory: ProcessMemory,
     pub enqueue_times: EnqueueTimes,
-    /// Messages of all connections, including closed ones.
-    pub counters: ClientCounters,
-    pub producer_counters: ProducerCounters,
+    pub openwire_counters: ProtocolCounters,
+    pub stomp_counters: ProtocolCounters,
+}
+
+/// The messages of all connections of one protocol, including closed ones.
+#[derive(Default)]
+pub(crate) struct ProtocolCounters {
+    pub clients: ClientCounters,
+    pub producers: ProducerCounters,
 }
 
 /// Routing state. The cache is keyed by the topology version, so nothing must be invalidated.
@@ -90,8 +96,8 @@ impl OpenwireCoordinator {
             disk: None,
             memory: ProcessMemory::default(),
             enqueue_times: EnqueueTimes::default(),
-            counters: ClientCounters::default(),
-            producer_counters: ProducerCounters::default(),
+            openwire_counters: ProtocolCounters::default(),
+            stomp_counters: ProtocolCounters::default(),
         }
     }
 

@@ -2,9 +2,10 @@
 //!
 //! # How it works
 //!
-//! [`OpenwireConnection`] handles the commands of one client, and [`OpenwireCoordinator`] has what all
-//! connections share. A connection reaches another one only through [`OpenwireScope::with_other`]:
-//! to send it an advisory, or to close it when its client has reconnected.
+//! `OpenwireConnection` passes the commands of one client to its parts: sessions, consumers, transactions and blocked
+//! sends. These answer the client and ask the broker through an `OpenwireScope`. `OpenwireCoordinator` has what
+//! all connections share, and [`jms`] what they share with other protocols. A connection runs another one only
+//! through `OpenwireScope::with_other`: to send it an advisory, or to close it when its client has reconnected.
 //!
 //! One connection is one broker session; the client's own sessions inside it are only bookkeeping.
 //! Commands are executed in order. If a command needs a resource that does not exist yet, it
@@ -32,7 +33,7 @@
 //! - Every command that requests a response gets one, and only after its effects are durable.
 //! - Watchers get a temporary destination's advisory before its creator gets the response.
 //! - A delivery is settled at most once, however its connection ends.
-//! - Everything a peer can grow is limited in `limits.rs`.
+//! - Everything a peer can grow is limited in `limits.rs`, or in [`jms`].
 //!
 //! # Caveats
 //!
@@ -62,20 +63,24 @@ pub use settings::OpenwireSettings;
 
 use std::collections::BTreeSet;
 
-use broker::counters::{ClientCounters, ProducerCounters};
-use broker::event::{CommandAnswer, Event};
+use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User};
 use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
-use gateway::frontend::{Alarms, Context, Frontend, Peer};
+use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
 use gateway::serving::ServingNodes;
 use jms::{HOUSEKEEPING_SESSION, SharedJms, is_followed};
 
-use crate::connection::connections::OpenwireConnections;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::OpenwireConnection;
+use crate::connection::client::OpenwireClientInfo;
+use crate::connection::cluster_clients::send_changed_nodes;
+use crate::connection::connections::{CoordinatorScope, OpenwireConnections, ServedConnection};
 use crate::coordinator::OpenwireCoordinator;
+use crate::stomp::StompConnection;
+use crate::wire::ClientWire;
+use crate::wire::scope::OpenwireScope;
 
 /// The state of all OpenWire connections.
 pub struct OpenwireFrontend {
@@ -86,9 +91,6 @@ pub struct OpenwireFrontend {
     timers: BTreeSet<(Millis, SessionId)>,
     /// Connections with windows that changed during this batch.
     touched: Vec<SessionId>,
-    /// The messages of STOMP clients. They take the place of the coordinator's counters while such a
-    /// client is served.
-    stomp_counters: (ClientCounters, ProducerCounters),
 }
 
 impl OpenwireFrontend {
@@ -99,17 +101,17 @@ impl OpenwireFrontend {
             connections: OpenwireConnections::default(),
             timers: BTreeSet::new(),
             touched: Vec::new(),
-            stomp_counters: Default::default(),
         }
     }
 
     /// Runs `work` with the coordinator and all connections.
+    #[inline]
     fn scoped<T>(
         &mut self,
         cx: &mut Context<'_>,
-        work: impl FnOnce(&mut OpenwireScope<'_, '_>) -> T,
+        work: impl FnOnce(&mut CoordinatorScope<'_, '_>) -> T,
     ) -> T {
-        work(&mut OpenwireScope {
+        work(&mut CoordinatorScope {
             cx,
             shared: &mut self.shared,
             jms: &mut self.jms.state(),
@@ -124,12 +126,6 @@ impl OpenwireFrontend {
         }
     }
 
-    fn swap_counters(&mut self) {
-        let (clients, producers) = &mut self.stomp_counters;
-        std::mem::swap(clients, &mut self.shared.counters);
-        std::mem::swap(producers, &mut self.shared.producer_counters);
-    }
-
     /// Runs `work` on one connection and updates `timers` and `touched`.
     fn with<T>(
         &mut self,
@@ -137,45 +133,49 @@ impl OpenwireFrontend {
         cx: &mut Context<'_>,
         work: impl FnOnce(&mut OpenwireConnection, &mut OpenwireScope<'_, '_>) -> T,
     ) -> Option<T> {
-        let mut connection = self.connections.remove(session)?;
-        let timer = connection.keep_alive.timer();
-        let was_touched = connection.consumers.is_touched();
-        let is_stomp = connection.stomp.is_some();
-        if is_stomp {
-            self.swap_counters();
-        }
-        let done = self.scoped(cx, |scope| work(&mut connection, scope));
-        if is_stomp {
-            self.swap_counters();
-        }
-        if connection.keep_alive.timer() != timer {
-            if let Some(at) = timer {
+        let mut served = self.connections.remove(session)?;
+        let (old_timer, was_touched) = served.pending();
+        let done = self.scoped(cx, |scope| {
+            scope.enter(&mut served, |connection, scope| {
+                let done = work(connection, scope);
+                if (scope.wire.stomp.as_ref()).is_some_and(|it| it.has_ended_commits()) {
+                    connection.with_stomp(|stomp, conn| stomp.end_commits(conn, scope));
+                }
+                done
+            })
+        });
+        let (timer, is_touched) = served.pending();
+        if timer != old_timer {
+            if let Some(at) = old_timer {
                 self.timers.remove(&(at, session));
             }
-            if let Some(at) = connection.keep_alive.timer() {
-                self.timers.insert((at, session));
-            }
+            self.timers.extend(timer.map(|at| (at, session)));
         }
-        if connection.consumers.is_touched() && !was_touched {
+        if is_touched && !was_touched {
             self.touched.push(session);
         }
-        self.connections.insert(connection);
+        self.connections.insert(served);
         Some(done)
     }
 }
 
 impl Frontend for OpenwireFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
-        let mut connection = OpenwireConnection::new(session, peer, cx.now);
-        connection.network = self.shared.networks.dialled_peer(session);
-        self.connections.insert(Box::new(connection));
-        self.with(session, cx, |connection, scope| connection.open(scope));
+        let wire = ClientWire::new(&peer, self.shared.networks.dialled_peer(session), cx.now);
+        let stomp = (peer.protocol == Protocol::Stomp).then(|| Box::new(StompConnection::new()));
+        self.connections.insert(Box::new(ServedConnection {
+            client: OpenwireClientInfo::new(session, peer),
+            wire,
+            connection: OpenwireConnection {
+                stomp,
+                ..OpenwireConnection::default()
+            },
+        }));
+        self.with(session, cx, |_, scope| scope.open());
     }
 
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
-        let consumed = self.with(session, cx, |connection, scope| {
-            connection.read(bytes, scope)
-        });
+        let consumed = self.with(session, cx, |it, scope| it.read(bytes, scope));
         consumed.unwrap_or(bytes.len())
     }
 
@@ -200,7 +200,7 @@ impl Frontend for OpenwireFrontend {
     fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
         if self.shared.cluster_clients.set_nodes(nodes) {
             for session in self.connections.sessions() {
-                self.with(session, cx, OpenwireConnection::send_changed_nodes);
+                self.with(session, cx, |_, scope| send_changed_nodes(scope));
             }
         }
     }
@@ -211,30 +211,14 @@ impl Frontend for OpenwireFrontend {
         result: Result<User, Denied>,
         cx: &mut Context<'_>,
     ) {
-        self.with(session, cx, |connection, scope| {
-            connection.login_finished(result, scope);
-        });
+        self.with(session, cx, |it, scope| it.login_finished(result, scope));
     }
 
     fn event(&mut self, event: Event, cx: &mut Context<'_>) {
         match event {
             Event::Deliver(delivery) => {
-                self.with(delivery.session, cx, |connection, scope| {
-                    connection.deliver(&delivery, scope);
-                });
-            }
-            Event::Stored { session, token, .. } => {
-                self.with(session, cx, |connection, scope| {
-                    connection.stored(token, scope);
-                });
-            }
-            Event::Unroutable {
-                session,
-                token,
-                message,
-            } => {
-                self.with(session, cx, |connection, scope| {
-                    connection.lost_route(token, message, scope);
+                self.with(delivery.session, cx, |it, scope| {
+                    it.deliver(&delivery, scope)
                 });
             }
             Event::Done {
@@ -252,73 +236,18 @@ impl Frontend for OpenwireFrontend {
             Event::Removed { removed, .. } => {
                 self.scoped(cx, |scope| scope.advise_removed(&removed))
             }
-            Event::Done {
-                session,
-                token,
-                result: Ok(CommandAnswer::Branches(branches)),
-            } => {
-                self.with(session, cx, |connection, scope| {
-                    connection.branches_listed(token, &branches, scope);
-                });
+            event => {
+                if let Some(session) = event.session() {
+                    self.with(session, cx, |it, scope| it.event(event, scope));
+                }
             }
-            Event::Done {
-                session,
-                token,
-                result: Ok(CommandAnswer::Bookmark(bookmark)),
-            } => {
-                self.with(session, cx, |connection, scope| {
-                    connection.logged_keys_read(*bookmark);
-                    connection.answered(token, Ok(()), scope);
-                });
-            }
-            Event::Done {
-                session,
-                token,
-                result,
-            } => {
-                self.with(session, cx, |connection, scope| {
-                    connection.answered(token, result.map(drop), scope);
-                });
-            }
-            Event::Got {
-                session,
-                token,
-                delivery,
-                ..
-            } => {
-                self.with(session, cx, |connection, scope| {
-                    connection.pull_answered(token, delivery.as_ref(), scope);
-                });
-            }
-            Event::Ready { session, consumer } => {
-                self.with(session, cx, |connection, _| connection.ready(consumer));
-            }
-            Event::BrowseEnded { session, consumer } => {
-                self.with(session, cx, |connection, scope| {
-                    connection.browse_ended(consumer, scope);
-                });
-            }
-            Event::Cancelled { session, consumer } => {
-                self.with(session, cx, |connection, scope| {
-                    connection.cancelled(consumer, scope);
-                });
-            }
-            // This front end reads no partitions and sets no timeouts; changes arrive through
-            // `topology_changed`.
-            Event::Read { .. } | Event::TimedOut { .. } | Event::Changed(_) => {}
         }
     }
 
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
         let advisory = self.jms.state().follow_topology(fact, cx);
         self.scoped(cx, |scope| scope.advise_all(advisory));
-        if matches!(
-            fact,
-            TopologyFact::ComponentParameterSet { .. }
-                | TopologyFact::ComponentParameterRemoved { .. }
-        ) {
-            self.shared.networks.parameters_changed();
-        }
+
         match fact {
             TopologyFact::QueueSet { id, spec } => {
                 let is_ours = spec.namespace == cx.names.namespace();
@@ -329,7 +258,7 @@ impl Frontend for OpenwireFrontend {
                 self.scoped(cx, |scope| scope.bridges_follow(*id, &spec.name));
                 for (session, key) in self.shared.followers.clone() {
                     self.with(session, cx, |connection, scope| {
-                        connection.follow(key, *id, &spec.name, scope);
+                        connection.consumers.follow(key, *id, &spec.name, scope);
                     });
                 }
             }
@@ -343,6 +272,10 @@ impl Frontend for OpenwireFrontend {
                         self.disconnect(session, &format!("user '{name}' is {state}"), cx);
                     }
                 }
+            }
+            TopologyFact::ComponentParameterSet { .. }
+            | TopologyFact::ComponentParameterRemoved { .. } => {
+                self.shared.networks.parameters_changed()
             }
             TopologyFact::AddressSet { .. }
             | TopologyFact::AddressRemoved { .. }
@@ -360,15 +293,13 @@ impl Frontend for OpenwireFrontend {
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
             | TopologyFact::SharedSettingsSet(_)
-            | TopologyFact::ComponentParameterSet { .. }
-            | TopologyFact::ComponentParameterRemoved { .. }
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }
     }
 
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.with(session, cx, |connection, scope| connection.closed(scope));
+        self.with(session, cx, OpenwireConnection::closed);
         self.connections.remove(session);
         if let Some(reason) = cx.connections.loss_reason(session) {
             self.shared.networks.note_failure(session, reason);
@@ -384,17 +315,14 @@ impl Frontend for OpenwireFrontend {
         while let Some((at, session)) = self.timers.first().copied()
             && at <= cx.now
         {
-            self.with(session, cx, |connection, scope| connection.on_timer(scope));
+            self.with(session, cx, OpenwireConnection::on_timer);
         }
     }
 
     fn deadline(&self) -> Option<Millis> {
         let timer = self.timers.first().map(|(at, _)| *at);
-        timer
-            .into_iter()
-            .chain(self.jms.state().deadline())
-            .chain(self.shared.networks.deadline())
-            .min()
+        let others = [self.jms.state().deadline(), self.shared.networks.deadline()];
+        others.into_iter().flatten().chain(timer).min()
     }
 
     fn take_log_lines(&mut self) -> Vec<String> {
@@ -403,8 +331,8 @@ impl Frontend for OpenwireFrontend {
 
     fn time_skipped(&mut self, ms: u64, cx: &mut Context<'_>) {
         for session in self.connections.sessions() {
-            self.with(session, cx, |connection, _| {
-                connection.keep_alive.time_skipped(ms);
+            self.with(session, cx, |connection, scope| {
+                scope.wire.keep_alive.time_skipped(ms);
                 for (_, consumer) in connection.consumers.iter_mut() {
                     consumer.window.postpone_pulls(ms);
                 }
@@ -415,9 +343,7 @@ impl Frontend for OpenwireFrontend {
     fn finish(&mut self, cx: &mut Context<'_>) {
         let mut touched = std::mem::take(&mut self.touched);
         for session in touched.drain(..) {
-            self.with(session, cx, |connection, scope| {
-                connection.grant_credit(scope);
-            });
+            self.with(session, cx, OpenwireConnection::finish_batch);
         }
         // Kept to reuse its memory.
         self.touched = touched;
@@ -430,9 +356,7 @@ impl Frontend for OpenwireFrontend {
             return;
         }
         for session in self.connections.blocked() {
-            self.with(session, cx, |connection, scope| {
-                connection.resume_blocked(scope);
-            });
+            self.with(session, cx, OpenwireConnection::resume_blocked);
         }
     }
 
@@ -446,7 +370,7 @@ impl Frontend for OpenwireFrontend {
 
     fn stopping(&mut self, cx: &mut Context<'_>) {
         for session in self.connections.sessions() {
-            self.with(session, cx, |connection, scope| connection.shut_down(scope));
+            self.with(session, cx, |_, scope| scope.shut_down());
         }
     }
 }

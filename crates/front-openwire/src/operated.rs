@@ -36,17 +36,15 @@ impl OperatedFrontend for OpenwireFrontend {
     }
 
     fn counters(&self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
-        let (clients, producers) = match protocol == Protocol::Stomp {
-            true => self.stomp_counters,
-            false => (self.shared.counters, self.shared.producer_counters),
+        let counters = match protocol == Protocol::Stomp {
+            true => &self.shared.stomp_counters,
+            false => &self.shared.openwire_counters,
         };
-        (clients, producers.into())
+        (counters.clients, counters.producers.into())
     }
 
     fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        self.with(session, cx, |connection, scope| {
-            connection.explain_close(reason, scope)
-        });
+        self.with(session, cx, |_, scope| scope.explain_close(reason));
         cx.connections.set_end_reason(session, reason);
         cx.connections.close(session, CloseMode::AfterFlush);
     }

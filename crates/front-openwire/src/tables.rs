@@ -1,7 +1,8 @@
 //! The [shared tables](broker::shared_table) of the OpenWire front end.
 
 use broker::command_batch::Command;
-use broker::shared_table::{SharedTable, TableRelease};
+use broker::shared_table::{SharedTable, TableRelease, TableUsage};
+use broker::topology::Topology;
 use gateway::frontend::Context;
 use gateway::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
 use openwire::DestinationKind;
@@ -35,13 +36,7 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "temporary-queues",
         unit: "temporary queues",
-        usage: |frontend, topology| {
-            frontend
-                .jms
-                .state()
-                .temporaries
-                .usage(DestinationKind::TempQueue, topology)
-        },
+        usage: |it, topology| it.temporaries(DestinationKind::TempQueue, topology),
         release: TableRelease::Free {
             effect: "closes the user's connections that have temporary queues; their messages are lost",
             free: |frontend, user, cx| frontend.close_owners(DestinationKind::TempQueue, user, cx),
@@ -50,13 +45,7 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "temporary-topics",
         unit: "temporary topics",
-        usage: |frontend, topology| {
-            frontend
-                .jms
-                .state()
-                .temporaries
-                .usage(DestinationKind::TempTopic, topology)
-        },
+        usage: |it, topology| it.temporaries(DestinationKind::TempTopic, topology),
         release: TableRelease::Free {
             effect: "closes the user's connections that have temporary topics; their temporary queues are lost",
             free: |frontend, user, cx| frontend.close_owners(DestinationKind::TempTopic, user, cx),
@@ -109,7 +98,7 @@ impl OpenwireFrontend {
         cx: &mut Context<'_>,
     ) -> Vec<Command> {
         for session in self.connections.of_user(user) {
-            let connection = self.connections.get(session);
+            let connection = self.connections.get(session).map(|it| &it.connection);
             if connection
                 .is_some_and(|it| it.forwarder.is_some() || it.consumers.iter().any(counts))
             {
@@ -130,5 +119,9 @@ impl OpenwireFrontend {
             self.disconnect(session, TABLE_FREED, cx);
         }
         Vec::new()
+    }
+
+    fn temporaries(&self, kind: DestinationKind, topology: &Topology) -> TableUsage {
+        self.jms.state().temporaries.usage(kind, topology)
     }
 }

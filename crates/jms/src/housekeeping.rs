@@ -23,7 +23,7 @@ use crate::policy::{DestinationPolicies, DestinationPolicy, RecoveryPolicy};
 use crate::state::JmsState;
 use crate::topics::KnownTopics;
 
-/// Its protocol is that of the host. Its number is never used for a connection.
+/// A session of the host's protocol, with a number that no connection gets.
 pub const HOUSEKEEPING_SESSION: SessionId = Protocol::Openwire.session(SessionId::NUMBER_MAX - 7);
 
 /// One turn compares so many queues with their policies.
@@ -33,6 +33,7 @@ const SWEEP_MS_MAX: u64 = 30_000;
 /// Refusals that one lead writes to the operator's log.
 const REFUSALS_MAX: usize = 8;
 
+#[derive(Default)]
 pub(crate) struct Housekeeping {
     has_begun: bool,
     /// Queues that were not compared with their policies yet.
@@ -89,22 +90,10 @@ impl Housekeeping {
             RecoveryPolicy::Bytes(_) | RecoveryPolicy::Count(_) => None,
         };
         let times = policies.all().flat_map(|it| [it.idle_ms, age_ms(it)]);
+        let shortest = times.flatten().min();
         Housekeeping {
-            has_begun: false,
-            unchecked: Vec::new(),
-            sweep_ms: times
-                .flatten()
-                .min()
-                .map(|ms| (ms / 4).clamp(SWEEP_MS_MIN, SWEEP_MS_MAX)),
-            next_sweep: Millis(0),
-            refusals: 0,
-            log_lines: Vec::new(),
-        }
-    }
-
-    pub fn log(&mut self, line: String) {
-        if self.log_lines.last() != Some(&line) {
-            self.log_lines.push(line);
+            sweep_ms: shortest.map(|ms| (ms / 4).clamp(SWEEP_MS_MIN, SWEEP_MS_MAX)),
+            ..Housekeeping::default()
         }
     }
 }
@@ -122,7 +111,10 @@ fn change(change: TopologyChange, cx: &mut Context<'_>) {
 impl JmsState {
     /// Adds a line for the operator's log.
     pub fn log(&mut self, line: String) {
-        self.housekeeping.log(line);
+        let lines = &mut self.housekeeping.log_lines;
+        if lines.last() != Some(&line) {
+            lines.push(line);
+        }
     }
 
     pub fn take_log_lines(&mut self) -> Vec<String> {
@@ -289,12 +281,11 @@ impl JmsState {
     ) -> (Vec<SessionId>, Vec<Advisory>) {
         match (HousekeepingToken::of(token), result) {
             (HousekeepingToken::Changed, Err(refusal)) => {
-                let housekeeping = &mut self.housekeeping;
-                housekeeping.refusals += 1;
-                if housekeeping.refusals <= REFUSALS_MAX {
+                self.housekeeping.refusals += 1;
+                if self.housekeeping.refusals <= REFUSALS_MAX {
                     let line =
                         format!("a queue is not created or changed as [activemq] says: {refusal}");
-                    housekeeping.log(line);
+                    self.log(line);
                 }
             }
             (_, Ok(CommandAnswer::Occurred(occurrence))) => {

@@ -12,7 +12,7 @@ use gateway::guard::job_guard;
 use openwire::decode_canonical;
 
 use crate::advisory::Advisory;
-use crate::advisory::messages::SentMessage;
+use crate::advisory::messages::RoutedJmsMessage;
 use crate::housekeeping::{HousekeepingToken, ask};
 use crate::state::JmsState;
 
@@ -43,7 +43,7 @@ impl JmsState {
             key => key,
         };
         let place = &DestinationName::new(message.destination.as_ref()?.kind, name);
-        let sent = SentMessage {
+        let sent = RoutedJmsMessage {
             place,
             record: &job.message.native,
             named: place,

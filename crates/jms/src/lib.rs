@@ -42,7 +42,7 @@ mod time_stamping;
 mod topics;
 mod usage_counts;
 
-pub use advisory::messages::{MessageEvent, SentMessage, destination_in};
+pub use advisory::messages::{MessageEvent, RoutedJmsMessage, destination_in};
 pub use advisory::{
     Advisory, AdvisorySubject, AdvisoryValue, TEMP_QUEUE, TEMP_TOPIC, consumer_topic, is_followed,
 };

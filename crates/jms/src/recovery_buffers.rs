@@ -14,14 +14,14 @@ use broker::user_shares::UserShares;
 use declarations::activemq::names::{LISTENER, SUBSCRIPTION};
 use openwire::{DestinationKind, MESSAGE_WINDOW_BYTES, decode_canonical, encode_canonical};
 
-use crate::advisory::messages::SentMessage;
+use crate::advisory::messages::RoutedJmsMessage;
 use crate::limits::RECOVERY_BUFFER_BYTES_MAX;
 use crate::policy::{DestinationPolicies, RecoveryPolicy};
 
 #[derive(Default)]
 pub struct RecoveryBuffers {
     topics: BTreeMap<Arc<str>, RecoveryBuffer>,
-    /// Of the last message that was kept.
+    /// The number of the last message that was kept.
     serial: u64,
     /// For the queues of new subscriptions: that number when they were bound.
     bound_at: BTreeMap<QueueId, u64>,
@@ -75,7 +75,12 @@ impl RecoveryBuffer {
 impl RecoveryBuffers {
     /// If the sender's share is used up, older messages of the topic make room. If that is not enough, the topic
     /// keeps nothing: an outdated last message would be worse.
-    pub(crate) fn keep(&mut self, message: &SentMessage<'_>, policy: RecoveryPolicy, now: Millis) {
+    pub(crate) fn keep(
+        &mut self,
+        message: &RoutedJmsMessage<'_>,
+        policy: RecoveryPolicy,
+        now: Millis,
+    ) {
         let (topic, sender) = (&message.place.name, message.sender);
         let bytes = counted_bytes(message.record);
         let buffer = self.topics.entry(Arc::clone(topic)).or_default();
@@ -129,10 +134,8 @@ impl RecoveryBuffers {
     /// Empties the buffers with messages of a user. With gaps, they could end with an outdated message.
     pub fn drop_sent_by(&mut self, user: &str) {
         let is_own = |message: &BufferedMessage| *message.sender == *user;
-        let topics = self
-            .topics
-            .iter()
-            .filter(|(_, buffer)| buffer.messages.iter().any(is_own));
+        let topics = self.topics.iter();
+        let topics = topics.filter(|(_, buffer)| buffer.messages.iter().any(is_own));
         for topic in Vec::from_iter(topics.map(|(topic, _)| Arc::clone(topic))) {
             self.remove(&topic);
         }
@@ -186,15 +189,12 @@ impl RecoveryBuffers {
             found.extend(messages.map(|it| (it.serial, &**topic, &*it.record)));
         }
         found.sort_unstable_by_key(|(serial, ..)| *serial);
-        found
-            .into_iter()
-            .map(|(_, topic, record)| (topic, record))
-            .collect()
+        Vec::from_iter(found.into_iter().map(|(_, topic, record)| (topic, record)))
     }
 }
 
 /// A record that names the destination from which the message was routed.
-fn addressed_record(sent: &SentMessage<'_>) -> Option<Box<[u8]>> {
+fn addressed_record(sent: &RoutedJmsMessage<'_>) -> Option<Box<[u8]>> {
     if sent.place == sent.named {
         return Some(sent.record.into());
     }

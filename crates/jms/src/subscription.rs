@@ -42,14 +42,6 @@ pub enum SubscriptionStep {
     Bind(Vec<TopologyChange>),
 }
 
-/// The address and the key to which a topic's subscribers are bound.
-fn source(topic: &DestinationName) -> (Arc<str>, Arc<str>) {
-    match topic.kind {
-        DestinationKind::TempTopic => (Arc::clone(&topic.name), Arc::default()),
-        _ => (TOPICS.into(), pattern(&topic.name).into()),
-    }
-}
-
 impl TopicSubscription {
     /// `options` are the [`DestinationPolicies::listener_options`].
     pub fn non_durable(
@@ -96,7 +88,7 @@ impl TopicSubscription {
             return Err(OpenwireError::jms(message));
         }
         let queue = subscription_queue(client, name);
-        let keys = Vec::from_iter(topics.iter().map(|topic| source(topic).1));
+        let keys = Vec::from_iter(topics.iter().map(|topic| Self::source(topic).1));
         Ok(TopicSubscription {
             spec: QueueSpec {
                 options: policies.durable_options(&queue, keys.iter().map(|key| &**key)),
@@ -122,7 +114,10 @@ impl TopicSubscription {
 
     /// The routing keys of its topics.
     pub fn keys(&self) -> Vec<Arc<str>> {
-        self.topics.iter().map(|topic| source(topic).1).collect()
+        self.topics
+            .iter()
+            .map(|topic| Self::source(topic).1)
+            .collect()
     }
 
     pub fn filter(&self) -> Option<Arc<Predicate>> {
@@ -136,7 +131,7 @@ impl TopicSubscription {
         session: SessionId,
         cx: &Context<'_>,
     ) -> Result<SubscriptionStep, OpenwireError> {
-        let mut missing = Vec::from_iter(self.topics.iter().map(source));
+        let mut missing = Vec::from_iter(self.topics.iter().map(Self::source));
         for (address, _) in &missing {
             if **address != *TOPICS || cx.names.address(TOPICS).is_none() {
                 let topic = DestinationName::new(DestinationKind::TempTopic, address);
@@ -173,5 +168,13 @@ impl TopicSubscription {
             true => SubscriptionStep::Ready(queue.id),
             false => SubscriptionStep::Bind(missing.into_iter().map(bind).collect()),
         })
+    }
+
+    /// The address and the key to which a topic's subscribers are bound.
+    pub fn source(topic: &DestinationName) -> (Arc<str>, Arc<str>) {
+        match topic.kind {
+            DestinationKind::TempTopic => (Arc::clone(&topic.name), Arc::default()),
+            _ => (TOPICS.into(), pattern(&topic.name).into()),
+        }
     }
 }

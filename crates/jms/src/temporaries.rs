@@ -13,7 +13,7 @@ use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
 use gateway::frontend::Context;
 use gateway::limited_counts::LimitedCounts;
-use openwire::{DestinationKind, ExceptionClass};
+use openwire::DestinationKind;
 
 use crate::limits::TEMPORARIES_MAX;
 
@@ -43,10 +43,8 @@ fn free_room(kind: DestinationKind, topology: &Topology) -> usize {
 impl TemporaryDestinations {
     pub fn usage(&self, kind: DestinationKind, topology: &Topology) -> TableUsage {
         let free = free_room(kind, topology);
-        let counts = self
-            .counts
-            .iter()
-            .filter(|((_, is_topic), _)| *is_topic == kind.is_topic());
+        let counts = self.counts.iter();
+        let counts = counts.filter(|((_, is_topic), _)| *is_topic == kind.is_topic());
         let holders = Vec::from_iter(counts.map(|((user, _), held)| TableHolder {
             name: Arc::clone(user),
             held: held as usize,
@@ -67,17 +65,6 @@ impl TemporaryDestinations {
             *own.user == *user && own.places.iter().any(|place| place.kind == kind)
         });
         owners.map(|(session, _)| *session).collect()
-    }
-
-    /// # Errors
-    /// The session has [`TEMPORARIES_MAX`] destinations.
-    fn check_room(&self, session: SessionId) -> Result<(), OpenwireError> {
-        let count = self.owned.get(&session).map_or(0, |own| own.places.len());
-        if count >= TEMPORARIES_MAX {
-            let what = "openwire-temporaries";
-            return Err(OpenwireError::limit(what, TEMPORARIES_MAX));
-        }
-        Ok(())
     }
 
     /// # Errors
@@ -143,22 +130,21 @@ impl TemporaryDestinations {
         place: &DestinationName,
         cx: &Context<'_>,
     ) -> Result<Option<TopologyChange>, OpenwireError> {
+        let invalid =
+            |why| OpenwireError::invalid_destination(format!("{} {why}", place.qualified()));
         // A temporary queue needs no right of its own, so it must not get the messages of a virtual topic.
         if place.kind == DestinationKind::TempQueue && cx.topology.subscribes_by_name(&place.name) {
-            let why = "has the name of a queue of a virtual topic";
-            return Err(invalid(format!("{} {why}", place.qualified())));
+            return Err(invalid("has the name of a queue of a virtual topic"));
         }
-        self.check_room(session)?;
+        let count = self.owned.get(&session).map_or(0, |own| own.places.len());
+        OpenwireError::check_room("openwire-temporaries", count, TEMPORARIES_MAX)?;
         match temporary_owner(place, cx) {
             None => {
                 self.check_share(user, place, cx.names.topology())?;
                 Ok(Some(creation(place, session)))
             }
             Some(owner) if owner == Some(session) => Ok(None),
-            Some(_) => {
-                let place = place.qualified();
-                Err(invalid(format!("{place} belongs to another connection")))
-            }
+            Some(_) => Err(invalid("belongs to another connection")),
         }
     }
 }
@@ -198,15 +184,13 @@ pub fn check_own_temporary(
         true => "topic",
         false => "queue",
     };
-    Err(invalid(match temporary_owner(place, cx) {
-        Some(owner) if owner == Some(session) => return Ok(()),
-        Some(_) => format!(
-            "Subscribing to a temporary {kind} created by another connection is not permitted"
-        ),
-        None => format!("The destination {} does not exist.", place.qualified()),
-    }))
-}
-
-fn invalid(message: String) -> OpenwireError {
-    OpenwireError::new(ExceptionClass::InvalidDestination, message)
+    Err(OpenwireError::invalid_destination(
+        match temporary_owner(place, cx) {
+            Some(owner) if owner == Some(session) => return Ok(()),
+            Some(_) => format!(
+                "Subscribing to a temporary {kind} created by another connection is not permitted"
+            ),
+            None => format!("The destination {} does not exist.", place.qualified()),
+        },
+    ))
 }

@@ -186,4 +186,18 @@ impl OpenwireError {
             }
         }
     }
+
+    pub fn invalid_destination(message: impl Into<String>) -> OpenwireError {
+        OpenwireError::new(ExceptionClass::InvalidDestination, message)
+    }
+
+    /// # Errors
+    /// `count` has reached its limit.
+    #[inline]
+    pub fn check_room(what: &str, count: usize, max: usize) -> Result<(), OpenwireError> {
+        match count < max {
+            true => Ok(()),
+            false => Err(OpenwireError::limit(what, max)),
+        }
+    }
 }

@@ -6,17 +6,20 @@
 //! them.
 
 use broker::id::SessionId;
-use broker::topology::Pattern;
-use declarations::activemq::destination::{DestinationName, pattern};
+use declarations::activemq::destination::DestinationName;
 use gateway::frontend::CloseMode;
-use jms::{Advisory, ConsumerKey, HOUSEKEEPING_SESSION, JmsState};
-use openwire::{ConsumerInfo, Destination, DestinationInfo, MessageDispatch, ProducerInfo};
+use jms::{Advisory, ConsumerKey, HOUSEKEEPING_SESSION};
+use openwire::{
+    ConsumerInfo, Destination, DestinationInfo, MessageDispatch, OpenwireCommand, ProducerInfo,
+};
 
 use super::{OpenwireAdvisory, announced};
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::connections::CoordinatorScope;
 use crate::consume::consumer::OpenwireConsumer;
+use crate::consume::consumers::OpenwireConsumers;
 use crate::consume::dispatched::{Dispatched, DispatchedId};
 use crate::limits::{ADVISORY_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX};
+use crate::wire::scope::OpenwireScope;
 
 /// The recipients of an advisory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,99 +30,23 @@ pub(crate) enum AdvisoryAudience {
     NewWatcher,
 }
 
-impl OpenwireConnection {
-    /// Replays the existing destinations, consumers and so on to a new watcher.
-    pub fn watch(
-        &mut self,
-        key: ConsumerKey,
-        topics: &[DestinationName],
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        for place in topics {
-            scope.jms.watchers.add(&place.name, self.session, key);
-        }
-        let patterns = Vec::from_iter(topics.iter().map(|it| Pattern::new(pattern(&it.name))));
-        let wants = |topic: &str| patterns.iter().any(|pattern| pattern.matches(topic));
-        let temporaries = scope.shared.temporary_infos.values();
-        let mut replayed = Vec::from_iter(temporaries.map(OpenwireAdvisory::of_temporary));
-        let is_for_temporaries = (topics.iter()).all(|it| Advisory::is_temporaries_topic(&it.name));
-        let is_sliced = !is_for_temporaries && self.may_slice_replay();
-        if !is_for_temporaries {
-            let existing = scope.jms.existing_destinations(wants, scope.cx.names);
-            replayed.extend(existing.into_iter().map(OpenwireAdvisory::from));
-            for other in scope.others.iter().chain([&*self]) {
-                if other.client.is_authenticated() && !other.is_dialled() {
-                    replayed.push(OpenwireAdvisory::of_connection(&other.client));
-                }
-                if !is_sliced {
-                    other.replay_consumers(scope.jms, &wants, &mut replayed);
-                }
-                other.replay_producers(scope.jms, &wants, &mut replayed);
-            }
-            if !is_sliced {
-                scope.replay_other_protocols(&wants, &mut replayed);
-            }
-        }
-        for advisory in replayed.iter().filter(|it| wants(it.topic())) {
-            self.send_advisory(key, advisory, AdvisoryAudience::NewWatcher, scope);
-        }
-        if is_sliced {
-            self.begin_sliced_replay(key, patterns, scope);
-        }
-    }
-
-    /// The advisories that announced the consumers of this connection.
-    pub fn replay_consumers(
-        &self,
-        jms: &JmsState,
-        wants: &dyn Fn(&str) -> bool,
-        out: &mut Vec<OpenwireAdvisory>,
-    ) {
-        let mut advise = |place: &DestinationName, info: &ConsumerInfo| {
-            let advisory = jms.advisory_of_consumer(place);
-            if wants(&advisory.topic) {
-                out.push(OpenwireAdvisory::of_consumer(advisory, info));
-            }
-        };
-        let consumers = self.consumers.iter();
-        for consumer in consumers.filter(|consumer| consumer.opening.is_none()) {
-            for place in announced(consumer.info.destination.as_ref()) {
-                advise(&place, &consumer.info);
-            }
-        }
-        self.replay_demand(&mut advise);
-    }
-
-    fn replay_producers(
-        &self,
-        jms: &JmsState,
-        wants: &dyn Fn(&str) -> bool,
-        out: &mut Vec<OpenwireAdvisory>,
-    ) {
-        for producer in self.sessions.producers() {
-            for place in announced(producer.info.destination.as_ref()) {
-                let advisory = jms.advisory_of_producer(&place);
-                if wants(&advisory.topic) {
-                    out.push(OpenwireAdvisory::of_producer(advisory, &producer.info));
-                }
-            }
-        }
-    }
-
+impl OpenwireConsumers {
     /// Sends advisories to all watchers, also to those of this connection.
     pub fn advise(
         &mut self,
         advisories: impl IntoIterator<Item = OpenwireAdvisory>,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        let audience = AdvisoryAudience::AllWatchers(self.session);
+        let audience = AdvisoryAudience::AllWatchers(scope.session);
         for advisory in advisories {
             for (session, key) in scope.jms.watchers.of(advisory.topic()) {
-                if session == self.session {
+                if session == scope.session {
                     self.send_advisory(key, &advisory, audience, scope);
                 } else {
                     scope.with_other(session, |other, scope| {
-                        other.send_advisory(key, &advisory, audience, scope);
+                        other
+                            .consumers
+                            .send_advisory(key, &advisory, audience, scope);
                     });
                 }
             }
@@ -133,30 +60,35 @@ impl OpenwireConnection {
         audience: AdvisoryAudience,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
+        let (unsent, mut is_deferred) = (scope.cx.connections.unsent(scope.session), false);
+        let mut is_overrun = unsent > UNSENT_BYTES_MAX;
         if let AdvisoryAudience::AllWatchers(origin) = audience
-            && self.leaves_to_replay(key, advisory, origin, scope)
+            && let Some(peer) = &mut scope.wire.network
+            && let Some(replay) = &mut peer.replay
+            && replay.defer(key, advisory, origin)
         {
-            return;
+            (is_deferred, is_overrun) = (true, replay.is_overrun());
         }
-        let unsent = scope.cx.connections.unsent(self.session);
-        if unsent > UNSENT_BYTES_MAX {
+        if is_overrun {
             let reason = "it does not read its advisories";
-            scope.cx.connections.set_end_reason(self.session, reason);
-            scope.cx.connections.close(self.session, CloseMode::Now);
+            scope.cx.connections.set_end_reason(scope.session, reason);
+            scope.cx.connections.close(scope.session, CloseMode::Now);
+        }
+        if is_deferred || is_overrun {
             return;
         }
         // A bridge must miss none.
         if unsent > ADVISORY_UNSENT_BYTES_MAX
             && !Advisory::is_temporaries_topic(advisory.topic())
-            && self.network.is_none()
+            && scope.wire.network.is_none()
         {
             return;
         }
-        let (rights, is_broker) = (self.client.rights(), self.network.is_some());
+        let (rights, is_broker) = (scope.client.rights(), scope.wire.network.is_some());
         if !advisory.advisory.is_shown_to(rights, is_broker, scope.cx) {
             return;
         }
-        let Some(consumer) = self.consumers.get_mut(key) else {
+        let Some(consumer) = self.get_mut(key) else {
             return;
         };
         let sequence = scope.shared.sequence.next();
@@ -170,19 +102,27 @@ impl OpenwireConnection {
         let message = advisory.message(
             message_id,
             target,
-            (&self.client, is_broker),
+            (scope.client, is_broker),
             settings,
             scope.cx,
         );
         let name = message.message_id.as_ref().map(DispatchedId::from_wire);
         consumer.add_dispatched(Dispatched::settled(name.unwrap_or_default(), sequence));
-        let dispatch = MessageDispatch {
-            consumer_id: Some(id),
-            destination: Some(Destination::topic(advisory.topic())),
-            message: Some(message),
-            ..MessageDispatch::default()
-        };
-        self.send(&self.advisory_command(dispatch), scope);
+        if scope.wire.stomp.is_some() {
+            return consumer.send_to_stomp(&message, scope);
+        }
+        // On a duplex bridge, an advisory travels as a plain message.
+        scope.send(
+            &match scope.wire.network.as_ref().is_some_and(|it| it.is_duplex) {
+                true => OpenwireCommand::Message(message),
+                false => OpenwireCommand::MessageDispatch(MessageDispatch {
+                    consumer_id: Some(id),
+                    destination: Some(Destination::topic(advisory.topic())),
+                    message: Some(message),
+                    ..MessageDispatch::default()
+                }),
+            },
+        );
     }
 
     /// A temporary destination was created or removed.
@@ -193,7 +133,7 @@ impl OpenwireConnection {
     /// Records the use of a topic and announces the first one.
     #[inline]
     pub fn register_topic(&mut self, place: &DestinationName, scope: &mut OpenwireScope<'_, '_>) {
-        if let Some(user) = self.client.user_name()
+        if let Some(user) = scope.client.user_name()
             && let Some(added) = scope.jms.use_topic(place, user)
         {
             self.advise_topic(added, scope);
@@ -201,19 +141,20 @@ impl OpenwireConnection {
     }
 
     pub fn advise_topic(&mut self, advisory: Advisory, scope: &mut OpenwireScope<'_, '_>) {
-        let id = self.client.connection_id();
+        let id = scope.client.connection_id();
         self.advise([OpenwireAdvisory::caused_by(advisory, Some(id))], scope);
     }
 
     pub fn advise_consumer_opened(
         &mut self,
         info: &ConsumerInfo,
+        places: impl IntoIterator<Item = DestinationName>,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         if info.subscription_name.is_some() {
-            self.note_subscription(info, scope);
+            self.advise(scope.shared.networks.note_subscription(info), scope);
         }
-        for place in announced(info.destination.as_ref()) {
+        for place in places {
             let advisory = scope.jms.count_consumer(&place, 1);
             self.advise(
                 advisory.map(|it| OpenwireAdvisory::of_consumer(it, info)),
@@ -254,7 +195,7 @@ impl OpenwireConnection {
     }
 }
 
-impl OpenwireScope<'_, '_> {
+impl CoordinatorScope<'_, '_> {
     /// Sends advisories to all watchers, while no connection is the current one.
     pub fn advise_all(
         &mut self,
@@ -264,22 +205,11 @@ impl OpenwireScope<'_, '_> {
         for advisory in advisories.into_iter().map(Into::into) {
             for (session, key) in self.jms.watchers.of(advisory.topic()) {
                 self.with_other(session, |connection, scope| {
-                    connection.send_advisory(key, &advisory, audience, scope);
+                    connection
+                        .consumers
+                        .send_advisory(key, &advisory, audience, scope);
                 });
             }
         }
-    }
-
-    /// The consumer is closed: it gets no more advisories or queues.
-    pub fn forget_consumer(
-        &mut self,
-        session: SessionId,
-        key: ConsumerKey,
-        consumer: &OpenwireConsumer,
-    ) {
-        if consumer.receives_advisories {
-            self.jms.watchers.remove(session, key);
-        }
-        self.shared.followers.remove(&(session, key));
     }
 }

@@ -9,9 +9,11 @@ use declarations::activemq::destination::DestinationName;
 use jms::{Advisory, AdvisoryValue, ConsumerKey, MessageEvent, TopicSubscription, destination_in};
 
 use super::OpenwireAdvisory;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::connections::CoordinatorScope;
 use crate::consume::consumer::OpenwireConsumer;
+use crate::consume::consumers::OpenwireConsumers;
 use crate::limits::CONSUMED_ADVISORY_BYTES_MAX;
+use crate::wire::scope::OpenwireScope;
 
 /// What the advisories about a consumer need.
 #[derive(Default)]
@@ -19,7 +21,7 @@ pub(crate) struct ConsumerAdvisories {
     /// The number of messages that it was sent.
     pub dispatched: u64,
     discarded: i32,
-    /// Its last delivery has filled its window.
+    /// The last delivery has filled the window.
     is_slow: bool,
     /// In the order of dispatch.
     unconsumed: VecDeque<UnconsumedAdvisory>,
@@ -38,7 +40,7 @@ struct UnconsumedAdvisory {
 /// The acknowledged messages that are advised.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConsumedOrder {
-    /// Those before the first one that is not acknowledged.
+    /// The messages before the first one that is not acknowledged.
     OfDispatch,
     Any,
 }
@@ -62,22 +64,15 @@ impl OpenwireConsumer {
         if order == ConsumedOrder::Any {
             advisories.unconsumed.retain(is_consumed);
         }
-        let count = advisories
-            .unconsumed
-            .iter()
-            .take_while(|it| is_consumed(it))
-            .count();
-        let consumed: Vec<_> = advisories
-            .unconsumed
-            .drain(..count)
-            .map(|it| it.advisory)
-            .collect();
+        let waiting = &mut advisories.unconsumed;
+        let count = waiting.iter().take_while(|it| is_consumed(it)).count();
+        let consumed = Vec::from_iter(waiting.drain(..count).map(|it| it.advisory));
         advisories.unconsumed_bytes -= consumed.iter().map(Advisory::size).sum::<usize>();
         consumed
     }
 }
 
-impl OpenwireScope<'_, '_> {
+impl CoordinatorScope<'_, '_> {
     /// The broker has removed a message from its queue.
     pub fn advise_removed(&mut self, removed: &RemovedMessage) {
         let Some(place) = destination_in(removed.queue, removed.message, self.cx) else {
@@ -101,7 +96,8 @@ impl OpenwireScope<'_, '_> {
     fn discarded(&mut self, removed: &RemovedMessage, place: &DestinationName) -> Option<Advisory> {
         let queue = self.cx.topology.queue_by_id(removed.queue)?;
         let (session, key) = TopicSubscription::listener_of(&queue.spec)?;
-        let consumer = self.others.get_mut(session)?.consumers.get_mut(key)?;
+        let connection = &mut self.others.get_mut(session)?.connection;
+        let consumer = connection.consumers.get_mut(key)?;
         consumer.advisories.discarded = consumer.advisories.discarded.saturating_add(1);
         let (event, count) = (MessageEvent::Discarded, consumer.advisories.discarded);
         let advisory = (self.jms).advisory_of_stored(event, place, removed.message, self.cx)?;
@@ -110,7 +106,7 @@ impl OpenwireScope<'_, '_> {
     }
 }
 
-impl OpenwireConnection {
+impl OpenwireConsumers {
     /// A message was sent to a consumer with this sequence number.
     pub fn advise_dispatched(
         &mut self,
@@ -119,7 +115,7 @@ impl OpenwireConnection {
         sequence: i64,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        let consumer = self.consumers.get_mut(key);
+        let consumer = self.get_mut(key);
         let Some(consumer) =
             consumer.filter(|it| !it.info.browser && scope.jms.watchers.watch_others())
         else {
@@ -161,10 +157,7 @@ impl OpenwireConnection {
         order: ConsumedOrder,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        let consumed = self
-            .consumers
-            .get_mut(key)
-            .map(|it| it.take_consumed(order));
+        let consumed = self.get_mut(key).map(|it| it.take_consumed(order));
         self.advise(consumed.into_iter().flatten().map(Into::into), scope);
     }
 }

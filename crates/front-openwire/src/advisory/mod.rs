@@ -2,13 +2,12 @@
 
 pub(crate) mod advising;
 pub(crate) mod messages;
-
-use std::borrow::Cow;
+pub(crate) mod replay;
 
 use declarations::activemq::destination::{DestinationName, split_composite};
 use gateway::frontend::{Context, Peer};
 use jms::{Advisory, AdvisorySubject, AdvisoryValue};
-use openwire::primitive::{OpenwireValue, encode_map};
+use openwire::primitive::OpenwireValue;
 use openwire::{
     ConnectionId, ConsumerId, ConsumerInfo, Destination, DestinationInfo, JavaString, Message,
     MessageId, MessageKind, OpenwireCommand, OpenwireIdentity, ProducerInfo, RemoveInfo,
@@ -17,6 +16,7 @@ use openwire::{
 
 use crate::connection::client::OpenwireClientInfo;
 use crate::settings::OpenwireSettings;
+use crate::wire::codec::encoded_map;
 
 #[derive(Clone)]
 pub(crate) struct OpenwireAdvisory {
@@ -152,7 +152,7 @@ impl OpenwireAdvisory {
             destination: Some(Destination::topic(self.topic())),
             message_id: Some(id),
             message_type: Some("Advisory".into()),
-            marshalled_properties: Some(Cow::Owned(self.properties(client.peer(), settings))),
+            marshalled_properties: encoded_map(&self.properties(client.peer(), settings)),
             data_structure: about.map(|command| Box::new(command.into())),
             target_consumer_id: target,
             broker_in_time: cx.now.0.cast_signed(),
@@ -161,7 +161,11 @@ impl OpenwireAdvisory {
         }
     }
 
-    fn properties(&self, peer: &Peer, settings: &OpenwireSettings) -> Vec<u8> {
+    fn properties(
+        &self,
+        peer: &Peer,
+        settings: &OpenwireSettings,
+    ) -> Vec<(JavaString, OpenwireValue)> {
         let text = |text: &str| OpenwireValue::String(text.into());
         let mut properties: Vec<(JavaString, OpenwireValue)> = vec![
             ("originBrokerURL".into(), text(&settings.url_for(peer))),
@@ -176,9 +180,7 @@ impl OpenwireAdvisory {
             };
             properties.push(((*name).into(), value));
         }
-        let mut bytes = Vec::new();
-        encode_map(&properties, &mut bytes);
-        bytes
+        properties
     }
 }
 

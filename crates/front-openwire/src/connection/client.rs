@@ -1,22 +1,28 @@
 //! The client of a connection: its address, its user and what it has registered.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use broker::id::SessionId;
-use declarations::activemq::destination::DestinationName;
+use declarations::activemq::destination::{DestinationName, pattern};
 use declarations::activemq::error::OpenwireError;
+use declarations::activemq::exchange_name::no_exchange;
 use formats::openwire::temporary::is_temporary_destination;
-use gateway::access::{Access, Action, Credentials, Denied, Login, User, UserKind};
-use gateway::frontend::{Context, Peer};
+use gateway::access::{Action, Credentials, Denied, Login, User, UserKind};
+use gateway::frontend::{Context, Peer, TlsIdentity};
 use gateway::guard::{Rights, SendPermit};
 use gateway::sender::MessageSender;
 use jms::temporary_owner;
-use openwire::{ConnectionId, ConnectionInfo, ExceptionClass, JavaString};
+use openwire::{
+    ConnectionId, ConnectionInfo, Destination, DestinationKind, ExceptionClass, JavaString,
+};
 
+use crate::advisory::announced;
 use crate::limits::NAME_SHOWN_MAX;
 use crate::network::BridgeOptions;
 
 pub(crate) struct OpenwireClientInfo {
+    pub session: SessionId,
     peer: Peer,
     rights: Rights,
     /// The answer for which the ConnectionInfo has waited.
@@ -28,6 +34,7 @@ pub(crate) struct OpenwireClientInfo {
 impl OpenwireClientInfo {
     pub fn new(session: SessionId, peer: Peer) -> OpenwireClientInfo {
         OpenwireClientInfo {
+            session,
             peer,
             rights: Rights::none(session),
             login: None,
@@ -59,17 +66,14 @@ impl OpenwireClientInfo {
         self.info.client_id.as_ref()
     }
 
-    /// `verified` is a user who needs no password. `None`: the command must wait until the password
-    /// is checked.
+    /// `None`: the command must wait until the password is checked.
     ///
     /// # Errors
     /// ActiveMQ's error for an unknown user or a wrong password.
     pub fn log_in(
         &mut self,
-        session: SessionId,
         info: &ConnectionInfo,
-        verified: Option<&str>,
-        access: &dyn Access,
+        cx: &Context<'_>,
     ) -> Result<Option<User>, OpenwireError> {
         let text = |text: &Option<JavaString>| {
             text.as_ref()
@@ -77,7 +81,8 @@ impl OpenwireClientInfo {
                 .unwrap_or_default()
         };
         let (name, password) = (text(&info.user_name), text(&info.password));
-        let credentials = match verified {
+        let verified = self.verified_user(info, cx);
+        let credentials = match verified.as_deref() {
             Some(name) => Credentials::Verified { name },
             None if name.is_empty() && password.is_empty() => Credentials::Missing,
             None => Credentials::Password {
@@ -85,7 +90,7 @@ impl OpenwireClientInfo {
                 password: password.as_bytes(),
             },
         };
-        let begin = || access.log_in(session, &self.peer, credentials);
+        let begin = || cx.access.log_in(self.session, &self.peer, credentials);
         let result = match self.login.take().map_or_else(begin, Login::Finished) {
             Login::Finished(result) => result,
             Login::Pending => return Ok(None),
@@ -109,11 +114,11 @@ impl OpenwireClientInfo {
     }
 
     /// The peer is a dialled broker.
-    pub fn register_dialled(&mut self, session: SessionId, connector: &Arc<BridgeOptions>) {
+    pub fn register_dialled(&mut self, connector: &Arc<BridgeOptions>) {
         let lists = Arc::clone(connector);
         self.rights = Rights::connector(
             &connector.name,
-            session,
+            self.session,
             Arc::new(move |object| lists.permits(&DestinationName::of_object(object))),
         );
     }
@@ -149,16 +154,6 @@ impl OpenwireClientInfo {
         }
     }
 
-    #[inline]
-    pub fn permit_send(
-        &self,
-        place: &DestinationName,
-        cx: &Context<'_>,
-    ) -> Result<SendPermit, OpenwireError> {
-        let permit = self.rights.permit_jms_send(&place.object(), cx);
-        permit.map_err(|_| self.unauthorized("write to", place))
-    }
-
     /// Like [`OpenwireClientInfo::authorize`], with ActiveMQ's authorization alone.
     pub fn check_entries(
         &self,
@@ -191,5 +186,71 @@ impl OpenwireClientInfo {
     /// The name of the user; empty before the login.
     pub fn user(&self) -> Arc<str> {
         self.user_name().cloned().unwrap_or_default()
+    }
+
+    /// The user of a client that needs no password. A TLS certificate counts if the client sends no
+    /// credentials and its user exists.
+    fn verified_user(&self, info: &ConnectionInfo, cx: &Context<'_>) -> Option<Arc<str>> {
+        if let Some(name) = cx.connections.local_user(self.session) {
+            return Some(name);
+        }
+        let mut credentials = [&info.user_name, &info.password].into_iter().flatten();
+        let has_credentials = credentials.any(|text| !text.is_empty());
+        match cx.connections.tls_identity(self.session) {
+            TlsIdentity::User(name) if !has_credentials => cx.topology.user(&name).map(|_| name),
+            TlsIdentity::User(_) | TlsIdentity::Plain | TlsIdentity::Unknown => None,
+        }
+    }
+
+    /// # Errors
+    /// The client has no write permission, or the temporary destination no longer exists.
+    pub fn check_send(
+        &self,
+        place: &DestinationName,
+        cx: &Context<'_>,
+    ) -> Result<SendPermit, OpenwireError> {
+        let permit = self.rights.permit_jms_send(&place.object(), cx);
+        let permit = permit.map_err(|_| self.unauthorized("write to", place))?;
+        let exists = match place.kind {
+            DestinationKind::Queue | DestinationKind::Topic => true,
+            DestinationKind::TempQueue => cx.names.queue(&place.name).is_some(),
+            DestinationKind::TempTopic => match place.exchange() {
+                Some((exchange, _)) => return check_exchange(&exchange, cx).map(|()| permit),
+                None => cx.names.address(&place.name).is_some(),
+            },
+        };
+        if exists {
+            return Ok(permit);
+        }
+        let class = ExceptionClass::DestinationDoesNotExist;
+        Err(OpenwireError::new(class, place.qualified()))
+    }
+
+    /// Whether a subscriber of `subscribed` may get a message of `topic`.
+    pub fn may_receive(&self, subscribed: &Destination, topic: &str, cx: &Context<'_>) -> bool {
+        !self.rights.filters_topics(cx) || {
+            let places = announced(Some(subscribed));
+            let keys = Vec::from_iter(places.iter().map(|it| pattern(&it.name)));
+            self.rights.may_receive(&keys, topic, cx)
+        }
+    }
+
+    /// Empty before the login.
+    pub fn client_id_text(&self) -> Cow<'_, str> {
+        self.client_id().map(|id| id.to_str()).unwrap_or_default()
+    }
+}
+
+/// # Errors
+/// Clients cannot send to this exchange.
+fn check_exchange(name: &str, cx: &Context<'_>) -> Result<(), OpenwireError> {
+    let address = cx.names.address(name).ok_or_else(|| no_exchange(name));
+    let spec = &address?.spec;
+    let is_system = spec.partitions.as_ref().is_some_and(|it| it.system);
+    match spec.internal || is_system {
+        true => Err(OpenwireError::jms(format!(
+            "The exchange '{name}' is internal"
+        ))),
+        false => Ok(()),
     }
 }

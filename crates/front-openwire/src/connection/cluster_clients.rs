@@ -7,8 +7,8 @@ use gateway::frontend::{Peer, TlsIdentity};
 use gateway::serving::{ServingNode, ServingNodes};
 use openwire::{ConnectionControl, OpenwireCommand};
 
-use super::{OpenwireConnection, OpenwireScope};
 use crate::wire::lifecycle::OpenwirePhase;
+use crate::wire::scope::OpenwireScope;
 
 /// ActiveMQ's options of a transport connector.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -33,7 +33,7 @@ pub(crate) struct ClusterClients {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ListOccasion {
     Connected,
-    /// It has just moved, and must not use up another node's turn.
+    /// The client has just moved, and must not use up another node's turn.
     Reconnected,
     Changed,
 }
@@ -108,28 +108,27 @@ fn url(node: &ServingNode, peer: &Peer, tls: &TlsIdentity) -> Option<String> {
     })
 }
 
-impl OpenwireConnection {
-    /// Sends the list, which is empty without the option.
-    pub fn send_nodes(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let occasion = match self.client.info().failover_reconnect {
-            true => ListOccasion::Reconnected,
-            false => ListOccasion::Connected,
-        };
-        self.send_list(occasion, scope);
-    }
+/// Sends the list, which is empty without the option.
+pub(crate) fn send_nodes(scope: &mut OpenwireScope<'_, '_>) {
+    let occasion = match scope.client.info().failover_reconnect {
+        true => ListOccasion::Reconnected,
+        false => ListOccasion::Connected,
+    };
+    send_list(occasion, scope);
+}
 
-    fn send_list(&mut self, occasion: ListOccasion, scope: &mut OpenwireScope<'_, '_>) {
-        let tls = scope.cx.connections.tls_identity(self.session);
-        let clients = &mut scope.shared.cluster_clients;
-        let control = clients.control_for(self.client.peer(), &tls, occasion);
-        self.send(&OpenwireCommand::ConnectionControl(control), scope);
-    }
+fn send_list(occasion: ListOccasion, scope: &mut OpenwireScope<'_, '_>) {
+    let tls = scope.cx.connections.tls_identity(scope.session);
+    let clients = &mut scope.shared.cluster_clients;
+    let control = clients.control_for(scope.client.peer(), &tls, occasion);
+    scope.send(&OpenwireCommand::ConnectionControl(control));
+}
 
-    /// Sends a changed list to a client that can use it.
-    pub fn send_changed_nodes(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let info = self.client.info();
-        if self.lifecycle.phase() == OpenwirePhase::Open && info.manageable && info.fault_tolerant {
-            self.send_list(ListOccasion::Changed, scope);
-        }
+/// Sends a changed list to a client that can use it.
+pub(crate) fn send_changed_nodes(scope: &mut OpenwireScope<'_, '_>) {
+    let info = scope.client.info();
+    if scope.wire.lifecycle.phase() == OpenwirePhase::Open && info.manageable && info.fault_tolerant
+    {
+        send_list(ListOccasion::Changed, scope);
     }
 }

@@ -1,19 +1,26 @@
-//! Dispatches commands, checks them against the connection's phase, and continues them when the
-//! broker answers.
+//! Checks commands against the connection's phase, and passes them to its parts.
 
-use broker::id::{ConsumerId as Attached, MessageRef, Token};
-use broker::refusal::{Refusal, ResourceKind};
+use broker::refusal::Refusal;
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
 use gateway::frontend::{CLOSED_BY_CLIENT, CloseMode};
 use openwire::{
-    BaseCommand, DestinationInfo, KeepAliveInfo, OpenwireCommand, TransactionId, TransactionStep,
+    ConsumerControl, DestinationInfo, KeepAliveInfo, OpenwireCommand, TransactionId,
+    TransactionStep,
 };
 
-use super::input::CommandProgress;
-use super::{OpenwireConnection, OpenwireScope};
+use super::OpenwireConnection;
+use super::client::OpenwireClientInfo;
+use crate::consume::open::subscribing_error;
+use crate::consume::requeue::LastDelivered;
+use crate::consume::subscription::remove_subscription;
+use crate::destination::manage::manage_destination;
+use crate::destination::refused_change::{report_refused_destination, report_refused_unsubscribe};
+use crate::limits::REFUSED_MS;
+use crate::network::handshake::accept_peer;
 use crate::transaction::xa_replay::FailoverReplay;
 use crate::wire::lifecycle::OpenwirePhase;
-use crate::wire::token::OpenwireToken;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 impl OpenwireConnection {
     /// Executes one command.
@@ -26,15 +33,18 @@ impl OpenwireConnection {
         match self.try_command(command, scope) {
             Ok(step) => step,
             Err((failure, transaction)) => {
-                self.waiting.failed();
+                scope.wire.waiting.failed();
                 if !base.response_required
                     && let Some(id) = &transaction
                 {
                     self.transactions.mark_rollback_only(id);
                 }
-                self.fail(base, &failure, scope);
-                if matches!(self.lifecycle.phase(), OpenwirePhase::Connecting) {
-                    self.refuse_connection(scope);
+                scope.fail(base, &failure);
+                if matches!(scope.wire.lifecycle.phase(), OpenwirePhase::Connecting) {
+                    // The connection is closed after a delay, so that the peer can read the error.
+                    scope.wire.lifecycle.enter(OpenwirePhase::Refused);
+                    let at = scope.cx.now.plus(REFUSED_MS);
+                    scope.wire.keep_alive.close_at(at);
                 }
                 CommandProgress::Done
             }
@@ -47,49 +57,41 @@ impl OpenwireConnection {
         command: OpenwireCommand<'_>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<CommandProgress, (OpenwireError, Option<TransactionId>)> {
-        if self.network.is_some() && self.handle_peer_command(&command, scope) {
+        if scope.wire.network.is_some() && self.handle_peer_command(&command, scope) {
             return Ok(CommandProgress::Done);
         }
         let alone = |failure| (failure, None);
         let base = command.base_command().unwrap_or_default();
         match command {
             OpenwireCommand::WireFormatInfo(info) => {
-                self.negotiated(&info, scope);
+                scope.negotiated(&info);
                 return Ok(CommandProgress::Done);
             }
             OpenwireCommand::KeepAliveInfo(_) => {
                 if base.response_required {
-                    self.send(
-                        &OpenwireCommand::KeepAliveInfo(KeepAliveInfo::default()),
-                        scope,
-                    );
+                    scope.send(&OpenwireCommand::KeepAliveInfo(KeepAliveInfo::default()));
                 }
                 return Ok(CommandProgress::Done);
             }
             OpenwireCommand::ShutdownInfo(_) => {
-                scope
-                    .cx
-                    .connections
-                    .set_end_reason(self.session, CLOSED_BY_CLIENT);
-                self.close_connection(CloseMode::AfterFlush, scope);
+                scope.end_connection(CLOSED_BY_CLIENT, CloseMode::AfterFlush);
                 return Ok(CommandProgress::Done);
             }
             OpenwireCommand::ConnectionInfo(info) => {
-                if self.lifecycle.phase() == OpenwirePhase::Refused {
+                if scope.wire.lifecycle.phase() == OpenwirePhase::Refused {
                     return Err(alone(OpenwireError::illegal_state(
                         "The connection is closed",
                     )));
                 }
                 let replay = FailoverReplay::after(base.command_id, scope.cx.now);
-                self.replay = info.failover_reconnect.then_some(replay);
+                self.transactions.replay = info.failover_reconnect.then_some(replay);
                 return self.connect(info, scope).map_err(alone);
             }
             OpenwireCommand::BrokerInfo(info)
                 if info.network_connection || info.duplex_connection || info.slave_broker =>
             {
-                self.accept_peer(&info).map_err(alone)?;
-                self.respond(base, scope);
-                return Ok(CommandProgress::Done);
+                accept_peer(&info, scope.wire).map_err(alone)?;
+                return scope.complete(base).map_err(alone);
             }
             // Allowed, but without effect, as in ActiveMQ. A ControlCommand could stop old ActiveMQ
             // brokers; here it never does.
@@ -108,8 +110,7 @@ impl OpenwireConnection {
             | OpenwireCommand::IntegerResponse(_)
             | OpenwireCommand::ReplayCommand(_)
             | OpenwireCommand::PartialCommand(_) => {
-                self.respond(base, scope);
-                return Ok(CommandProgress::Done);
+                return scope.complete(base).map_err(alone);
             }
             OpenwireCommand::Message(_)
             | OpenwireCommand::MessageAck(_)
@@ -124,38 +125,52 @@ impl OpenwireConnection {
             | OpenwireCommand::ConsumerControl(_)
             | OpenwireCommand::BrokerSubscriptionInfo(_) => {}
         }
-        match self.lifecycle.phase() {
-            OpenwirePhase::Open => {}
-            OpenwirePhase::Negotiating
-            | OpenwirePhase::Connecting
-            | OpenwirePhase::Refused
-            | OpenwirePhase::Removed => {
-                return Err(alone(OpenwireError::illegal_state(
-                    "The connection is not registered",
-                )));
-            }
+        if scope.wire.lifecycle.phase() != OpenwirePhase::Open {
+            let text = "The connection is not registered";
+            return Err(alone(OpenwireError::illegal_state(text)));
         }
-        let refused = self.waiting.take_refusal();
+        let refused = scope.wire.waiting.take_refusal();
         match command {
             OpenwireCommand::Message(mut message) => {
                 let transaction = message.transaction_id.clone();
                 let sent = match refused {
                     Some(refusal) => Err(OpenwireError::of(&refusal, RefusedOperation::Other)),
-                    None => match self.block_send(&message, scope) {
+                    None => match self.blocked_sends.block_send(
+                        &message,
+                        &self.sessions,
+                        &mut self.consumers,
+                        scope,
+                    ) {
                         Some(blocked) => blocked,
-                        None => self.send_message(&mut message, scope),
+                        None => self.sessions.send_message(
+                            &mut message,
+                            &mut self.transactions,
+                            &mut self.consumers,
+                            scope,
+                        ),
                     },
                 };
                 sent.map_err(|failure| (failure, transaction))
             }
             OpenwireCommand::MessageAck(ack) => self
-                .acknowledge(&ack, scope)
+                .consumers
+                .acknowledge(&ack, &mut self.transactions, scope)
                 .map_err(|failure| (failure, ack.transaction_id.clone())),
             command => {
-                let failed = refused.map(|refusal| refused_during(self, &command, &refusal));
+                let failed =
+                    refused.map(|refusal| refused_during(scope.client, &command, &refusal));
                 match failed {
                     Some(failure) => Err(alone(failure)),
-                    None if self.block_command(&command, scope) => Ok(CommandProgress::Done),
+                    None if self.blocked_sends.block_command(
+                        &command,
+                        &mut self.transactions,
+                        &self.sessions,
+                        &mut self.consumers,
+                        scope,
+                    ) =>
+                    {
+                        Ok(CommandProgress::Done)
+                    }
                     None => self.handle_control_command(command, scope).map_err(alone),
                 }
             }
@@ -167,23 +182,32 @@ impl OpenwireConnection {
         &mut self,
         command: OpenwireCommand<'_>,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         match command {
-            OpenwireCommand::MessagePull(pull) => self.pull(&pull, scope),
-            OpenwireCommand::TransactionInfo(info) => self.transact(&info, scope),
-            OpenwireCommand::ProducerInfo(info) => self.open_producer(info, scope),
-            OpenwireCommand::ConsumerInfo(info) => self.open_consumer(info, scope),
+            OpenwireCommand::MessagePull(pull) => self.consumers.pull(&pull, scope),
+            OpenwireCommand::TransactionInfo(info) => {
+                self.transactions
+                    .transact(&info, &mut self.consumers, scope)
+            }
+            OpenwireCommand::ProducerInfo(info) => {
+                self.sessions
+                    .open_producer(info, &mut self.consumers, scope)
+            }
+            OpenwireCommand::ConsumerInfo(info) => {
+                self.consumers
+                    .open_consumer(info, &self.sessions, self.forwarder.as_deref(), scope)
+            }
             OpenwireCommand::RemoveInfo(info) => self.remove(&info, scope),
-            OpenwireCommand::SessionInfo(info) => self.open_session(&info, scope),
-            OpenwireCommand::DestinationInfo(info) => self
-                .manage_destination(&info, scope)
-                .inspect_err(|error| self.report_refused_destination(&info, error, scope)),
-            OpenwireCommand::RemoveSubscriptionInfo(info) => self
-                .remove_subscription(&info, scope)
-                .inspect_err(|error| self.report_refused_unsubscribe(&info, error, scope)),
+            OpenwireCommand::SessionInfo(info) => self.sessions.open_session(&info, scope),
+            OpenwireCommand::DestinationInfo(info) => {
+                manage_destination(&info, &mut self.consumers, scope)
+                    .inspect_err(|error| report_refused_destination(&info, error, scope))
+            }
+            OpenwireCommand::RemoveSubscriptionInfo(info) => remove_subscription(&info, scope)
+                .inspect_err(|error| report_refused_unsubscribe(&info, error, scope)),
             OpenwireCommand::ConsumerControl(control) => self.control_consumer(&control, scope),
             // ActiveMQ also sends its subscriptions on a bridge that takes no messages back.
-            OpenwireCommand::BrokerSubscriptionInfo(_) if self.network.is_some() => {
+            OpenwireCommand::BrokerSubscriptionInfo(_) if scope.wire.network.is_some() => {
                 Ok(CommandProgress::Done)
             }
             _ => Err(OpenwireError::illegal_state(
@@ -192,140 +216,39 @@ impl OpenwireConnection {
         }
     }
 
-    /// A message is stored.
-    pub fn stored(&mut self, token: Token, scope: &mut OpenwireScope<'_, '_>) {
-        self.count_confirmed(1, scope);
-        self.answered(token, Ok(()), scope);
-    }
-
-    /// The queues of a message were deleted after it was routed. A topic may have no subscribers; a
-    /// missing temporary queue is an error.
-    pub fn lost_route(
+    /// Resizes a consumer's window; failover clients also open it this way.
+    fn control_consumer(
         &mut self,
-        token: Token,
-        message: MessageRef,
+        control: &ConsumerControl,
         scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        let result = match scope.cx.record(message) {
-            Some(record) if record.envelope.address.is_empty() => Err(Refusal::NotFound {
-                kind: ResourceKind::Queue,
-                name: record.envelope.key.into(),
-            }),
-            Some(_) | None => Ok(()),
-        };
-        self.answered(token, result, scope);
-    }
-
-    /// Handles an answer of the broker.
-    pub fn answered(
-        &mut self,
-        token: Token,
-        result: Result<(), Refusal>,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        let (awaited, number) = OpenwireToken::of(token);
-        match awaited {
-            OpenwireToken::Nothing => {}
-            OpenwireToken::Response => {
-                let base = BaseCommand::request((number as u32).cast_signed());
-                match result {
-                    Ok(()) => self.respond(base, scope),
-                    Err(refusal) => self.fail(
-                        base,
-                        &OpenwireError::of(&refusal, RefusedOperation::Other),
-                        scope,
-                    ),
-                }
+    ) -> CommandResult {
+        if let Some(id) = &control.consumer_id {
+            let key = (id.session_id, id.value);
+            if control.close {
+                self.close_consumer(key, LastDelivered::Nothing, scope);
+            } else if let Some(consumer) = self.consumers.get_mut(key) {
+                consumer.window.resize(control.prefetch);
+                self.consumers.touch(key);
             }
-            OpenwireToken::Retry | OpenwireToken::Continue => {
-                if awaited == OpenwireToken::Retry
-                    && let Err(refusal) = result
-                {
-                    self.waiting.refuse(refusal);
-                }
-                self.barrier_removed(scope);
-            }
-            OpenwireToken::Attach => {
-                self.attached(Attached(number), result.err(), scope);
-            }
-            OpenwireToken::Demand => {
-                self.with_forwarder(scope, |it, conn, scope| {
-                    it.provided(number, result, conn, scope)
-                });
-                self.barrier_removed(scope);
-            }
-            OpenwireToken::DemandAttached => {
-                if let Err(refusal) = &result {
-                    self.with_forwarder(scope, |it, conn, scope| {
-                        it.lost(Attached(number), Some(refusal), conn.session, scope)
-                    });
-                }
-            }
-            OpenwireToken::Commit => {
-                let result = result
-                    .map_err(|refusal| OpenwireError::of(&refusal, RefusedOperation::Committing));
-                self.committed(number, result, scope);
-            }
-            OpenwireToken::Branch => self.branch_answered(number, result, scope),
-            OpenwireToken::Pull => {
-                // The queue was deleted: there is no message.
-                self.pulled(Attached(number), None, scope);
-            }
-            OpenwireToken::Requeued => self.requeued(number, scope),
-            OpenwireToken::Ended => self.session_ended(scope),
-            OpenwireToken::Jobs => self.jobs_managed(number, result, scope),
         }
-    }
-
-    /// A request that blocked the next command is answered. Sends that an alarm has blocked go
-    /// before new commands.
-    pub fn barrier_removed(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        self.waiting.remove_barrier();
-        if !self.waiting.is_blocked() {
-            self.resume_blocked(scope);
-            scope.cx.connections.resume(self.session);
-        }
+        scope.complete(control.base)
     }
 }
 
 /// The error for a refusal that arrived while the command waited.
 fn refused_during(
-    conn: &OpenwireConnection,
+    client: &OpenwireClientInfo,
     command: &OpenwireCommand<'_>,
     refusal: &Refusal,
 ) -> OpenwireError {
     match command {
-        OpenwireCommand::ConsumerInfo(info) => {
-            let client = conn
-                .client
-                .client_id()
-                .map(|id| id.to_str())
-                .unwrap_or_default();
-            match &info.subscription_name {
-                Some(name) => {
-                    let name = name.to_str();
-                    OpenwireError::of(
-                        refusal,
-                        RefusedOperation::Subscribing {
-                            client: &client,
-                            name: &name,
-                        },
-                    )
-                }
-                None => OpenwireError::of(refusal, RefusedOperation::Other),
-            }
-        }
+        OpenwireCommand::ConsumerInfo(info) => subscribing_error(refusal, client, info),
         OpenwireCommand::DestinationInfo(info)
             if info.operation_type == DestinationInfo::REMOVE =>
         {
             let destination = info.destination.as_ref().map(ToString::to_string);
-            let destination = destination.unwrap_or_default();
-            OpenwireError::of(
-                refusal,
-                RefusedOperation::Removing {
-                    destination: &destination,
-                },
-            )
+            let destination = &destination.unwrap_or_default();
+            OpenwireError::of(refusal, RefusedOperation::Removing { destination })
         }
         OpenwireCommand::RemoveSubscriptionInfo(_) => {
             OpenwireError::of(refusal, RefusedOperation::Unsubscribing)
@@ -337,4 +260,15 @@ fn refused_during(
         }
         _ => OpenwireError::of(refusal, RefusedOperation::Other),
     }
+}
+
+/// # Errors
+/// A command lacks the id of this kind of object.
+#[inline]
+pub(crate) fn required<'a, T>(id: &'a Option<T>, kind: &str) -> Result<&'a T, OpenwireError> {
+    (id.as_ref()).ok_or_else(|| OpenwireError::jms(format!("{kind} ID is null")))
+}
+
+pub(crate) fn no_destination() -> OpenwireError {
+    OpenwireError::invalid_destination("No destination specified.")
 }

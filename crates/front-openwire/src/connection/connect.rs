@@ -1,66 +1,30 @@
-//! Negotiates the wire format, logs clients in, and closes connections.
-
-use std::sync::Arc;
+//! Logs clients in and registers them.
 
 use broker::id::SessionId;
 use declarations::activemq::error::OpenwireError;
 use gateway::access::{Denied, User};
-use gateway::frontend::{CloseMode, Context, EntryRefusal, TlsIdentity};
-use gateway::guard::{Rights, SessionCommand};
-use openwire::{
-    BrokerInfo, ConnectionInfo, ExceptionClass, OpenwireCommand, ShutdownInfo, WireFormatInfo,
-    WireFormatOptions, negotiate,
-};
+use gateway::frontend::{CloseMode, EntryRefusal};
+use gateway::guard::Rights;
+use openwire::{ConnectionInfo, ExceptionClass};
 
-use super::input::CommandProgress;
-use super::{OpenwireConnection, OpenwireScope};
+use super::OpenwireConnection;
+use super::cluster_clients::send_nodes;
 use crate::advisory::OpenwireAdvisory;
 use crate::consume::requeue::LastDelivered;
-use crate::limits::{HANDSHAKE_MS, REFUSED_MS};
+use crate::network::handshake::admit_peer;
 use crate::wire::lifecycle::OpenwirePhase;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 impl OpenwireConnection {
-    /// Sends the server's options and limits the time of the handshake.
-    pub fn open(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        scope.shared.sequence.restart(scope.cx.now);
-        self.keep_alive.check_at(scope.cx.now.plus(HANDSHAKE_MS));
-        if self.stomp.is_none() {
-            let info = scope.shared.options.to_info();
-            self.send(&OpenwireCommand::WireFormatInfo(info), scope);
-        }
-    }
-
-    /// Both sides' options are known; everything that follows is encoded accordingly.
-    pub fn negotiated(&mut self, info: &WireFormatInfo, scope: &mut OpenwireScope<'_, '_>) {
-        if self.lifecycle.phase() != OpenwirePhase::Negotiating {
-            return;
-        }
-        let Ok(theirs) = WireFormatOptions::parse(info) else {
-            self.close_connection(CloseMode::AfterFlush, scope);
-            return;
-        };
-        let agreed = negotiate(&scope.shared.options, &theirs);
-        self.codec.negotiated(&agreed);
-        self.lifecycle.enter(OpenwirePhase::Connecting);
-        self.keep_alive.start(&agreed, scope.cx.now);
-        // The broker that has accepted the connection speaks first.
-        if self.is_dialled() {
-            return;
-        }
-        let ours = &scope.shared.settings;
-        let url = ours.url_for(self.client.peer());
-        let info = BrokerInfo::of(&ours.broker_id, &ours.broker_name, &url);
-        self.send(&OpenwireCommand::BrokerInfo(info), scope);
-    }
-
     pub fn connect(
         &mut self,
         info: ConnectionInfo,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        if !self.lifecycle.register_again() {
-            self.waiting.add_barrier();
+    ) -> CommandResult {
+        if !scope.wire.lifecycle.register_again() {
+            scope.wire.waiting.add_barrier();
             return Ok(CommandProgress::Retry);
         }
         let (base, manageable) = (info.base, info.manageable);
@@ -71,30 +35,24 @@ impl OpenwireConnection {
             let message = "No clientID specified for connection request";
             return Err(OpenwireError::new(ExceptionClass::InvalidClientId, message));
         };
-        let verified = self.verified_user(&info, scope.cx);
-        let (verified, access) = (verified.as_deref(), scope.cx.access);
-        let login = self.client.log_in(self.session, &info, verified, access)?;
-        let Some(user) = login else {
-            self.waiting.add_barrier();
+        let Some(user) = scope.client.log_in(&info, scope.cx)? else {
+            scope.wire.waiting.add_barrier();
             return Ok(CommandProgress::Retry);
         };
-        let entered = scope.cx.enter_own_namespace(self.session, &user);
+        let entered = scope.cx.enter_own_namespace(scope.session, &user);
         entered.map_err(|refusal| entry_error(refusal, &user.name))?;
-        self.admit_peer(&user, scope)?;
+        admit_peer(&user, scope)?;
         // The client reconnected before the old connection was closed.
         if let Some(old) = scope.jms.client_ids.session(id.value.as_bytes())
-            && old != self.session
+            && old != scope.session
         {
             // Advisories tell every client the ids of other connections.
-            if scope
-                .others
-                .get(old)
-                .is_some_and(|old| !old.client.is_user(&user.name))
-            {
+            let owner = scope.others.get(old);
+            if owner.is_some_and(|it| !it.client.is_user(&user.name)) {
                 let message = format!("Connection ID {} belongs to another user", id.value);
                 return Err(OpenwireError::new(ExceptionClass::InvalidClientId, message));
             }
-            self.replace(old, scope);
+            replace(old, scope);
         }
         if let Some(address) = scope.jms.client_ids.address(client.as_bytes()) {
             let broker = &scope.shared.settings.broker_name;
@@ -103,48 +61,35 @@ impl OpenwireConnection {
             );
             return Err(OpenwireError::new(ExceptionClass::InvalidClientId, message));
         }
-        let address = self.client.peer().remote;
+        let address = scope.client.peer().remote;
         let ids = &mut scope.jms.client_ids;
         ids.register(
             id.value.as_bytes(),
             client.as_bytes(),
-            self.session,
+            scope.session,
             address,
         );
         let connections = &mut scope.cx.connections;
-        connections.set_client(self.session, &user.name, &client.to_str());
-        connections.set_authenticated(self.session);
+        connections.set_client(scope.session, &user.name, &client.to_str());
+        connections.set_authenticated(scope.session);
         // An administrator of the HTTP API can change all rights, so no entry limits it.
-        let is_operator = connections.local_user(self.session).is_some()
+        let is_operator = connections.local_user(scope.session).is_some()
             && user.tags.iter().any(|tag| &**tag == "administrator");
         let entries = scope.jms.settings.authorization.clone();
-        let rights = Rights::jms(user, self.session, entries.filter(|_| !is_operator));
-        self.client.register(rights, info);
-        self.lifecycle.enter(OpenwirePhase::Open);
+        let rights = Rights::jms(user, scope.session, entries.filter(|_| !is_operator));
+        scope.client.register(rights, info);
+        scope.wire.lifecycle.enter(OpenwirePhase::Open);
         self.sessions.open_default();
-        self.codec
-            .allow_frames_of(scope.shared.settings.frame_bytes_max);
-        self.respond(base, scope);
+        let frame_bytes_max = scope.shared.settings.frame_bytes_max;
+        scope.wire.codec.allow_frames_of(frame_bytes_max);
+        scope.respond(base);
         if manageable {
-            self.send_nodes(scope);
+            send_nodes(scope);
         }
-        self.advise([OpenwireAdvisory::of_connection(&self.client)], scope);
+        self.consumers
+            .advise([OpenwireAdvisory::of_connection(scope.client)], scope);
         self.peer_registered(scope);
         Ok(CommandProgress::Done)
-    }
-
-    /// The user of a client that needs no password. A TLS certificate counts if the client sends no
-    /// credentials and its user exists.
-    fn verified_user(&self, info: &ConnectionInfo, cx: &Context<'_>) -> Option<Arc<str>> {
-        if let Some(name) = cx.connections.local_user(self.session) {
-            return Some(name);
-        }
-        let mut credentials = [&info.user_name, &info.password].into_iter().flatten();
-        let has_credentials = credentials.any(|text| !text.is_empty());
-        match cx.connections.tls_identity(self.session) {
-            TlsIdentity::User(name) if !has_credentials => cx.topology.user(&name).map(|_| name),
-            TlsIdentity::User(_) | TlsIdentity::Plain | TlsIdentity::Unknown => None,
-        }
     }
 
     /// The password was checked. The ConnectionInfo is executed again.
@@ -153,44 +98,8 @@ impl OpenwireConnection {
         result: Result<User, Denied>,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        self.client.login = Some(result);
+        scope.client.login = Some(result);
         self.barrier_removed(scope);
-    }
-
-    /// Closes the old connection of a client that reconnected, and releases its resources.
-    pub fn replace(&mut self, old: SessionId, scope: &mut OpenwireScope<'_, '_>) {
-        scope.with_other(old, |old, scope| {
-            old.release_resources(LastDelivered::Unknown, scope);
-            let reason = "the client came back on another connection";
-            scope.cx.connections.set_end_reason(old.session, reason);
-            old.close_connection(CloseMode::Now, scope);
-        });
-        // The old connection's resources are removed in the same batch; their names are free when
-        // this barrier is answered.
-        let token = self.barrier(OpenwireToken::Continue, 0);
-        scope
-            .cx
-            .commands
-            .push(self.session, SessionCommand::Barrier { token });
-    }
-
-    /// Closes the connection after a delay, so that the peer can read the error.
-    pub fn refuse_connection(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        self.lifecycle.enter(OpenwirePhase::Refused);
-        self.keep_alive.close_at(scope.cx.now.plus(REFUSED_MS));
-    }
-
-    /// The server stops.
-    pub fn shut_down(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        if self.lifecycle.phase() != OpenwirePhase::Negotiating {
-            let info = ShutdownInfo::default();
-            self.send(&OpenwireCommand::ShutdownInfo(info), scope);
-        }
-    }
-
-    pub fn close_connection(&mut self, how: CloseMode, scope: &mut OpenwireScope<'_, '_>) {
-        self.lifecycle.close();
-        scope.cx.connections.close(self.session, how);
     }
 }
 
@@ -206,4 +115,15 @@ fn entry_error(refusal: EntryRefusal, user: &str) -> OpenwireError {
         }
         EntryRefusal::UserLimit(max) => limit("the number of connections of this user", max),
     }
+}
+
+/// Closes the old connection of a client that reconnected, and releases its resources.
+pub(crate) fn replace(old: SessionId, scope: &mut OpenwireScope<'_, '_>) {
+    scope.with_other(old, |old, scope| {
+        old.release_resources(LastDelivered::Unknown, scope);
+        scope.end_connection("the client came back on another connection", CloseMode::Now);
+    });
+    // The old connection's resources are removed in the same batch; their names are free when
+    // this barrier is answered.
+    scope.await_earlier(OpenwireToken::Continue);
 }

@@ -2,93 +2,130 @@
 //! its bytes and all later ones stay with the server.
 
 use declarations::activemq::error::OpenwireError;
-use gateway::frontend::{CloseMode, UNAUTHENTICATED_UNSENT_BYTES_MAX};
-use openwire::{BaseCommand, ExceptionClass, OpenwireMalformed};
+use gateway::frontend::{CloseMode, UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX};
+use openwire::{
+    BaseCommand, ExceptionClass, OpenwireCommand, OpenwireMalformed, SIZE_PREFIX_BYTES, split_frame,
+};
 
-use super::{OpenwireConnection, OpenwireScope};
+use super::OpenwireConnection;
+use crate::wire::ClientWire;
 use crate::wire::lifecycle::OpenwirePhase;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::CommandProgress;
 
-/// The result of a command.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum CommandProgress {
-    Done,
-    /// The command waits for an answer and is then executed again from the start.
-    Retry,
-}
+/// The type of a BrokerSubscriptionInfo.
+const LIST_TYPE: u8 = 92;
+const LIST_BYTES_MAX: usize = 4 << 20;
 
 impl OpenwireConnection {
     /// Executes commands from the front of `bytes`. Returns how many bytes are completed.
     pub fn read(&mut self, bytes: &[u8], scope: &mut OpenwireScope<'_, '_>) -> usize {
-        self.keep_alive.count_input(scope.cx.now);
-        if self.stomp.is_some() {
-            return self.read_stomp(bytes, scope);
+        scope.wire.keep_alive.count_input(scope.cx.now);
+        if let Some(consumed) = self.with_stomp(|stomp, conn| stomp.read(bytes, conn, scope)) {
+            return consumed;
         }
         let mut at = 0;
-        while !self.waiting.is_blocked()
-            && !self.lifecycle.is_closing()
+        while !scope.wire.waiting.is_blocked()
+            && !scope.wire.lifecycle.is_closing()
             && !self.blocked_sends.is_read_paused()
         {
             // The rest is offered again when the output is sent.
-            if !self.client.is_authenticated()
-                && scope.cx.connections.unsent(self.session) > UNAUTHENTICATED_UNSENT_BYTES_MAX
+            if !scope.client.is_authenticated()
+                && scope.cx.connections.unsent(scope.session) > UNAUTHENTICATED_UNSENT_BYTES_MAX
             {
                 return at;
             }
             let rest = bytes.get(at..).unwrap_or_default();
-            let decoded = match self.is_early_list(rest) {
+            let decoded = match is_early_list(rest, scope.wire) {
                 true => match self.log_in_behind_list(rest, scope) {
                     Ok(true) => continue,
                     waiting => waiting.map(|_| None),
                 },
-                false => self.codec.decode(rest),
+                false => scope.wire.codec.decode(rest),
             };
             let received = match decoded {
                 Ok(Some(received)) => received,
                 Ok(None) => return at,
                 Err(malformed) => {
-                    self.handle_malformed(&malformed, scope);
+                    handle_malformed(&malformed, scope);
                     return bytes.len();
                 }
             };
             let step = match received.command {
                 Some(command) => {
-                    if self.replay.is_some() {
-                        self.follow_replay(&command, scope.cx.now);
+                    if self.transactions.replay.is_some() {
+                        (self.transactions).follow_replay(&command, &self.consumers, scope.cx.now);
                     }
                     self.handle_command(command, scope)
                 }
                 None => CommandProgress::Done,
             };
-            self.waiting.set_progress(step);
+            scope.wire.waiting.set_progress(step);
             match step {
                 CommandProgress::Done => at += received.consumed,
                 CommandProgress::Retry => return at,
             }
             self.resume_blocked(scope);
         }
-        if self.lifecycle.is_closing() {
+        if scope.wire.lifecycle.is_closing() {
             bytes.len()
         } else {
             at
         }
     }
 
-    /// The stream cannot be decoded any further; reports the reason to the client.
-    fn handle_malformed(
+    /// With `syncDurableSubs`, ActiveMQ lists its durable subscriptions before it logs in. The list stays unread, among
+    /// the large frames of unauthenticated connections, while the login behind it is executed. Then both frames are
+    /// decoded in their order, which the cache needs.
+    ///
+    /// Consumes nothing. Returns `false` while the login waits for input, or for its answer.
+    fn log_in_behind_list(
         &mut self,
-        malformed: &OpenwireMalformed,
+        bytes: &[u8],
         scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        scope
-            .shared
-            .networks
-            .note_failure(self.session, "the peer does not send valid OpenWire");
-        if self.lifecycle.phase() != OpenwirePhase::Negotiating {
-            let reason = malformed.to_string();
-            scope.cx.connections.set_end_reason(self.session, &reason);
-            let failure = OpenwireError::new(ExceptionClass::Io, reason);
-            self.fail(BaseCommand::default(), &failure, scope);
+    ) -> Result<bool, OpenwireMalformed> {
+        let list = split_frame(bytes, LIST_BYTES_MAX)?;
+        let size = bytes.first_chunk().map_or(0, |it| u32::from_be_bytes(*it));
+        let end = SIZE_PREFIX_BYTES + size as usize;
+        let connections = &mut scope.cx.connections;
+        connections.expect_frame(scope.session, end + UNAUTHENTICATED_BYTES_MAX);
+        let behind = list.and(bytes.get(end..)).unwrap_or_default();
+        let Some(received) = scope.wire.codec.peek(behind)? else {
+            return Ok(false);
+        };
+        let Some(login @ OpenwireCommand::ConnectionInfo(_)) = received.command else {
+            scope.abort("no login follows its list of subscriptions");
+            return Ok(true);
+        };
+        let step = self.handle_command(login, scope);
+        scope.wire.waiting.set_progress(step);
+        if scope.wire.lifecycle.phase() == OpenwirePhase::Refused {
+            scope.close_connection(CloseMode::AfterFlush);
         }
-        self.close_connection(CloseMode::AfterFlush, scope);
+        if let Some(peer) = &mut scope.wire.network {
+            peer.has_logged_in_early = step == CommandProgress::Done;
+        }
+        Ok(step == CommandProgress::Done)
     }
+}
+
+/// Whether `bytes` begin with the list of a broker that has not logged in.
+#[inline]
+fn is_early_list(bytes: &[u8], wire: &ClientWire) -> bool {
+    wire.network.as_ref().is_some_and(|peer| !peer.is_dialled)
+        && wire.lifecycle.phase() == OpenwirePhase::Connecting
+        && bytes.get(SIZE_PREFIX_BYTES) == Some(&LIST_TYPE)
+}
+
+/// The stream cannot be decoded any further; reports the reason to the client.
+fn handle_malformed(malformed: &OpenwireMalformed, scope: &mut OpenwireScope<'_, '_>) {
+    let networks = &mut scope.shared.networks;
+    networks.note_failure(scope.session, "the peer does not send valid OpenWire");
+    if scope.wire.lifecycle.phase() != OpenwirePhase::Negotiating {
+        let reason = malformed.to_string();
+        scope.cx.connections.set_end_reason(scope.session, &reason);
+        let failure = OpenwireError::new(ExceptionClass::Io, reason);
+        scope.fail(BaseCommand::default(), &failure);
+    }
+    scope.close_connection(CloseMode::AfterFlush);
 }

@@ -1,57 +1,38 @@
-//! Counts the messages of connections, and reports a connection with its consumers.
+//! Reports a connection with its consumers.
 
 use broker::command_batch::{AckMode, Exclusivity};
 use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport};
-use jms::ConsumerKey;
 
-use super::{OpenwireConnection, OpenwireScope};
+use super::connections::ServedConnection;
 use crate::consume::consumer::OpenwireConsumer;
 use crate::wire::lifecycle::OpenwirePhase;
 
-impl OpenwireConnection {
-    /// Counts acknowledged messages of a consumer, which may be closed by now.
-    pub fn count_acknowledged(
-        &mut self,
-        key: ConsumerKey,
-        count: u64,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        if let Some(consumer) = self.consumers.get_mut(key) {
-            consumer.counters.acknowledged += count;
-        }
-        self.counters.deliveries.acknowledged += count;
-        scope.shared.counters.deliveries.acknowledged += count;
-    }
-
-    /// Counts messages that are stored, of which the client is informed.
-    pub fn count_confirmed(&mut self, count: u64, scope: &mut OpenwireScope<'_, '_>) {
-        self.counters.confirmed += count;
-        scope.shared.counters.confirmed += count;
-    }
-}
-
-impl OpenwireConnection {
+impl ServedConnection {
     pub fn report(&self) -> ConnectionReport {
+        let forwarder = self.connection.forwarder.as_ref();
         ConnectionReport {
             state: self.state(),
-            counters: self.counters,
+            counters: self.wire.counters,
             channels: Vec::new(),
-            consumers: self.consumers.len()
-                + self.forwarder.as_ref().map_or(0, |it| it.consumer_count()),
+            consumers: self.connection.consumers.len()
+                + forwarder.map_or(0, |it| it.consumer_count()),
             amqp: None,
         }
     }
 
     pub fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport> + '_ {
-        let demands = self.forwarder.iter().flat_map(|it| it.consumer_reports());
-        self.consumers.iter().map(consumer).chain(demands)
+        let connection = &self.connection;
+        let demands = (connection.forwarder.iter()).flat_map(|it| it.consumer_reports());
+        connection.consumers.iter().map(consumer).chain(demands)
     }
 
     fn state(&self) -> ConnectionState {
-        match self.lifecycle.phase() {
-            _ if self.lifecycle.is_closing() => ConnectionState::Closing,
+        match self.wire.lifecycle.phase() {
+            _ if self.wire.lifecycle.is_closing() => ConnectionState::Closing,
             OpenwirePhase::Negotiating | OpenwirePhase::Connecting => ConnectionState::Opening,
-            OpenwirePhase::Open if !self.blocked_sends.is_empty() => ConnectionState::Blocked,
+            OpenwirePhase::Open if !self.connection.blocked_sends.is_empty() => {
+                ConnectionState::Blocked
+            }
             OpenwirePhase::Open => ConnectionState::Running,
             OpenwirePhase::Refused | OpenwirePhase::Removed => ConnectionState::Closing,
         }

@@ -14,37 +14,36 @@
 use std::sync::Arc;
 
 use broker::command_batch::{DeliveryOutcome, Positions};
-use broker::id::{Millis, SessionId};
+use broker::id::Millis;
 use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::{DEAD_LETTERS, dead_letter};
-use gateway::frontend::Context;
 use jms::ConsumerKey;
 use openwire::{AckType, MessageAck, MessageId, Throwable, TransactionId};
 
 use super::ack_range::AckedMessages;
 use super::consumer::OpenwireConsumer;
+use super::consumers::OpenwireConsumers;
 use super::earlier_copies::NamedMessage;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::commands::required;
 use crate::plugins::redelivery::redeliver;
+use crate::transaction::transactions::OpenwireTransactions;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
-impl OpenwireConnection {
+impl OpenwireConsumers {
     pub fn acknowledge(
         &mut self,
         ack: &MessageAck,
+        transactions: &mut OpenwireTransactions,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         let kind = AckType::from_wire(ack.ack_type).ok_or_else(|| {
             OpenwireError::jms(format!("Unknown acknowledgment type: {}", ack.ack_type))
         })?;
-        let id = ack
-            .consumer_id
-            .as_ref()
-            .ok_or_else(|| OpenwireError::jms("Consumer ID is null"))?;
+        let id = required(&ack.consumer_id, "Consumer")?;
         let key = (id.session_id, id.value);
         // A leftover from before a failover, or from a closed consumer.
         let Some(consumer) = self
-            .consumers
             .get_mut(key)
             .filter(|known| known.dispatched.has_received())
         else {
@@ -52,9 +51,9 @@ impl OpenwireConnection {
             if let Some(id @ TransactionId::Xa(_)) = &ack.transaction_id
                 && matches!(kind, AckType::Standard | AckType::Individual)
             {
-                self.transactions.mark_rollback_only(id);
+                transactions.mark_rollback_only(id);
             }
-            self.settle_then_respond(ack.base, scope);
+            scope.settle_then_respond(ack.base);
             return Ok(CommandProgress::Done);
         };
         let count = u32::try_from(ack.message_count).unwrap_or(0);
@@ -62,8 +61,6 @@ impl OpenwireConnection {
             let acknowledged = acknowledge_count(consumer, kind, count);
             self.count_acknowledged(key, acknowledged, scope);
         } else {
-            let session = self.session;
-            let redelivery = scope.jms.settings.plugins.redelivery.as_ref();
             match kind {
                 AckType::Delivered => {
                     consumer.window.extend(count);
@@ -80,7 +77,7 @@ impl OpenwireConnection {
                         if ack.transaction_id.is_some() {
                             consumer.window.extend(1);
                         }
-                        self.accept(key, ack, named, scope)?;
+                        self.accept(key, ack, named, transactions, scope)?;
                     }
                 }
                 AckType::Standard => {
@@ -89,35 +86,29 @@ impl OpenwireConnection {
                     }
                     let mut named = cumulative(consumer, ack, scope.cx.now)?;
                     if let Some((passed, cause)) = consumer.dispatched.take_abandoned(&named) {
-                        redeliver(redelivery, session, consumer, &passed, ack, scope.cx);
-                        reject(session, consumer, passed, cause, scope.cx);
+                        redeliver(consumer, &passed, ack, scope);
+                        reject(consumer, passed, cause, scope);
                         named = cumulative(consumer, ack, scope.cx.now)?;
                     }
-                    self.accept(key, ack, named, scope)?;
+                    self.accept(key, ack, named, transactions, scope)?;
                 }
                 AckType::Poison => {
-                    if redelivery.is_some()
+                    if scope.jms.settings.plugins.redelivery.is_some()
                         && ack.transaction_id.is_none()
                         && let Ok(named) = cumulative(consumer, ack, scope.cx.now)
                     {
-                        redeliver(redelivery, session, consumer, &named, ack, scope.cx);
+                        redeliver(consumer, &named, ack, scope);
                     }
-                    poison(session, consumer, ack, scope.cx)?;
+                    poison(consumer, ack, scope)?;
                 }
                 AckType::Expired => {
                     let named = cumulative(consumer, ack, scope.cx.now)?;
-                    settle(
-                        session,
-                        consumer,
-                        named,
-                        &DeliveryOutcome::Expired,
-                        scope.cx,
-                    );
+                    settle(consumer, named, &DeliveryOutcome::Expired, scope);
                 }
             }
         }
-        self.consumers.touch(key);
-        self.settle_then_respond(ack.base, scope);
+        self.touch(key);
+        scope.settle_then_respond(ack.base);
         Ok(CommandProgress::Done)
     }
 
@@ -127,27 +118,64 @@ impl OpenwireConnection {
         key: ConsumerKey,
         ack: &MessageAck,
         named: AckedMessages,
+        transactions: &mut OpenwireTransactions,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         if let Some(id) = &ack.transaction_id {
-            let Some(consumer) = self.consumers.get_mut(key) else {
-                return self.transactions.get(id).map(drop);
+            let Some(consumer) = self.get_mut(key) else {
+                return transactions.get(id).map(drop);
             };
             consumer.dispatched.note_enlisted(&named);
             let messages = consumer.dispatched.sequences(&named);
-            return self.transactions.add_acks(id, key, messages);
+            return transactions.add_acks(id, key, messages);
         }
         self.count_acknowledged(key, named.len() as u64, scope);
-        if let Some(consumer) = self.consumers.get_mut(key) {
-            settle(
-                self.session,
-                consumer,
-                named,
-                &DeliveryOutcome::Accept,
-                scope.cx,
-            );
+        if let Some(consumer) = self.get_mut(key) {
+            settle(consumer, named, &DeliveryOutcome::Accept, scope);
         }
         Ok(())
+    }
+
+    /// Counts acknowledged messages of a consumer, which may be closed by now.
+    pub fn count_acknowledged(
+        &mut self,
+        key: ConsumerKey,
+        count: u64,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        if let Some(consumer) = self.get_mut(key) {
+            consumer.counters.acknowledged += count;
+        }
+        scope.count(|it| it.deliveries.acknowledged += count);
+    }
+
+    /// Removes the messages of a committed transaction from their consumers. Otherwise the client can
+    /// acknowledge them again.
+    pub fn end_acknowledged<E>(
+        &mut self,
+        acknowledged: &[(ConsumerKey, i64)],
+        result: &Result<(), E>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        for &(key, sequence) in acknowledged {
+            if result.is_ok() {
+                self.count_acknowledged(key, 1, scope);
+            }
+            let Some(consumer) = self.get_mut(key) else {
+                continue;
+            };
+            let is_held = match result {
+                Ok(()) => consumer.dispatched.end_commit(sequence),
+                Err(_) => consumer.dispatched.abort_commit(sequence),
+            };
+            if !is_held {
+                continue;
+            }
+            if result.is_ok() {
+                consumer.window.contract(1);
+            }
+            self.touch(key);
+        }
     }
 }
 
@@ -193,18 +221,17 @@ fn rolled_back(consumer: &mut OpenwireConsumer, ack: &MessageAck, now: Millis) {
 
 /// Dead-letters a batch that the client has given up.
 fn poison(
-    session: SessionId,
     consumer: &mut OpenwireConsumer,
     ack: &MessageAck,
-    cx: &mut Context<'_>,
+    scope: &mut OpenwireScope<'_, '_>,
 ) -> Result<(), OpenwireError> {
     if ack.transaction_id.is_some() {
         return Err(OpenwireError::jms("Poison ack cannot be transacted"));
     }
     let cause = ack.poison_cause.as_deref().map(cause);
-    match cumulative(consumer, ack, cx.now) {
+    match cumulative(consumer, ack, scope.cx.now) {
         Ok(named) => {
-            reject(session, consumer, named, cause, cx);
+            reject(consumer, named, cause, scope);
             Ok(())
         }
         Err(unmatched) => {
@@ -219,15 +246,14 @@ fn poison(
 }
 
 fn reject(
-    session: SessionId,
     consumer: &mut OpenwireConsumer,
     named: AckedMessages,
     cause: Option<Arc<str>>,
-    cx: &mut Context<'_>,
+    scope: &mut OpenwireScope<'_, '_>,
 ) {
     let fallback = Some(dead_letter());
     let outcome = DeliveryOutcome::Reject { fallback, cause };
-    settle(session, consumer, named, &outcome, cx);
+    settle(consumer, named, &outcome, scope);
 }
 
 /// Resolves the messages of a cumulative acknowledgement. If the range matches nothing, the error
@@ -261,12 +287,12 @@ fn cumulative(
 /// Removes messages from the list and the window and settles them. Neighbours of one queue share a
 /// command.
 fn settle(
-    session: SessionId,
     consumer: &mut OpenwireConsumer,
     named: AckedMessages,
     outcome: &DeliveryOutcome,
-    cx: &mut Context<'_>,
+    scope: &mut OpenwireScope<'_, '_>,
 ) {
+    let (session, cx) = (scope.session, &mut *scope.cx);
     consumer.window.contract(named.len() as u32);
     let dead_letters = match outcome {
         DeliveryOutcome::Reject { .. } => cx.names.queue(DEAD_LETTERS).map(|queue| queue.id),
@@ -324,11 +350,7 @@ fn named_id(id: &Option<MessageId>) -> String {
 }
 
 fn shown(ack: &MessageAck) -> String {
-    let consumer = ack
-        .consumer_id
-        .as_ref()
-        .map(ToString::to_string)
-        .unwrap_or_default();
+    let consumer = String::from_iter(ack.consumer_id.iter().map(ToString::to_string));
     format!(
         "MessageAck {{commandId = {}, ackType = {}, consumerId = {consumer}, firstMessageId = {}, \
          lastMessageId = {}, messageCount = {}}}",

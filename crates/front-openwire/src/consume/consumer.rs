@@ -7,12 +7,14 @@ use broker::counters::DeliveryCounters;
 use broker::filter::Predicate;
 use broker::user_shares::ShareClaim;
 use declarations::activemq::error::OpenwireError;
+use jms::ConsumerKey;
 use openwire::{BaseCommand, ConsumerId, ConsumerInfo};
 
 use super::attachments::QueueAttachments;
 use super::dispatched::{Dispatched, DispatchedMessages};
 use super::window::PrefetchWindow;
 use crate::advisory::messages::ConsumerAdvisories;
+use crate::wire::scope::OpenwireScope;
 
 pub(crate) struct OpenwireConsumer {
     pub id: ConsumerId,
@@ -30,7 +32,7 @@ pub(crate) struct OpenwireConsumer {
     /// The policy of one of its queues makes it an exclusive consumer there.
     pub has_exclusive_queue: bool,
     pub advisories: ConsumerAdvisories,
-    /// Its client was told that a limit keeps it from a new queue.
+    /// The client was told that a limit keeps the consumer from a new queue.
     pub has_missed_queue: bool,
     pub _claim: ShareClaim,
 }
@@ -117,5 +119,13 @@ impl OpenwireConsumer {
         self.window.dispatched();
         self.advisories.dispatched += 1;
         self.dispatched.add(dispatched);
+    }
+
+    /// The consumer is closed: it gets no more advisories or queues.
+    pub fn forget(&self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
+        if self.receives_advisories {
+            scope.jms.watchers.remove(scope.session, key);
+        }
+        scope.shared.followers.remove(&(scope.session, key));
     }
 }

@@ -9,6 +9,8 @@ use jms::ConsumerKey;
 
 use super::attachments::QueueAttachment;
 use super::consumer::OpenwireConsumer;
+use super::requeue::PendingRequeues;
+use super::subscription_recovery::SubscriptionRecovery;
 use crate::limits::CONSUMERS_MAX;
 
 #[derive(Default)]
@@ -19,16 +21,17 @@ pub(crate) struct OpenwireConsumers {
     attached: BTreeMap<Attached, ConsumerKey>,
     /// Consumers whose window changed during this batch, each once.
     touched: Vec<ConsumerKey>,
+    /// Unseen deliveries of closed consumers, returned after the seen ones.
+    pub requeues: PendingRequeues,
+    /// Set while a retroactive subscription is created.
+    pub(super) recovering: Option<Box<SubscriptionRecovery>>,
 }
 
 impl OpenwireConsumers {
     /// # Errors
     /// The client has [`CONSUMERS_MAX`] consumers.
     pub fn check_room(&self) -> Result<(), OpenwireError> {
-        if self.consumers.len() >= CONSUMERS_MAX {
-            return Err(OpenwireError::limit("openwire-consumers", CONSUMERS_MAX));
-        }
-        Ok(())
+        OpenwireError::check_room("openwire-consumers", self.consumers.len(), CONSUMERS_MAX)
     }
 
     pub fn len(&self) -> usize {
@@ -82,7 +85,7 @@ impl OpenwireConsumers {
     }
 
     /// Adds an attachment to a consumer and returns its first credit.
-    pub fn attach(&mut self, key: ConsumerKey, part: QueueAttachment) -> Credit {
+    pub fn add_attachment(&mut self, key: ConsumerKey, part: QueueAttachment) -> Credit {
         let Some(consumer) = self.consumers.get_mut(&key) else {
             return Credit::None;
         };
@@ -134,5 +137,11 @@ impl OpenwireConsumers {
         let consumer = self.consumers.get_mut(&key)?;
         consumer.touched = false;
         Some(consumer)
+    }
+
+    /// Whether the deliveries of an attachment are for a consumer, or for the recovery of a subscription.
+    pub fn expects(&self, attached: Attached) -> bool {
+        self.attached.contains_key(&attached)
+            || (self.recovering.as_ref()).is_some_and(|it| it.browses(attached))
     }
 }

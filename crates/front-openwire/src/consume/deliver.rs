@@ -11,88 +11,91 @@ use declarations::activemq::names::dead_letter;
 use formats::convert;
 use formats::language::StoredLanguage;
 use formats::openwire::part_label::{address_to_part, destination_of_part};
-use gateway::frontend::Context;
 use jms::ConsumerKey;
 use openwire::{
-    Destination, Message, MessageDispatch, MessageIdRef, OpenwireCommand, ProducerIdRef, Stamp,
-    Unencodable, decode_canonical,
+    CanonicalMessageRef, Destination, Message, MessageDispatch, MessageIdRef, OpenwireCommand,
+    ProducerIdRef, Stamp, Unencodable, decode_canonical,
 };
 
 use super::attachments::AttachmentSource;
+use super::consumer::OpenwireConsumer;
+use super::consumers::OpenwireConsumers;
 use super::dispatched::{Dispatched, DispatchedId};
-use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::destination::virtual_destinations::forwarding_topic;
 use crate::plugins::redelivery::{add_delay, delayed_redeliveries, redelivery_counter};
+use crate::wire::scope::OpenwireScope;
 
-impl OpenwireConnection {
+impl OpenwireConsumers {
     pub fn deliver(&mut self, delivery: &Delivery, scope: &mut OpenwireScope<'_, '_>) {
-        if self.recovered(delivery, scope) {
-            return;
+        if let Some(recovering) = &mut self.recovering
+            && recovering.browses(delivery.consumer)
+        {
+            return recovering.record(delivery, scope.cx);
         }
-        if self.forwarder.is_some() && self.consumers.key_of(delivery.consumer).is_none() {
-            return self.with_forwarder(scope, |it, conn, scope| it.deliver(delivery, conn, scope));
-        }
-        let key = self.consumers.key_of(delivery.consumer);
-        let Some(key) = key.filter(|key| self.consumers.contains(*key)) else {
+        let found = self.key_of(delivery.consumer);
+        let Some((key, consumer)) = found.and_then(|key| Some((key, self.get_mut(key)?))) else {
             // The consumer was closed while the message was in flight.
-            refuse(self, delivery, DeliveryOutcome::ReleaseUntouched, scope.cx);
-            return;
+            return settle_delivery(delivery, DeliveryOutcome::ReleaseUntouched, scope);
         };
-        if self.client.rights().filters_topics(scope.cx) && self.withhold(key, delivery, scope) {
-            return;
+        if scope.client.rights().filters_topics(scope.cx) && consumer.withhold(delivery, scope) {
+            return self.touch(key);
         }
         let sequence = scope.shared.sequence.next();
-        match self.write(key, delivery, sequence, scope) {
-            Ok((id, expires)) => {
-                let Some(consumer) = self.consumers.get_mut(key) else {
-                    return;
-                };
-                let lease = consumer
-                    .attachments
-                    .get_mut(delivery.consumer)
-                    .is_some_and(|part| {
-                        part.delivered();
-                        part.ack_mode == AckMode::Manual
-                    });
-                consumer.counters.count(delivery);
-                self.counters.deliveries.count(delivery);
-                scope.shared.counters.deliveries.count(delivery);
-                let mut dispatched = Dispatched::settled(id, sequence);
-                dispatched.held = lease.then_some((delivery.queue, delivery.position));
-                dispatched.in_group = delivery.in_message_group != InMessageGroup::No;
-                dispatched.expires = expires;
-                if scope.jms.settings.plugins.redelivery.is_some()
-                    && let Some(record) = scope.cx.record(delivery.message)
-                {
-                    dispatched.redeliveries = redelivery_counter(delivery, &record.envelope);
-                }
-                consumer.add_dispatched(dispatched);
-                // With a shared window, each queue delivers only what was fetched.
-                if consumer.attachments.is_shared() {
-                    self.consumers.touch(key);
-                }
-                if scope.jms.policy_steps.delivering {
-                    scope.count_enqueue_time(delivery);
-                    self.advise_dispatched(key, delivery, sequence, scope);
-                }
-            }
+        let (id, expires) = match consumer.write(delivery, sequence, scope) {
+            Ok(written) => written,
             Err(error) => {
                 // No client can ever decode it, so retries are useless.
                 let cause = Some(format!("java.io.IOException: {error}").into());
-                let outcome = DeliveryOutcome::Reject {
-                    fallback: Some(dead_letter()),
-                    cause,
-                };
-                refuse(self, delivery, outcome, scope.cx);
-                self.consumers.touch(key);
+                let fallback = Some(dead_letter());
+                settle_delivery(delivery, DeliveryOutcome::Reject { fallback, cause }, scope);
+                return self.touch(key);
             }
+        };
+        let part = consumer.attachments.get_mut(delivery.consumer);
+        let is_held = part.is_some_and(|part| {
+            part.delivered();
+            part.ack_mode == AckMode::Manual
+        });
+        consumer.counters.count(delivery);
+        scope.count(|it| it.deliveries.count(delivery));
+        let mut dispatched = Dispatched::settled(id, sequence);
+        dispatched.held = is_held.then_some((delivery.queue, delivery.position));
+        dispatched.in_group = delivery.in_message_group != InMessageGroup::No;
+        dispatched.expires = expires;
+        if scope.jms.settings.plugins.redelivery.is_some()
+            && let Some(record) = scope.cx.record(delivery.message)
+        {
+            dispatched.redeliveries = redelivery_counter(delivery, &record.envelope);
+        }
+        consumer.add_dispatched(dispatched);
+        // With a shared window, each queue delivers only what was fetched.
+        if consumer.attachments.is_shared()
+            || (scope.wire.stomp.as_ref()).is_some_and(|it| it.settles_itself(key.1))
+        {
+            self.touch(key);
+        }
+        if scope.jms.policy_steps.delivering {
+            if scope.jms.settings.plugins.statistics {
+                scope.shared.enqueue_times.count(delivery, scope.cx);
+            }
+            self.advise_dispatched(key, delivery, sequence, scope);
         }
     }
 
+    /// Ends a browse, or answers a pull without a message.
+    pub fn dispatch_nothing(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
+        if let Some(consumer) = self.get(key) {
+            let nothing = MessageDispatch::empty(consumer.id.clone());
+            scope.send(&OpenwireCommand::MessageDispatch(nothing));
+        }
+    }
+}
+
+impl OpenwireConsumer {
     /// Returns the message's id and expiration.
     fn write(
         &mut self,
-        key: ConsumerKey,
+
         delivery: &Delivery,
         sequence: i64,
         scope: &mut OpenwireScope<'_, '_>,
@@ -100,21 +103,19 @@ impl OpenwireConnection {
         let missing = || Unencodable::Record(openwire::OpenwireMalformed::Truncated);
         let record = scope.cx.record_in(delivery.message, delivery.queue);
         let record = record.ok_or_else(missing)?;
-        let Some(consumer) = self.consumers.get_mut(key) else {
-            return Err(missing());
-        };
+
         // Acknowledgements refer to ids. Subscriptions that only count need none.
-        let keeps_list = consumer.dispatched.is_tracked();
-        let like = consumer.dispatched.last_id().cloned();
-        let id = consumer.id.clone();
-        let Some(part) = consumer.attachments.get_mut(delivery.consumer) else {
+        let keeps_list = self.dispatched.is_tracked();
+        let like = self.dispatched.last_id().cloned();
+
+        let Some(part) = self.attachments.get_mut(delivery.consumer) else {
             return Err(missing());
         };
         // Topics have no message groups.
         let is_queue = matches!(part.source, AttachmentSource::Queue(_));
-        self.keep_alive.count_output(scope.cx.now);
+        scope.wire.keep_alive.count_output(scope.cx.now);
         let delayed = delayed_redeliveries(&record.envelope);
-        let forwarded = match &consumer.info.destination {
+        let forwarded = match &self.info.destination {
             Some(subscribed) if !is_queue && (delayed > 0 || scope.cx.topology.has_rules()) => {
                 forwarding_topic(subscribed, &record, scope.cx)
             }
@@ -132,13 +133,21 @@ impl OpenwireConnection {
                 && is_queue)
                 .then_some(true),
         };
-        if self.stomp.is_some() {
-            let queue = forwarded.or_else(|| part.source.destination(None));
-            return self.write_stomp(key, (&record, delivery.message), queue, &stamp, scope);
-        }
         let out = scope.cx.connections.out(delivery.session);
-        if StoredLanguage::of(&record) == StoredLanguage::Openwire {
-            let opened = self.codec.encoder.open(record.native)?;
+        if let Some(stomp) = &mut scope.wire.stomp {
+            let queue = forwarded.or_else(|| part.source.destination(None));
+            return stomp.write_stored(
+                self.id.value,
+                (&record, delivery.message),
+                queue,
+                &stamp,
+                out,
+            );
+        }
+        let encoder = &mut scope.wire.codec.encoder;
+        let is_native = StoredLanguage::of(&record) == StoredLanguage::Openwire;
+        let (mut message, destination, name) = if is_native {
+            let opened = encoder.open(record.native)?;
             let is_part = record.envelope.parts.is_some();
             let addressed = match is_part {
                 true => destination_of_part(&record.envelope),
@@ -154,64 +163,103 @@ impl OpenwireConnection {
                 None => DispatchedId::default(),
             };
             if is_there && !is_part && record.envelope.deaths.is_empty() && delayed == 0 {
-                self.codec
-                    .encoder
-                    .encode_opened(&id, &destination, opened, &stamp, out)?;
+                encoder.encode_opened(&self.id, &destination, opened, &stamp, out)?;
                 return Ok((name, record.envelope.expires));
             }
             let mut message = decode_canonical(record.native).map_err(Unencodable::Record)?;
             address_to_part(&mut message, &record.envelope);
             readdress(&mut message, &destination);
-            add_dead_letter_properties(&mut message, &record.envelope);
-            if let Some(plugin) = redelivery {
-                add_delay(plugin, &mut message, delayed);
-            }
-            stamp.apply(&mut message);
-            dispatch(self, id, destination, message, &stamp, out)?;
-            return Ok((name, record.envelope.expires));
-        }
-        let portable = convert::portable(&record);
-        let destination = match &part.source {
-            AttachmentSource::Queue(destination) => destination.clone(),
-            AttachmentSource::Topic { .. } => forwarded.unwrap_or_else(|| of_key(&record)),
+            (message, destination, name)
+        } else {
+            let portable = convert::portable(&record);
+            let destination = match &part.source {
+                AttachmentSource::Queue(destination) => destination.clone(),
+                AttachmentSource::Topic { .. } => forwarded.unwrap_or_else(|| of_key(&record)),
+            };
+            let mut message =
+                convert::to_openwire::message(&portable, &record.envelope, delivery.message);
+            message.destination = Some(destination.clone());
+            (
+                message,
+                destination,
+                foreign_id(delivery.message, like.as_ref()),
+            )
         };
-        let mut message =
-            convert::to_openwire::message(&portable, &record.envelope, delivery.message);
-        message.destination = Some(destination.clone());
         add_dead_letter_properties(&mut message, &record.envelope);
         if let Some(plugin) = redelivery {
             add_delay(plugin, &mut message, delayed);
         }
         stamp.apply(&mut message);
-        let name = foreign_id(delivery.message, like.as_ref());
-        dispatch(self, id, destination, message, &stamp, out)?;
+        let dispatch = MessageDispatch {
+            consumer_id: Some(self.id.clone()),
+            destination: Some(destination),
+            message: Some(message),
+            redelivery_counter: stamp.redelivery_counter,
+            ..MessageDispatch::default()
+        };
+        encoder.encode_dispatch(dispatch, out)?;
         Ok((name, record.envelope.expires))
     }
 
-    /// Ends a browse, or answers a pull without a message.
-    pub fn dispatch_nothing(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
-        if let Some(consumer) = self.consumers.get(key) {
-            let nothing = MessageDispatch::empty(consumer.id.clone());
-            self.send(&OpenwireCommand::MessageDispatch(nothing), scope);
+    /// Sends a message that this process keeps outside the queues.
+    pub fn send_record(
+        &mut self,
+        destination: &Destination,
+        record: &[u8],
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let sequence = scope.shared.sequence.next();
+        let stamp = Stamp {
+            redelivery_counter: 0,
+            broker_sequence_id: Some(sequence),
+            arrival: None,
+            broker_in_time: None,
+            broker_out_time: Some(scope.cx.now.0.cast_signed()),
+            group_first_for_consumer: None,
+        };
+        let name = CanonicalMessageRef::parse(record).ok();
+        let id = name.and_then(|it| Some(DispatchedId::of(it.message_id?, None)));
+        let dispatched = Dispatched::settled(id.unwrap_or_default(), sequence);
+        if let Some(stomp) = &mut scope.wire.stomp {
+            self.add_dispatched(dispatched);
+            // Cannot fail: the record was encoded by this process.
+            if let Ok(mut message) = stomp.records.decode(record) {
+                stamp.apply(&mut message);
+                self.send_to_stomp(&message, scope);
+            }
+            return;
+        }
+        let (out, encoder) = (
+            scope.cx.connections.out(scope.session),
+            &mut scope.wire.codec.encoder,
+        );
+        if (encoder.encode_record(&self.id, destination, record, &stamp, out)).is_ok() {
+            self.add_dispatched(dispatched);
+            scope.wire.keep_alive.count_output(scope.cx.now);
+        }
+    }
+
+    /// Writes a message that comes from no queue, and was just added to the dispatched ones.
+    pub fn send_to_stomp(&mut self, message: &Message<'_>, scope: &mut OpenwireScope<'_, '_>) {
+        scope.wire.keep_alive.count_output(scope.cx.now);
+        let (out, stomp) = (scope.cx.connections.out(scope.session), scope.wire.stomp());
+        let id = message.message_id.as_ref();
+        let sequence = id.map_or(0, |id| id.broker_sequence_id);
+        stomp.write_message(self.id.value, sequence, message, None, out);
+        // Another connection may be the current one, so nothing can be left to the end of the batch.
+        if stomp.settles_itself(self.id.value) {
+            self.dispatched.remove_settled(sequence);
         }
     }
 }
 
-const NO_ID: MessageIdRef<'static> = MessageIdRef {
-    text_view: None,
-    producer_id: None,
-    producer_sequence_id: 0,
-    broker_sequence_id: 0,
-};
-
-fn refuse(
-    conn: &OpenwireConnection,
+pub(crate) fn settle_delivery(
     delivery: &Delivery,
     outcome: DeliveryOutcome,
-    cx: &mut Context<'_>,
+    scope: &mut OpenwireScope<'_, '_>,
 ) {
     let (queue, positions) = (delivery.queue, Positions::One(delivery.position));
-    cx.settle(conn.session, queue, positions, outcome);
+    scope.cx.settle(scope.session, queue, positions, outcome);
 }
 
 /// The topic of a message from another protocol.
@@ -224,37 +272,18 @@ fn is_same(named: &openwire::DestinationRef<'_>, known: &Destination) -> bool {
 }
 
 fn foreign_id(name: Name, like: Option<&DispatchedId>) -> DispatchedId {
+    let connection = convert::to_openwire::FOREIGN_PRODUCER.as_bytes();
     let id = MessageIdRef {
+        text_view: None,
         producer_id: Some(ProducerIdRef {
-            connection_id: openwire::JavaStr::from_modified(
-                convert::to_openwire::FOREIGN_PRODUCER.as_bytes(),
-            )
-            .unwrap_or_default(),
+            connection_id: openwire::JavaStr::from_modified(connection).unwrap_or_default(),
             value: 0,
             session_id: 0,
         }),
         producer_sequence_id: name.as_u64().cast_signed(),
-        ..NO_ID
+        broker_sequence_id: 0,
     };
     DispatchedId::of(id, like)
-}
-
-fn dispatch(
-    conn: &mut OpenwireConnection,
-    consumer_id: openwire::ConsumerId,
-    destination: Destination,
-    message: Message<'_>,
-    stamp: &Stamp,
-    out: &mut Vec<u8>,
-) -> Result<(), Unencodable> {
-    let dispatch = MessageDispatch {
-        consumer_id: Some(consumer_id),
-        destination: Some(destination),
-        message: Some(message),
-        redelivery_counter: stamp.redelivery_counter,
-        ..MessageDispatch::default()
-    };
-    conn.codec.encoder.encode_dispatch(dispatch, out)
 }
 
 /// Sets the destination of a message that is not in its original one: a copy from a virtual topic,

@@ -84,23 +84,19 @@ impl DispatchedId {
     }
 
     pub fn from_wire(id: &MessageId) -> DispatchedId {
-        match &id.producer_id {
-            None => DispatchedId {
-                sequence: id.producer_sequence_id,
-                ..DispatchedId::default()
-            },
-            Some(producer) => DispatchedId {
-                connection: producer.connection_id.clone(),
-                session: producer.session_id,
-                producer: producer.value,
-                sequence: id.producer_sequence_id,
-            },
+        let producer = id.producer_id.clone().unwrap_or_default();
+        DispatchedId {
+            connection: producer.connection_id,
+            session: producer.session_id,
+            producer: producer.value,
+            sequence: id.producer_sequence_id,
         }
     }
 }
 
 /// The unacknowledged messages of one consumer. Browsers and non-durable subscriptions only have a
 /// count.
+#[derive(Default)]
 pub(crate) struct DispatchedMessages {
     /// In the order of their dispatch numbers.
     messages: VecDeque<Dispatched>,
@@ -121,14 +117,10 @@ pub(crate) struct DispatchedMessages {
 impl DispatchedMessages {
     pub fn new(is_tracked: bool, earlier: Option<EarlierCopies>) -> DispatchedMessages {
         DispatchedMessages {
-            messages: VecDeque::new(),
-            untracked: 0,
             is_tracked,
-            ahead: Vec::new(),
-            abandoned: AbandonedMessages::default(),
-            has_received: false,
             last_enlisted: i64::MIN,
             earlier,
+            ..DispatchedMessages::default()
         }
     }
 

@@ -1,69 +1,38 @@
 //! Withholds the topics that a subscriber's wildcard matches, but its user may not read.
 
-use broker::command_batch::{AckMode, DeliveryOutcome, Positions};
+use broker::command_batch::{AckMode, DeliveryOutcome};
 use broker::event::Delivery;
-use declarations::activemq::destination::pattern;
 use declarations::activemq::names::TOPICS;
-use gateway::frontend::Context;
-use jms::ConsumerKey;
-use openwire::Destination;
 
 use super::attachments::AttachmentSource;
-use crate::advisory::announced;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::consumer::OpenwireConsumer;
+use super::deliver::settle_delivery;
 use crate::destination::virtual_destinations::forwarding_topic;
+use crate::wire::scope::OpenwireScope;
 
-impl OpenwireConnection {
-    /// Whether a subscriber of `subscribed` may get a message of `topic`.
-    pub fn may_receive(&self, subscribed: &Destination, topic: &str, cx: &Context<'_>) -> bool {
-        let rights = self.client.rights();
-        !rights.filters_topics(cx) || {
-            let keys = Vec::from_iter(
-                announced(Some(subscribed))
-                    .iter()
-                    .map(|it| pattern(&it.name)),
-            );
-            rights.may_receive(&keys, topic, cx)
-        }
-    }
-
+impl OpenwireConsumer {
     /// Settles a delivery of a hidden topic, as if its binding had not matched. Returns whether it was one.
     #[cold]
-    pub fn withhold(
-        &mut self,
-        key: ConsumerKey,
-        delivery: &Delivery,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> bool {
-        if !self.is_hidden(key, delivery, scope.cx).unwrap_or(false) {
-            return false;
-        }
-        let consumer = self.consumers.get_mut(key);
-        if let Some(part) = consumer.and_then(|it| it.attachments.get_mut(delivery.consumer)) {
+    pub fn withhold(&mut self, delivery: &Delivery, scope: &mut OpenwireScope<'_, '_>) -> bool {
+        let is_hidden = self.is_hidden(delivery, scope).unwrap_or(false);
+        if is_hidden && let Some(part) = self.attachments.get_mut(delivery.consumer) {
             part.delivered();
             if part.ack_mode == AckMode::Manual {
-                let positions = Positions::One(delivery.position);
-                scope.cx.settle(
-                    self.session,
-                    delivery.queue,
-                    positions,
-                    DeliveryOutcome::Accept,
-                );
+                settle_delivery(delivery, DeliveryOutcome::Accept, scope);
             }
         }
-        self.consumers.touch(key);
-        true
+        is_hidden
     }
 
-    fn is_hidden(&self, key: ConsumerKey, delivery: &Delivery, cx: &Context<'_>) -> Option<bool> {
-        let consumer = self.consumers.get(key)?;
-        let mut parts = consumer.attachments.iter();
+    fn is_hidden(&self, delivery: &Delivery, scope: &OpenwireScope<'_, '_>) -> Option<bool> {
+        let cx = &*scope.cx;
+        let mut parts = self.attachments.iter();
         let part = parts.find(|part| part.attached == delivery.consumer)?;
         if let AttachmentSource::Queue(_) = part.source {
             return None;
         }
         let (subscribed, record) = (
-            consumer.info.destination.as_ref()?,
+            self.info.destination.as_ref()?,
             cx.record_in(delivery.message, delivery.queue)?,
         );
         let forwarded = forwarding_topic(subscribed, &record, cx);
@@ -72,6 +41,6 @@ impl OpenwireConnection {
             None if record.envelope.address == TOPICS => record.envelope.key.into(),
             None => return None,
         };
-        Some(!self.may_receive(subscribed, &topic, cx))
+        Some(!scope.client.may_receive(subscribed, &topic, cx))
     }
 }

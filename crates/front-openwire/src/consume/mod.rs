@@ -11,7 +11,7 @@ pub(crate) mod deliver;
 pub(crate) mod dispatched;
 mod earlier_copies;
 mod hidden_topics;
-mod open;
+pub(crate) mod open;
 mod pull;
 pub(crate) mod requeue;
 pub(crate) mod selection;

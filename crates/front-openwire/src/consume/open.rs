@@ -13,21 +13,26 @@ use broker::user_shares::ShareClaim;
 use declarations::activemq::destination::{DestinationName, pattern, split_composite};
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
 use gateway::access::Action;
-use gateway::guard::SessionCommand;
 use jms::{ConsumerKey, check_own_temporary};
-use openwire::{ConsumerId, ConsumerInfo, DestinationKind, ExceptionClass};
+use openwire::{ConsumerId, ConsumerInfo, DestinationKind};
 
 use super::attachments::{AttachmentSource, QueueAttachments};
 use super::consumer::{OpenwireConsumer, PendingConsumer};
+use super::consumers::OpenwireConsumers;
 use super::dispatched::DispatchedMessages;
 use super::earlier_copies::EarlierCopies;
 use super::requeue::LastDelivered;
 use super::selection::{ConsumerSources, apply_options, filter};
 use super::window::PrefetchWindow;
+use crate::advisory::announced;
 use crate::advisory::messages::ConsumerAdvisories;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::client::OpenwireClientInfo;
+use crate::connection::commands::{no_destination, required};
+use crate::network::Forwarder;
+use crate::produce::sessions::OpenwireSessions;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 /// What a new consumer attaches to, and its place in the share of its user.
 struct FoundSources {
@@ -36,49 +41,44 @@ struct FoundSources {
     claim: ShareClaim,
 }
 
-impl OpenwireConnection {
+impl OpenwireConsumers {
     pub fn open_consumer(
         &mut self,
         mut info: ConsumerInfo,
+        sessions: &OpenwireSessions,
+        forwarder: Option<&Forwarder>,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let id = info
-            .consumer_id
-            .clone()
-            .ok_or_else(|| OpenwireError::jms("Consumer ID is null"))?;
+    ) -> CommandResult {
+        let id = required(&info.consumer_id, "Consumer")?.clone();
         let key = (id.session_id, id.value);
-        self.sessions.check_open(&id.session(), "consumer")?;
-        if self.consumers.contains(key) {
-            self.respond(info.base, scope);
-            return Ok(CommandProgress::Done);
+        sessions.check_open(&id.session(), "consumer")?;
+        if self.contains(key) {
+            return scope.complete(info.base);
         }
-        self.consumers.check_room()?;
-        let destination = info.destination.as_ref().ok_or_else(|| {
-            OpenwireError::new(
-                ExceptionClass::InvalidDestination,
-                "No destination specified.",
-            )
-        })?;
+        self.check_room()?;
+        let destination = info.destination.as_ref().ok_or_else(no_destination)?;
         let (places, options) = split_composite(destination)?;
         apply_options(&options, &mut info);
-        let filter = filter(self, &info)?;
+        let filter = filter(scope.client, &info)?;
         for place in places.iter().filter(|place| !place.is_advisory()) {
-            self.client
+            scope
+                .client
                 .authorize(Action::Read, place, "read from", scope.cx)?;
         }
         for place in &places {
             if place.is_advisory() {
-                self.client
+                scope
+                    .client
                     .check_entries(Action::Read, place, "read from")?;
             } else if !place.is_wildcard() {
-                self.authorize_first_use(place, scope)?;
+                scope.authorize_first_use(place)?;
             }
         }
         let wanted = ConsumerSources::by_kind(places);
         let is_durable = info.subscription_name.is_some();
         if is_durable {
             // A bridge identifies the subscription by it. Old clients send none.
-            info.client_id = self.client.client_id().cloned();
+            info.client_id = scope.client.client_id().cloned();
         }
         if is_durable && (!wanted.advisories.is_empty() || !wanted.queues.is_empty()) {
             let what = match wanted.queues.is_empty() {
@@ -90,23 +90,19 @@ impl OpenwireConnection {
             )));
         }
         for place in &wanted.queues {
-            if self.prepare_queue(place, scope)? == CommandProgress::Retry {
+            if prepare_queue(place, scope)? == CommandProgress::Retry {
                 return Ok(CommandProgress::Retry);
             }
         }
         // A browser must see everything that this connection sent before it.
-        if info.browser && self.waiting.must_synchronize(key) {
-            let token = self.barrier(OpenwireToken::Retry, 0);
-            scope
-                .cx
-                .commands
-                .push(self.session, SessionCommand::Barrier { token });
+        if info.browser && scope.wire.waiting.must_synchronize(key) {
+            scope.await_earlier(OpenwireToken::Retry);
             return Ok(CommandProgress::Retry);
         }
-        self.waiting.synchronized();
-        let (shares, user) = (&scope.jms.consumer_shares, self.client.user());
+        scope.wire.waiting.synchronized();
+        let (shares, user) = (&scope.jms.consumer_shares, scope.client.user());
         let claim = shares.claim_consumer(&user)?;
-        let queues = wanted.matching_queues(self.client.rights(), scope.cx);
+        let queues = wanted.matching_queues(scope.client.rights(), scope.cx);
         if wanted.shares_window() {
             let added = queues.len() + usize::from(!wanted.topics.is_empty());
             shares.check_wildcard_room(&user, 0, added)?;
@@ -127,30 +123,8 @@ impl OpenwireConnection {
             subscribed,
             claim,
         };
-        self.attach_consumer(id, info, filter, wanted, found, scope)?;
+        self.attach_consumer(id, info, filter, wanted, found, sessions, forwarder, scope)?;
         Ok(CommandProgress::Done)
-    }
-
-    /// Creates a queue when it is first consumed.
-    fn prepare_queue(
-        &mut self,
-        place: &DestinationName,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        if place.kind == DestinationKind::TempQueue {
-            return check_own_temporary(place, self.session, scope.cx)
-                .map(|()| CommandProgress::Done);
-        }
-        match place.missing_queue(scope.cx.names) {
-            // A wildcard below a virtual topic also names a queue, which gets the messages of
-            // all matching topics.
-            Some(name) if !place.is_wildcard() || scope.cx.topology.subscribes_by_name(&name) => {
-                self.authorize_first_use(place, scope)?;
-                self.create_queue(&name, scope)?;
-                Ok(CommandProgress::Retry)
-            }
-            Some(_) | None => Ok(CommandProgress::Done),
-        }
     }
 
     /// Attaches the consumer; all resources exist.
@@ -161,6 +135,8 @@ impl OpenwireConnection {
         filter: Option<Arc<Predicate>>,
         wanted: ConsumerSources,
         found: FoundSources,
+        sessions: &OpenwireSessions,
+        forwarder: Option<&Forwarder>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         let key = (id.session_id, id.value);
@@ -172,7 +148,7 @@ impl OpenwireConnection {
         let holds = !wanted.queues.is_empty()
             || subscribed.is_some_and(|(_, mode)| mode == AckMode::Manual);
         // After a failover, the client may name messages of its earlier connection.
-        let has_earlier = self.client.info().failover_reconnect;
+        let has_earlier = scope.client.info().failover_reconnect;
         let earlier = has_earlier.then(|| EarlierCopies::new(scope.shared.sequence.last()));
         let consumer = OpenwireConsumer {
             window: PrefetchWindow::new(info.prefetch_size),
@@ -191,9 +167,9 @@ impl OpenwireConnection {
             _claim: found.claim,
         };
         let mode = consumer.queue_ack_mode();
-        self.consumers.add(key, consumer);
+        self.add(key, consumer);
         if !wanted.advisories.is_empty() {
-            self.watch(key, &wanted.advisories, scope);
+            self.watch(key, &wanted.advisories, sessions, forwarder, scope);
         }
         let queues = found.queues.into_iter();
         let queues = queues
@@ -202,77 +178,59 @@ impl OpenwireConnection {
             subscribed.map(|(queue, mode)| (queue, AttachmentSource::Topic { last: None }, mode));
         for (queue, source, mode) in queues.chain(topics) {
             if let Err(failure) = self.attach(key, queue, source, mode, scope) {
-                self.close_consumer(key, LastDelivered::Nothing, scope);
+                self.close(key, LastDelivered::Nothing, scope);
                 return Err(failure);
             }
         }
         if has_wildcard {
-            scope.shared.followers.insert((self.session, key));
+            scope.shared.followers.insert((scope.session, key));
         }
-        let waits = self
-            .consumers
-            .get(key)
-            .and_then(|consumer| consumer.opening.as_ref())
-            .is_some_and(PendingConsumer::is_waiting);
-        if waits {
+        let opening = self.get(key).and_then(|it| it.opening.as_ref());
+        if opening.is_some_and(PendingConsumer::is_waiting) {
             // One barrier for all attachments; the last answer removes it.
-            self.waiting.add_barrier();
+            scope.wire.waiting.add_barrier();
         } else {
             self.consumer_opened(key, scope);
         }
         Ok(())
     }
 
-    /// Handles the answer to one attachment.
+    /// Handles the answer to one attachment. Returns whether it was the last one that a command has waited for.
     pub fn attached(
         &mut self,
         attached: Attached,
         refusal: Option<Refusal>,
         scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        let Some(key) = self.consumers.key_of(attached) else {
+    ) -> bool {
+        let Some(key) = self.key_of(attached) else {
             if refusal.is_some() {
                 self.browser_finished(attached, scope);
             }
-            return;
+            return false;
         };
-        let client = self
-            .client
-            .client_id()
-            .map(|id| id.to_str().into_owned())
-            .unwrap_or_default();
         if refusal.is_some() {
-            self.consumers.detach(attached);
-            self.consumers.forget(attached);
+            self.detach(attached);
+            self.forget(attached);
         }
-        let Some(consumer) = self.consumers.get_mut(key) else {
-            return;
+        let Some(OpenwireConsumer {
+            opening: Some(opening),
+            info,
+            ..
+        }) = self.get_mut(key)
+        else {
+            return false;
         };
-        let Some(opening) = &mut consumer.opening else {
-            return;
-        };
-        let error = refusal.map(|refusal| {
-            let name = consumer.info.subscription_name.as_ref();
-            let name = name.map(|name| name.to_str());
-            let during = match &name {
-                Some(name) => RefusedOperation::Subscribing {
-                    client: &client,
-                    name,
-                },
-                None => RefusedOperation::Other,
-            };
-            OpenwireError::of(&refusal, during)
-        });
-        opening.answered(error);
-        if !opening.is_waiting() {
+        opening.answered(refusal.map(|it| subscribing_error(&it, scope.client, info)));
+        let is_last = !opening.is_waiting();
+        if is_last {
             self.consumer_opened(key, scope);
-            self.barrier_removed(scope);
         }
+        is_last
     }
 
     /// All attachments are answered: respond to the client.
     fn consumer_opened(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(consumer) = self.consumers.get_mut(key) else {
+        let Some(consumer) = self.get_mut(key) else {
             return;
         };
         let Some(opening) = &mut consumer.opening else {
@@ -280,17 +238,46 @@ impl OpenwireConnection {
         };
         match opening.finish() {
             (base, Err(failure)) => {
-                self.close_consumer(key, LastDelivered::Nothing, scope);
-                self.fail(base, &failure, scope);
+                self.close(key, LastDelivered::Nothing, scope);
+                scope.fail(base, &failure);
             }
             (base, Ok(())) => {
                 consumer.opening = None;
                 let info = consumer.info.clone();
-                self.advise_consumer_opened(&info, scope);
+                self.advise_consumer_opened(&info, announced(info.destination.as_ref()), scope);
                 self.recover(key, scope);
-                self.consumers.touch(key);
-                self.respond(base, scope);
+                self.touch(key);
+                scope.respond(base);
             }
         }
     }
+}
+
+/// Creates a queue when it is first consumed.
+fn prepare_queue(place: &DestinationName, scope: &mut OpenwireScope<'_, '_>) -> CommandResult {
+    if place.kind == DestinationKind::TempQueue {
+        return check_own_temporary(place, scope.session, scope.cx).map(|()| CommandProgress::Done);
+    }
+    match place.missing_queue(scope.cx.names) {
+        // A wildcard below a virtual topic also names a queue, which gets the messages of
+        // all matching topics.
+        Some(name) if !place.is_wildcard() || scope.cx.topology.subscribes_by_name(&name) => {
+            scope.authorize_first_use(place)?;
+            scope.create_queue(&name)
+        }
+        Some(_) | None => Ok(CommandProgress::Done),
+    }
+}
+
+/// The error for a consumer that the broker has refused.
+pub(crate) fn subscribing_error(
+    refusal: &Refusal,
+    client: &OpenwireClientInfo,
+    info: &ConsumerInfo,
+) -> OpenwireError {
+    let Some(name) = &info.subscription_name else {
+        return OpenwireError::of(refusal, RefusedOperation::Other);
+    };
+    let (client, name) = (&client.client_id_text(), &name.to_str());
+    OpenwireError::of(refusal, RefusedOperation::Subscribing { client, name })
 }

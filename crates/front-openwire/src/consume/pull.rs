@@ -1,35 +1,27 @@
 //! Grants credit according to the windows, and handles consumers that pull each message.
 
 use broker::command_batch::{AckMode, Command as Ask};
-use broker::event::Delivery;
-use broker::id::{ConsumerId as Attached, Millis, Token};
-use declarations::activemq::error::OpenwireError;
+use broker::id::Millis;
 use gateway::guard::Exception;
 use jms::ConsumerKey;
 use openwire::MessagePull;
 
+use super::consumers::OpenwireConsumers;
 use crate::advisory::messages::ConsumedOrder;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::commands::required;
 use crate::limits::PULL_IMMEDIATE_MS;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
+use crate::wire::waiting::CommandResult;
 
-impl OpenwireConnection {
+impl OpenwireConsumers {
     /// Requests one message for a consumer without a prefetch window.
-    pub fn pull(
-        &mut self,
-        pull: &MessagePull,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let id = pull
-            .consumer_id
-            .as_ref()
-            .ok_or_else(|| OpenwireError::jms("Consumer ID is null"))?;
+    pub fn pull(&mut self, pull: &MessagePull, scope: &mut OpenwireScope<'_, '_>) -> CommandResult {
+        let id = required(&pull.consumer_id, "Consumer")?;
         let key = (id.session_id, id.value);
-        let session = self.session;
-        let Some(consumer) = self.consumers.get_mut(key) else {
-            self.respond(pull.base, scope);
-            return Ok(CommandProgress::Done);
+
+        let Some(consumer) = self.get_mut(key) else {
+            return scope.complete(pull.base);
         };
         // A consumer with a window gets messages without pulling.
         if consumer.window.prefetch() == 0 {
@@ -42,17 +34,14 @@ impl OpenwireConnection {
             match direct.filter(|_| at_once) {
                 // The broker answers at once, with or without a message.
                 Some((queue, holder)) => {
-                    let token = self.barrier(OpenwireToken::Pull, holder.0);
-                    scope.cx.commands.push(
-                        session,
-                        Exception::HeldDelivery.permit(Ask::Get {
-                            token,
-                            queue,
-                            holder,
-                            ack_mode: AckMode::Manual,
-                            ack_timeout_ms: None,
-                        }),
-                    );
+                    let token = scope.barrier(OpenwireToken::Pull, holder.0);
+                    scope.push(Exception::HeldDelivery.permit(Ask::Get {
+                        token,
+                        queue,
+                        holder,
+                        ack_mode: AckMode::Manual,
+                        ack_timeout_ms: None,
+                    }));
                 }
                 None => {
                     let until = match pull.timeout {
@@ -64,77 +53,46 @@ impl OpenwireConnection {
                     };
                     consumer.window.add_pull(until);
                     if let Some(until) = until {
-                        self.keep_alive.check_at(until);
+                        scope.wire.keep_alive.check_at(until);
                     }
-                    self.consumers.touch(key);
+                    self.touch(key);
                 }
             }
         }
-        self.respond(pull.base, scope);
-        Ok(CommandProgress::Done)
-    }
-
-    /// Handles the broker's answer to a pull.
-    pub fn pull_answered(
-        &mut self,
-        token: Token,
-        delivery: Option<&Delivery>,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        let (_, consumer) = OpenwireToken::of(token);
-        self.pulled(Attached(consumer), delivery, scope);
-    }
-
-    /// A pull has ended, with or without a message.
-    pub fn pulled(
-        &mut self,
-        consumer: Attached,
-        delivery: Option<&Delivery>,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        match (delivery, self.consumers.key_of(consumer)) {
-            (Some(delivery), _) => self.deliver(delivery, scope),
-            (None, Some(key)) => self.dispatch_nothing(key, scope),
-            (None, None) => {}
-        }
-        self.barrier_removed(scope);
+        scope.complete(pull.base)
     }
 
     /// Answers timed-out pulls without a message.
     pub fn expire_pulls(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         let now = scope.cx.now;
         let mut over: Vec<ConsumerKey> = Vec::new();
-        for (key, consumer) in self.consumers.iter_mut() {
+        for (key, consumer) in self.iter_mut() {
             let count = consumer.window.expire_pulls(now);
             over.extend(std::iter::repeat_n(key, count));
         }
         for key in over {
             self.dispatch_nothing(key, scope);
-            self.consumers.touch(key);
+            self.touch(key);
         }
     }
 
     /// The earliest timeout of a pull.
     pub fn next_pull_end(&self) -> Option<Millis> {
-        self.consumers
-            .iter()
+        self.iter()
             .filter_map(|consumer| consumer.window.next_pull_end())
             .min()
     }
 
     /// Grants the broker credit up to each consumer's window; once per batch.
     pub fn grant_credit(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        if self.stomp.is_some() {
-            self.acknowledge_automatically(scope);
-        }
-        for key in self.consumers.take_touched() {
-            let Some(consumer) = self.consumers.unmark(key) else {
+        for key in self.take_touched() {
+            let Some(consumer) = self.unmark(key) else {
                 continue;
             };
             let room = consumer.room();
-            consumer.attachments.grant(room, |command| {
-                scope.cx.commands.push(self.session, command);
-            });
+            consumer
+                .attachments
+                .grant(room, |command| scope.push(command));
             if scope.jms.policy_steps.delivering {
                 self.advise_consumed(key, ConsumedOrder::OfDispatch, scope);
             }

@@ -8,14 +8,13 @@
 use std::collections::BTreeMap;
 
 use broker::command_batch::{DeliveryOutcome, Exclusivity, Positions};
-use broker::id::{QueueId, SessionId};
-use gateway::frontend::Context;
+use broker::id::QueueId;
 use gateway::guard::SessionCommand;
 
 use super::consumer::OpenwireConsumer;
 use super::dispatched::Dispatched;
-use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::wire::lifecycle::OpenwirePhase;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
 
 /// Which messages the client has delivered to its application.
@@ -106,10 +105,9 @@ impl RequeueMode {
 
 /// Returns the seen messages to their queues. The result must be returned after them.
 pub(crate) fn requeue(
-    session: SessionId,
     consumer: &OpenwireConsumer,
     seen: LastDelivered,
-    cx: &mut Context<'_>,
+    scope: &mut OpenwireScope<'_, '_>,
 ) -> Vec<QueuePositions> {
     let up_to = seen.up_to(consumer);
     let is_exclusive = consumer.has_exclusive_queue
@@ -136,79 +134,60 @@ pub(crate) fn requeue(
         runs.push((queue, Positions::Many(positions)));
     }
     let waits = !counted.is_empty();
-    settle(session, counted, &DeliveryOutcome::ReleaseCounted, cx);
-    settle(session, grouped, &DeliveryOutcome::ReleaseUntouched, cx);
+    settle(counted, &DeliveryOutcome::ReleaseCounted, scope);
+    settle(grouped, &DeliveryOutcome::ReleaseUntouched, scope);
     if waits {
         return rest;
     }
-    settle(session, rest, &DeliveryOutcome::ReleaseUntouched, cx);
+    settle(rest, &DeliveryOutcome::ReleaseUntouched, scope);
     Vec::new()
 }
 
-fn settle(
-    session: SessionId,
-    runs: Vec<QueuePositions>,
-    outcome: &DeliveryOutcome,
-    cx: &mut Context<'_>,
-) {
+fn settle(runs: Vec<QueuePositions>, outcome: &DeliveryOutcome, scope: &mut OpenwireScope<'_, '_>) {
     for (queue, positions) in runs {
-        cx.settle(session, queue, positions, outcome.clone());
+        scope
+            .cx
+            .settle(scope.session, queue, positions, outcome.clone());
     }
 }
 
-impl OpenwireConnection {
+impl PendingRequeues {
     /// Returns the rest when all earlier commands are in the log.
     pub fn requeue_later(&mut self, rest: Vec<QueuePositions>, scope: &mut OpenwireScope<'_, '_>) {
         if rest.is_empty() {
             return;
         }
-        self.requeues.last += 1;
-        self.requeues.pending.insert(self.requeues.last, rest);
-        let token = OpenwireToken::Requeued.token(self.requeues.last);
-        scope
-            .cx
-            .commands
-            .push(self.session, SessionCommand::Barrier { token });
+        self.last += 1;
+        self.pending.insert(self.last, rest);
+        let token = OpenwireToken::Requeued.token(self.last);
+        scope.push(SessionCommand::Barrier { token });
     }
 
     pub fn requeued(&mut self, number: u64, scope: &mut OpenwireScope<'_, '_>) {
-        if let Some(rest) = self.requeues.pending.remove(&number) {
-            settle(
-                self.session,
-                rest,
-                &DeliveryOutcome::ReleaseUntouched,
-                scope.cx,
-            );
+        if let Some(rest) = self.pending.remove(&number) {
+            settle(rest, &DeliveryOutcome::ReleaseUntouched, scope);
         }
-        if self.requeues.ends_session {
+        if self.ends_session {
             self.end(scope);
         }
     }
 
     /// Ends the broker's session, after all pending returns.
     pub fn end(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        self.requeues.ends_session = !self.requeues.pending.is_empty();
-        if !self.requeues.ends_session {
-            let can_return = self.lifecycle.phase() == OpenwirePhase::Removed;
+        self.ends_session = !self.pending.is_empty();
+        if !self.ends_session {
+            let can_return = scope.wire.lifecycle.phase() == OpenwirePhase::Removed;
             let token = can_return.then(|| OpenwireToken::Ended.token(0));
-            scope
-                .cx
-                .commands
-                .push(self.session, SessionCommand::End { token });
+            scope.push(SessionCommand::End { token });
         }
     }
 
     /// Returns everything now: the connection is closed and gets no more answers.
     pub fn requeue_now(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        for rest in std::mem::take(&mut self.requeues.pending).into_values() {
-            settle(
-                self.session,
-                rest,
-                &DeliveryOutcome::ReleaseUntouched,
-                scope.cx,
-            );
+        for rest in std::mem::take(&mut self.pending).into_values() {
+            settle(rest, &DeliveryOutcome::ReleaseUntouched, scope);
         }
-        if self.requeues.ends_session {
+        if self.ends_session {
             self.end(scope);
         }
     }

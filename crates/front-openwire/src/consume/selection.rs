@@ -15,7 +15,7 @@ use gateway::guard::Rights;
 use jms::{ATTACHMENTS_MAX, is_followed};
 use openwire::{ConsumerInfo, DestinationKind, ExceptionClass};
 
-use crate::connection::OpenwireConnection;
+use crate::connection::client::OpenwireClientInfo;
 
 /// The sources of a consumer, by kind.
 pub(crate) struct ConsumerSources {
@@ -49,10 +49,8 @@ impl ConsumerSources {
         cx: &Context<'_>,
     ) -> Vec<(QueueId, DestinationName)> {
         let mut seen = BTreeSet::new();
-        let queues = self
-            .queues
-            .iter()
-            .flat_map(|place| matching(place, rights, cx));
+        let places = self.queues.iter();
+        let queues = places.flat_map(|place| matching(place, rights, cx));
         let queues = queues.filter(|(queue, _)| seen.insert(*queue));
         queues.take(ATTACHMENTS_MAX + 1).collect()
     }
@@ -70,16 +68,11 @@ pub(crate) fn matching(
         .then(|| Pattern::new(pattern(&place.name)));
     let named = cx.names.queue(&place.name).filter(|_| pattern.is_none());
     let matched = pattern.map(|pattern| {
-        cx.names
-            .queues()
-            .filter(move |queue| is_followed(&queue.spec) && pattern.matches(&queue.spec.name))
-            .filter(|queue| rights.may_read_queue(queue.id, cx))
-            .map(|queue| {
-                (
-                    queue.id,
-                    DestinationName::new(DestinationKind::Queue, &queue.spec.name),
-                )
-            })
+        let followed = cx.names.queues().filter(|queue| is_followed(&queue.spec));
+        let place = |name: &str| DestinationName::new(DestinationKind::Queue, name);
+        followed
+            .filter(move |it| pattern.matches(&it.spec.name) && rights.may_read_queue(it.id, cx))
+            .map(move |queue| (queue.id, place(&queue.spec.name)))
     });
     let named = named.map(|queue| (queue.id, place.clone()));
     named.into_iter().chain(matched.into_iter().flatten())
@@ -105,7 +98,7 @@ pub(crate) fn apply_options(options: &DestinationOptions, info: &mut ConsumerInf
 
 /// Combines selector and noLocal.
 pub(crate) fn filter(
-    conn: &OpenwireConnection,
+    client: &OpenwireClientInfo,
     info: &ConsumerInfo,
 ) -> Result<Option<Arc<Predicate>>, OpenwireError> {
     let mut found = None;
@@ -115,7 +108,7 @@ pub(crate) fn filter(
             .map_err(|_| OpenwireError::new(ExceptionClass::InvalidSelector, text.as_ref()))?;
     }
     if info.no_local {
-        let own = Literal::Text((&*conn.client.connection_id().value.to_str()).into());
+        let own = Literal::Text((&*client.connection_id().value.to_str()).into());
         let foreign = Predicate::differs(SENDER, own);
         found = Some(match found {
             Some(selected) => selected.and(foreign),

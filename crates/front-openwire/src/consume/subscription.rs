@@ -8,15 +8,16 @@ use broker::id::QueueId;
 use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::subscription_queue;
 use jms::{ConsumerKey, SubscriptionStep, TopicSubscription};
-use openwire::{ConsumerInfo, ExceptionClass, RemoveSubscriptionInfo};
+use openwire::{ConsumerInfo, RemoveSubscriptionInfo};
 
+use super::consumers::OpenwireConsumers;
 use super::selection::ConsumerSources;
 use super::subscription_recovery::SubscriptionRecovery;
 use super::window::PrefetchWindow;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
-impl OpenwireConnection {
+impl OpenwireConsumers {
     /// Returns the queue of a consumer's subscription once it is bound as requested, and has recovered its messages.
     /// Until then the command waits.
     pub fn prepare_subscription(
@@ -50,17 +51,17 @@ impl OpenwireConnection {
                 if !wanted.queues.is_empty() {
                     options.pending_max = options.pending_max.map(|max| max + u64::from(prefetch));
                 }
-                TopicSubscription::non_durable(self.session, key, topics, filter, options)
+                TopicSubscription::non_durable(scope.session, key, topics, filter, options)
             }
         };
-        let changes = match subscription.next_step(self.session, scope.cx)? {
+        let changes = match subscription.next_step(scope.session, scope.cx)? {
             SubscriptionStep::Ready(queue) => {
-                self.client.rights().permit_consumer(queue, scope.cx)?;
+                scope.client.rights().permit_consumer(queue, scope.cx)?;
                 let is_done = self.recover_durable(key, &subscription, queue, scope)?;
                 return Ok(is_done.then_some((queue, subscription.mode())));
             }
             SubscriptionStep::Delete => {
-                self.delete_queue(subscription.queue(), scope)?;
+                scope.delete_queue(subscription.queue())?;
                 return Ok(None);
             }
             SubscriptionStep::Create(changes) => {
@@ -71,40 +72,30 @@ impl OpenwireConnection {
             SubscriptionStep::Bind(changes) => changes,
         };
         for change in changes {
-            self.change_topology(change, scope)?;
+            scope.change_topology(change)?;
         }
         Ok(None)
     }
+}
 
-    pub fn remove_subscription(
-        &mut self,
-        info: &RemoveSubscriptionInfo,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let name = info
-            .subscription_name
-            .as_ref()
-            .map(|name| name.to_str())
-            .unwrap_or_default();
-        let client = self.client.client_id().cloned().unwrap_or_default();
-        let client = client.to_str();
-        let queue = subscription_queue(&client, &name);
-        if scope.cx.names.queue(&queue).is_none() {
-            // The queue never existed, or the deletion that this command requested is done.
-            if self.waiting.has_removed(&queue) {
-                self.respond(info.base, scope);
-                return Ok(CommandProgress::Done);
-            }
-            let message = format!(
-                "No durable subscription exists for clientID: {client} and subscriptionName: {name}"
-            );
-            return Err(OpenwireError::new(
-                ExceptionClass::InvalidDestination,
-                message,
-            ));
+pub(crate) fn remove_subscription(
+    info: &RemoveSubscriptionInfo,
+    scope: &mut OpenwireScope<'_, '_>,
+) -> CommandResult {
+    let name = info.subscription_name.as_ref().map(|name| name.to_str());
+    let (client, name) = (scope.client.client_id_text(), name.unwrap_or_default());
+    let queue = subscription_queue(&client, &name);
+    if scope.cx.names.queue(&queue).is_none() {
+        // The queue never existed, or the deletion that this command requested is done.
+        if scope.wire.waiting.has_removed(&queue) {
+            return scope.complete(info.base);
         }
-        self.delete_queue(queue.as_str().into(), scope)?;
-        self.waiting.remove_queue(&queue);
-        Ok(CommandProgress::Retry)
+        let message = format!(
+            "No durable subscription exists for clientID: {client} and subscriptionName: {name}"
+        );
+        return Err(OpenwireError::invalid_destination(message));
     }
+    scope.delete_queue(queue.as_str().into())?;
+    scope.wire.waiting.remove_queue(&queue);
+    Ok(CommandProgress::Retry)
 }

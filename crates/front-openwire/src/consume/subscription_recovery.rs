@@ -24,15 +24,17 @@ use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::{SUBSCRIPTION, TOPICS};
 use declarations::activemq::wildcard::is_wildcard;
 use gateway::frontend::Context;
-use gateway::guard::{Exception, SessionCommand};
+use gateway::guard::Exception;
 use jms::{ATTACHMENTS_MAX, ConsumerKey, TopicSubscription};
 use openwire::ExceptionClass;
 
-use crate::connection::{OpenwireConnection, OpenwireScope, unused_deletion};
+use super::consumers::OpenwireConsumers;
 use crate::limits::RECOVERED_BYTES_MAX;
+use crate::wire::scope::{IF_UNUSED, OpenwireScope, deletion};
 use crate::wire::token::OpenwireToken;
 
 /// The recovery of one connection, which opens one consumer at a time.
+#[derive(Default)]
 pub(crate) struct SubscriptionRecovery {
     key: ConsumerKey,
     queue: Option<QueueId>,
@@ -55,20 +57,94 @@ impl SubscriptionRecovery {
     pub fn of(key: ConsumerKey) -> Box<SubscriptionRecovery> {
         Box::new(SubscriptionRecovery {
             key,
-            queue: None,
-            topics: Vec::new(),
-            browsers: BTreeSet::new(),
-            own_browser: None,
-            found: BTreeMap::new(),
-            existing: BTreeSet::new(),
-            bytes: 0,
-            is_done: false,
-            failure: None,
+            ..SubscriptionRecovery::default()
         })
+    }
+
+    pub fn browses(&self, attached: Attached) -> bool {
+        self.browsers.contains(&attached)
+    }
+
+    /// Records a browsed message.
+    pub fn record(&mut self, delivery: &Delivery, cx: &Context<'_>) {
+        let Some(bytes) = cx.records.record(delivery.message) else {
+            return;
+        };
+        let Ok(Record { envelope, .. }) = Record::decode_in(bytes, delivery.queue) else {
+            return;
+        };
+        let name = envelope.origin.unwrap_or(delivery.message);
+        if self.own_browser == Some(delivery.consumer) {
+            self.existing.insert(name);
+            return;
+        }
+        let is_wanted = envelope.address == TOPICS
+            && self.topics.iter().any(|topic| topic.matches(envelope.key));
+        if is_wanted && !self.found.contains_key(&name) {
+            self.bytes += bytes.len();
+            // Beyond the limit nothing more is recorded, and the subscription is refused at the
+            // end.
+            if self.bytes <= RECOVERED_BYTES_MAX {
+                let bytes = Record::bytes_in(bytes, delivery.queue);
+                self.found.insert(name, bytes.into());
+            }
+        }
+    }
+
+    fn browser_finished(&mut self, browser: Attached, scope: &mut OpenwireScope<'_, '_>) {
+        if !self.browsers.remove(&browser) {
+            return;
+        }
+        scope.detach(browser);
+        if !self.browsers.is_empty() {
+            return;
+        }
+        self.is_done = true;
+        let found = std::mem::take(&mut self.found);
+        let there = std::mem::take(&mut self.existing);
+        let missing = found.iter().filter(|(name, _)| !there.contains(name));
+        if self.bytes > RECOVERED_BYTES_MAX {
+            let what = "openwire-recovered-bytes";
+            self.failure = Some(OpenwireError::limit(what, RECOVERED_BYTES_MAX));
+        } else if scope.shared.alarms.any() && missing.clone().next().is_some() {
+            let text = "A retroactive subscription cannot copy messages during an alarm";
+            self.failure = Some(OpenwireError::new(ExceptionClass::ResourceAllocation, text));
+        }
+        let queue = self.queue.filter(|_| self.failure.is_none());
+        let destinations: Vec<_> = queue.map(Destination::Queue).into_iter().collect();
+        // The buffer of a recovery policy has the same messages.
+        if let Some(queue) = queue.filter(|_| missing.clone().next().is_some()) {
+            scope.jms.recovery_buffers.take_last_missed(queue);
+        }
+        // One barrier is removed when the copies are in the log.
+        let token = OpenwireToken::Retry.token(0);
+        scope.cx.commands.begin(scope.session);
+        for (name, bytes) in missing {
+            let Ok(record) = Record::decode(bytes) else {
+                continue;
+            };
+            let mut envelope = record.envelope.clone();
+            envelope.origin = Some(*name);
+            envelope.attempts = 0;
+            let publish = PublishCommand {
+                token: None,
+                envelope: &envelope,
+                destinations: &destinations,
+                tag_hash: 0,
+                producer: None,
+                if_deleted: IfDeleted::Notify,
+            };
+            if !destinations.is_empty() {
+                let (commands, permit) =
+                    (&mut scope.cx.commands, Exception::Recovery.permit_send());
+                commands.publish(scope.session, permit, publish, &[record.native]);
+            }
+        }
+        scope.cx.commands.commit(scope.session, token);
     }
 }
 
-impl OpenwireConnection {
+impl OpenwireConsumers {
     /// Returns whether the recovery is complete; until then the command waits.
     pub fn recover_durable(
         &mut self,
@@ -82,10 +158,8 @@ impl OpenwireConnection {
         };
         if let Some(failure) = recovering.failure.take() {
             // The recovery would be incomplete, so the subscription is removed again.
-            let deletion =
-                unused_deletion(subscription.queue(), scope.cx)(OpenwireToken::Nothing.token(0));
-            let deletion = self.client.rights().permit(deletion, scope.cx)?;
-            scope.cx.commands.push(self.session, deletion);
+            let deletion = deletion(subscription.queue(), IF_UNUSED, scope.cx);
+            scope.ask(deletion(OpenwireToken::Nothing.token(0)))?;
             return Err(failure);
         }
         if recovering.is_done {
@@ -109,120 +183,26 @@ impl OpenwireConnection {
                 start: StreamStart::Next,
                 ack_timeout_ms: None,
             };
-            scope.cx.commands.push(
-                self.session,
-                Exception::Recovery.permit(Ask::Attach {
-                    token: OpenwireToken::Attach.token(browser.0),
-                    consumer: browser,
-                    queue: source,
-                    options,
-                }),
-            );
+            scope.push(Exception::Recovery.permit(Ask::Attach {
+                token: OpenwireToken::Attach.token(browser.0),
+                consumer: browser,
+                queue: source,
+                options,
+            }));
         }
         if recovering.browsers.is_empty() {
             return Ok(true);
         }
-        self.waiting.add_barrier();
+        scope.wire.waiting.add_barrier();
         self.recovering = Some(recovering);
         Ok(false)
     }
 
-    /// Records a browsed message; returns whether the delivery belonged to a recovery.
-    pub fn recovered(&mut self, delivery: &Delivery, scope: &mut OpenwireScope<'_, '_>) -> bool {
-        let Some(recovering) = &mut self.recovering else {
-            return false;
-        };
-        if !recovering.browsers.contains(&delivery.consumer) {
-            return false;
-        }
-        let Some(bytes) = scope.cx.records.record(delivery.message) else {
-            return true;
-        };
-        let Ok(Record { envelope, .. }) = Record::decode_in(bytes, delivery.queue) else {
-            return true;
-        };
-        let name = envelope.origin.unwrap_or(delivery.message);
-        if recovering.own_browser == Some(delivery.consumer) {
-            recovering.existing.insert(name);
-            return true;
-        }
-        let is_wanted = envelope.address == TOPICS
-            && recovering
-                .topics
-                .iter()
-                .any(|topic| topic.matches(envelope.key));
-        if is_wanted && !recovering.found.contains_key(&name) {
-            recovering.bytes += bytes.len();
-            // Beyond the limit nothing more is recorded, and the subscription is refused at the
-            // end.
-            if recovering.bytes <= RECOVERED_BYTES_MAX {
-                let bytes = Record::bytes_in(bytes, delivery.queue);
-                recovering.found.insert(name, bytes.into());
-            }
-        }
-        true
-    }
-
     /// A browser has finished, or its queue was deleted.
     pub fn browser_finished(&mut self, browser: Attached, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(recovering) = &mut self.recovering else {
-            return;
-        };
-        if !recovering.browsers.remove(&browser) {
-            return;
+        if let Some(recovering) = &mut self.recovering {
+            recovering.browser_finished(browser, scope);
         }
-        scope.cx.commands.push(
-            self.session,
-            SessionCommand::Detach {
-                token: OpenwireToken::Nothing.token(0),
-                consumer: browser,
-            },
-        );
-        if !recovering.browsers.is_empty() {
-            return;
-        }
-        recovering.is_done = true;
-        let found = std::mem::take(&mut recovering.found);
-        let there = std::mem::take(&mut recovering.existing);
-        let missing = found.iter().filter(|(name, _)| !there.contains(name));
-        if recovering.bytes > RECOVERED_BYTES_MAX {
-            let what = "openwire-recovered-bytes";
-            recovering.failure = Some(OpenwireError::limit(what, RECOVERED_BYTES_MAX));
-        } else if scope.shared.alarms.any() && missing.clone().next().is_some() {
-            let text = "A retroactive subscription cannot copy messages during an alarm";
-            recovering.failure = Some(OpenwireError::new(ExceptionClass::ResourceAllocation, text));
-        }
-        let queue = recovering.queue.filter(|_| recovering.failure.is_none());
-        let destinations: Vec<_> = queue.map(Destination::Queue).into_iter().collect();
-        // The buffer of a recovery policy has the same messages.
-        if let Some(queue) = queue.filter(|_| missing.clone().next().is_some()) {
-            scope.jms.recovery_buffers.take_last_missed(queue);
-        }
-        // One barrier is removed when the copies are in the log.
-        let token = OpenwireToken::Retry.token(0);
-        scope.cx.commands.begin(self.session);
-        for (name, bytes) in missing {
-            let Ok(record) = Record::decode(bytes) else {
-                continue;
-            };
-            let mut envelope = record.envelope.clone();
-            envelope.origin = Some(*name);
-            envelope.attempts = 0;
-            let publish = PublishCommand {
-                token: None,
-                envelope: &envelope,
-                destinations: &destinations,
-                tag_hash: 0,
-                producer: None,
-                if_deleted: IfDeleted::Notify,
-            };
-            if !destinations.is_empty() {
-                let (commands, permit) =
-                    (&mut scope.cx.commands, Exception::Recovery.permit_send());
-                commands.publish(self.session, permit, publish, &[record.native]);
-            }
-        }
-        scope.cx.commands.commit(self.session, token);
     }
 }
 
@@ -239,10 +219,8 @@ fn sources(queue: QueueId, keys: &[Arc<str>], cx: &Context<'_>) -> Vec<QueueId> 
         // Assume an overlap: the browsed messages are checked anyway.
         (true, true) => true,
     };
-    let durable = cx
-        .names
-        .queues()
-        .filter(|queue| queue.spec.name.starts_with(SUBSCRIPTION));
+    let queues = cx.names.queues();
+    let durable = queues.filter(|queue| queue.spec.name.starts_with(SUBSCRIPTION));
     durable
         .map(|queue| queue.id)
         .filter(|id| {

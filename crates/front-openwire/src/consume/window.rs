@@ -65,10 +65,7 @@ impl PrefetchWindow {
     /// # Errors
     /// [`PULLS_MAX`] pulls are waiting.
     pub fn check_pull_room(&self) -> Result<(), OpenwireError> {
-        if self.pulls.len() >= PULLS_MAX {
-            return Err(OpenwireError::limit("openwire-pulls", PULLS_MAX));
-        }
-        Ok(())
+        OpenwireError::check_room("openwire-pulls", self.pulls.len(), PULLS_MAX)
     }
 
     pub fn has_pulls(&self) -> bool {

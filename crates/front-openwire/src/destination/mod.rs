@@ -1,6 +1,6 @@
 //! Destinations that clients create, use and remove.
 
 pub(crate) mod manage;
-mod refused_change;
+pub(crate) mod refused_change;
 pub(crate) mod retained_messages;
 pub(crate) mod virtual_destinations;

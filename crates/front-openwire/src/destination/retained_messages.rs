@@ -1,10 +1,9 @@
 //! Retained messages: a retroactive consumer gets the last message of a topic that its sender
 //! marked as retained. This is ActiveMQ's default behaviour. The messages of a recovery policy
-//! ([`crate::policy::recovery_buffers`]) follow it.
+//! follow it.
 //!
 //! As in ActiveMQ, retained messages are kept in memory only.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,14 +17,13 @@ use declarations::activemq::destination::{DestinationName, pattern, split_compos
 use declarations::activemq::error::OpenwireError;
 use formats::openwire::view::OpenwireView;
 use jms::ConsumerKey;
-use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
-use openwire::{
-    CanonicalMessageRef, Destination, DestinationKind, Message, Stamp, encode_canonical,
-};
+use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map};
+use openwire::{Destination, DestinationKind, Message};
 
-use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::dispatched::{Dispatched, DispatchedId};
+use crate::consume::consumers::OpenwireConsumers;
 use crate::limits::RETAINED_BYTES_MAX;
+use crate::wire::codec::{encode_stored, encoded_map};
+use crate::wire::scope::OpenwireScope;
 
 /// The property set by the sender, and the one set on a retained message when it is delivered.
 const RETAIN: &str = "ActiveMQ.Retain";
@@ -66,33 +64,25 @@ impl RetainedMessages {
         let Some(mut properties) = marked(message, place) else {
             return Ok(RetainAction::Nothing);
         };
-        let write = |properties: &[_]| {
-            let mut bytes = Vec::new();
-            encode_map(properties, &mut bytes);
-            Some(Cow::Owned(bytes))
-        };
+
         properties.retain(|(name, _)| *name != *RETAIN);
-        let without_mark = write(&properties);
+        let without_mark = encoded_map(&properties);
         if message.content.as_ref().is_none_or(|body| body.is_empty()) {
             message.marshalled_properties = without_mark;
             return Ok(RetainAction::Clear);
         }
         properties.push((RETAINED.into(), OpenwireValue::Bool(true)));
-        message.marshalled_properties = write(&properties);
+        message.marshalled_properties = encoded_map(&properties);
         let mut record = Vec::new();
-        encode_canonical(message, &mut record).map_err(|error| {
-            OpenwireError::jms(format!("The message cannot be stored: {error}"))
-        })?;
+        encode_stored(message, &mut record)?;
         message.marshalled_properties = without_mark;
         let record = RetainedRecord {
             bytes: record.into(),
             sender: sender.cloned().unwrap_or_default(),
         };
         if !self.has_room(&place.name, &record) {
-            return Err(OpenwireError::limit(
-                "openwire-retained-bytes",
-                RETAINED_BYTES_MAX,
-            ));
+            let what = "openwire-retained-bytes";
+            return Err(OpenwireError::limit(what, RETAINED_BYTES_MAX));
         }
         Ok(RetainAction::Keep(Box::new(record)))
     }
@@ -160,17 +150,16 @@ fn marked(
     is_true.then_some(properties)
 }
 
-impl OpenwireConnection {
+impl OpenwireConsumers {
     /// Sends the retained and the buffered messages of its topics to a new retroactive consumer.
     pub fn recover(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(consumer) = self.consumers.get(key).filter(|it| !it.info.browser) else {
+        let Some(consumer) = self.get_mut(key).filter(|it| !it.info.browser) else {
             return;
         };
         let (shared, jms) = (&*scope.shared, &mut *scope.jms);
-        let last_missed = consumer
-            .attachments
-            .iter()
-            .find_map(|part| jms.recovery_buffers.take_last_missed(part.queue));
+        let mut parts = consumer.attachments.iter();
+        let last_missed = parts.find_map(|part| jms.recovery_buffers.take_last_missed(part.queue));
+        drop(parts);
         if shared.retained.records.is_empty() && last_missed.is_none() {
             return;
         }
@@ -202,8 +191,9 @@ impl OpenwireConnection {
             })
         };
         let subscribed = consumer.info.destination.as_ref();
-        let is_readable =
-            |topic: &str| subscribed.is_some_and(|it| self.may_receive(it, topic, scope.cx));
+        let is_readable = |topic: &str| {
+            subscribed.is_some_and(|it| scope.client.may_receive(it, topic, scope.cx))
+        };
         let retained = shared.retained.records.iter();
         let retained = retained.filter(|(topic, _)| is_wanted(topic));
         let retained = retained.map(|(topic, record)| (&**topic, &*record.bytes));
@@ -216,49 +206,7 @@ impl OpenwireConnection {
             .map(|(topic, record)| (Destination::topic(topic), record.to_vec()))
             .collect();
         for (destination, record) in found {
-            self.send_retained(key, &destination, &record, scope);
-        }
-    }
-
-    fn send_retained(
-        &mut self,
-        key: ConsumerKey,
-        destination: &Destination,
-        record: &[u8],
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        let sequence = scope.shared.sequence.next();
-        let Some(consumer) = self.consumers.get_mut(key) else {
-            return;
-        };
-        let stamp = Stamp {
-            redelivery_counter: 0,
-            broker_sequence_id: Some(sequence),
-            arrival: None,
-            broker_in_time: None,
-            broker_out_time: Some(scope.cx.now.0.cast_signed()),
-            group_first_for_consumer: None,
-        };
-        let name = CanonicalMessageRef::parse(record)
-            .ok()
-            .and_then(|message| message.message_id);
-        if self.stomp.is_some() {
-            let id = name.map_or_else(DispatchedId::default, |id| DispatchedId::of(id, None));
-            consumer.add_dispatched(Dispatched::settled(id, sequence));
-            return self.send_stomp_record(key, record, &stamp, scope);
-        }
-        let out = scope.cx.connections.out(self.session);
-        if self
-            .codec
-            .encoder
-            .encode_record(&consumer.id, destination, record, &stamp, out)
-            .is_ok()
-        {
-            consumer.add_dispatched(Dispatched::settled(
-                name.map_or_else(DispatchedId::default, |id| DispatchedId::of(id, None)),
-                sequence,
-            ));
-            self.keep_alive.count_output(scope.cx.now);
+            consumer.send_record(&destination, &record, scope);
         }
     }
 }

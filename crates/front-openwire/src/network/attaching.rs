@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use broker::command_batch::{AckMode, ConsumerOptions, Credit, Exclusivity, StreamStart};
 use broker::filter::Predicate;
-use broker::id::{ConsumerId as Attached, QueueId, SessionId};
+use broker::id::{ConsumerId as Attached, QueueId};
 use broker::refusal::Refusal;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::wildcard;
-use gateway::guard::{ConsumerPermit, SessionCommand};
+use gateway::guard::ConsumerPermit;
 use openwire::DestinationKind;
 
 use super::demand::{DEMAND_MAX, Demand, DemandAttachment};
 use super::forwarding::Forwarder;
 use super::quoted;
-use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::consume::selection::matching;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
 
 impl Forwarder {
@@ -24,16 +24,12 @@ impl Forwarder {
         &mut self,
         number: u64,
         result: Result<(), Refusal>,
-        conn: &OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         match (result, self.demands.all.get(&number)) {
-            (Ok(()), _) => self.attach_all(number, conn, scope),
+            (Ok(()), _) => self.attach_all(number, scope),
             (Err(refusal), Some(demand)) if !demand.key.place().kind.is_temporary() => {
-                Err(quoted(&format!(
-                    "cannot consume {} for the peer: {refusal}",
-                    demand.key.place().qualified()
-                )))
+                Err(cannot_consume(demand.key.place(), &refusal.to_string()))
             }
             (Err(_), _) => Ok(()),
         }
@@ -42,31 +38,24 @@ impl Forwarder {
     pub(super) fn attach_all(
         &mut self,
         number: u64,
-        conn: &OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let Some(demand) = self.demands.all.get(&number) else {
             return Ok(());
         };
-        let (place, session) = (demand.key.place(), conn.session);
-        scope
-            .shared
-            .networks
-            .routes
-            .add(demand, session, number, scope.cx.now);
+        let (place, session) = (demand.key.place(), scope.session);
+        let routes = &mut scope.shared.networks.routes;
+        routes.add(demand, session, number, scope.cx.now);
         let queues = match place.kind.is_topic() {
-            true => Vec::from_iter(
-                scope
-                    .cx
-                    .names
-                    .queue(&self.subscription(number, demand, session))
-                    .map(|it| (it.id, place.clone())),
-            ),
-            false => matching(place, conn.client.rights(), scope.cx).collect(),
+            true => {
+                let name = self.subscription(number, demand, session);
+                Vec::from_iter(scope.cx.names.queue(&name).map(|it| (it.id, place.clone())))
+            }
+            false => matching(place, scope.client.rights(), scope.cx).collect(),
         };
         queues
             .into_iter()
-            .try_for_each(|(queue, place)| self.attach(number, queue, place, conn, scope))
+            .try_for_each(|(queue, place)| self.attach(number, queue, place, scope))
     }
 
     fn attach(
@@ -74,26 +63,18 @@ impl Forwarder {
         number: u64,
         queue: QueueId,
         place: DestinationName,
-        conn: &OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
-        let Some(demand) = self
-            .demands
-            .all
-            .get(&number)
-            .filter(|it| !it.attachments.contains_key(&queue))
-        else {
+        let demand = self.demands.all.get(&number);
+        let Some(demand) = demand.filter(|it| !it.attachments.contains_key(&queue)) else {
             return Ok(());
         };
-        let owner = scope
-            .cx
-            .topology
-            .queue_by_id(queue)
-            .and_then(|it| it.spec.owner);
-        if !self.options.permits(&place) || owner.is_some_and(|owner| owner != conn.session) {
+        let known = scope.cx.topology.queue_by_id(queue);
+        let owner = known.and_then(|it| it.spec.owner);
+        if !self.options.permits(&place) || owner.is_some_and(|owner| owner != scope.session) {
             return Ok(());
         }
-        let permit = match conn.client.rights().permit_consumer(queue, scope.cx) {
+        let permit = match scope.client.rights().permit_consumer(queue, scope.cx) {
             Ok(permit) => permit,
             // A wildcard stands for the queues that the peer may read.
             Err(_) if demand.key.place().is_wildcard() && !place.kind.is_topic() => return Ok(()),
@@ -102,7 +83,7 @@ impl Forwarder {
         if self.demands.sources.len() >= DEMAND_MAX {
             return Err(format!("the peer asks for more than {DEMAND_MAX} queues"));
         }
-        let (shares, user) = (&scope.jms.consumer_shares, conn.client.user());
+        let (shares, user) = (&scope.jms.consumer_shares, scope.client.user());
         // A demand has no window to share, so it may have any number of queues.
         let claim = match demand.key.place().is_wildcard() && !place.kind.is_topic() {
             true => shares.claim_wildcard_queue(&user, 0),
@@ -110,18 +91,16 @@ impl Forwarder {
         };
         let claim = claim.map_err(|failure| failure.message)?;
         let filter = (!place.kind.is_topic()).then(|| self.filter(demand));
-        let consumer = self.push_attach(demand, (permit, filter), conn.session, scope);
+        let consumer = self.push_attach(demand, (permit, filter), scope);
         self.demands.sources.insert(consumer, (number, place));
         if let Some(demand) = self.demands.all.get_mut(&number) {
-            demand.attachments.insert(
-                queue,
-                DemandAttachment {
-                    consumer,
-                    replay: None,
-                    unused_since: None,
-                    _claim: claim,
-                },
-            );
+            let attachment = DemandAttachment {
+                consumer,
+                replay: None,
+                unused_since: None,
+                _claim: claim,
+            };
+            demand.attachments.insert(queue, attachment);
         }
         Ok(())
     }
@@ -130,7 +109,7 @@ impl Forwarder {
         &self,
         demand: &Demand,
         (permit, filter): (ConsumerPermit, Option<Arc<Predicate>>),
-        session: SessionId,
+
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Attached {
         let consumer = scope.cx.new_consumer();
@@ -149,7 +128,7 @@ impl Forwarder {
         };
         let token = OpenwireToken::DemandAttached.token(consumer.0);
         let attach = permit.attach(token, consumer, options);
-        scope.cx.commands.push(session, attach);
+        scope.push(attach);
         consumer
     }
 
@@ -158,7 +137,6 @@ impl Forwarder {
         &mut self,
         queue: QueueId,
         name: &Arc<str>,
-        conn: &OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let named = |name: Arc<str>| {
@@ -170,15 +148,13 @@ impl Forwarder {
             .chain(named(Arc::clone(name)))
             .map(|(_, number)| *number);
         let covers = |number: &u64| {
-            self.demands
-                .all
-                .get(number)
-                .is_some_and(|it| wildcard::matches(&it.key.place().name, name))
+            let demand = self.demands.all.get(number);
+            demand.is_some_and(|it| wildcard::matches(&it.key.place().name, name))
         };
         let place = DestinationName::new(DestinationKind::Queue, name);
         Vec::from_iter(numbers.filter(covers))
             .into_iter()
-            .try_for_each(|number| self.attach(number, queue, place.clone(), conn, scope))
+            .try_for_each(|number| self.attach(number, queue, place.clone(), scope))
     }
 
     /// A consumer was refused, or its queue was deleted. A queue is attached again when it is created; a
@@ -187,7 +163,7 @@ impl Forwarder {
         &mut self,
         consumer: Attached,
         refusal: Option<&Refusal>,
-        session: SessionId,
+
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let Some((number, place)) = self.demands.sources.remove(&consumer) else {
@@ -197,32 +173,23 @@ impl Forwarder {
             demand.attachments.retain(|_, it| it.consumer != consumer);
         }
         let why = refusal.map_or("its subscription was deleted".into(), ToString::to_string);
-        let reason = quoted(&format!(
-            "cannot consume {} for the peer: {why}",
-            place.qualified()
-        ));
+        let reason = cannot_consume(&place, &why);
         if place.kind == DestinationKind::Topic {
             return Err(reason);
         }
-        if let (Some(_), Some(link)) = (refusal, scope.shared.networks.link(session)) {
+        if let (Some(_), Some(link)) = (refusal, scope.shared.networks.link(scope.session)) {
             link.status.reason = Some(reason);
         }
         Ok(())
     }
 
-    pub(super) fn detach(
-        &mut self,
-        consumer: Attached,
-        session: SessionId,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    pub(super) fn detach(&mut self, consumer: Attached, scope: &mut OpenwireScope<'_, '_>) {
         self.demands.sources.remove(&consumer);
-        scope.cx.commands.push(
-            session,
-            SessionCommand::Detach {
-                token: OpenwireToken::Nothing.token(0),
-                consumer,
-            },
-        );
+        scope.detach(consumer);
     }
+}
+
+fn cannot_consume(place: &DestinationName, why: &str) -> String {
+    let place = place.qualified();
+    quoted(&format!("cannot consume {place} for the peer: {why}"))
 }

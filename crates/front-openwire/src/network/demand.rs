@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use broker::command_batch::{Command as Ask, DeleteCondition};
+use broker::command_batch::DeleteCondition;
 use broker::counters::DeliveryCounters;
 use broker::filter::Predicate;
 use broker::id::{ConsumerId as Attached, Millis, QueueId};
@@ -21,7 +21,8 @@ use super::forwarding::Forwarder;
 use super::quoted;
 use super::topic_routes::RouteKey;
 use crate::advisory::OpenwireAdvisory;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumers::OpenwireConsumers;
+use crate::wire::scope::{OpenwireScope, deletion};
 use crate::wire::token::OpenwireToken;
 
 /// Consumers and subscriptions of one peer, and the consumers that its bridge attaches, each.
@@ -108,10 +109,6 @@ impl Demands {
         unheld.map(|it| it.key.clone()).collect()
     }
 
-    pub fn advised(&self) -> impl Iterator<Item = (&DestinationName, &ConsumerInfo)> {
-        self.all.values().map(|it| (it.key.place(), &it.info))
-    }
-
     /// For each attached consumer: its queue, and the number of brokers up to the peer's consumer.
     pub fn consumed_queues(&self) -> impl Iterator<Item = (QueueId, usize)> {
         self.all.values().flat_map(|demand| {
@@ -124,14 +121,10 @@ impl Demands {
 }
 
 fn follower(place: &DestinationName, number: u64) -> (Arc<str>, u64) {
-    (
-        if place.is_wildcard() {
-            Arc::default()
-        } else {
-            Arc::clone(&place.name)
-        },
-        number,
-    )
+    match place.is_wildcard() {
+        true => (Arc::default(), number),
+        false => (Arc::clone(&place.name), number),
+    }
 }
 
 impl Demand {
@@ -145,6 +138,12 @@ impl Demand {
 }
 
 impl Forwarder {
+    /// The advised consumers of the bridge, by their destinations.
+    pub fn demand(&self) -> impl Iterator<Item = (DestinationName, &ConsumerInfo)> {
+        let all = self.demands.all.values();
+        all.map(|it| (it.key.place().clone(), &it.info))
+    }
+
     pub(super) fn subscription_name(&self, topic: &str) -> String {
         format!("NC-DS_{}_{topic}", self.own_name)
     }
@@ -162,33 +161,25 @@ impl Forwarder {
     }
 
     /// A dialled peer may have what the lists permit, an accepted one also needs the rights of its user.
-    fn may_forward(
-        &self,
-        place: &DestinationName,
-        conn: &OpenwireConnection,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> bool {
+    fn may_forward(&self, place: &DestinationName, scope: &mut OpenwireScope<'_, '_>) -> bool {
         // The lists are applied again to each queue and topic of a wildcard.
         if !self.options.permits(place) {
             return false;
         }
         if place.kind.is_temporary() {
-            return temporary_owner(place, scope.cx) == Some(Some(conn.session));
+            return temporary_owner(place, scope.cx) == Some(Some(scope.session));
         }
-        if conn.is_dialled() {
+        if scope.wire.is_dialled() {
             return true;
         }
-        let permitted = conn
+        let permitted = scope
             .client
             .authorize(Action::Read, place, "read from", scope.cx);
-        let permitted = permitted.and_then(|()| {
-            if place.is_wildcard() {
-                Ok(())
-            } else {
-                conn.authorize_first_use(place, scope)
-            }
+        let permitted = permitted.and_then(|()| match place.is_wildcard() {
+            true => Ok(()),
+            false => scope.authorize_first_use(place),
         });
-        if let (Err(error), Some(link)) = (&permitted, scope.shared.networks.link(conn.session)) {
+        if let (Err(error), Some(link)) = (&permitted, scope.shared.networks.link(scope.session)) {
             link.status.reason = Some(quoted(&error.message));
         }
         permitted.is_ok()
@@ -200,7 +191,7 @@ impl Forwarder {
         key: DemandKey,
         holder: Option<DemandHolder>,
         origin: ConsumerInfo,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         if self.demands.held.len().max(self.demands.all.len()) >= DEMAND_MAX {
@@ -208,8 +199,8 @@ impl Forwarder {
         }
         let number = match self.demands.numbers.get(&key) {
             Some(number) => *number,
-            None if self.may_forward(key.place(), conn, scope) => {
-                self.create_demand(key, origin, conn, scope)?
+            None if self.may_forward(key.place(), scope) => {
+                self.create_demand(key, origin, consumers, scope)?
             }
             None => return Ok(()),
         };
@@ -224,7 +215,7 @@ impl Forwarder {
         &mut self,
         key: DemandKey,
         origin: ConsumerInfo,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<u64, String> {
         self.demands.last += 1;
@@ -239,10 +230,8 @@ impl Forwarder {
             .map(|text| selector::parse(&text.to_str()))
             .transpose();
         let selector = selector.map_err(|_| {
-            format!(
-                "a consumer of {} has an invalid selector",
-                quoted(&place.qualified())
-            )
+            let place = quoted(&place.qualified());
+            format!("a consumer of {place} has an invalid selector")
         })?;
         let priority = match (
             self.options.decrease_network_consumer_priority,
@@ -279,14 +268,7 @@ impl Forwarder {
             broker_path: Some(path),
             ..ConsumerInfo::default()
         };
-        if is_durable {
-            conn.note_subscription(&info, scope);
-        }
-        let advisory = scope.jms.count_consumer(&place, 1);
-        conn.advise(
-            advisory.map(|it| OpenwireAdvisory::of_consumer(it, &info)),
-            scope,
-        );
+        consumers.advise_consumer_opened(&info, [place.clone()], scope);
         if place.kind == DestinationKind::Queue {
             self.demands.followers.insert(follower(&place, number));
         } else if place.kind == DestinationKind::Topic {
@@ -303,20 +285,18 @@ impl Forwarder {
             counters: DeliveryCounters::default(),
             unconfirmed: 0,
         };
-        let changes = self.missing(number, &demand, conn, scope);
+        let changes = self.missing(number, &demand, scope);
         self.demands.all.insert(number, demand);
         if changes.is_empty() {
-            self.attach_all(number, conn, scope)?;
+            self.attach_all(number, scope)?;
         }
         // The peer's next command waits: it may be a request whose reply needs this demand.
         let mut changes = changes.into_iter().peekable();
         while let Some(change) = changes.next() {
-            let (command, rights) = (scope.cx.change(change), conn.client.rights());
+            let command = scope.cx.change(change);
             let asked = match changes.peek() {
-                Some(_) => rights
-                    .permit(command(OpenwireToken::Nothing.token(0)), scope.cx)
-                    .map(|command| scope.cx.commands.push(conn.session, command)),
-                None => conn.ask_and_wait((OpenwireToken::Demand, number), command, scope),
+                Some(_) => scope.ask(command(OpenwireToken::Nothing.token(0))),
+                None => scope.ask_and_wait((OpenwireToken::Demand, number), command),
             };
             asked.map_err(|forbidden| quoted(&forbidden.to_string()))?;
         }
@@ -326,7 +306,7 @@ impl Forwarder {
     pub(super) fn remove_holder(
         &mut self,
         holder: &DemandHolder,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         for number in self.demands.held.remove(holder).unwrap_or_default() {
@@ -336,7 +316,7 @@ impl Forwarder {
             demand.holders -= 1;
             if demand.holders == 0 {
                 let key = demand.key.clone();
-                self.remove_demand(&key, conn, scope);
+                self.remove_demand(&key, consumers, scope);
             }
         }
     }
@@ -345,31 +325,20 @@ impl Forwarder {
     pub(super) fn remove_demand(
         &mut self,
         key: &DemandKey,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        let Some((number, demand)) = self
-            .demands
-            .numbers
-            .remove(key)
-            .and_then(|it| self.demands.all.remove_entry(&it))
+        let number = self.demands.numbers.remove(key);
+        let Some((number, demand)) = number.and_then(|it| self.demands.all.remove_entry(&it))
         else {
             return;
         };
-        self.withdraw(number, &demand, conn, scope);
+        self.withdraw(number, &demand, consumers, scope);
         if demand.is_durable() {
-            let (name, namespace) = (
-                self.subscription(number, &demand, conn.session).into(),
-                scope.cx.names.namespace(),
-            );
-            let deletion = |token| Ask::DeleteQueue {
-                token,
-                namespace,
-                name,
-                condition: DeleteCondition::default(),
-            };
-            if let Err(forbidden) = conn.ask_and_wait((OpenwireToken::Continue, 0), deletion, scope)
-                && let Some(link) = scope.shared.networks.link(conn.session)
+            let name = self.subscription(number, &demand, scope.session).into();
+            let deletion = deletion(name, DeleteCondition::default(), scope.cx);
+            if let Err(forbidden) = scope.ask_and_wait((OpenwireToken::Continue, 0), deletion)
+                && let Some(link) = scope.shared.networks.link(scope.session)
             {
                 link.status.reason = Some(quoted(&forbidden.to_string()));
             }
@@ -377,13 +346,13 @@ impl Forwarder {
     }
 
     /// The bridge ends. Its durable subscriptions stay.
-    pub(super) fn withdraw_all(
+    pub fn withdraw_all(
         &mut self,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         for (number, demand) in std::mem::take(&mut self.demands.all) {
-            self.withdraw(number, &demand, conn, scope);
+            self.withdraw(number, &demand, consumers, scope);
         }
     }
 
@@ -391,7 +360,7 @@ impl Forwarder {
         &mut self,
         number: u64,
         demand: &Demand,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let place = demand.key.place();
@@ -399,22 +368,15 @@ impl Forwarder {
         if place.kind == DestinationKind::Topic {
             self.demands.topics.count(place, -1);
         }
-        for consumer in demand
-            .attachments
-            .values()
-            .flat_map(|it| [Some(it.consumer), it.replay])
-            .flatten()
-        {
-            self.detach(consumer, conn.session, scope);
+        let parts = demand.attachments.values();
+        for consumer in parts.flat_map(|it| [it.consumer].into_iter().chain(it.replay)) {
+            self.detach(consumer, scope);
         }
-        scope
-            .shared
-            .networks
-            .routes
-            .remove(demand, conn.session, number);
+        let routes = &mut scope.shared.networks.routes;
+        routes.remove(demand, scope.session, number);
         let id = demand.info.consumer_id.clone().unwrap_or_default();
         let advisory = scope.jms.count_consumer(place, -1);
-        conn.advise(
+        consumers.advise(
             advisory.map(|it| OpenwireAdvisory::of_removal(it, id)),
             scope,
         );

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::command_batch::{Credit, DeliveryOutcome, Positions};
+use broker::command_batch::{Credit, DeliveryOutcome};
 use broker::event::Delivery;
-use broker::id::{ConsumerId as Attached, Millis, SessionId};
+use broker::id::Millis;
 use broker::record::Record;
 use declarations::activemq::dead_letter::add_dead_letter_properties;
 use declarations::activemq::destination::DestinationName;
@@ -14,6 +14,7 @@ use formats::convert::{self, to_openwire};
 use formats::language::StoredLanguage;
 use formats::openwire::part_label::address_to_part;
 use gateway::bridges::{LinkState, LinkStatus};
+use gateway::frontend::Context;
 use gateway::guard::SessionCommand;
 use openwire::{
     BaseCommand, BrokerId, ConnectionId, ConnectionInfo, ConsumerId, ConsumerInfo, Destination,
@@ -27,11 +28,13 @@ use super::options::BridgeOptions;
 use super::recent_keys::{RecentKeys, key_of};
 use super::relayed_subscriptions::RelayedSubscriptions;
 use super::{NetworkPeer, quoted};
-use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::consume::deliver::readdress;
+use crate::consume::consumers::OpenwireConsumers;
+use crate::consume::deliver::{readdress, settle_delivery};
 use crate::destination::virtual_destinations::forwarding_topic;
 use crate::limits::PREFETCH_MAX;
 use crate::plugins::redelivery::redelivery_counter;
+use crate::settings::OpenwireSettings;
+use crate::wire::scope::OpenwireScope;
 
 /// Deliveries pause while the unconfirmed messages are larger.
 const WINDOW_BYTES_MAX: usize = 16 << 20;
@@ -54,7 +57,7 @@ pub(crate) struct Forwarder {
     pub(super) demands: Demands,
     pub(super) relayed: RelayedSubscriptions,
     pub(super) unacknowledged_advisories: i32,
-    /// Of the demand consumers, as of the last sweep.
+    /// The messages that wait for the demand consumers, as of the last sweep.
     pub(super) backlog: u64,
     pub(super) swept: Millis,
     last_command: i32,
@@ -72,15 +75,18 @@ struct Unconfirmed {
     /// Deliveries of the same message for other subscriptions.
     copies: Vec<Delivery>,
     is_temporary: bool,
-    /// Of its record.
+    /// The size of the record.
     bytes: usize,
     body_bytes: usize,
     sent: Millis,
 }
 
 impl Forwarder {
-    pub(super) fn new(peer: &NetworkPeer, scope: &mut OpenwireScope<'_, '_>) -> Forwarder {
-        let ours = &scope.shared.settings;
+    pub(super) fn new(
+        peer: &NetworkPeer,
+        ours: &OpenwireSettings,
+        cx: &mut Context<'_>,
+    ) -> Forwarder {
         Forwarder {
             options: Arc::clone(&peer.options),
             own: BrokerId {
@@ -93,12 +99,12 @@ impl Forwarder {
                 "{}_{}_inbound_{}",
                 peer.options.name, peer.name, ours.broker_name
             ),
-            connection_id: format!("{}-{:x}:1", ours.broker_id, (scope.cx.entropy)()).into(),
+            connection_id: format!("{}-{:x}:1", ours.broker_id, (cx.entropy)()).into(),
             demands: Demands::default(),
             relayed: RelayedSubscriptions::default(),
             unacknowledged_advisories: 0,
             backlog: 0,
-            swept: scope.cx.now,
+            swept: cx.now,
             last_command: 0,
             window: BTreeMap::new(),
             window_bytes: 0,
@@ -152,17 +158,16 @@ impl Forwarder {
     pub(super) fn notify(
         &mut self,
         mut command: OpenwireCommand<'_>,
-        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         command.set_base_command(BaseCommand::one_way(self.next_command()));
-        conn.send(&command, scope);
+        scope.send(&command);
     }
 
     /// Registers at the peer, asks for its advisories, and begins to consume what needs no demand.
     pub(super) fn start(
         &mut self,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let options = Arc::clone(&self.options);
@@ -179,17 +184,17 @@ impl Forwarder {
             password: password.as_ref().map(|it| it.expose().into()),
             ..ConnectionInfo::default()
         };
-        self.notify(OpenwireCommand::ConnectionInfo(connection), conn, scope);
+        self.notify(OpenwireCommand::ConnectionInfo(connection), scope);
         let session = SessionInfo {
             session_id: Some(self.producer_id().session()),
             ..SessionInfo::default()
         };
-        self.notify(OpenwireCommand::SessionInfo(session), conn, scope);
+        self.notify(OpenwireCommand::SessionInfo(session), scope);
         let producer = ProducerInfo {
             producer_id: Some(self.producer_id()),
             ..ProducerInfo::default()
         };
-        self.notify(OpenwireCommand::ProducerInfo(producer), conn, scope);
+        self.notify(OpenwireCommand::ProducerInfo(producer), scope);
         if !options.static_bridge {
             let consumer = ConsumerInfo {
                 consumer_id: Some(self.advisory_consumer()),
@@ -198,53 +203,33 @@ impl Forwarder {
                 dispatch_async: true,
                 ..ConsumerInfo::default()
             };
-            self.notify(OpenwireCommand::ConsumerInfo(consumer), conn, scope);
+            self.notify(OpenwireCommand::ConsumerInfo(consumer), scope);
         }
-        self.add_standing_demand(conn, scope)
+        self.add_standing_demand(consumers, scope)
     }
 
     pub fn deliver(
         &mut self,
         delivery: &Delivery,
-        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
-        let source = self
-            .demands
-            .source(delivery.consumer)
-            .filter(|_| !conn.lifecycle.is_closing());
+        let source = self.demands.source(delivery.consumer);
+        let source = source.filter(|_| !scope.wire.lifecycle.is_closing());
         let record = scope.cx.record_in(delivery.message, delivery.queue);
         let (Some((demand, place)), Some(record)) = (source, record) else {
-            let position = Positions::One(delivery.position);
-            scope.cx.settle(
-                conn.session,
-                delivery.queue,
-                position,
-                DeliveryOutcome::ReleaseUntouched,
-            );
+            settle_delivery(delivery, DeliveryOutcome::ReleaseUntouched, scope);
             return Ok(());
         };
-        if let Some(link) = scope.shared.networks.link(conn.session)
+        if let Some(link) = scope.shared.networks.link(scope.session)
             && link.skips_refused
             && link.refused == Some(delivery.message)
         {
-            (
-                link.refused,
-                link.skips_refused,
-                link.status.refused_message,
-            ) = (None, false, None);
-            let cause = Some(
-                "java.lang.Throwable: An operator has skipped the message at a network bridge"
-                    .into(),
-            );
-            self.settle(
-                delivery,
-                DeliveryOutcome::Reject {
-                    fallback: Some(dead_letter()),
-                    cause,
-                },
-                scope,
-            );
+            (link.refused, link.skips_refused) = (None, false);
+            link.status.refused_message = None;
+            let cause =
+                "java.lang.Throwable: An operator has skipped the message at a network bridge";
+            let (fallback, cause) = (Some(dead_letter()), Some(cause.into()));
+            self.settle(delivery, DeliveryOutcome::Reject { fallback, cause }, scope);
             return Ok(());
         }
         let is_topic = place.kind.is_topic();
@@ -261,12 +246,14 @@ impl Forwarder {
             !self
                 .options
                 .permits(&DestinationName::new(destination.kind, &name))
-                || !conn.may_receive(&place.destination(), &name, scope.cx)
+                || !scope
+                    .client
+                    .may_receive(&place.destination(), &name, scope.cx)
         };
         let is_temporary = destination.kind.is_temporary();
         let mut message = self.message(delivery, &record, destination, scope.cx.now)?;
         let routes = &scope.shared.networks.routes;
-        if is_topic && (is_excluded || routes.has_other_way(demand, conn.session, &message)) {
+        if is_topic && (is_excluded || routes.has_other_way(demand, scope.session, &message)) {
             self.settle(delivery, DeliveryOutcome::Accept, scope);
             return Ok(());
         }
@@ -284,12 +271,9 @@ impl Forwarder {
         }
         let (command, body_bytes) = (self.next_command(), super::body_bytes(&message));
         message.base = BaseCommand::request(command);
-        conn.keep_alive.count_output(scope.cx.now);
-        if let Err(error) = conn
-            .codec
-            .encoder
-            .encode_message(message, scope.cx.connections.out(conn.session))
-        {
+        scope.wire.keep_alive.count_output(scope.cx.now);
+        let out = scope.cx.connections.out(scope.session);
+        if let Err(error) = scope.wire.codec.encoder.encode_message(message, out) {
             note_refused(delivery, scope);
             self.settle(delivery, DeliveryOutcome::ReleaseUntouched, scope);
             return Err(format!("a message cannot be sent: {error}"));
@@ -297,28 +281,25 @@ impl Forwarder {
         key.into_iter()
             .for_each(|key| self.topic_messages.insert(key, command));
         let (bytes, sent) = (record.native.len(), scope.cx.now);
-        self.window.insert(
-            command,
-            Unconfirmed {
-                delivery: *delivery,
-                copies: Vec::new(),
-                is_temporary,
-                bytes,
-                body_bytes,
-                sent,
-            },
-        );
+        let unconfirmed = Unconfirmed {
+            delivery: *delivery,
+            copies: Vec::new(),
+            is_temporary,
+            bytes,
+            body_bytes,
+            sent,
+        };
+        self.window.insert(command, unconfirmed);
         self.window_bytes += bytes;
         if let Some(demand) = self.demands.of_consumer(delivery.consumer) {
             demand.counters.count(delivery);
             demand.unconfirmed += 1;
         }
-        conn.counters.deliveries.count(delivery);
-        scope.shared.counters.deliveries.count(delivery);
+        scope.count(|it| it.deliveries.count(delivery));
         // Repeated, because the server resumes a session whose output it has sent.
         if self.window_bytes > WINDOW_BYTES_MAX {
             self.is_paused = true;
-            scope.cx.commands.push(conn.session, SessionCommand::Pause);
+            scope.push(SessionCommand::Pause);
         }
         Ok(())
     }
@@ -327,13 +308,9 @@ impl Forwarder {
     fn check_virtual_topic(&mut self, queue: &str, topic: &str, scope: &mut OpenwireScope<'_, '_>) {
         if !self.has_warned_of_virtual_topic
             && scope.cx.topology.subscribes_by_name(queue)
-            && self
-                .demands
-                .topics
-                .covers(&DestinationName::new(DestinationKind::Topic, topic))
-            && self
-                .options
-                .permits(&DestinationName::new(DestinationKind::Topic, topic))
+            && let place = DestinationName::new(DestinationKind::Topic, topic)
+            && self.demands.topics.covers(&place)
+            && self.options.permits(&place)
         {
             self.has_warned_of_virtual_topic = true;
             let (peer, topic, queue) = (&self.peer_name, quoted(topic), quoted(queue));
@@ -358,17 +335,11 @@ impl Forwarder {
             readdress(&mut message, &destination);
             message
         } else {
-            let mut message = to_openwire::message(
-                &convert::portable(record),
-                &record.envelope,
-                delivery.message,
-            );
+            let portable = convert::portable(record);
+            let mut message = to_openwire::message(&portable, &record.envelope, delivery.message);
             // The numbers of records are unique only in one broker.
-            if let Some(producer) = message
-                .message_id
-                .as_mut()
-                .and_then(|id| id.producer_id.as_mut())
-            {
+            let id = message.message_id.as_mut();
+            if let Some(producer) = id.and_then(|id| id.producer_id.as_mut()) {
                 producer.connection_id =
                     format!("{}-{}", to_openwire::FOREIGN_PRODUCER, self.own).into();
             }
@@ -396,29 +367,10 @@ impl Forwarder {
         outcome: DeliveryOutcome,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        scope.cx.settle(
-            delivery.session,
-            delivery.queue,
-            Positions::One(delivery.position),
-            outcome,
-        );
-        self.restore_credit(delivery.session, delivery.consumer, scope);
-    }
-
-    fn restore_credit(
-        &self,
-        session: SessionId,
-        consumer: Attached,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
+        settle_delivery(delivery, outcome, scope);
+        let (consumer, credit) = (delivery.consumer, Credit::Add(1));
         if self.demands.source(consumer).is_some() {
-            scope.cx.commands.push(
-                session,
-                SessionCommand::Credit {
-                    consumer,
-                    credit: Credit::Add(1),
-                },
-            );
+            scope.push(SessionCommand::Credit { consumer, credit });
         }
     }
 
@@ -437,10 +389,7 @@ impl Forwarder {
         }
         self.window_bytes -= sent.bytes;
         if self.window_bytes <= WINDOW_BYTES_MAX / 2 && std::mem::take(&mut self.is_paused) {
-            scope
-                .cx
-                .commands
-                .push(sent.delivery.session, SessionCommand::Resume);
+            scope.push(SessionCommand::Resume);
         }
     }
 
@@ -449,19 +398,14 @@ impl Forwarder {
             return;
         };
         self.finish(&sent, &DeliveryOutcome::Accept, scope);
-        scope.shared.counters.deliveries.acknowledged += 1;
+        scope.totals().clients.deliveries.acknowledged += 1;
         if scope.cx.topology.queue_by_id(sent.delivery.queue).is_some() {
             let forwarded = Arc::make_mut(&mut scope.shared.networks.forwarded);
             *forwarded.entry(sent.delivery.queue).or_default() += 1;
         }
-        let (
-            networks,
-            Delivery {
-                session, message, ..
-            },
-        ) = (&mut scope.shared.networks, sent.delivery);
-        networks.count_forwarded(session, sent.body_bytes);
-        if let Some(link) = networks.link(session)
+        let (networks, message) = (&mut scope.shared.networks, sent.delivery.message);
+        networks.count_forwarded(scope.session, sent.body_bytes);
+        if let Some(link) = networks.link(scope.session)
             && link.refused.take_if(|it| *it == message).is_some()
         {
             link.status.refused_message = None;
@@ -497,7 +441,7 @@ impl Forwarder {
 
     /// The bridge ends. The peer may have its unconfirmed messages, so they are marked as redelivered, but only
     /// once: a failing bridge must not use up their delivery limit.
-    pub(super) fn release_window(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+    pub fn release_window(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         for sent in std::mem::take(&mut self.window).into_values() {
             for delivery in [sent.delivery].into_iter().chain(sent.copies) {
                 let outcome = match delivery.redelivered {

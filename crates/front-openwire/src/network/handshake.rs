@@ -7,10 +7,15 @@ use gateway::access::User;
 use openwire::{BrokerInfo, ExceptionClass, OpenwireCommand, Throwable};
 
 use super::forwarding::Forwarder;
+use super::local_demand::send_subscriptions;
 use super::options::BridgeOptions;
 use super::{NetworkPeer, quoted};
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::OpenwireConnection;
+use crate::connection::connect::replace;
+use crate::wire::ClientWire;
 use crate::wire::lifecycle::OpenwirePhase;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::token::OpenwireToken;
 
 /// Bytes of a peer's name and id.
 const NAME_MAX: usize = 255;
@@ -35,83 +40,17 @@ impl NetworkPeer {
 }
 
 impl OpenwireConnection {
-    pub fn is_dialled(&self) -> bool {
-        self.network.as_ref().is_some_and(|peer| peer.is_dialled)
-    }
-
-    /// A peer says that it is a broker. Its login follows.
-    pub fn accept_peer(&mut self, info: &BrokerInfo) -> Result<(), OpenwireError> {
-        if info.slave_broker {
-            return Err(OpenwireError::jms("Slave brokers are not supported"));
-        }
-        if self.network.is_some() || self.lifecycle.phase() != OpenwirePhase::Connecting {
-            return Err(OpenwireError::illegal_state(
-                "A bridge sends one BrokerInfo, before its ConnectionInfo",
-            ));
-        }
-        let mut peer = NetworkPeer {
-            is_duplex: info.duplex_connection,
-            properties: info.network_properties.clone(),
-            ..NetworkPeer::default()
-        };
-        peer.identify(info).map_err(OpenwireError::jms)?;
-        self.network = Some(Box::new(peer));
-        Ok(())
-    }
-
-    /// The peer's password is right: reads its properties, and closes an older connection of its bridge.
-    pub fn admit_peer(
-        &mut self,
-        user: &User,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<(), OpenwireError> {
-        let Some(peer) = &mut self.network else {
-            return Ok(());
-        };
-        let text = peer.properties.take().unwrap_or_default().to_string();
-        let (options, ignored) = BridgeOptions::from_properties(&text)
-            .map_err(|why| OpenwireError::new(ExceptionClass::Io, why))?;
-        if peer.is_duplex && !ignored.is_empty() {
-            let (name, ignored) = (&peer.name, ignored.join(", "));
-            scope.jms.log(format!(
-                "the duplex bridge of broker {name} asks for what has no effect here: {ignored}"
-            ));
-        }
-        peer.options = Arc::new(options);
-        let is_older = |session: &_| {
-            scope.others.get(*session).is_some_and(|other| {
-                other.client.is_user(&user.name)
-                    && other
-                        .network
-                        .as_ref()
-                        .is_some_and(|it| it.is_same_bridge(peer))
-            })
-        };
-        if let Some(old) = scope
-            .shared
-            .networks
-            .bridge_sessions()
-            .into_iter()
-            .find(is_older)
-        {
-            self.replace(old, scope);
-        }
-        Ok(())
-    }
-
     /// An accepted peer is registered.
     pub fn peer_registered(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(peer) = &self.network else { return };
-        let remote = self.client.peer().remote;
+        let Some(peer) = &scope.wire.network else {
+            return;
+        };
+        let remote = scope.client.peer().remote;
         let link = format!("from {} at {remote}", peer.name);
-        scope.shared.networks.accept(
-            self.session,
-            (&quoted(&peer.options.name), &link),
-            remote,
-            scope.cx,
-        );
+        let (networks, bridge) = (&mut scope.shared.networks, quoted(&peer.options.name));
+        networks.accept(scope.session, (&bridge, &link), remote, scope.cx);
         if peer.is_duplex {
-            scope.cx.connections.set_duplex(self.session);
+            scope.cx.connections.set_duplex(scope.session);
         }
         self.start_bridge(scope);
     }
@@ -122,7 +61,7 @@ impl OpenwireConnection {
         info: &BrokerInfo,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
-        let Some(peer) = &mut self.network else {
+        let Some(peer) = &mut scope.wire.network else {
             return Ok(());
         };
         peer.identify(info)
@@ -132,38 +71,37 @@ impl OpenwireConnection {
             return Err("the peer is this broker".into());
         }
         let sessions = scope.shared.networks.bridge_sessions().into_iter();
-        let mut others = sessions.filter_map(|it| scope.others.get(it)?.network.as_ref());
+        let mut others = sessions.filter_map(|it| scope.others.get(it)?.wire.network.as_ref());
         if others.any(|other| other.is_same_bridge(peer)) {
             return Err(format!(
                 "the connector has a bridge to broker {} already",
                 peer.name
             ));
         }
-        let url = ours.url_for(self.client.peer());
+        let url = ours.url_for(scope.client.peer());
         let greeting = BrokerInfo {
             network_connection: true,
             duplex_connection: peer.is_duplex,
             network_properties: Some(peer.options.to_properties().into()),
             ..BrokerInfo::of(&ours.broker_id, &ours.broker_name, &url)
         };
-        self.client.register_dialled(self.session, &peer.options);
-        self.codec.allow_frames_of(ours.frame_bytes_max);
-        let user = self.client.user();
-        scope
-            .cx
-            .connections
-            .set_client(self.session, &user, &peer.name);
+        scope.client.register_dialled(&peer.options);
+        scope.wire.codec.allow_frames_of(ours.frame_bytes_max);
+        let (user, connections) = (scope.client.user(), &mut scope.cx.connections);
+        connections.set_client(scope.session, &user, &peer.name);
         self.sessions.open_default();
-        self.lifecycle.enter(OpenwirePhase::Open);
-        self.send(&OpenwireCommand::BrokerInfo(greeting), scope);
+        scope.wire.lifecycle.enter(OpenwirePhase::Open);
+        scope.send(&OpenwireCommand::BrokerInfo(greeting));
         self.start_bridge(scope);
         Ok(())
     }
 
     fn start_bridge(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(peer) = &self.network else { return };
+        let Some(peer) = &scope.wire.network else {
+            return;
+        };
         let sessions = scope.shared.networks.bridge_sessions().into_iter();
-        let mut others = sessions.filter_map(|it| scope.others.get(it)?.network.as_ref());
+        let mut others = sessions.filter_map(|it| scope.others.get(it)?.wire.network.as_ref());
         if peer.name == scope.shared.settings.broker_name
             || others.any(|it| it.name == peer.name && it.id != peer.id)
         {
@@ -173,19 +111,25 @@ impl OpenwireConnection {
                 peer.name
             ));
         }
-        scope.shared.networks.started(self.session, scope.cx.now);
+        scope.shared.networks.started(scope.session, scope.cx.now);
         let lists_subscriptions =
             peer.options.sync_durable_subs && (peer.is_duplex || !peer.is_dialled);
         let receives = !peer.is_dialled || peer.is_duplex;
         if peer.is_dialled || peer.is_duplex {
-            self.forwarder = Some(Box::new(Forwarder::new(peer, scope)));
+            self.forwarder = Some(Box::new(Forwarder::new(
+                peer,
+                &scope.shared.settings,
+                scope.cx,
+            )));
             self.with_forwarder(scope, Forwarder::start);
         }
-        if receives {
-            self.read_logged_keys(scope);
+        if receives && let Some(peer) = &mut scope.wire.network {
+            scope.wire.waiting.add_barrier();
+            let (user, token) = (scope.client.user(), OpenwireToken::Continue.token(0));
+            peer.read_logged_keys(&user, scope.session, token, scope.cx);
         }
         if lists_subscriptions {
-            self.send_subscriptions(scope);
+            send_subscriptions(scope);
         }
     }
 
@@ -195,7 +139,7 @@ impl OpenwireConnection {
         command: &OpenwireCommand<'_>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
-        let Some(peer) = &mut self.network else {
+        let Some(peer) = &mut scope.wire.network else {
             return false;
         };
         if matches!(command, OpenwireCommand::ConnectionInfo(_))
@@ -214,18 +158,14 @@ impl OpenwireConnection {
             | OpenwireCommand::ConnectionControl(_) => return false,
             OpenwireCommand::BrokerInfo(info) if !is_started => {
                 if let Err(reason) = self.greet_peer(info, scope) {
-                    self.end_bridge(&reason, scope);
+                    scope.abort(&reason);
                 }
             }
             OpenwireCommand::BrokerInfo(_) => {}
-            OpenwireCommand::ShutdownInfo(_) => {
-                self.end_bridge("the peer has shut the bridge down", scope)
-            }
+            OpenwireCommand::ShutdownInfo(_) => scope.abort("the peer has shut the bridge down"),
             OpenwireCommand::ConnectionError(error) => {
-                self.end_bridge(
-                    &format!("the peer reports {}", describe(error.exception.as_deref())),
-                    scope,
-                );
+                let why = describe(error.exception.as_deref());
+                scope.abort(&format!("the peer reports {why}"));
             }
             OpenwireCommand::Response(response) => self.with_forwarder(scope, |it, _, scope| {
                 it.confirmed(response.correlation_id, scope);
@@ -233,45 +173,93 @@ impl OpenwireConnection {
             }),
             OpenwireCommand::ExceptionResponse(response) => {
                 self.with_forwarder(scope, |it, _, scope| {
-                    it.refused(
-                        response.correlation_id,
-                        response.exception.as_deref(),
-                        scope,
-                    )
+                    let exception = response.exception.as_deref();
+                    it.refused(response.correlation_id, exception, scope)
                 })
             }
             OpenwireCommand::MessageDispatch(dispatch) => {
                 if let Some(advisory) = &dispatch.message {
-                    self.with_forwarder(scope, |it, conn, scope| it.advised(advisory, conn, scope));
+                    self.with_forwarder(scope, |it, consumers, scope| {
+                        it.advised(advisory, consumers, scope)
+                    });
                 }
             }
             OpenwireCommand::Message(message) if is_duplex && Forwarder::is_advisory(message) => {
-                self.with_forwarder(scope, |it, conn, scope| it.advised(message, conn, scope));
+                self.with_forwarder(scope, |it, consumers, scope| {
+                    it.advised(message, consumers, scope)
+                });
             }
             OpenwireCommand::BrokerSubscriptionInfo(list) => {
-                self.with_forwarder(scope, |it, conn, scope| it.synchronize(list, conn, scope));
+                self.with_forwarder(scope, |it, consumers, scope| {
+                    it.synchronize(list, consumers, scope)
+                });
             }
             // The connector's lists take the place of a login.
             OpenwireCommand::ConnectionInfo(info) if is_duplex && is_started => {
-                self.respond(info.base, scope)
+                scope.respond(info.base)
             }
             _ if is_duplex && is_started => return false,
-            other => self.end_bridge(
-                &format!(
-                    "the peer has sent a command of type {} out of turn",
-                    other.type_code()
-                ),
-                scope,
-            ),
+            other => scope.abort(&format!(
+                "the peer has sent a command of type {} out of turn",
+                other.type_code()
+            )),
         }
         true
     }
 }
 
 pub(super) fn describe(exception: Option<&Throwable>) -> String {
-    let parts = exception
-        .into_iter()
-        .flat_map(|it| [&it.class, &it.message])
-        .flatten();
+    let parts = exception.into_iter();
+    let parts = parts.flat_map(|it| it.class.iter().chain(&it.message));
     quoted(&Vec::from_iter(parts.map(|text| text.to_str())).join(": "))
+}
+
+/// A peer says that it is a broker. Its login follows.
+pub(crate) fn accept_peer(info: &BrokerInfo, wire: &mut ClientWire) -> Result<(), OpenwireError> {
+    if info.slave_broker {
+        return Err(OpenwireError::jms("Slave brokers are not supported"));
+    }
+    if wire.network.is_some() || wire.lifecycle.phase() != OpenwirePhase::Connecting {
+        return Err(OpenwireError::illegal_state(
+            "A bridge sends one BrokerInfo, before its ConnectionInfo",
+        ));
+    }
+    let mut peer = NetworkPeer {
+        is_duplex: info.duplex_connection,
+        properties: info.network_properties.clone(),
+        ..NetworkPeer::default()
+    };
+    peer.identify(info).map_err(OpenwireError::jms)?;
+    wire.network = Some(Box::new(peer));
+    Ok(())
+}
+
+/// The peer's password is right: reads its properties, and closes an older connection of its bridge.
+pub(crate) fn admit_peer(
+    user: &User,
+    scope: &mut OpenwireScope<'_, '_>,
+) -> Result<(), OpenwireError> {
+    let Some(peer) = &mut scope.wire.network else {
+        return Ok(());
+    };
+    let text = peer.properties.take().unwrap_or_default().to_string();
+    let (options, ignored) = BridgeOptions::from_properties(&text)
+        .map_err(|why| OpenwireError::new(ExceptionClass::Io, why))?;
+    if peer.is_duplex && !ignored.is_empty() {
+        let (name, ignored) = (&peer.name, ignored.join(", "));
+        scope.jms.log(format!(
+            "the duplex bridge of broker {name} asks for what has no effect here: {ignored}"
+        ));
+    }
+    peer.options = Arc::new(options);
+    let is_older = |session: &_| {
+        let other = scope.others.get(*session);
+        let other = other.filter(|it| it.client.is_user(&user.name));
+        (other.and_then(|it| it.wire.network.as_ref())).is_some_and(|it| it.is_same_bridge(peer))
+    };
+    let mut sessions = scope.shared.networks.bridge_sessions().into_iter();
+    if let Some(old) = sessions.find(is_older) {
+        replace(old, scope);
+    }
+    Ok(())
 }

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use broker::id::{MessageRef, Millis, NamespaceId, QueueId, SessionId};
+use broker::id::{MessageRef, Millis, QueueId, SessionId};
+use declarations::activemq::destination::DestinationName;
 use gateway::bridges::{
     BridgeUri, LinkId, LinkKind, LinkOrder, LinkState, LinkStatus, OrderOutcome, is_network_paused,
 };
 use gateway::dial::{Backoff, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{CloseMode, Context, Protocol};
+use openwire::ConsumerInfo;
 
 use super::NetworkPeer;
 use super::local_demand::LocalDemand;
@@ -74,12 +76,21 @@ impl NetworkLink {
     fn enter(&mut self, state: LinkState, now: Millis) {
         (self.status.state, self.status.since) = (state, now);
     }
+
+    /// Closes the connection, if there is one.
+    fn close(&mut self, why: &str, cx: &mut Context<'_>) {
+        if let Some(session) = self.session {
+            self.failure.get_or_insert_with(|| why.into());
+            cx.connections.set_end_reason(session, why);
+            cx.connections.close(session, CloseMode::Now);
+        }
+    }
 }
 
-fn link_id(bridge: &str, link: &str, namespace: NamespaceId) -> LinkId {
+fn link_id(bridge: &str, link: &str, cx: &Context<'_>) -> LinkId {
     LinkId {
         kind: LinkKind::Network,
-        namespace,
+        namespace: cx.names.namespace(),
         bridge: bridge.into(),
         link: link.into(),
     }
@@ -136,10 +147,8 @@ impl Networks {
                 };
                 let is_gone = *id.bridge == connector.options.name
                     && link.dialling.as_ref().is_some_and(is_gone);
-                if let Some(session) = link.session.filter(|_| is_gone) {
-                    cx.connections
-                        .set_end_reason(session, "the peer no longer announces itself");
-                    cx.connections.close(session, CloseMode::Now);
+                if is_gone {
+                    link.close("the peer no longer announces itself", cx);
                 }
                 !is_gone
             });
@@ -157,11 +166,7 @@ impl Networks {
 
     fn add_link(&mut self, connector: &NetworkConnector, endpoints: &[Endpoint], cx: &Context<'_>) {
         let names = Vec::from_iter(endpoints.iter().map(ToString::to_string));
-        let id = link_id(
-            &connector.options.name,
-            &names.join(","),
-            cx.names.namespace(),
-        );
+        let id = link_id(&connector.options.name, &names.join(","), cx);
         let dialling = Dialling {
             options: Arc::clone(&connector.options),
             endpoints: endpoints.to_vec(),
@@ -196,16 +201,8 @@ impl Networks {
             let was_paused = link.status.state == LinkState::Paused;
             let is_due = dialling.due.take_if(|at| *at <= cx.now).is_some();
             match link.session {
-                Some(session) if is_paused || is_due => {
-                    let why = if is_paused {
-                        "the connector is paused"
-                    } else {
-                        "the peer has not answered in time"
-                    };
-                    link.failure.get_or_insert_with(|| why.into());
-                    cx.connections.set_end_reason(session, why);
-                    cx.connections.close(session, CloseMode::Now);
-                }
+                Some(_) if is_paused => link.close("the connector is paused", cx),
+                Some(_) if is_due => link.close("the peer has not answered in time", cx),
                 None if is_paused && !was_paused => {
                     dialling.due = None;
                     (link.status.reason, link.status.next_attempt) = (None, None);
@@ -227,11 +224,8 @@ impl Networks {
                 Some(_) | None => {}
             }
         }
-        self.next_due = self
-            .links
-            .values()
-            .filter_map(|link| link.dialling.as_ref()?.due)
-            .min();
+        let links = self.links.values();
+        self.next_due = links.filter_map(|link| link.dialling.as_ref()?.due).min();
     }
 
     pub(super) fn link(&mut self, session: SessionId) -> Option<&mut NetworkLink> {
@@ -239,8 +233,8 @@ impl Networks {
         (link.session == Some(session)).then_some(link)
     }
 
-    /// In either direction.
-    pub(super) fn count_forwarded(&mut self, session: SessionId, body_bytes: usize) {
+    /// Counts a message in either direction.
+    pub fn count_forwarded(&mut self, session: SessionId, body_bytes: usize) {
         if let Some(link) = self.link(session) {
             link.status.counters.forwarded += 1;
             link.status.counters.forwarded_bytes += body_bytes as u64;
@@ -279,7 +273,7 @@ impl Networks {
         peer: SocketAddr,
         cx: &Context<'_>,
     ) {
-        let id = link_id(bridge, name, cx.names.namespace());
+        let id = link_id(bridge, name, cx);
         let mut link = NetworkLink::new(id.clone(), None, cx.now);
         std::mem::swap(&mut link.status.source, &mut link.status.target);
         link.status.source.uri = BridgeUri::parse(&format!("tcp://{peer}")).ok();
@@ -311,19 +305,16 @@ impl Networks {
     /// A connection or an attempt has ended. Returns a line for the log if the reason is new.
     pub fn ended(&mut self, session: SessionId, cx: &mut Context<'_>) -> Option<String> {
         let id = self.sessions.remove(&session)?;
-        let link = self
-            .links
-            .get_mut(&id)
-            .filter(|link| link.session == Some(session))?;
+        let link = self.links.get_mut(&id);
+        let link = link.filter(|link| link.session == Some(session))?;
         let Some(dialling) = &mut link.dialling else {
             self.links.remove(&id);
             return None;
         };
         let was_running = link.status.state == LinkState::Running;
-        dialling.current = if was_running {
-            0
-        } else {
-            (dialling.current + 1) % dialling.endpoints.len()
+        dialling.current = match was_running {
+            true => 0,
+            false => (dialling.current + 1) % dialling.endpoints.len(),
         };
         let due = match std::mem::take(&mut dialling.is_restarting) || dialling.current > 0 {
             true => cx.now,
@@ -333,10 +324,8 @@ impl Networks {
         link.status.counters.reconnects += 1;
         link.enter(LinkState::Retrying, cx.now);
         self.must_check = true;
-        let reason = link
-            .failure
-            .take()
-            .unwrap_or_else(|| "the connection has ended".into());
+        let reason = link.failure.take();
+        let reason = reason.unwrap_or_else(|| "the connection has ended".into());
         let is_new = link.status.reason.replace(reason.clone()).as_ref() != Some(&reason);
         is_new.then(|| format!("network connector {} to {}: {reason}", id.bridge, id.link))
     }
@@ -349,10 +338,7 @@ impl Networks {
                 self.received.remove(&oldest);
             }
         }
-        let (used, keys) = self
-            .received
-            .entry(Arc::clone(peer))
-            .or_insert_with(|| (now, RecentKeys::default()));
+        let (used, keys) = self.received.entry(Arc::clone(peer)).or_default();
         *used = now;
         keys
     }
@@ -371,13 +357,13 @@ impl Networks {
             dialling.is_restarting = link.session.is_some();
             dialling.due = link.session.is_none().then_some(cx.now);
         }
-        if let Some(session) = link.session {
-            let why = "an operator has restarted the bridge";
-            link.failure.get_or_insert_with(|| why.into());
-            cx.connections.set_end_reason(session, why);
-            cx.connections.close(session, CloseMode::Now);
-        }
+        link.close("an operator has restarted the bridge", cx);
         self.must_check = true;
         OrderOutcome::Done
+    }
+
+    /// The advised consumers of other protocols, by their destinations.
+    pub fn local_demand(&self) -> impl Iterator<Item = (DestinationName, &ConsumerInfo)> {
+        (self.local.advised.iter()).map(|(place, info)| (place.clone(), info))
     }
 }

@@ -14,9 +14,12 @@ use openwire::{
     BrokerId, BrokerSubscriptionInfo, ConsumerId, ConsumerInfo, DestinationKind, OpenwireCommand,
 };
 
+use super::links::Networks;
 use super::returning::BridgedQueue;
 use crate::advisory::{OpenwireAdvisory, announced};
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::connections::{CoordinatorScope, ServedConnection};
+use crate::coordinator::DispatchSequence;
+use crate::wire::scope::OpenwireScope;
 
 /// The pause between two sweeps. It grows by a millisecond for every [`OBJECTS_PER_MS`] queues and consumers.
 const SWEEP_MS: u64 = 250;
@@ -52,12 +55,8 @@ fn topic_of(key: &str) -> DestinationName {
 /// queues have their own demand.
 fn read_bindings(cx: &Context<'_>) -> (Subscriptions, BTreeSet<DestinationName>) {
     let (mut subscriptions, mut topics) = (Subscriptions::new(), BTreeSet::new());
-    for binding in cx
-        .names
-        .address(TOPICS)
-        .into_iter()
-        .flat_map(|it| cx.topology.bindings_from(it))
-    {
+    let address = cx.names.address(TOPICS).into_iter();
+    for binding in address.flat_map(|it| cx.topology.bindings_from(it)) {
         let name = match binding.spec.target {
             BindingTarget::Queue(queue) => cx
                 .topology
@@ -85,26 +84,20 @@ fn read_bindings(cx: &Context<'_>) -> (Subscriptions, BTreeSet<DestinationName>)
     (subscriptions, topics)
 }
 
-fn consumer_id(scope: &mut OpenwireScope<'_, '_>) -> ConsumerId {
+fn consumer_id(broker_id: &str, sequence: &mut DispatchSequence) -> ConsumerId {
     ConsumerId {
-        connection_id: format!("{}:0", scope.shared.settings.broker_id).into(),
+        connection_id: format!("{broker_id}:0").into(),
         session_id: 1,
-        value: scope.shared.sequence.next(),
+        value: sequence.next(),
     }
 }
 
-impl OpenwireScope<'_, '_> {
+impl CoordinatorScope<'_, '_> {
     /// Must be called with each tick.
     pub fn sweep_networks(&mut self) {
         let now = self.cx.now;
-        if self
-            .shared
-            .networks
-            .local
-            .next_sweep
-            .take_if(|at| *at <= now)
-            .is_none()
-        {
+        let next_sweep = &mut self.shared.networks.local.next_sweep;
+        if next_sweep.take_if(|at| *at <= now).is_none() {
             return;
         }
         if !self.shared.networks.has_bridges() {
@@ -115,13 +108,10 @@ impl OpenwireScope<'_, '_> {
         self.follow_bindings();
         let (mut bridged, mut served) = (BTreeMap::new(), BTreeMap::<QueueId, u32>::new());
         let mut objects = self.cx.topology.queue_count();
-        for connection in self.others.iter() {
+        for ServedConnection { connection, .. } in self.others.iter() {
             objects += 1 + connection.consumers.len();
-            for (queue, hops) in connection
-                .forwarder
-                .iter()
-                .flat_map(|it| it.demands.consumed_queues())
-            {
+            let forwarder = connection.forwarder.iter();
+            for (queue, hops) in forwarder.flat_map(|it| it.demands.consumed_queues()) {
                 let all = bridged.entry(queue).or_insert(BridgedQueue {
                     consumers: 0,
                     hops_min: hops,
@@ -130,11 +120,8 @@ impl OpenwireScope<'_, '_> {
                 all.hops_min = all.hops_min.min(hops);
                 *served.entry(queue).or_default() += 1;
             }
-            for part in connection
-                .consumers
-                .iter()
-                .flat_map(|it| it.attachments.iter())
-            {
+            let consumers = connection.consumers.iter();
+            for part in consumers.flat_map(|it| it.attachments.iter()) {
                 *served.entry(part.queue).or_default() += 1;
             }
         }
@@ -152,7 +139,7 @@ impl OpenwireScope<'_, '_> {
         for session in self.shared.networks.bridge_sessions() {
             self.with_other(session, |connection, scope| {
                 if let Some(forwarder) = &mut connection.forwarder {
-                    forwarder.sweep(&bridged, (session, connection.client.rights()), scope);
+                    forwarder.sweep(&bridged, scope);
                 }
             });
         }
@@ -172,7 +159,7 @@ impl OpenwireScope<'_, '_> {
         for ((client, name), topics) in ended {
             // A bridge advises its subscription before the binding is logged.
             let is_wanted = (self.others.iter())
-                .flat_map(|it| &it.forwarder)
+                .flat_map(|it| &it.connection.forwarder)
                 .any(|it| it.wants_subscription(&client, &name));
             if is_wanted {
                 let local = &mut self.shared.networks.local;
@@ -189,7 +176,10 @@ impl OpenwireScope<'_, '_> {
         for place in wanted {
             let info = gone.remove(&place).unwrap_or_else(|| {
                 let info = ConsumerInfo {
-                    consumer_id: Some(consumer_id(self)),
+                    consumer_id: Some(consumer_id(
+                        &self.shared.settings.broker_id,
+                        &mut self.shared.sequence,
+                    )),
                     destination: Some(place.destination()),
                     ..ConsumerInfo::default()
                 };
@@ -210,86 +200,75 @@ impl OpenwireScope<'_, '_> {
     pub fn bridges_follow(&mut self, queue: QueueId, name: &std::sync::Arc<str>) {
         for session in self.shared.networks.bridge_sessions() {
             self.with_other(session, |connection, scope| {
-                connection
-                    .with_forwarder(scope, |it, conn, scope| it.follow(queue, name, conn, scope));
+                connection.with_forwarder(scope, |it, _, scope| it.follow(queue, name, scope));
             });
         }
     }
 }
 
-impl OpenwireConnection {
+/// Lists the durable subscriptions for `syncDurableSubs`. Those that collect for the peer itself are left out.
+pub(super) fn send_subscriptions(scope: &mut OpenwireScope<'_, '_>) {
+    let (Some(peer), SUBSCRIPTIONS_VERSION..) = (&scope.wire.network, scope.wire.codec.version)
+    else {
+        return;
+    };
+    let own = format!(
+        "_{}_inbound_{}",
+        peer.name, scope.shared.settings.broker_name
+    );
+    let (broker_id, mut infos) = (&scope.shared.settings.broker_id, Vec::new());
+    let (mut subscriptions, _) = read_bindings(scope.cx);
+    subscriptions.retain(|(client, _), _| !client.ends_with(&own));
+    for ((client, name), topics) in subscriptions {
+        // The subscription of another bridge is one hop away. Only that broker's name is known.
+        let path = name.starts_with("NC-DS_").then(|| {
+            vec![BrokerId {
+                value: client.as_str().into(),
+            }]
+        });
+        let rights = scope.client.rights();
+        let is_shown = |it: &&DestinationName| {
+            peer.options.permits(it) && rights.may_learn_demand(&it.object(), scope.cx)
+        };
+        for topic in Vec::from_iter(topics.iter().filter(is_shown)) {
+            infos.push(ConsumerInfo {
+                consumer_id: Some(consumer_id(broker_id, &mut scope.shared.sequence)),
+                destination: Some(topic.destination()),
+                client_id: Some(client.as_str().into()),
+                subscription_name: Some(name.as_str().into()),
+                broker_path: path.clone(),
+                ..ConsumerInfo::default()
+            });
+        }
+    }
+    let ours = &scope.shared.settings;
+    let list = BrokerSubscriptionInfo {
+        broker_id: Some(BrokerId {
+            value: ours.broker_id.as_str().into(),
+        }),
+        broker_name: Some(ours.broker_name.as_str().into()),
+        subscription_infos: Some(infos),
+        ..BrokerSubscriptionInfo::default()
+    };
+    scope.send(&OpenwireCommand::BrokerSubscriptionInfo(list));
+}
+
+impl Networks {
     /// A durable subscriber is about to be advised. If it has changed its topic, the old subscription has ended.
-    pub fn note_subscription(&mut self, info: &ConsumerInfo, scope: &mut OpenwireScope<'_, '_>) {
-        let (Some(client), Some(name), true) = (
-            &info.client_id,
-            &info.subscription_name,
-            scope.shared.networks.has_bridges(),
-        ) else {
-            return;
+    /// Returns the advisories for that.
+    pub fn note_subscription(&mut self, info: &ConsumerInfo) -> Vec<OpenwireAdvisory> {
+        let (Some(client), Some(name), true) =
+            (&info.client_id, &info.subscription_name, self.has_bridges())
+        else {
+            return Vec::new();
         };
         let key = (client.to_string(), name.to_string());
         let topics = announced(info.destination.as_ref()).into_iter();
         let topics = BTreeSet::from_iter(topics.map(|it| topic_of(&pattern(&it.name))));
-        let before = scope
-            .shared
-            .networks
-            .local
-            .subscriptions
-            .insert(key.clone(), topics.clone());
+        let before = self.local.subscriptions.insert(key.clone(), topics.clone());
         let ended = before.iter().filter(|it| **it != topics).flatten();
-        let removal = |topic| OpenwireAdvisory::of_removed_subscription(topic, &key.0, &key.1);
-        self.advise(ended.map(removal), scope);
-    }
-
-    /// Lists the durable subscriptions for `syncDurableSubs`. Those that collect for the peer itself are left out.
-    pub(super) fn send_subscriptions(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(peer) = self
-            .network
-            .as_ref()
-            .filter(|_| self.codec.version >= SUBSCRIPTIONS_VERSION)
-        else {
-            return;
-        };
-        let own = format!(
-            "_{}_inbound_{}",
-            peer.name, scope.shared.settings.broker_name
-        );
-        let mut infos = Vec::new();
-        for ((client, name), topics) in read_bindings(scope.cx)
-            .0
-            .into_iter()
-            .filter(|((client, _), _)| !client.ends_with(&own))
-        {
-            // The subscription of another bridge is one hop away. Only that broker's name is known.
-            let path = name.starts_with("NC-DS_").then(|| {
-                vec![BrokerId {
-                    value: client.as_str().into(),
-                }]
-            });
-            let rights = self.client.rights();
-            let is_shown = |it: &&DestinationName| {
-                peer.options.permits(it) && rights.may_learn_demand(&it.object(), scope.cx)
-            };
-            for topic in Vec::from_iter(topics.iter().filter(is_shown)) {
-                infos.push(ConsumerInfo {
-                    consumer_id: Some(consumer_id(scope)),
-                    destination: Some(topic.destination()),
-                    client_id: Some(client.as_str().into()),
-                    subscription_name: Some(name.as_str().into()),
-                    broker_path: path.clone(),
-                    ..ConsumerInfo::default()
-                });
-            }
-        }
-        let ours = &scope.shared.settings;
-        let list = BrokerSubscriptionInfo {
-            broker_id: Some(BrokerId {
-                value: ours.broker_id.as_str().into(),
-            }),
-            broker_name: Some(ours.broker_name.as_str().into()),
-            subscription_infos: Some(infos),
-            ..BrokerSubscriptionInfo::default()
-        };
-        self.send(&OpenwireCommand::BrokerSubscriptionInfo(list), scope);
+        Vec::from_iter(
+            ended.map(|it| OpenwireAdvisory::of_removed_subscription(it, &key.0, &key.1)),
+        )
     }
 }

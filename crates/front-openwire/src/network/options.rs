@@ -45,7 +45,7 @@ const IRRELEVANT: &[&str] = &[
     "useBrokerNamesAsIdSeed",
 ];
 
-/// So many properties without an effect are named.
+/// The most properties without an effect that a log line names.
 const IGNORED_MAX: usize = 16;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::{Command as Ask, DeleteCondition};
+use broker::command_batch::DeleteCondition;
 use broker::topology::{TopologyChange, UnusedCondition};
 use declarations::activemq::destination::{ADVISORY, single};
 use declarations::activemq::names::{SubscriptionQueue, subscription_queue};
@@ -16,7 +16,9 @@ use super::demand::{DemandHolder, DemandKey};
 use super::forwarding::Forwarder;
 use super::options::lists;
 use crate::advisory::announced;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumers::OpenwireConsumers;
+use crate::destination::manage::{add_temporary, remove_temporary};
+use crate::wire::scope::{OpenwireScope, deletion};
 use crate::wire::token::OpenwireToken;
 
 /// Brokers in the path of a consumer, whatever `consumerTTL` says.
@@ -34,43 +36,42 @@ impl Forwarder {
     pub(super) fn advised(
         &mut self,
         advisory: &Message<'_>,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
-        self.acknowledge(advisory, conn, scope);
+        self.acknowledge(advisory, scope);
         let Some(AnyStructure::Command(subject)) = advisory.data_structure.as_deref() else {
             return Ok(());
         };
         match subject {
             _ if self.options.static_bridge => {}
-            OpenwireCommand::ConsumerInfo(info) => return self.consumer_added(info, conn, scope),
+            OpenwireCommand::ConsumerInfo(info) => {
+                return self.consumer_added(info, consumers, scope);
+            }
             OpenwireCommand::RemoveInfo(info) => {
                 if let Some(OpenwireIdentity::Consumer(id)) = &info.object_id {
                     self.relayed.consumer_removed(id);
-                    self.remove_holder(&DemandHolder::Consumer(id.clone()), conn, scope);
+                    self.remove_holder(&DemandHolder::Consumer(id.clone()), consumers, scope);
                 }
             }
             OpenwireCommand::RemoveSubscriptionInfo(info) => {
                 let [client, name] = [&info.client_id, &info.subscription_name]
                     .map(|it| it.clone().unwrap_or_default());
                 if let Some(holder) = self.relayed.subscription_removed(&name) {
-                    self.remove_holder(&holder, conn, scope);
+                    self.remove_holder(&holder, consumers, scope);
                 }
-                self.remove_holder(&DemandHolder::Subscription(client, name), conn, scope);
+                self.remove_holder(&DemandHolder::Subscription(client, name), consumers, scope);
             }
-            OpenwireCommand::DestinationInfo(info) => self.temporary_changed(info, conn, scope),
+            OpenwireCommand::DestinationInfo(info) => {
+                self.temporary_changed(info, consumers, scope)
+            }
             _ => {}
         }
         Ok(())
     }
 
     /// ActiveMQ sends no more advisories than the prefetch allows.
-    fn acknowledge(
-        &mut self,
-        advisory: &Message<'_>,
-        conn: &mut OpenwireConnection,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    fn acknowledge(&mut self, advisory: &Message<'_>, scope: &mut OpenwireScope<'_, '_>) {
         self.unacknowledged_advisories += 1;
         let percent = self.options.advisory_ack_percentage.clamp(1, 100);
         if self.unacknowledged_advisories * 100 >= self.advisory_prefetch() * percent {
@@ -82,7 +83,7 @@ impl Forwarder {
                 message_count: std::mem::take(&mut self.unacknowledged_advisories),
                 ..MessageAck::default()
             };
-            self.notify(OpenwireCommand::MessageAck(ack), conn, scope);
+            self.notify(OpenwireCommand::MessageAck(ack), scope);
         }
     }
 
@@ -98,7 +99,7 @@ impl Forwarder {
     fn consumer_added(
         &mut self,
         info: &ConsumerInfo,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let (Some(path), Some(id), false) = (
@@ -129,7 +130,7 @@ impl Forwarder {
                 broker_path: Some(path.clone()),
                 ..info.clone()
             };
-            self.add_demand(key, Some(holder), origin, conn, scope)?;
+            self.add_demand(key, Some(holder), origin, consumers, scope)?;
         }
         Ok(())
     }
@@ -137,23 +138,16 @@ impl Forwarder {
     /// Static destinations, and the durable subscriptions of earlier connections.
     pub(super) fn add_standing_demand(
         &mut self,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
-        let listed = self
-            .options
-            .statically_included
-            .iter()
-            .flat_map(|it| announced(Some(it)));
+        let listed = self.options.statically_included.iter();
+        let listed = listed.flat_map(|it| announced(Some(it)));
         let mut keys = Vec::from_iter(listed.map(DemandKey::Static));
         if !self.options.dynamic_only {
             let prefix = subscription_queue(&self.client_id, &self.subscription_name(""));
-            for queue in scope
-                .cx
-                .names
-                .queues()
-                .filter(|it| it.spec.name.starts_with(&prefix))
-            {
+            let queues = scope.cx.names.queues();
+            for queue in queues.filter(|it| it.spec.name.starts_with(&prefix)) {
                 if let Some(SubscriptionQueue::Durable { name, .. }) =
                     SubscriptionQueue::of(&queue.spec.name)
                 {
@@ -166,7 +160,7 @@ impl Forwarder {
                 broker_path: Some(vec![self.peer.clone()]),
                 ..ConsumerInfo::default()
             };
-            self.add_demand(key, None, origin, conn, scope)?;
+            self.add_demand(key, None, origin, consumers, scope)?;
         }
         Ok(())
     }
@@ -175,25 +169,21 @@ impl Forwarder {
     pub(super) fn synchronize(
         &mut self,
         list: &BrokerSubscriptionInfo,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         if !self.options.sync_durable_subs || self.options.dynamic_only {
             return Ok(());
         }
-        for info in list
-            .subscription_infos
-            .iter()
-            .flatten()
-            .filter(|it| it.subscription_name.is_some())
-        {
-            self.consumer_added(info, conn, scope)?;
+        let infos = list.subscription_infos.iter().flatten();
+        for info in infos.filter(|it| it.subscription_name.is_some()) {
+            self.consumer_added(info, consumers, scope)?;
         }
         // ActiveMQ lists only the topics of the dynamic list.
         let is_complete = self.peer.value.as_bytes().starts_with(b"ID:troika-");
         for key in self.demands.unheld_subscriptions() {
             if is_complete || lists(&self.options.dynamically_included, key.place()) {
-                self.remove_demand(&key, conn, scope);
+                self.remove_demand(&key, consumers, scope);
             }
         }
         Ok(())
@@ -203,7 +193,7 @@ impl Forwarder {
     fn temporary_changed(
         &mut self,
         info: &DestinationInfo,
-        conn: &mut OpenwireConnection,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let place = info.destination.as_ref().and_then(|it| single(it).ok());
@@ -215,48 +205,35 @@ impl Forwarder {
             broker_path: Some(path),
             ..info.clone()
         };
-        let (session, nothing) = (conn.session, OpenwireToken::Nothing.token(0));
+        let (session, nothing) = (scope.session, OpenwireToken::Nothing.token(0));
         if info.operation_type == DestinationInfo::ADD {
-            let (temporaries, user) = (&mut scope.jms.temporaries, conn.client.user());
+            let (temporaries, user) = (&scope.jms.temporaries, scope.client.user());
             if !scope.cx.topology.subscribes_by_name(&place.name)
+                && !scope
+                    .shared
+                    .temporary_infos
+                    .contains_key(&(session, place.clone()))
                 && let Ok(Some(creation)) = temporaries.prepare(session, &user, &place, scope.cx)
                 && let create = scope.cx.change(creation)(OpenwireToken::Continue.token(0))
-                && let Ok(command) = conn.client.rights().permit(create, scope.cx)
+                && let Ok(command) = scope.client.rights().permit(create, scope.cx)
             {
-                let infos = &mut scope.shared.temporary_infos;
-                infos.insert((session, place.clone()), info.clone());
-                if !temporaries.add(session, user, place) {
-                    return;
-                }
-                conn.waiting.add_barrier();
-                scope.cx.commands.push(session, command);
-                conn.advise_temporary(&info, scope);
+                scope.wire.waiting.add_barrier();
+                scope.push(command);
+                add_temporary(place, &info, consumers, scope);
             }
-        } else if scope.jms.temporaries.remove(session, &place) {
-            scope
-                .shared
-                .temporary_infos
-                .remove(&(session, place.clone()));
-            if temporary_owner(&place, scope.cx) == Some(Some(session)) {
-                let (name, namespace) = (Arc::clone(&place.name), scope.cx.names.namespace());
-                let command = match place.kind.is_topic() {
-                    true => scope.cx.change(TopologyChange::DeleteAddress {
-                        name,
-                        condition: UnusedCondition::NotRequired,
-                    })(nothing),
-                    false => Ask::DeleteQueue {
-                        token: nothing,
-                        namespace,
-                        name,
-                        condition: DeleteCondition::default(),
-                    },
-                };
-                // Otherwise it ends with the connection.
-                if let Ok(command) = conn.client.rights().permit(command, scope.cx) {
-                    scope.cx.commands.push(session, command);
-                }
-            }
-            conn.advise_temporary(&info, scope);
+        } else if remove_temporary(&place, &info, consumers, scope)
+            && temporary_owner(&place, scope.cx) == Some(Some(session))
+        {
+            let name = Arc::clone(&place.name);
+            let command = match place.kind.is_topic() {
+                true => scope.cx.change(TopologyChange::DeleteAddress {
+                    name,
+                    condition: UnusedCondition::NotRequired,
+                })(nothing),
+                false => deletion(name, DeleteCondition::default(), scope.cx)(nothing),
+            };
+            // Otherwise it ends with the connection.
+            let _ = scope.ask(command);
         }
     }
 }

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use broker::filter::{HeaderMatch, HeaderRule, Predicate};
 use broker::id::{Durability, SessionId};
 use broker::topology::{BindingTarget, BindingTargetName, QueueSpec, TopologyChange};
-use declarations::activemq::destination::pattern;
-use declarations::activemq::names::{LISTENER, TOPICS, subscription_queue};
+use declarations::activemq::names::{LISTENER, subscription_queue};
+use declarations::activemq::takeover::binding_arguments;
 use formats::openwire::view::{HOPS, PASSED};
+use jms::TopicSubscription;
 
 use super::demand::Demand;
 use super::forwarding::Forwarder;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::wire::scope::OpenwireScope;
 
 fn has(property: String) -> Predicate {
     Predicate::Headers {
@@ -40,15 +41,10 @@ impl Forwarder {
         &self,
         number: u64,
         demand: &Demand,
-        conn: &OpenwireConnection,
         scope: &OpenwireScope<'_, '_>,
     ) -> Vec<TopologyChange> {
         let (place, policies) = (demand.key.place(), &scope.jms.settings.policies);
-        let declared_by = conn
-            .client
-            .user_name()
-            .filter(|_| !conn.is_dialled())
-            .cloned();
+        let declared_by = (!scope.wire.is_dialled()).then(|| scope.client.user());
         if !place.kind.is_topic() {
             let name = place
                 .missing_queue(scope.cx.names)
@@ -57,50 +53,30 @@ impl Forwarder {
                 declared_by,
                 ..policies.implicit_queue(&name)
             };
-            return name
-                .map(spec)
-                .map(TopologyChange::DeclareQueue)
-                .into_iter()
-                .collect();
+            return Vec::from_iter(name.map(spec).map(TopologyChange::DeclareQueue));
         }
-        let name: Arc<str> = self.subscription(number, demand, conn.session).into();
-        let (source, key): (Arc<str>, Arc<str>) = match place.kind.is_temporary() {
-            true => (Arc::clone(&place.name), Arc::default()),
-            false => (TOPICS.into(), pattern(&place.name).into()),
-        };
+        let name: Arc<str> = self.subscription(number, demand, scope.session).into();
+        let (source, key) = TopicSubscription::source(place);
         let filter = Some(self.filter(demand));
         let mut changes = Vec::new();
         // As a subscriber's: not noLocal, and the topic.
-        let arguments: Arc<[u8]> = if demand.is_durable() {
-            format!("\0{}\n", place.name).as_bytes().into()
-        } else {
-            Arc::default()
+        let arguments = match demand.is_durable() {
+            true => binding_arguments(std::slice::from_ref(place), None, false),
+            false => Arc::default(),
         };
         let target = BindingTargetName::Queue(Arc::clone(&name));
         match scope.cx.names.queue(&name) {
             Some(queue) => {
-                let bound = scope
-                    .cx
-                    .topology
-                    .bindings_to(BindingTarget::Queue(queue.id));
-                if bound
-                    .iter()
-                    .any(|it| it.spec.key == key && it.spec.filter == filter)
-                {
+                let bound = (scope.cx.topology).bindings_to(BindingTarget::Queue(queue.id));
+                if (bound.iter()).any(|it| it.spec.key == key && it.spec.filter == filter) {
                     return changes;
                 }
                 // The peer has another id, or the connector another limit.
-                let (source, key, target, arguments) = (
-                    source.clone(),
-                    key.clone(),
-                    target.clone(),
-                    arguments.clone(),
-                );
                 changes.push(TopologyChange::Unbind {
-                    source,
-                    target,
-                    key,
-                    arguments,
+                    source: source.clone(),
+                    target: target.clone(),
+                    key: key.clone(),
+                    arguments: arguments.clone(),
                 });
             }
             None if demand.is_durable() => {
@@ -119,7 +95,7 @@ impl Forwarder {
                     options,
                     declared_by,
                     auto_delete: true,
-                    owner: Some(conn.session),
+                    owner: Some(scope.session),
                     ..spec
                 }));
             }

@@ -14,7 +14,7 @@ use super::demand::{DEMAND_MAX, DemandHolder};
 #[derive(Default)]
 pub(super) struct RelayedSubscriptions {
     active: HashMap<ConsumerId, DemandHolder>,
-    /// That of the consumer which was removed last.
+    /// The holder of the consumer that was removed last.
     ending: Option<DemandHolder>,
 }
 

@@ -18,15 +18,12 @@ impl OpenwireFrontend {
         count_max: usize,
     ) -> Vec<LinkStatus> {
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
-        let links = self
-            .shared
-            .networks
-            .links
-            .range::<LinkId, _>((from, Bound::Unbounded));
+        let links = &self.shared.networks.links;
+        let links = links.range::<LinkId, _>((from, Bound::Unbounded));
         let report = |(_, link): (_, &NetworkLink)| {
             let mut status = link.status.clone();
             let connection = link.session.and_then(|it| self.connections.get(it));
-            if let Some(forwarder) = connection.and_then(|it| it.forwarder.as_ref()) {
+            if let Some(forwarder) = connection.and_then(|it| it.connection.forwarder.as_ref()) {
                 forwarder.report(&mut status);
             }
             status
@@ -37,15 +34,13 @@ impl OpenwireFrontend {
     /// One for each pair of a queue and a bridge that consumes it.
     pub(crate) fn demand_for(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {
         let sessions = self.shared.networks.bridge_sessions().into_iter();
-        let forwarders = sessions.filter_map(|it| self.connections.get(it)?.forwarder.as_ref());
+        let forwarders =
+            sessions.filter_map(|it| self.connections.get(it)?.connection.forwarder.as_ref());
         let mut reports = Vec::new();
         for forwarder in forwarders {
             let mut unreported = queues.clone();
-            let attachments = forwarder
-                .demands
-                .all
-                .values()
-                .flat_map(|it| &it.attachments);
+            let demands = forwarder.demands.all.values();
+            let attachments = demands.flat_map(|it| &it.attachments);
             for (queue, attachment) in attachments.filter(|(queue, _)| unreported.remove(queue)) {
                 let source = forwarder.demands.source(attachment.consumer);
                 reports.push(NetworkDemandReport {
@@ -69,12 +64,7 @@ impl Forwarder {
 
     pub fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport> + '_ {
         self.demands.all.values().map(|demand| ConsumerReport {
-            name: demand
-                .info
-                .consumer_id
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            name: String::from_iter(demand.info.consumer_id.iter().map(ToString::to_string)),
             channel: None,
             queues: demand.attachments.keys().copied().collect(),
             acknowledges: true,
@@ -82,11 +72,7 @@ impl Forwarder {
             prefetch: self.prefetch(),
             unsettled: demand.unconfirmed,
             arguments: Box::default(),
-            selector: demand
-                .info
-                .selector
-                .as_ref()
-                .map(|text| text.to_str().into()),
+            selector: (demand.info.selector.as_ref()).map(|text| text.to_str().into()),
             is_network: true,
             counters: demand.counters,
         })

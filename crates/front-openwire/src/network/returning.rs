@@ -4,13 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use broker::id::{QueueId, SessionId};
+use broker::id::QueueId;
 use declarations::activemq::destination::DestinationName;
-use gateway::guard::Rights;
 use openwire::DestinationKind;
 
 use super::forwarding::Forwarder;
-use crate::connection::OpenwireScope;
+use crate::wire::scope::OpenwireScope;
 
 /// The demand consumers of all bridges on one queue.
 pub(super) struct BridgedQueue {
@@ -29,7 +28,7 @@ impl Forwarder {
     pub(super) fn sweep(
         &mut self,
         bridged: &BTreeMap<QueueId, BridgedQueue>,
-        (session, rights): (SessionId, &Rights),
+
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let (now, mut backlogs) = (scope.cx.now, BTreeMap::new());
@@ -54,14 +53,14 @@ impl Forwarder {
                     .unused_since
                     .is_some_and(|since| now.since(since) >= delay_ms);
                 if let Some(consumer) = attachment.replay.take_if(|_| !is_due) {
-                    self.detach(consumer, session, scope);
+                    self.detach(consumer, scope);
                 } else if is_due
                     && attachment.replay.is_none()
                     && report.status.ready > 0
-                    && let Ok(permit) = rights.permit_consumer(*queue, scope.cx)
+                    && let Ok(permit) = scope.client.rights().permit_consumer(*queue, scope.cx)
                 {
                     let source = (permit, Some(self.replay_filter(demand)));
-                    let consumer = self.push_attach(demand, source, session, scope);
+                    let consumer = self.push_attach(demand, source, scope);
                     self.demands.sources.insert(consumer, (*number, place));
                     attachment.replay = Some(consumer);
                 }

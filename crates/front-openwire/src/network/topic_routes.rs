@@ -24,20 +24,15 @@ struct TopicRoute {
 }
 
 impl TopicRoutes {
-    pub fn add(&mut self, demand: &Demand, session: SessionId, number: u64, now: Millis) {
+    pub fn add(&mut self, demand: &Demand, session: SessionId, number: u64, since: Millis) {
         if let Some(key) = &demand.route {
             let neighbour = match demand.path() {
                 [_, peer] => Some(peer.clone()),
                 _ => None,
             };
             let bridges = self.0.entry(key.clone()).or_default();
-            bridges.insert(
-                (demand.path().len(), session, number),
-                TopicRoute {
-                    since: now,
-                    neighbour,
-                },
-            );
+            let route = TopicRoute { since, neighbour };
+            bridges.insert((demand.path().len(), session, number), route);
         }
     }
 

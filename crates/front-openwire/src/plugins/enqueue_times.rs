@@ -4,8 +4,7 @@ use std::collections::HashMap;
 
 use broker::event::Delivery;
 use broker::id::QueueId;
-
-use crate::connection::OpenwireScope;
+use gateway::frontend::Context;
 
 #[derive(Default)]
 pub(crate) struct EnqueueTimes {
@@ -51,24 +50,20 @@ impl EnqueueTimes {
     pub fn forget(&mut self, queue: QueueId) {
         self.queues.remove(&queue);
     }
-}
 
-impl OpenwireScope<'_, '_> {
-    pub fn count_enqueue_time(&mut self, delivery: &Delivery) {
-        if self.jms.settings.plugins.statistics
-            && self.cx.topology.queue_by_id(delivery.queue).is_some()
-            && let Some(record) = self.cx.record(delivery.message)
+    pub fn count(&mut self, delivery: &Delivery, cx: &Context<'_>) {
+        if cx.topology.queue_by_id(delivery.queue).is_some()
+            && let Some(record) = cx.record(delivery.message)
         {
-            let ms = self.cx.now.0.saturating_sub(record.envelope.received.0);
+            let ms = cx.now.0.saturating_sub(record.envelope.received.0);
             let waited = WaitedTimes {
                 count: 1,
                 sum_ms: ms,
                 min_ms: ms,
                 max_ms: ms,
             };
-            let times = &mut self.shared.enqueue_times;
-            times.total.add(&waited);
-            times.queues.entry(delivery.queue).or_default().add(&waited);
+            self.total.add(&waited);
+            self.queues.entry(delivery.queue).or_default().add(&waited);
         }
     }
 }

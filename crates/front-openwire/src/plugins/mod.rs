@@ -7,14 +7,19 @@ mod statistics;
 use declarations::activemq::error::OpenwireError;
 use openwire::Message;
 
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumers::OpenwireConsumers;
+use crate::produce::sessions::OpenwireSessions;
+use crate::transaction::transactions::OpenwireTransactions;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::CommandProgress;
 
-impl OpenwireConnection {
+impl OpenwireSessions {
     /// Lets the plugins see a message. `None`: it must be sent.
     pub fn apply_plugins(
         &mut self,
         message: &mut Message<'_>,
+        transactions: &mut OpenwireTransactions,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<CommandProgress>, OpenwireError> {
         let plugins = &scope.jms.settings.plugins;
@@ -22,12 +27,11 @@ impl OpenwireConnection {
         if let Some(plugin) = &plugins.time_stamping
             && message.broker_path.as_ref().is_none_or(Vec::is_empty)
         {
-            let now = scope.cx.now.0.saturating_sub(scope.cx.ahead_ms);
             let sent = (message.timestamp, message.expiration);
-            (message.timestamp, message.expiration) = plugin.stamp(sent, now.cast_signed());
+            (message.timestamp, message.expiration) = plugin.stamp(sent, scope.system_ms());
         }
         match plugins.statistics {
-            true => self.answer_statistics(message, scope),
+            true => self.answer_statistics(message, transactions, consumers, scope),
             false => Ok(None),
         }
     }

@@ -1,33 +1,32 @@
 //! Applies the [`RedeliveryPlugin`] to rejected messages, and shows its delays to consumers.
 
-use std::borrow::Cow;
-
 use broker::command_batch::Positions;
 use broker::event::Delivery;
-use broker::id::SessionId;
 use broker::record::Envelope;
 use declarations::activemq::destination::DestinationName;
-use gateway::frontend::Context;
 use jms::RedeliveryPlugin;
-use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
+use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map};
 use openwire::{Message, MessageAck};
 
 use crate::consume::ack_range::AckedMessages;
 use crate::consume::consumer::OpenwireConsumer;
+use crate::wire::codec::encoded_map;
+use crate::wire::scope::OpenwireScope;
 
 /// Java clients do not compare the counter of a message with their own limit if it has this property.
 const DELAY_PROPERTY: &str = "redeliveryDelay";
 
 /// Settles those of the rejected messages that the plugin redelivers or discards. The rest are dead letters.
 pub(crate) fn redeliver(
-    plugin: Option<&RedeliveryPlugin>,
-    session: SessionId,
     consumer: &mut OpenwireConsumer,
     rejected: &AckedMessages,
     ack: &MessageAck,
-    cx: &mut Context<'_>,
+    scope: &mut OpenwireScope<'_, '_>,
 ) {
-    let Some(plugin) = plugin else { return };
+    let Some(plugin) = &scope.jms.settings.plugins.redelivery else {
+        return;
+    };
+    let (session, cx) = (scope.session, &mut *scope.cx);
     let destination = ack.destination.as_ref();
     let destination = destination.or(consumer.info.destination.as_ref());
     let named = destination.map(|it| DestinationName::new(it.kind, &it.physical_name.to_str()));
@@ -60,9 +59,7 @@ pub(crate) fn add_delay(plugin: &RedeliveryPlugin, message: &mut Message<'_>, re
     properties.retain(|(name, _)| *name != *DELAY_PROPERTY);
     let delay = OpenwireValue::Long(delay_ms.cast_signed());
     properties.push((DELAY_PROPERTY.into(), delay));
-    let mut bytes = Vec::new();
-    encode_map(&properties, &mut bytes);
-    message.marshalled_properties = Some(Cow::Owned(bytes));
+    message.marshalled_properties = encoded_map(&properties);
 }
 
 /// The redeliveries of a message up to its last delay. RocketMQ's retries count in the same field, but go to topics.

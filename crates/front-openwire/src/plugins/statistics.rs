@@ -1,7 +1,6 @@
 //! ActiveMQ's statistics plugin: a message to `ActiveMQ.Statistics.…` with a reply destination is not stored, but
 //! answered with map messages. A user learns only of destinations that it may read.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use broker::counters::QueueCounters;
@@ -12,18 +11,24 @@ use declarations::activemq::names::{LISTENER, SubscriptionQueue, TOPICS};
 use declarations::activemq::wildcard;
 use gateway::access::Action;
 use gateway::frontend::Context;
-use gateway::guard::SessionCommand;
 use jms::{SystemStore, is_followed};
-use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap, encode_map};
-use openwire::{DestinationKind, JavaString, MESSAGE_WINDOW_BYTES, Message, MessageKind};
+use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap};
+use openwire::{
+    DestinationKind, ExceptionClass, JavaString, MESSAGE_WINDOW_BYTES, Message, MessageKind,
+};
 
 use super::enqueue_times::WaitedTimes;
 use crate::advisory::announced;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::client::OpenwireClientInfo;
 use crate::consume::consumer::OpenwireConsumer;
+use crate::consume::consumers::OpenwireConsumers;
 use crate::limits::{STATISTICS_QUEUES_MAX, STATISTICS_REPLIES_MAX};
+use crate::produce::sessions::OpenwireSessions;
+use crate::transaction::transactions::OpenwireTransactions;
+use crate::wire::codec::encoded_map;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
+use crate::wire::waiting::CommandProgress;
 
 const BROKER: &str = "ActiveMQ.Statistics.Broker";
 const DESTINATION: &str = "ActiveMQ.Statistics.Destination";
@@ -123,11 +128,13 @@ impl StatisticsReply {
     }
 }
 
-impl OpenwireConnection {
+impl OpenwireSessions {
     /// `None` if the message is no request for statistics.
     pub fn answer_statistics(
         &mut self,
         request: &Message<'_>,
+        transactions: &mut OpenwireTransactions,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<CommandProgress>, OpenwireError> {
         let (Some(destination), Some(_)) = (&request.destination, &request.reply_to) else {
@@ -139,37 +146,32 @@ impl OpenwireConnection {
             return Ok(None);
         }
         let place = single(destination)?;
-        self.check_send(&place, scope.cx)?;
+        scope.client.check_send(&place, scope.cx)?;
         if let Some(refused) = REFUSED_PROPERTIES.iter().find(|it| has(request, it)) {
             return Err(OpenwireError::jms(format!("{refused} is not supported")));
         }
         // A request in a transaction has not waited for the end of the alarm.
         if scope.shared.alarms.any() && request.transaction_id.is_some() {
             let text = "Statistics cannot be sent during an alarm";
-            return Err(OpenwireError::new(
-                openwire::ExceptionClass::ResourceAllocation,
-                text,
-            ));
+            return Err(OpenwireError::new(ExceptionClass::ResourceAllocation, text));
         }
         // The counts must include what this connection has sent before.
         // The key has no command id, because a STOMP frame gets a new one at each attempt.
-        if self.waiting.must_synchronize((i64::MIN, 0)) {
-            let token = self.barrier(OpenwireToken::Retry, 0);
-            scope
-                .cx
-                .commands
-                .push(self.session, SessionCommand::Barrier { token });
+        if scope.wire.waiting.must_synchronize((i64::MIN, 0)) {
+            scope.await_earlier(OpenwireToken::Retry);
             return Ok(Some(CommandProgress::Retry));
         }
-        for reply in self.statistics(&place, request, scope)? {
+        for reply in self.statistics(&place, request, consumers, scope)? {
             // Only the first reply can wait, for its queue.
             let mut reply = reply_message(request, &reply, scope);
-            if self.send_message(&mut reply, scope)? == CommandProgress::Retry {
+            if self.send_message(&mut reply, transactions, consumers, scope)?
+                == CommandProgress::Retry
+            {
                 return Ok(Some(CommandProgress::Retry));
             }
         }
-        self.waiting.synchronized();
-        self.respond(request.base, scope);
+        scope.wire.waiting.synchronized();
+        scope.respond(request.base);
         self.acknowledge_window(request, scope);
         Ok(Some(CommandProgress::Done))
     }
@@ -178,18 +180,19 @@ impl OpenwireConnection {
         &self,
         place: &DestinationName,
         request: &Message<'_>,
+        consumers: &OpenwireConsumers,
         scope: &OpenwireScope<'_, '_>,
     ) -> Result<Vec<StatisticsReply>, OpenwireError> {
         let Some(query) = place.name.strip_prefix(DESTINATION) else {
             return match place.name.starts_with(BROKER) {
                 true => Ok(vec![self.broker_statistics(scope)?]),
-                false => self.subscription_statistics(scope),
+                false => subscription_statistics(consumers, scope),
             };
         };
         let query = query.strip_prefix('.').unwrap_or(query);
         let wanted = DestinationName::new(place.kind, &query.replace(END_OF_LIST, ""));
         let places = matching_destinations(&wanted, scope)?.into_iter();
-        let places = within_limit(places.filter(|place| self.may_read(place, scope.cx)))?;
+        let places = within_limit(places.filter(|place| may_read(place, scope)))?;
         let (mut replies, mut visited) = (Vec::new(), 0);
         for place in &places {
             let queues = queues_of(place, scope.cx);
@@ -203,28 +206,20 @@ impl OpenwireConnection {
         Ok(replies)
     }
 
-    fn may_read(&self, place: &DestinationName, cx: &Context<'_>) -> bool {
-        let rights = self.client.rights();
-        rights.permits_jms(Action::Read, &place.object(), cx)
-    }
-
     fn broker_statistics(
         &self,
         scope: &OpenwireScope<'_, '_>,
     ) -> Result<StatisticsReply, OpenwireError> {
         check_queue_count(scope.cx.topology.queue_count())?;
         let sums = QueueSums::of(scope.cx.names.queues().map(|queue| queue.id), scope.cx);
-        let connections = scope.others.iter().chain([self]);
-        let producers = connections.map(|it| it.sessions.producers().count() as u64);
+        let others = scope.others.iter().map(|it| &it.connection.sessions);
+        let producers = others.chain([self]).map(|it| it.producers().count() as u64);
         let mut reply = StatisticsReply::new(scope);
         reply.add_counts(&sums, sums.counters.stored.messages, producers.sum());
         reply.add_enqueue_times(scope.shared.enqueue_times.total);
         let memory = scope.shared.memory;
-        reply.add_usage(
-            "memory",
-            memory.resident_bytes,
-            memory.bytes_max.unwrap_or(0),
-        );
+        let (used, limit) = (memory.resident_bytes, memory.bytes_max.unwrap_or(0));
+        reply.add_usage("memory", used, limit);
         let (total, free) =
             (scope.shared.disk).map_or((0, 0), |it| (it.total_bytes, it.free_bytes));
         for (part, store) in ["store", "temp"].into_iter().zip(SystemStore::ALL) {
@@ -234,32 +229,12 @@ impl OpenwireConnection {
             let (used, total) = own.map_or(disk, |it| (it.used, it.limit));
             reply.add_usage(part, used, total);
         }
-        let url = scope.shared.settings.url_for(self.client.peer());
+        let url = scope.shared.settings.url_for(scope.client.peer());
         reply.text("openwire", &url);
         for key in ["stomp", "ssl", "stomp+ssl", "vm", "dataDirectory"] {
             reply.text(key, "");
         }
         Ok(reply)
-    }
-
-    fn subscription_statistics(
-        &self,
-        scope: &OpenwireScope<'_, '_>,
-    ) -> Result<Vec<StatisticsReply>, OpenwireError> {
-        let is_shown = |consumer: &OpenwireConsumer| {
-            let places = announced(consumer.info.destination.as_ref());
-            let is_open =
-                |it: &DestinationName| !it.kind.is_temporary() && self.may_read(it, scope.cx);
-            consumer.opening.is_none() && !places.is_empty() && places.iter().all(is_open)
-        };
-        let connections = scope.others.iter().chain([self]);
-        let consumers =
-            connections.flat_map(|owner| owner.consumers.iter().map(move |it| (owner, it)));
-        let consumers = within_limit(consumers.filter(|(_, consumer)| is_shown(consumer)))?;
-        let replies = consumers.into_iter();
-        Ok(replies
-            .map(|(owner, consumer)| consumer_statistics(owner, consumer, scope))
-            .collect())
     }
 }
 
@@ -270,24 +245,17 @@ fn has(request: &Message<'_>, property: &str) -> bool {
 }
 
 fn check_queue_count(count: usize) -> Result<(), OpenwireError> {
-    match count > STATISTICS_QUEUES_MAX {
-        true => Err(OpenwireError::limit(
-            "statistics-queues",
-            STATISTICS_QUEUES_MAX,
-        )),
-        false => Ok(()),
-    }
+    check_at_most("statistics-queues", count, STATISTICS_QUEUES_MAX)
+}
+
+fn check_at_most(what: &str, count: usize, max: usize) -> Result<(), OpenwireError> {
+    OpenwireError::check_room(what, count.saturating_sub(1), max)
 }
 
 fn within_limit<T>(subjects: impl Iterator<Item = T>) -> Result<Vec<T>, OpenwireError> {
     let subjects: Vec<T> = subjects.take(STATISTICS_REPLIES_MAX + 1).collect();
-    match subjects.len() > STATISTICS_REPLIES_MAX {
-        true => Err(OpenwireError::limit(
-            "statistics-replies",
-            STATISTICS_REPLIES_MAX,
-        )),
-        false => Ok(subjects),
-    }
+    check_at_most("statistics-replies", subjects.len(), STATISTICS_REPLIES_MAX)?;
+    Ok(subjects)
 }
 
 /// The existing destinations that a name or pattern means.
@@ -371,7 +339,7 @@ fn destination_statistics(
 }
 
 fn consumer_statistics(
-    owner: &OpenwireConnection,
+    owner: &OpenwireClientInfo,
     consumer: &OpenwireConsumer,
     scope: &OpenwireScope<'_, '_>,
 ) -> StatisticsReply {
@@ -383,7 +351,7 @@ fn consumer_statistics(
     let mut reply = StatisticsReply::new(scope);
     for (key, value) in [
         ("destinationName", text(destination)),
-        ("clientId", text(owner.client.client_id())),
+        ("clientId", text(owner.client_id())),
         ("connectionId", text(Some(&consumer.id.connection_id))),
         ("sessionId", Long(consumer.id.session_id)),
         ("selector", text(info.selector.as_ref())),
@@ -410,19 +378,13 @@ fn reply_message(
     reply: &StatisticsReply,
     scope: &mut OpenwireScope<'_, '_>,
 ) -> Message<'static> {
-    let now = scope
-        .cx
-        .now
-        .0
-        .saturating_sub(scope.cx.ahead_ms)
-        .cast_signed();
+    let now = scope.system_ms();
     let mut id = scope.shared.next_advisory_id(0);
     // The numbers begin again with each lead, and a client that has failed over drops ids that it knows.
     if let Some(producer) = &mut id.producer_id {
         producer.session_id = now;
     }
-    let mut body = Vec::new();
-    encode_map(&reply.0, &mut body);
+
     Message {
         kind: MessageKind::Map,
         producer_id: id.producer_id.clone(),
@@ -432,7 +394,30 @@ fn reply_message(
         message_type: Some("Advisory".into()),
         priority: 4,
         timestamp: now,
-        content: Some(Cow::Owned(body)),
+        content: encoded_map(&reply.0),
         ..Message::default()
     }
+}
+
+fn subscription_statistics(
+    own: &OpenwireConsumers,
+    scope: &OpenwireScope<'_, '_>,
+) -> Result<Vec<StatisticsReply>, OpenwireError> {
+    let is_shown = |consumer: &OpenwireConsumer| {
+        let places = announced(consumer.info.destination.as_ref());
+        let is_open = |it: &DestinationName| !it.kind.is_temporary() && may_read(it, scope);
+        consumer.opening.is_none() && !places.is_empty() && places.iter().all(is_open)
+    };
+    let others = (scope.others.iter()).map(|it| (&it.client, &it.connection.consumers));
+    let all = others.chain([(&*scope.client, own)]);
+    let consumers = all.flat_map(|(owner, all)| all.iter().map(move |it| (owner, it)));
+    let consumers = within_limit(consumers.filter(|(_, consumer)| is_shown(consumer)))?;
+    let replies = consumers.into_iter();
+    Ok(replies
+        .map(|(owner, consumer)| consumer_statistics(owner, consumer, scope))
+        .collect())
+}
+
+fn may_read(place: &DestinationName, scope: &OpenwireScope<'_, '_>) -> bool {
+    (scope.client.rights()).permits_jms(Action::Read, &place.object(), scope.cx)
 }

@@ -14,17 +14,21 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use declarations::activemq::error::OpenwireError;
 use jms::SpaceVerdict;
 use openwire::{
     BaseCommand, Message, OpenwireCommand, OpenwireIdentity, RemoveInfo, TransactionId,
-    TransactionInfo, TransactionStep, decode_canonical, encode_canonical,
+    TransactionInfo, TransactionStep,
 };
 
 use super::flow_control::SendSpace;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::sessions::OpenwireSessions;
+use crate::consume::consumers::OpenwireConsumers;
 use crate::limits::{BLOCKED_AWAITED_BYTES_MAX, BLOCKED_UNAWAITED_BYTES_MAX};
+use crate::transaction::transactions::OpenwireTransactions;
+use crate::wire::ClientWire;
+use crate::wire::codec::encode_stored;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 /// Timeouts of sends are checked together, at most this often.
 const TIMEOUT_CHECK_MS: u64 = 20;
@@ -32,26 +36,26 @@ const TIMEOUT_CHECK_MS: u64 = 20;
 /// The blocked commands of one connection.
 #[derive(Default)]
 pub(crate) struct BlockedSends {
-    /// They wait for the end of an alarm, or for their turn.
+    /// The commands that wait for the end of an alarm, or for their turn.
     commands: VecDeque<BlockedSend>,
-    /// They wait for room in a destination, and are older than the others.
+    /// The commands that wait for room in a destination. They are older than the others.
     held: VecDeque<BlockedSend>,
     held_lanes: BTreeSet<i64>,
     /// Messages whose senders wait for a response.
     awaited_bytes: usize,
     unawaited_bytes: usize,
     /// The blocked commands are being executed.
-    is_resuming: bool,
+    pub is_resuming: bool,
     /// The buffer is full, so the socket is not read.
     is_read_paused: bool,
 }
 
-struct BlockedSend {
-    command: BlockedCommand,
-    space: SendSpace,
+pub(crate) struct BlockedSend {
+    pub command: BlockedCommand,
+    pub space: SendSpace,
 }
 
-enum BlockedCommand {
+pub(crate) enum BlockedCommand {
     Message { record: Vec<u8>, base: BaseCommand },
     Commit(TransactionInfo),
     Remove(RemoveInfo),
@@ -87,7 +91,7 @@ impl BlockedSends {
     }
 
     /// The command has left the buffer.
-    fn release(&mut self, kept: &BlockedCommand) {
+    pub fn release(&mut self, kept: &BlockedCommand) {
         if let Some((count, bytes)) = self.bytes_of(kept) {
             *count -= bytes;
         }
@@ -97,43 +101,39 @@ impl BlockedSends {
         self.unawaited_bytes > BLOCKED_UNAWAITED_BYTES_MAX
             || self.awaited_bytes > BLOCKED_AWAITED_BYTES_MAX
     }
-}
 
-impl OpenwireConnection {
     /// Whether commands that add messages may have to wait.
-    pub fn may_block(&self, scope: &OpenwireScope<'_, '_>) -> bool {
-        !self.blocked_sends.is_resuming
-            && (scope.shared.alarms.any()
-                || scope.jms.may_be_full()
-                || !self.blocked_sends.is_empty())
+    fn may_block(&self, scope: &OpenwireScope<'_, '_>) -> bool {
+        !self.is_resuming
+            && (scope.shared.alarms.any() || scope.jms.may_be_full() || !self.is_empty())
     }
 
     /// Buffers a message or lets it fail. `None`: it may be sent.
     pub fn block_send(
         &mut self,
         message: &Message<'_>,
+        sessions: &OpenwireSessions,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Option<Result<CommandProgress, OpenwireError>> {
+    ) -> Option<CommandResult> {
         // Messages of a transaction are buffered anyway; the commit waits instead.
         if message.transaction_id.is_some() || !self.may_block(scope) {
             return None;
         }
-        let mut space = self.space_for_message(message, scope);
-        match self.judge_new(&mut space, scope) {
+        let mut space = SendSpace::of_message(message, sessions, scope);
+        match self.judge_new(&mut space, sessions, consumers, scope) {
             SpaceVerdict::Go => return None,
             SpaceVerdict::Fail => return Some(Err(space.request.error())),
             SpaceVerdict::Wait(_) => {}
         }
         let (mut record, base) = (Vec::new(), message.base);
-        if let Err(error) = encode_canonical(message, &mut record) {
-            return Some(Err(OpenwireError::jms(format!(
-                "The message cannot be stored: {error}"
-            ))));
+        if let Err(failure) = encode_stored(message, &mut record) {
+            return Some(Err(failure));
         }
         self.keep_blocked(BlockedCommand::Message { record, base }, space, scope);
-        if self.blocked_sends.is_full() && !self.blocked_sends.is_read_paused {
-            self.blocked_sends.is_read_paused = true;
-            scope.cx.connections.pause_reading(self.session);
+        if self.is_full() && !self.is_read_paused {
+            self.is_read_paused = true;
+            scope.cx.connections.pause_reading(scope.session);
         }
         Some(Ok(CommandProgress::Done))
     }
@@ -143,18 +143,21 @@ impl OpenwireConnection {
     pub fn block_command(
         &mut self,
         command: &OpenwireCommand<'_>,
+        transactions: &mut OpenwireTransactions,
+        sessions: &OpenwireSessions,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
         if !self.may_block(scope) {
             return false;
         }
         match command {
-            OpenwireCommand::TransactionInfo(info) if commits_sends(self, info) => {
-                let mut space = self.space_for_commit(info, scope);
-                let verdict = self.judge_new(&mut space, scope);
+            OpenwireCommand::TransactionInfo(info) if commits_sends(transactions, info) => {
+                let mut space = SendSpace::of_commit(info, transactions, scope);
+                let verdict = self.judge_new(&mut space, sessions, consumers, scope);
                 match verdict {
                     SpaceVerdict::Go => {}
-                    SpaceVerdict::Fail => self.doom_commit(info),
+                    SpaceVerdict::Fail => transactions.doom_commit(info),
                     SpaceVerdict::Wait(_) => {
                         self.keep_blocked(BlockedCommand::Commit(info.clone()), space, scope)
                     }
@@ -162,14 +165,11 @@ impl OpenwireConnection {
                 matches!(verdict, SpaceVerdict::Wait(_))
             }
             OpenwireCommand::RemoveInfo(info)
-                if (!self.blocked_sends.commands.is_empty() || self.removal_awaits_held())
+                if (!self.commands.is_empty() || self.removal_awaits_held(scope.wire))
                     && matches!(info.object_id, Some(OpenwireIdentity::Connection(_))) =>
             {
-                self.keep_blocked(
-                    BlockedCommand::Remove(info.clone()),
-                    SendSpace::default(),
-                    scope,
-                );
+                let removal = BlockedCommand::Remove(info.clone());
+                self.keep_blocked(removal, SendSpace::default(), scope);
                 true
             }
             _ => false,
@@ -178,20 +178,21 @@ impl OpenwireConnection {
 
     /// A JMS sender that waits for its response learns of a removal. A STOMP client may disconnect with
     /// receipts outstanding.
-    fn removal_awaits_held(&self) -> bool {
-        self.blocked_sends.unawaited_bytes > 0
-            || (self.stomp.is_some() && !self.blocked_sends.is_empty())
+    fn removal_awaits_held(&self, wire: &ClientWire) -> bool {
+        self.unawaited_bytes > 0 || (wire.stomp.is_some() && !self.is_empty())
     }
 
     fn judge_new(
         &mut self,
         space: &mut SendSpace,
+        sessions: &OpenwireSessions,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> SpaceVerdict {
         if scope.shared.alarms.any() {
-            self.judge_space(space, scope)
-        } else if self.blocked_sends.commands.is_empty() {
-            self.judge_next(space, scope)
+            space.judge(sessions, consumers, scope)
+        } else if self.commands.is_empty() {
+            self.judge_next(space, sessions, consumers, scope)
         } else {
             SpaceVerdict::Wait(None)
         }
@@ -201,12 +202,14 @@ impl OpenwireConnection {
     fn judge_next(
         &mut self,
         space: &mut SendSpace,
+        sessions: &OpenwireSessions,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> SpaceVerdict {
-        let lanes = &self.blocked_sends.held_lanes;
+        let lanes = &self.held_lanes;
         match space.lane.is_some_and(|lane| lanes.contains(&lane)) {
             true => SpaceVerdict::Wait(None),
-            false => self.judge_space(space, scope),
+            false => space.judge(sessions, consumers, scope),
         }
     }
 
@@ -214,123 +217,93 @@ impl OpenwireConnection {
         &mut self,
         command: BlockedCommand,
         space: SendSpace,
-        scope: &OpenwireScope<'_, '_>,
+        scope: &mut OpenwireScope<'_, '_>,
     ) {
         if let Some(at) = space.request.fails_at {
-            self.keep_alive.check_at(at);
+            scope.wire.keep_alive.check_at(at);
         }
-        let blocked = &mut self.blocked_sends;
-        if let Some((count, bytes)) = blocked.bytes_of(&command) {
+
+        if let Some((count, bytes)) = self.bytes_of(&command) {
             *count += bytes;
         }
-        match scope.shared.alarms.any() || !blocked.commands.is_empty() {
-            true => blocked.commands.push_back(BlockedSend { command, space }),
-            false => blocked.hold(BlockedSend { command, space }),
+        match scope.shared.alarms.any() || !self.commands.is_empty() {
+            true => self.commands.push_back(BlockedSend { command, space }),
+            false => self.hold(BlockedSend { command, space }),
         }
     }
 
-    /// The commit fails when it is executed.
-    fn doom_commit(&mut self, info: &TransactionInfo) {
-        if let Some(id) = &info.transaction_id {
-            self.transactions.mark_rollback_only(id);
-        }
-    }
-
-    /// A destination may have room, or a send may have timed out.
-    pub fn wake_blocked(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        if self.blocked_sends.is_empty() || self.lifecycle.is_closing() {
-            return;
-        }
-        let now = scope.cx.now;
+    /// Removes the commands that have timed out. All others are judged again.
+    pub fn take_timed_out(&mut self, scope: &mut OpenwireScope<'_, '_>) -> Vec<BlockedSend> {
+        let (now, wire, mut timed_out) = (scope.cx.now, &mut *scope.wire, Vec::new());
         // To fail, a commit is executed. That must not come between another command and its answer.
-        let may_execute = !self.waiting.is_blocked() && !self.waiting.is_retrying();
-        let mut all = std::mem::take(&mut self.blocked_sends.held);
-        all.append(&mut self.blocked_sends.commands);
-        self.blocked_sends.held_lanes.clear();
+        let may_execute = !wire.waiting.is_blocked() && !wire.waiting.is_retrying();
+        let mut all = std::mem::take(&mut self.held);
+        all.append(&mut self.commands);
+        self.held_lanes.clear();
         for kept in all {
             match kept.space.request.fails_at {
-                Some(at) if at <= now && may_execute => self.fail_blocked(&kept, scope),
+                Some(at) if at <= now && may_execute => timed_out.push(kept),
                 Some(at) => {
-                    self.keep_alive.check_at(at.max(now.plus(TIMEOUT_CHECK_MS)));
-                    self.blocked_sends.commands.push_back(kept);
+                    wire.keep_alive.check_at(at.max(now.plus(TIMEOUT_CHECK_MS)));
+                    self.commands.push_back(kept);
                 }
-                None => self.blocked_sends.commands.push_back(kept),
+                None => self.commands.push_back(kept),
             }
         }
-        self.resume_blocked(scope);
+        timed_out
     }
 
-    fn fail_blocked(&mut self, kept: &BlockedSend, scope: &mut OpenwireScope<'_, '_>) {
-        self.blocked_sends.release(&kept.command);
-        match &kept.command {
-            BlockedCommand::Message { base, .. } => {
-                self.fail(*base, &kept.space.request.error(), scope)
-            }
-            BlockedCommand::Commit(info) => {
-                self.doom_commit(info);
-                self.execute_blocked(&kept.command, scope);
-            }
-            BlockedCommand::Remove(_) => unreachable!("a removal needs no space"),
-        }
+    pub fn may_resume(&self) -> bool {
+        !self.commands.is_empty() || self.is_read_paused
     }
 
-    /// Executes blocked commands until one must wait for an answer. A command that is being retried
-    /// goes first.
-    pub fn resume_blocked(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        while !self.blocked_sends.commands.is_empty()
-            && !scope.shared.alarms.any()
-            && !self.waiting.is_blocked()
-            && !self.waiting.is_retrying()
-            && !self.lifecycle.is_closing()
-            && let Some(mut kept) = self.blocked_sends.commands.pop_front()
+    /// The next command that need not wait any longer, and whether it may go on. Otherwise it fails.
+    pub fn next(
+        &mut self,
+        sessions: &OpenwireSessions,
+        consumers: &mut OpenwireConsumers,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Option<(BlockedSend, bool)> {
+        while !scope.shared.alarms.any()
+            && !scope.wire.waiting.is_blocked()
+            && !scope.wire.waiting.is_retrying()
+            && !scope.wire.lifecycle.is_closing()
         {
+            let mut kept = self.commands.pop_front()?;
             let verdict = match kept.command {
                 BlockedCommand::Remove(_)
-                    if self.removal_awaits_held() && !self.blocked_sends.held.is_empty() =>
+                    if self.removal_awaits_held(scope.wire) && !self.held.is_empty() =>
                 {
                     SpaceVerdict::Wait(None)
                 }
-                _ => self.judge_next(&mut kept.space, scope),
+                _ => self.judge_next(&mut kept.space, sessions, consumers, scope),
             };
             match verdict {
-                SpaceVerdict::Wait(_) => self.blocked_sends.hold(kept),
-                SpaceVerdict::Fail => self.fail_blocked(&kept, scope),
-                SpaceVerdict::Go => match self.execute_blocked(&kept.command, scope) {
-                    CommandProgress::Done => self.blocked_sends.release(&kept.command),
-                    CommandProgress::Retry => self.blocked_sends.commands.push_front(kept),
-                },
+                SpaceVerdict::Wait(_) => self.hold(kept),
+                SpaceVerdict::Go | SpaceVerdict::Fail => {
+                    return Some((kept, verdict == SpaceVerdict::Go));
+                }
             }
         }
-        let blocked = &mut self.blocked_sends;
-        if blocked.is_read_paused && blocked.commands.is_empty() && !blocked.is_full() {
-            blocked.is_read_paused = false;
-            scope.cx.connections.resume_reading(self.session);
-        }
+        None
     }
 
-    fn execute_blocked(
-        &mut self,
-        kept: &BlockedCommand,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> CommandProgress {
-        let command = match kept {
-            BlockedCommand::Message { record, .. } => match decode_canonical(record) {
-                Ok(message) => OpenwireCommand::Message(message),
-                // Cannot fail: the record was encoded by this process.
-                Err(_) => return CommandProgress::Done,
-            },
-            BlockedCommand::Commit(info) => OpenwireCommand::TransactionInfo(info.clone()),
-            BlockedCommand::Remove(info) => OpenwireCommand::RemoveInfo(info.clone()),
-        };
-        self.blocked_sends.is_resuming = true;
-        let step = self.handle_command(command, scope);
-        self.blocked_sends.is_resuming = false;
-        step
+    /// The command must be retried.
+    pub fn put_back(&mut self, kept: BlockedSend) {
+        self.commands.push_front(kept);
+    }
+
+    /// Reads the socket again if the buffer has room.
+    pub fn resume_reading(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+        if self.is_read_paused && self.commands.is_empty() && !self.is_full() {
+            self.is_read_paused = false;
+            scope.cx.connections.resume_reading(scope.session);
+        }
     }
 }
 
 /// Whether this commits or prepares a transaction that contains messages.
-fn commits_sends(conn: &OpenwireConnection, info: &TransactionInfo) -> bool {
+fn commits_sends(transactions: &OpenwireTransactions, info: &TransactionInfo) -> bool {
     let id = info.transaction_id.as_ref();
     let commits = match TransactionStep::from_wire(info.step) {
         Some(TransactionStep::CommitOnePhase | TransactionStep::Prepare) => true,
@@ -345,6 +318,6 @@ fn commits_sends(conn: &OpenwireConnection, info: &TransactionInfo) -> bool {
         )
         | None => false,
     };
-    let transaction = id.and_then(|id| conn.transactions.get(id).ok());
+    let transaction = id.and_then(|id| transactions.get(id).ok());
     commits && transaction.is_some_and(|transaction| !transaction.sends().is_empty())
 }

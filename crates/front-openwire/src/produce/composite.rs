@@ -9,30 +9,36 @@ use broker::node::MACHINE_VERSION_FOURTH;
 use broker::record::Envelope;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
-use gateway::guard::{SendPermit, SessionCommand};
+use gateway::guard::SendPermit;
 use openwire::Message;
 
 use super::composite_routes::{CompositeRecord, CompositeRoutes};
-use super::send::{PreparedMessage, producer_of_part};
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::prepared::PreparedMessage;
+use super::send::producer_of_part;
+use super::sessions::OpenwireSessions;
+use crate::consume::consumers::OpenwireConsumers;
 use crate::destination::retained_messages::is_marked;
+use crate::transaction::transactions::OpenwireTransactions;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
 
 fn too_many_copies() -> OpenwireError {
     OpenwireError::of(&MessageCopies::refusal(), RefusedOperation::Other)
 }
 
-impl OpenwireConnection {
+impl OpenwireSessions {
     pub fn send_composite(
         &mut self,
         message: &mut Message<'_>,
         targets: Vec<(DestinationName, SendPermit)>,
+        transactions: &mut OpenwireTransactions,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         let copies = self.prepare_parts(message, targets, scope)?;
         if let Some(id) = &message.transaction_id {
-            self.enlist(id, copies, scope)?;
-            self.respond(message.base, scope);
+            transactions.enlist(id, copies, scope)?;
+            scope.respond(message.base);
             return Ok(());
         }
         let routes = match &copies[..] {
@@ -41,14 +47,14 @@ impl OpenwireConnection {
             }
             _ => None,
         };
-        scope.cx.commands.begin(self.session);
+        scope.cx.commands.begin(scope.session);
         match routes {
-            Some(routes) => self.publish_routed(&copies[0], &routes, scope),
+            Some(routes) => copies[0].publish_routed(&routes, consumers, scope),
             None => {
                 let bytes = MessageCopies::bytes(copies.len() - 1, copies[0].record.len());
-                scope.cx.commands.count_copies(self.session, bytes);
+                scope.cx.commands.count_copies(scope.session, bytes);
                 for copy in &copies {
-                    self.publish(copy, None, scope);
+                    copy.publish(None, consumers, scope);
                 }
             }
         }
@@ -56,8 +62,8 @@ impl OpenwireConnection {
             true => OpenwireToken::response(message.base),
             false => OpenwireToken::Nothing.token(0),
         };
-        scope.cx.commands.commit(self.session, token);
-        self.await_copies(scope);
+        scope.cx.commands.commit(scope.session, token);
+        scope.await_copies();
         Ok(())
     }
 
@@ -71,10 +77,8 @@ impl OpenwireConnection {
         if targets.len() > 1 {
             message.original_destination = message.destination.clone();
         }
-        let topic = targets
-            .iter()
-            .map(|(place, _)| place)
-            .find(|place| place.kind.is_topic());
+        let mut places = targets.iter().map(|(place, _)| place);
+        let topic = places.find(|place| place.kind.is_topic());
         let version =
             (scope.cx.topology).require_version(MACHINE_VERSION_FOURTH, "a shared record");
         let may_share = version.is_ok() && !topic.is_some_and(|topic| is_marked(message, topic));
@@ -96,66 +100,59 @@ impl OpenwireConnection {
         }
         Ok(copies)
     }
+}
 
+impl PreparedMessage {
     /// Routes and stores a message with further parts, in the open transaction of the command batch. Returns false
     /// if that is refused for it.
     pub fn publish_composite(
-        &mut self,
-        outgoing: &PreparedMessage,
+        &self,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
-        let Some(routes) = CompositeRoutes::of(outgoing, scope) else {
+        let Some(routes) = CompositeRoutes::of(self, scope) else {
             let too_many = MessageCopies::BYTES_MAX + 1;
-            return scope.cx.commands.count_copies(self.session, too_many);
+            return scope.cx.commands.count_copies(scope.session, too_many);
         };
-        self.publish_routed(outgoing, &routes, scope);
+        self.publish_routed(&routes, consumers, scope);
         true
     }
 
     fn publish_routed(
-        &mut self,
-        outgoing: &PreparedMessage,
+        &self,
         routes: &CompositeRoutes<'_>,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        if !scope
-            .cx
-            .commands
-            .count_copies(self.session, routes.copied_bytes)
-        {
+        if !(scope.cx.commands).count_copies(scope.session, routes.copied_bytes) {
             return;
         }
         for record in routes.records() {
-            self.publish_record(outgoing, &record, scope);
+            self.publish_record(&record, scope);
         }
         for part in &routes.parts {
-            self.count_sent(outgoing, part.place, false, scope);
+            self.count_sent(part.place, false, scope);
             match part.is_stored() {
-                true => scope.count_routed(outgoing, part.place, part.destinations.len()),
-                false => self.count_dropped(scope),
+                true => self.count_routed(part.place, part.destinations.len(), scope),
+                false => scope.count(|it| it.dropped += 1),
             }
             if part.has_address {
                 let is_routed = !part.destinations.is_empty();
-                self.apply_policy_to_sent(outgoing, part.place, is_routed, scope);
+                self.apply_policy_to_sent(part.place, is_routed, consumers, scope);
             }
         }
     }
 
-    fn publish_record(
-        &mut self,
-        outgoing: &PreparedMessage,
-        record: &CompositeRecord<'_>,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    fn publish_record(&self, record: &CompositeRecord<'_>, scope: &mut OpenwireScope<'_, '_>) {
         let first = record.first;
-        let producer = outgoing.producer.clone();
+        let producer = self.producer.clone();
         let producer =
             producer.map(|(name, at)| (producer_of_part(name, record.producer_part), at));
         let publish = PublishCommand {
             token: None,
             envelope: &Envelope {
                 parts: Some(&record.parts),
-                ..outgoing.envelope(first.object.route(), scope.cx)
+                ..self.envelope(first.object.route(), scope.cx)
             },
             destinations: &record.destinations,
             tag_hash: first.tag_hash,
@@ -168,27 +165,16 @@ impl OpenwireConnection {
                 false => IfDeleted::CreateQueuesOfParts,
             },
         };
-        let (commands, native) = (&mut scope.cx.commands, &[&outgoing.record[..]]);
+        let (commands, native) = (&mut scope.cx.commands, &[&self.record[..]]);
         match first.is_alone {
             true => commands.publish_and_hold(
-                self.session,
+                scope.session,
                 first.permit,
                 publish,
                 first.others.holds(),
                 native,
             ),
-            false => commands.publish_parts(self.session, &record.permits, publish, native),
-        }
-    }
-
-    /// A few bytes of input can cause many copies. So the next command waits until they are stored.
-    pub fn await_copies(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        if scope.cx.commands.has_many_copies() {
-            let token = self.barrier(OpenwireToken::Continue, 0);
-            scope
-                .cx
-                .commands
-                .push(self.session, SessionCommand::Barrier { token });
+            false => commands.publish_parts(scope.session, &record.permits, publish, native),
         }
     }
 }

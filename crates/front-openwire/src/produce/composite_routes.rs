@@ -22,8 +22,8 @@ use formats::partition::{Order, tag_hash};
 use gateway::guard::SendPermit;
 
 use super::composite::label_of;
-use super::send::PreparedMessage;
-use crate::connection::OpenwireScope;
+use super::prepared::PreparedMessage;
+use crate::wire::scope::OpenwireScope;
 
 pub(crate) struct CompositeRoutes<'a> {
     pub parts: Vec<RoutedPart<'a>>,
@@ -42,7 +42,7 @@ pub(crate) struct RoutedPart<'a> {
     pub destinations: Vec<Destination>,
     pub others: OtherTargets,
     pub tag_hash: u32,
-    /// It shares no record.
+    /// The part has a record of its own.
     pub is_alone: bool,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct CompositeRecord<'r> {
     pub first: &'r RoutedPart<'r>,
     /// For [`Envelope::parts`](broker::record::Envelope::parts).
     pub parts: Vec<u8>,
-    /// Of the parts that share it.
+    /// The permits of the parts that share the record.
     pub permits: Vec<SendPermit>,
     pub destinations: Vec<Destination>,
     /// The number of the part whose producer name it has.

@@ -7,8 +7,11 @@ use declarations::activemq::destination::split_composite;
 use jms::{AdvisorySubject, SpaceRequest, SpaceVerdict};
 use openwire::{Message, ProducerId, TransactionInfo};
 
+use super::sessions::OpenwireSessions;
 use crate::advisory::OpenwireAdvisory;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumers::OpenwireConsumers;
+use crate::transaction::transactions::OpenwireTransactions;
+use crate::wire::scope::OpenwireScope;
 
 /// The space that a command needs, and who sends it.
 #[derive(Default)]
@@ -20,29 +23,29 @@ pub(crate) struct SendSpace {
     producer: Option<ProducerId>,
 }
 
-impl OpenwireConnection {
-    pub fn space_for_message(
-        &self,
+impl SendSpace {
+    pub fn of_message(
         message: &Message<'_>,
+        sessions: &OpenwireSessions,
         scope: &OpenwireScope<'_, '_>,
     ) -> SendSpace {
         let destination = message.destination.as_ref();
         let Some(destination) = destination.filter(|_| scope.jms.has_limits()) else {
             return SendSpace::default();
         };
-        let mut places = match self.recent.find(destination) {
+        let mut places = match sessions.recent.find(destination) {
             Some(place) => vec![place.clone()],
             None => split_composite(destination)
                 .map(|(places, _)| places)
                 .unwrap_or_default(),
         };
         // The send fails anyway.
-        places.retain(|place| self.check_send(place, scope.cx).is_ok());
+        places.retain(|place| scope.client.check_send(place, scope.cx).is_ok());
         let places = places.into_iter().map(|place| (place, message.persistent));
         let producer = message.producer_id.as_ref();
         // Sessions that do not exist share a lane, which limits the number of lanes.
-        let known = producer.filter(|id| self.sessions.producer(id).is_some());
-        let lane = match self.network {
+        let known = producer.filter(|id| sessions.producer(id).is_some());
+        let lane = match scope.wire.network {
             // A bridge has one session for all destinations. A full one must not hold back the others.
             Some(_) => MessageGroupKey::of(destination.physical_name.as_bytes())
                 .0
@@ -56,14 +59,14 @@ impl OpenwireConnection {
         }
     }
 
-    pub fn space_for_commit(
-        &self,
+    pub fn of_commit(
         info: &TransactionInfo,
+        transactions: &OpenwireTransactions,
         scope: &OpenwireScope<'_, '_>,
     ) -> SendSpace {
         let id = info.transaction_id.as_ref();
         let id = id.filter(|_| scope.jms.has_limits());
-        let transaction = id.and_then(|id| self.transactions.get(id).ok());
+        let transaction = id.and_then(|id| transactions.get(id).ok());
         let sends = transaction.into_iter().flat_map(|it| it.sends());
         let places = BTreeSet::from_iter(
             sends.flat_map(|send| send.destinations().map(|place| (place, send.persistent))),
@@ -77,19 +80,20 @@ impl OpenwireConnection {
 
     /// Judges a command by the alarms, or else by stores and destinations. After `Wait`, the connection is woken when
     /// the verdict may have changed.
-    pub fn judge_space(
+    pub fn judge(
         &mut self,
-        space: &mut SendSpace,
+        sessions: &OpenwireSessions,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> SpaceVerdict {
-        let (request, alarms) = (&mut space.request, scope.shared.alarms);
+        let (request, alarms) = (&mut self.request, scope.shared.alarms);
         let (verdict, advisories) = match alarms.any() {
             true => scope.jms.judge_alarm(request, alarms),
-            false => scope.jms.judge_limits(request, self.session, scope.cx),
+            false => scope.jms.judge_limits(request, scope.session, scope.cx),
         };
         for advisory in advisories {
-            let advisory = match (&advisory.subject, &space.producer) {
-                (AdvisorySubject::Client, Some(id)) => self.sessions.producer(id).map(|producer| {
+            let advisory = match (&advisory.subject, &self.producer) {
+                (AdvisorySubject::Client, Some(id)) => sessions.producer(id).map(|producer| {
                     OpenwireAdvisory::of_producer(
                         advisory.with_text("producerId", id),
                         &producer.info,
@@ -98,10 +102,10 @@ impl OpenwireConnection {
                 (AdvisorySubject::Client, None) => None,
                 _ => Some(advisory.into()),
             };
-            self.advise(advisory, scope);
+            consumers.advise(advisory, scope);
         }
         if let SpaceVerdict::Wait(Some(until)) = verdict {
-            self.keep_alive.check_at(until);
+            scope.wire.keep_alive.check_at(until);
         }
         verdict
     }

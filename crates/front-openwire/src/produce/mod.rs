@@ -6,5 +6,6 @@ mod composite;
 mod composite_routes;
 mod flow_control;
 mod open;
+pub(crate) mod prepared;
 pub(crate) mod send;
 pub(crate) mod sessions;

@@ -1,64 +1,63 @@
 //! Opens sessions and producers.
 
 use declarations::activemq::destination::{single, split_composite};
-use declarations::activemq::error::OpenwireError;
 use gateway::access::Action;
 use openwire::{ProducerInfo, SessionInfo};
 
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::sessions::OpenwireSessions;
+use crate::connection::commands::required;
+use crate::consume::consumers::OpenwireConsumers;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::CommandResult;
 
-impl OpenwireConnection {
+impl OpenwireSessions {
     pub fn open_session(
         &mut self,
         info: &SessionInfo,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let id = info.session_id.as_ref();
-        let id = id.ok_or_else(|| OpenwireError::jms("Session ID is null"))?;
-        self.sessions.open(id)?;
-        self.respond(info.base, scope);
-        Ok(CommandProgress::Done)
+    ) -> CommandResult {
+        let id = required(&info.session_id, "Session")?;
+        self.open(id)?;
+        scope.complete(info.base)
     }
 
     pub fn open_producer(
         &mut self,
         info: ProducerInfo,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let id = info.producer_id.clone();
-        let id = id.ok_or_else(|| OpenwireError::jms("Producer ID is null"))?;
-        self.sessions.check_open(&id.session(), "producer")?;
+    ) -> CommandResult {
+        let id = required(&info.producer_id, "Producer")?.clone();
+        self.check_open(&id.session(), "producer")?;
         let base = info.base;
-        if self.sessions.producer(&id).is_none() {
-            self.sessions.check_producer_room()?;
+        if self.producer(&id).is_none() {
+            self.check_producer_room()?;
             // A producer creates its queue.
             let destination = info.destination.as_ref();
             let parts = destination.and_then(|named| split_composite(named).ok());
             for place in parts.iter().flat_map(|(places, _)| places) {
-                self.client
+                scope
+                    .client
                     .check_entries(Action::Write, place, "write to")?;
-                self.authorize_first_use(place, scope)?;
+                scope.authorize_first_use(place)?;
             }
             let place = destination.and_then(|named| single(named).ok());
             if let Some(place) = &place {
                 // After a failover, a producer may be restored before its temporary destination.
-                if !self.client.info().failover_reconnect {
-                    self.check_send(place, scope.cx)?;
+                if !scope.client.info().failover_reconnect {
+                    scope.client.check_send(place, scope.cx)?;
                 }
                 if !place.is_wildcard()
                     && let Some(name) = place.missing_queue(scope.cx.names)
                 {
-                    self.create_queue(&name, scope)?;
-                    return Ok(CommandProgress::Retry);
+                    return scope.create_queue(&name);
                 }
-                self.register_topic(place, scope);
+                consumers.register_topic(place, scope);
             }
-            self.advise_producer(&info, 1, scope);
-            let user = self.client.user_name().map_or("", |user| user);
-            self.sessions.add_producer(&id, info, user);
+            consumers.advise_producer(&info, 1, scope);
+            let user = scope.client.user_name().map_or("", |user| user);
+            self.add_producer(&id, info, user);
         }
-        self.respond(base, scope);
-        Ok(CommandProgress::Done)
+        scope.complete(base)
     }
 }

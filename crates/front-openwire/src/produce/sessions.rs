@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use broker::command_batch::ProducerSequence;
+use declarations::activemq::destination::RecentDestination;
 use declarations::activemq::error::OpenwireError;
 use openwire::{ProducerId, ProducerInfo, SessionId};
 
@@ -30,6 +31,7 @@ pub(crate) struct OpenwireProducer {
 pub(crate) struct OpenwireSessions {
     sessions: BTreeSet<i64>,
     producers: HashMap<ProducerKey, OpenwireProducer>,
+    pub(super) recent: RecentDestination,
 }
 
 impl OpenwireSessions {
@@ -41,9 +43,7 @@ impl OpenwireSessions {
     /// # Errors
     /// The client has [`SESSIONS_MAX`] sessions.
     pub fn open(&mut self, id: &SessionId) -> Result<(), OpenwireError> {
-        if self.sessions.len() >= SESSIONS_MAX {
-            return Err(OpenwireError::limit("openwire-sessions", SESSIONS_MAX));
-        }
+        OpenwireError::check_room("openwire-sessions", self.sessions.len(), SESSIONS_MAX)?;
         self.sessions.insert(id.value);
         Ok(())
     }
@@ -81,10 +81,7 @@ impl OpenwireSessions {
     /// # Errors
     /// The client has [`PRODUCERS_MAX`] producers.
     pub fn check_producer_room(&self) -> Result<(), OpenwireError> {
-        if self.producers.len() >= PRODUCERS_MAX {
-            return Err(OpenwireError::limit("openwire-producers", PRODUCERS_MAX));
-        }
-        Ok(())
+        OpenwireError::check_room("openwire-producers", self.producers.len(), PRODUCERS_MAX)
     }
 
     /// Adds a producer to an open session.

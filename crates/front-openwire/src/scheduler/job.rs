@@ -4,12 +4,10 @@ use broker::command_batch::{Destination, IfDeleted, ProducerSequence, PublishCom
 use broker::id::{Millis, Token};
 use broker::node::{MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD};
 use broker::properties::Value;
-use broker::record::Envelope;
 use broker::schedule::{CronRule, JobUser, Repeats, Schedule};
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
 use declarations::activemq::object::JmsObject;
-use formats::language::StoredLanguage;
 use formats::openwire::cron::time_after;
 use formats::openwire::job_properties::{CRON, DELAY, JOB_ID, PERIOD, REPEAT, SchedulerProperties};
 use gateway::frontend::Context;
@@ -17,9 +15,9 @@ use gateway::guard::Rights;
 use openwire::Message;
 
 use super::malformed;
-use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::destination::retained_messages::is_marked;
-use crate::produce::send::PreparedMessage;
+use crate::produce::prepared::PreparedMessage;
+use crate::wire::scope::OpenwireScope;
 
 const PREFIX: &[u8] = b"AMQ_SCHEDULED_";
 /// The shortest period of a job that repeats for ever. It limits the work that one message causes.
@@ -39,7 +37,6 @@ impl ScheduledJob {
         message: &Message<'_>,
         place: &DestinationName,
         copy: usize,
-        rights: &Rights,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Box<ScheduledJob>>, OpenwireError> {
         // Search the raw bytes first: most messages need no decoding.
@@ -50,7 +47,7 @@ impl ScheduledJob {
                 bytes.contains(&b'Q') && bytes.windows(PREFIX.len()).any(|part| part == PREFIX)
             });
         match is_named && scope.jms.settings.scheduler.is_on {
-            true => ScheduledJob::read(message, place, copy, rights, scope),
+            true => ScheduledJob::read(message, place, copy, scope),
             false => Ok(None),
         }
     }
@@ -59,7 +56,6 @@ impl ScheduledJob {
         message: &Message<'_>,
         place: &DestinationName,
         copy: usize,
-        rights: &Rights,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Box<ScheduledJob>>, OpenwireError> {
         let properties = SchedulerProperties::of(message)?;
@@ -74,7 +70,10 @@ impl ScheduledJob {
         if is_marked(message, place) {
             return Err(malformed("A scheduled message cannot be retained"));
         }
-        let (job, sender) = (job_id(message, copy, scope)?, sender(rights, scope.cx)?);
+        let (job, sender) = (
+            job_id(message, copy, scope)?,
+            sender(scope.client.rights(), scope.cx)?,
+        );
         let settings = &scope.jms.settings.scheduler;
         let repeats = match properties.number(REPEAT)?.unwrap_or(0) {
             ..0 => Repeats::Endless,
@@ -158,36 +157,29 @@ fn job_id(
     }
 }
 
-/// It is unknown if the sender has disabled timestamps.
+/// `None` if the sender has disabled timestamps.
 fn time_to_live(message: &Message<'_>) -> Option<u64> {
     let is_known = message.timestamp > 0 && message.expiration > message.timestamp;
     is_known.then(|| message.expiration.abs_diff(message.timestamp))
 }
 
-impl OpenwireConnection {
+impl PreparedMessage {
     /// Stores a message until it is due, for this address and key.
     pub(crate) fn publish_job(
-        &mut self,
-        (outgoing, job): (&PreparedMessage, &ScheduledJob),
+        &self,
+        job: &ScheduledJob,
         (address, key): (&str, &str),
         token: Option<Token>,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let now = scope.cx.now;
-        let mut envelope = Envelope {
-            persistent: outgoing.persistent,
-            priority: Some(outgoing.priority),
-            namespace: scope.cx.names.namespace(),
-            message_group: outgoing.message_group,
-            schedule: Some(&job.schedule),
-            body: outgoing.body.start as u32..outgoing.body.end as u32,
-            ..Envelope::new(StoredLanguage::Openwire.id(), address, key, now)
-        };
+        let mut envelope = self.envelope((address, key), scope.cx);
+        envelope.schedule = Some(&job.schedule);
         let schedule = Schedule::of(&envelope).expect("encoded by `read`");
         let due = first_time(&schedule, now);
         envelope.delivery_time = Some(due);
-        envelope.expires = outgoing.expires.filter(|_| schedule.ttl_ms.is_none());
-        let producer = outgoing.producer.as_ref();
+        envelope.expires = self.expires.filter(|_| schedule.ttl_ms.is_none());
+        let producer = self.producer.as_ref();
         let publish = PublishCommand {
             token,
             envelope: &envelope,
@@ -200,7 +192,7 @@ impl OpenwireConnection {
             if_deleted: IfDeleted::Notify,
         };
         let commands = &mut scope.cx.commands;
-        commands.publish(self.session, outgoing.permit, publish, &[&outgoing.record]);
+        commands.publish(scope.session, self.permit, publish, &[&self.record]);
     }
 }
 

@@ -4,19 +4,19 @@
 
 use broker::command_batch::Command;
 use broker::id::Millis;
-use broker::refusal::Refusal;
 use broker::schedule::{DelayedAction, DelayedSelection, JobListing};
 use declarations::activemq::destination::{DestinationName, single};
-use declarations::activemq::error::{OpenwireError, RefusedOperation};
+use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::MANAGEMENT;
 use formats::openwire::job_properties::{JOB_ID, SchedulerProperties};
 use gateway::access::Action;
-use openwire::{BaseCommand, DestinationKind, ExceptionClass, Message, encode_canonical};
+use openwire::{DestinationKind, Message, encode_canonical};
 
 use super::malformed;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::produce::sessions::OpenwireSessions;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 const ACTION: &str = "AMQ_SCHEDULER_ACTION";
 const START_TIME: &str = "ACTION_START_TIME";
@@ -29,40 +29,38 @@ pub(crate) fn is_management(place: &DestinationName) -> bool {
     start.is_some_and(|start| start.eq_ignore_ascii_case(MANAGEMENT.as_bytes()))
 }
 
-impl OpenwireConnection {
+impl OpenwireSessions {
     /// A request needs the permissions to write to and to configure the topic itself, whatever name the client has
     /// used. The broker then selects only the jobs for which the user has a right.
     pub(crate) fn manage_jobs(
         &mut self,
         message: &Message<'_>,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         let place = &DestinationName::new(DestinationKind::Topic, MANAGEMENT);
-        self.check_send(place, scope.cx)?;
-        self.client
+        scope.client.check_send(place, scope.cx)?;
+        scope
+            .client
             .authorize(Action::Configure, place, "manage", scope.cx)?;
         let properties = SchedulerProperties::of(message)?;
         let mut selection = DelayedSelection {
             only_jobs: true,
             namespace: Some(scope.cx.names.namespace()),
-            user: self.client.rights().job_user(scope.cx.topology),
+            user: scope.client.rights().job_user(scope.cx.topology),
             ..DelayedSelection::default()
         };
         let action = properties.text(ACTION)?;
         let action = match action.as_deref().unwrap_or_default() {
             "BROWSE" => {
-                let reply_to = message.reply_to.as_ref().ok_or_else(|| {
-                    OpenwireError::new(
-                        ExceptionClass::InvalidDestination,
-                        "BROWSE needs JMSReplyTo",
-                    )
-                })?;
+                let reply_to = message
+                    .reply_to
+                    .as_ref()
+                    .ok_or_else(|| OpenwireError::invalid_destination("BROWSE needs JMSReplyTo"))?;
                 let reply = single(reply_to)?;
-                self.check_send(&reply, scope.cx)?;
-                self.authorize_first_use(&reply, scope)?;
+                scope.client.check_send(&reply, scope.cx)?;
+                scope.authorize_first_use(&reply)?;
                 if let Some(name) = reply.missing_queue(scope.cx.names) {
-                    self.create_queue(&name, scope)?;
-                    return Ok(CommandProgress::Retry);
+                    return scope.create_queue(&name);
                 }
                 DelayedAction::List(listing(&reply, (scope.cx.entropy)())?)
             }
@@ -84,39 +82,19 @@ impl OpenwireConnection {
             let time = |ms: i64| Millis(ms.max(0).cast_unsigned()).plus(scope.cx.ahead_ms);
             selection.due = Some(start.map_or(Millis(0), time)..=time(end.unwrap_or(i64::MAX)));
         }
-        let base = message.base;
-        let number =
-            (u64::from(base.command_id.cast_unsigned()) << 1) | u64::from(base.response_required);
+        let number = OpenwireToken::number_of(message.base);
         let command = |token| Command::ScanDelayed {
             token,
             selection: Box::new(selection),
             action: Box::new(action),
         };
-        self.ask_and_wait((OpenwireToken::Jobs, number), command, scope)?;
+        scope.ask_and_wait((OpenwireToken::Jobs, number), command)?;
         self.acknowledge_window(message, scope);
         Ok(CommandProgress::Done)
     }
-
-    /// The broker has executed a request, or refused it.
-    pub(crate) fn jobs_managed(
-        &mut self,
-        number: u64,
-        result: Result<(), Refusal>,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        let base = BaseCommand {
-            command_id: ((number >> 1) as u32).cast_signed(),
-            response_required: number & 1 == 1,
-        };
-        match result.map_err(|refusal| OpenwireError::of(&refusal, RefusedOperation::Other)) {
-            Ok(()) => self.respond(base, scope),
-            Err(failure) => self.fail(base, &failure, scope),
-        }
-        self.barrier_removed(scope);
-    }
 }
 
-/// Its request is a message with the destination of the copies, and the beginning of their ids.
+/// The request of a listing is a message with the destination of the copies, and the beginning of their ids.
 fn listing(reply: &DestinationName, random: u64) -> Result<JobListing, OpenwireError> {
     let message = Message {
         reply_to: Some(reply.destination()),

@@ -9,10 +9,14 @@ use stomp::{StompCommand, StompFrame, StompVersion};
 
 use super::headers::flag;
 use super::subscriptions::{StompAckMode, StompDelivery};
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::{StompConnection, StompOutput};
+use crate::connection::OpenwireConnection;
 use crate::consume::ack_range::AckedMessages;
+use crate::consume::consumers::OpenwireConsumers;
 use crate::produce::sessions::DEFAULT_SESSION;
+use crate::transaction::transactions::OpenwireTransactions;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 /// Separates the number of a subscription from the dispatch number in the name of a delivery.
 pub(super) const ACK_SEPARATOR: char = '-';
@@ -22,15 +26,17 @@ fn parse_ack_id(text: &str) -> Option<(i64, i64)> {
     Some((number.parse().ok()?, sequence.parse().ok()?))
 }
 
-impl OpenwireConnection {
+impl StompConnection {
     pub(super) fn acknowledge_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         let is_nack = frame.command == StompCommand::Nack;
-        let (transaction, is_rabbitmq) = (self.transaction_of(frame)?, self.stomp().is_rabbitmq());
-        if is_nack && self.stomp().decoder.version == StompVersion::V1_0 && !is_rabbitmq {
+        let transaction = self.transaction_of(frame)?;
+        let is_rabbitmq = scope.wire.stomp().is_rabbitmq();
+        if is_nack && self.decoder.version == StompVersion::V1_0 && !is_rabbitmq {
             return Err(OpenwireError::jms(
                 "NACK received but connection is in v1.0 mode.",
             ));
@@ -39,13 +45,12 @@ impl OpenwireConnection {
             return Err(OpenwireError::jms("NACK in a transaction is not supported"));
         }
         if transaction.is_some() {
-            self.stomp().transactions.check_room()?;
+            self.transactions.check_room()?;
         }
-        let (number, deliveries) = self.take_named(frame)?;
-        let stomp = self.stomp();
-        let id = transaction.map(|transaction| stomp.transaction_id(transaction));
+        let (number, deliveries) = scope.wire.stomp().take_named(frame)?;
+        let id = transaction.map(|transaction| self.transaction_id(transaction));
         if let Some(transaction) = transaction {
-            stomp.transactions.enlist(transaction, number, &deliveries);
+            self.transactions.enlist(transaction, number, &deliveries);
         }
         let outcome = match flag(frame, "requeue") {
             _ if !is_nack => None,
@@ -63,23 +68,28 @@ impl OpenwireConnection {
             AckType::Standard
         };
         // From the end, so that the indexes of the others stay valid.
-        for run in self.runs(number, &deliveries).into_iter().rev() {
+        for run in conn.consumers.runs(number, &deliveries).into_iter().rev() {
             match &outcome {
-                Some(outcome) => self.return_run(number, run, outcome, scope),
-                None => self.acknowledge_run(number, run, kind, id.clone(), scope)?,
+                Some(outcome) => conn.consumers.return_run(number, run, outcome, scope),
+                None => {
+                    let (id, transactions) = (id.clone(), &mut conn.transactions);
+                    (conn.consumers).acknowledge_run(number, run, kind, id, transactions, scope)?;
+                }
             }
         }
-        self.confirm_later(frame, scope);
+        scope.confirm_later(frame);
         Ok(CommandProgress::Done)
     }
+}
 
+impl StompOutput {
     /// Removes the messages that a frame covers. Returns them with the number of their subscription.
     fn take_named(
         &mut self,
         frame: &StompFrame<'_>,
     ) -> Result<(i64, Vec<StompDelivery>), OpenwireError> {
-        let (stomp, command) = (self.stomp(), frame.command.name());
-        let (version, is_rabbitmq) = (stomp.decoder.version, stomp.is_rabbitmq());
+        let command = frame.command.name();
+        let (version, is_rabbitmq) = (self.version, self.is_rabbitmq());
         let required = |name| {
             let missing =
                 || OpenwireError::jms(format!("{command} received without the header {name}"));
@@ -90,7 +100,7 @@ impl OpenwireConnection {
         } else {
             "message-id"
         })?;
-        let subscriptions = &mut stomp.subscriptions;
+        let subscriptions = &mut self.subscriptions;
         let named = match version {
             StompVersion::V1_0 if !is_rabbitmq => {
                 subscriptions.find(subscriptions.hash(None, text))
@@ -114,21 +124,19 @@ impl OpenwireConnection {
             ))
         })
     }
+}
 
+impl OpenwireConsumers {
     /// The messages as ranges of neighbours in their consumer's list. For a consumer that only counts
     /// its messages, one range has the length that is not counted yet.
     fn runs(&self, number: i64, deliveries: &[StompDelivery]) -> Vec<Range<usize>> {
         let mut runs: Vec<Range<usize>> = Vec::new();
-        let Some(consumer) = self.consumers.get((DEFAULT_SESSION, number)) else {
+        let Some(consumer) = self.get((DEFAULT_SESSION, number)) else {
             return runs;
         };
         if !consumer.dispatched.is_tracked() {
-            runs.push(
-                0..deliveries
-                    .iter()
-                    .filter(|one| !one.was_acknowledged)
-                    .count(),
-            );
+            let new = deliveries.iter().filter(|one| !one.was_acknowledged);
+            runs.push(0..new.count());
             return runs;
         }
         let indexes = deliveries.iter();
@@ -147,9 +155,10 @@ impl OpenwireConnection {
         run: Range<usize>,
         kind: AckType,
         transaction_id: Option<TransactionId>,
+        transactions: &mut OpenwireTransactions,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
-        let consumer = self.consumers.get_mut((DEFAULT_SESSION, number));
+        let consumer = self.get_mut((DEFAULT_SESSION, number));
         let Some(consumer) = consumer.filter(|_| !run.is_empty()) else {
             return Ok(());
         };
@@ -166,7 +175,7 @@ impl OpenwireConnection {
             transaction_id,
             ..MessageAck::default()
         };
-        self.acknowledge(&ack, scope).map(drop)
+        self.acknowledge(&ack, transactions, scope).map(drop)
     }
 
     /// Settles messages with an outcome for which OpenWire has no acknowledgement.
@@ -178,7 +187,7 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let key = (DEFAULT_SESSION, number);
-        let Some(consumer) = self.consumers.get_mut(key) else {
+        let Some(consumer) = self.get_mut(key) else {
             return;
         };
         if consumer.dispatched.is_tracked() {
@@ -187,20 +196,25 @@ impl OpenwireConnection {
                 let positions = Positions::One(position);
                 scope
                     .cx
-                    .settle(self.session, queue, positions, outcome.clone());
+                    .settle(scope.session, queue, positions, outcome.clone());
             }
         } else {
             consumer.dispatched.remove_untracked(run.len() as u32);
         }
-        self.consumers.touch(key);
+        self.touch(key);
     }
 
     /// Settles what was sent to subscriptions with `ack:auto`; once per batch.
-    pub fn acknowledge_automatically(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        while let Some(number) = self.stomp().subscriptions.automatic.pop_first() {
-            let consumer = self.consumers.get((DEFAULT_SESSION, number));
+    pub fn acknowledge_automatically(
+        &mut self,
+        transactions: &mut OpenwireTransactions,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        while let Some(number) = scope.wire.stomp().subscriptions.automatic.pop_first() {
+            let consumer = self.get((DEFAULT_SESSION, number));
             let all = 0..consumer.map_or(0, |consumer| consumer.dispatched.len() as usize);
-            let result = self.acknowledge_run(number, all, AckType::Standard, None, scope);
+            let result =
+                self.acknowledge_run(number, all, AckType::Standard, None, transactions, scope);
             debug_assert_eq!(result, Ok(()), "the whole list is a range");
         }
     }

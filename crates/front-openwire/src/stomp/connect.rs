@@ -7,20 +7,24 @@ use gateway::frontend::{Context, StompDialect};
 use openwire::{ConnectionId, ConnectionInfo, JavaString, OpenwireCommand};
 use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
 
+use super::StompConnection;
+use super::answers::execute;
 use super::headers::kept;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::OpenwireConnection;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 /// Each heart-beat costs a timer and a packet.
 const HEART_BEAT_MS_MIN: u64 = 100;
 
-impl OpenwireConnection {
+impl StompConnection {
     pub(super) fn connect_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        if self.client.is_authenticated() {
+    ) -> CommandResult {
+        if scope.client.is_authenticated() {
             return Err(OpenwireError::jms("Already connected."));
         }
         let accepted = frame.header("accept-version");
@@ -34,16 +38,15 @@ impl OpenwireConnection {
         let beats = StompHeartBeats::parse(asked)
             .ok_or_else(|| OpenwireError::jms(format!("Invalid heart-beat header:{asked}")))?
             .answer(HEART_BEAT_MS_MIN);
-        let dialect = scope.cx.connections.listener(self.session).stomp_dialect;
+        let dialect = scope.cx.connections.listener(scope.session).stomp_dialect;
         check_host(frame.header("host"), dialect, scope.cx)?;
-        let stomp = self.stomp();
-        if stomp.id.is_empty() {
-            stomp.id = format!("{STOMP_CONNECTION}{:016x}", (scope.cx.entropy)()).into();
+        if self.id.is_empty() {
+            self.id = format!("{STOMP_CONNECTION}{:016x}", (scope.cx.entropy)()).into();
         }
-        stomp.dialect = dialect;
+        scope.wire.stomp().dialect = dialect;
         let client_id = kept(frame, "client-id")?.filter(|id| !id.is_empty());
-        let client_id = client_id.map_or_else(|| stomp.id.clone(), JavaString::from);
-        let value = stomp.id.clone();
+        let client_id = client_id.map_or_else(|| self.id.clone(), JavaString::from);
+        let value = self.id.clone();
         let info = ConnectionInfo {
             connection_id: Some(ConnectionId { value }),
             client_id: Some(client_id.clone()),
@@ -51,24 +54,23 @@ impl OpenwireConnection {
             password: frame.header("passcode").map(JavaString::from),
             ..ConnectionInfo::default()
         };
-        if self.execute(OpenwireCommand::ConnectionInfo(info), scope)? == CommandProgress::Retry {
+        if execute(OpenwireCommand::ConnectionInfo(info), conn, scope)? == CommandProgress::Retry {
             return Ok(CommandProgress::Retry);
         }
         let settings = &scope.shared.settings;
-        let decoder = &mut self.stomp().decoder;
-        decoder.version = version;
-        decoder.limits.frame_bytes_max = settings.frame_bytes_max;
+        (self.decoder.version, scope.wire.stomp().version) = (version, version);
+        self.decoder.limits.frame_bytes_max = settings.frame_bytes_max;
         // Both sides get as much time again for the network.
         let (interval_ms, silence_ms) = (beats.sends_ms / 2, beats.wants_ms.saturating_mul(2));
-        self.keep_alive
-            .start_heart_beats(interval_ms, silence_ms, scope.cx.now);
+        let keep_alive = &mut scope.wire.keep_alive;
+        keep_alive.start_heart_beats(interval_ms, silence_ms, scope.cx.now);
         // Clients choose their own dialect by this header.
         let server = match dialect {
             StompDialect::Activemq => format!("ActiveMQ/{}", settings.provider_version),
             StompDialect::Rabbitmq => format!("RabbitMQ/{RABBITMQ_VERSION}"),
         };
         let request = frame.header("request-id").or(frame.header("receipt"));
-        let mut connected = self.start_frame(StompCommand::Connected, scope);
+        let mut connected = scope.start_frame(StompCommand::Connected);
         connected.header("version", version.name());
         connected.header("heart-beat", beats);
         connected.header("server", server);

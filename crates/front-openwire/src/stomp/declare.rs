@@ -14,8 +14,9 @@ use openwire::DestinationKind;
 use stomp::StompFrame;
 
 use super::headers::{flag, number};
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::{StompChange, StompConnection};
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 const SUBSCRIPTION: &str = "stomp-subscription-";
 
@@ -121,7 +122,7 @@ fn arguments(frame: &StompFrame<'_>) -> Result<Table, OpenwireError> {
     Ok(table)
 }
 
-impl OpenwireConnection {
+impl StompConnection {
     /// Returns `Retry` until the queue exists. One that exists must have the frame's arguments, if
     /// that has any.
     pub(super) fn declare_for(
@@ -129,9 +130,9 @@ impl OpenwireConnection {
         frame: &StompFrame<'_>,
         queue: &StompQueue<'_>,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        if self.stomp().changes > 0 {
-            return self.check_change();
+    ) -> CommandResult {
+        if self.requested.is_some() {
+            return check_change(scope);
         }
         let (arguments, name) = (arguments(frame)?, queue.name);
         let known = scope.cx.names.queue(name);
@@ -152,19 +153,21 @@ impl OpenwireConnection {
             )));
         }
         let place = DestinationName::new(DestinationKind::Queue, name);
-        self.client
+        scope
+            .client
             .authorize(Action::Configure, &place, "create", scope.cx)?;
         if let Some(dead_letters) = &spec.options.dead_letter {
             let exchange = DestinationName::of_exchange(&dead_letters.address, "");
-            self.client
+            scope
+                .client
                 .authorize(Action::Read, &place, "read from", scope.cx)?;
-            self.client
+            scope
+                .client
                 .authorize(Action::Write, &exchange, "write to", scope.cx)?;
         }
-        spec.owner = queue.exclusive.then_some(self.session);
-        self.stomp().changes = 1;
-        self.change_topology(TopologyChange::DeclareQueue(spec), scope)?;
-        Ok(CommandProgress::Retry)
+        spec.owner = queue.exclusive.then_some(scope.session);
+        self.requested = Some(StompChange::Declaration);
+        scope.change_topology(TopologyChange::DeclareQueue(spec))
     }
 
     /// Returns `Retry` until the queue exists and is bound.
@@ -174,9 +177,9 @@ impl OpenwireConnection {
         queue: &StompQueue<'_>,
         (exchange, key): (&str, &str),
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        if self.stomp().changes > 1 {
-            return self.check_change();
+    ) -> CommandResult {
+        if self.requested == Some(StompChange::Binding) {
+            return check_change(scope);
         }
         // Checked first, so that a refused subscription leaves no queue.
         let source = DestinationName::of_exchange(exchange, key);
@@ -186,7 +189,7 @@ impl OpenwireConnection {
             (Action::Write, &target, "write to"),
             (Action::Read, &target, "read from"),
         ] {
-            self.client.authorize(action, place, what, scope.cx)?;
+            scope.client.authorize(action, place, what, scope.cx)?;
         }
         if scope.cx.names.address(exchange).is_none() {
             return Err(no_exchange(exchange));
@@ -195,7 +198,7 @@ impl OpenwireConnection {
             return Ok(CommandProgress::Retry);
         }
         let known = scope.cx.names.queue(queue.name);
-        if known.is_some_and(|known| known.spec.owner.is_some_and(|owner| owner != self.session)) {
+        if known.is_some_and(|known| known.spec.owner.is_some_and(|owner| owner != scope.session)) {
             let message = format!("The queue '{}' belongs to another connection", queue.name);
             return Err(OpenwireError::jms(message));
         }
@@ -206,27 +209,27 @@ impl OpenwireConnection {
             arguments: &[],
         };
         let change = binding.to_change(scope.cx.names, vhost(scope.cx));
-        self.change_topology(change.map_err(OpenwireError::jms)?, scope)?;
-        self.stomp().changes = 2;
+        scope.change_topology(change.map_err(OpenwireError::jms)?)?;
+        self.requested = Some(StompChange::Binding);
         Ok(CommandProgress::Retry)
     }
 
     /// The name of the queue for a subscription to an exchange. `number` is that of the subscription.
-    pub(super) fn bound_queue_name(&mut self, frame: &StompFrame<'_>, number: i64) -> String {
+    pub(super) fn bound_queue_name(&self, frame: &StompFrame<'_>, number: i64) -> String {
         let header = |name| frame.header(name).unwrap_or_default();
         match (frame.header("x-queue-name"), durable(frame)) {
             (Some(name), _) => name.to_owned(),
             (None, Some(true)) => subscription_queue_of(header("destination"), header("id")),
-            (None, _) => subscription_queue_of(&self.stomp().id.to_str(), &number.to_string()),
+            (None, _) => subscription_queue_of(&self.id.to_str(), &number.to_string()),
         }
     }
+}
 
-    /// The result of the change for which the frame has waited.
-    pub(super) fn check_change(&mut self) -> Result<CommandProgress, OpenwireError> {
-        match self.waiting.take_refusal() {
-            Some(refusal) => Err(OpenwireError::of(&refusal, RefusedOperation::Other)),
-            None => Ok(CommandProgress::Done),
-        }
+/// The result of the change for which the frame has waited.
+pub(super) fn check_change(scope: &mut OpenwireScope<'_, '_>) -> CommandResult {
+    match scope.wire.waiting.take_refusal() {
+        Some(refusal) => Err(OpenwireError::of(&refusal, RefusedOperation::Other)),
+        None => Ok(CommandProgress::Done),
     }
 }
 

@@ -3,79 +3,94 @@
 use declarations::activemq::error::OpenwireError;
 use stomp::{StompCommand, StompFrame};
 
+use super::StompConnection;
 use super::headers::kept;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::OpenwireConnection;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
-impl OpenwireConnection {
+impl StompConnection {
     /// Executes frames from the front of `bytes`. Returns how many bytes are completed.
-    pub fn read_stomp(&mut self, bytes: &[u8], scope: &mut OpenwireScope<'_, '_>) -> usize {
+    pub fn read(
+        &mut self,
+        bytes: &[u8],
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> usize {
         // Otherwise an UNSUBSCRIBE would return messages that need no ACK.
-        self.acknowledge_automatically(scope);
+        (conn.consumers).acknowledge_automatically(&mut conn.transactions, scope);
         let mut at = 0;
         loop {
-            if self.lifecycle.is_closing() || self.stomp().is_disconnecting {
-                self.set_read_paused(false, scope);
+            if scope.wire.lifecycle.is_closing() || self.is_disconnecting {
+                self.set_read_paused(false, conn, scope);
                 return bytes.len();
             }
-            let waits = self.waiting.is_blocked()
-                || self.blocked_sends.is_read_paused()
-                || self.stomp().requests.is_full();
+            let waits = scope.wire.waiting.is_blocked()
+                || conn.blocked_sends.is_read_paused()
+                || scope.wire.stomp().requests.is_full();
             if waits {
-                self.set_read_paused(at < bytes.len(), scope);
+                self.set_read_paused(at < bytes.len(), conn, scope);
                 return at;
             }
-            let input = match self.stomp().decoder.decode(&bytes[at..]) {
+            let input = match self.decoder.decode(&bytes[at..]) {
                 Ok(Some(input)) => input,
                 Ok(None) => {
-                    self.set_read_paused(false, scope);
+                    self.set_read_paused(false, conn, scope);
                     return at;
                 }
                 Err(malformed) => {
-                    self.close_with_error(&malformed.to_string(), None, scope);
+                    scope.close_with_error(&malformed.to_string(), None);
                     continue;
                 }
             };
             let progress = match &input.frame {
-                Some(frame) => self.handle_frame(frame, scope),
+                Some(frame) => self.handle_frame(frame, conn, scope),
                 None => CommandProgress::Done,
             };
-            self.waiting.set_progress(progress);
+            scope.wire.waiting.set_progress(progress);
             if progress == CommandProgress::Retry {
-                self.set_read_paused(true, scope);
+                self.set_read_paused(true, conn, scope);
                 return at;
             }
             at += input.consumed;
-            self.stomp().decoder.advance();
-            self.stomp().changes = 0;
-            self.resume_blocked(scope);
+            self.decoder.advance();
+            self.requested = None;
+            conn.resume_blocked(scope);
+            self.end_commits(conn, scope);
         }
     }
 
     /// Many clients close the socket right after a SEND. The server must not see that before the
     /// frames that wait have been executed.
-    fn set_read_paused(&mut self, is_paused: bool, scope: &mut OpenwireScope<'_, '_>) {
-        let was_paused = std::mem::replace(&mut self.stomp().is_read_paused, is_paused);
+    fn set_read_paused(
+        &mut self,
+        is_paused: bool,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let was_paused = std::mem::replace(&mut self.is_read_paused, is_paused);
         if is_paused {
-            scope.cx.connections.pause_reading(self.session);
-        } else if was_paused && !self.blocked_sends.is_read_paused() {
-            scope.cx.connections.resume_reading(self.session);
+            scope.cx.connections.pause_reading(scope.session);
+        } else if was_paused && !conn.blocked_sends.is_read_paused() {
+            scope.cx.connections.resume_reading(scope.session);
         }
     }
 
     fn handle_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> CommandProgress {
-        self.try_frame(frame, scope).unwrap_or_else(|failure| {
-            self.waiting.failed();
-            self.waiting.take_refusal();
+        let progress = self.try_frame(frame, conn, scope);
+        progress.unwrap_or_else(|failure| {
+            scope.wire.waiting.failed();
+            scope.wire.waiting.take_refusal();
             let receipt = frame.header("receipt");
             if receipt.is_none() {
-                self.spoil_transaction(frame);
+                self.spoil_transaction(frame, &mut conn.transactions);
             }
-            self.send_error(&failure.message, receipt, scope);
+            scope.send_error(&failure.message, receipt);
             CommandProgress::Done
         })
     }
@@ -83,19 +98,20 @@ impl OpenwireConnection {
     fn try_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         kept(frame, "receipt")?;
         match frame.command {
-            StompCommand::Connect | StompCommand::Stomp => self.connect_frame(frame, scope),
-            _ if !self.client.is_authenticated() => Err(OpenwireError::jms("Not connected.")),
-            StompCommand::Send => self.send_frame(frame, scope),
-            StompCommand::Ack | StompCommand::Nack => self.acknowledge_frame(frame, scope),
-            StompCommand::Subscribe => self.subscribe_frame(frame, scope),
-            StompCommand::Unsubscribe => self.unsubscribe_frame(frame, scope),
-            StompCommand::Begin => self.begin_frame(frame, scope),
-            StompCommand::Commit | StompCommand::Abort => self.end_frame(frame, scope),
-            StompCommand::Disconnect => self.disconnect_frame(frame, scope),
+            StompCommand::Connect | StompCommand::Stomp => self.connect_frame(frame, conn, scope),
+            _ if !scope.client.is_authenticated() => Err(OpenwireError::jms("Not connected.")),
+            StompCommand::Send => self.send_frame(frame, conn, scope),
+            StompCommand::Ack | StompCommand::Nack => self.acknowledge_frame(frame, conn, scope),
+            StompCommand::Subscribe => self.subscribe_frame(frame, conn, scope),
+            StompCommand::Unsubscribe => self.unsubscribe_frame(frame, conn, scope),
+            StompCommand::Begin => self.begin_frame(frame, conn, scope),
+            StompCommand::Commit | StompCommand::Abort => self.end_frame(frame, conn, scope),
+            StompCommand::Disconnect => self.disconnect_frame(frame, conn, scope),
             StompCommand::Message
             | StompCommand::Receipt
             | StompCommand::Connected

@@ -14,17 +14,15 @@ use formats::convert::{self, PortableBody, json, to_openwire};
 use formats::language::StoredLanguage;
 use formats::openwire::part_label::address_to_part;
 use formats::openwire::temporary::stored_name;
-use jms::ConsumerKey;
 use openwire::primitive::{OpenwireValueRef, PrimitiveLimits, PrimitiveMap};
-use openwire::{Destination, Message, MessageDispatch, MessageKind, Stamp, Unencodable};
+use openwire::{Destination, Message, MessageKind, Stamp, Unencodable};
 use stomp::{StompCommand, StompVersion, StompWriter};
 
-use super::StompConnection;
+use super::StompOutput;
 use super::acknowledge::ACK_SEPARATOR;
 use super::destination::{REPLY_QUEUE, ShownJmsDestination, ShownRoute, has_rabbitmq_prefix};
 use super::map_forms::StompForm;
 use super::subscriptions::{StompAckMode, StompDelivery};
-use crate::connection::{OpenwireConnection, OpenwireScope};
 use crate::consume::deliver::readdress;
 use crate::consume::dispatched::DispatchedId;
 use crate::stomp::{advisory_forms, map_forms};
@@ -44,19 +42,19 @@ const OWN_HEADERS: [&str; 11] = [
     "timestamp",
 ];
 
-impl OpenwireConnection {
+impl StompOutput {
     /// Writes a stored message. `queue` is set if it comes from one. Returns its id and expiration.
-    pub fn write_stomp(
+    pub fn write_stored(
         &mut self,
-        key: ConsumerKey,
+        number: i64,
         (record, name): (&Record<'_>, MessageRef),
         queue: Option<Destination>,
         stamp: &Stamp,
-        scope: &mut OpenwireScope<'_, '_>,
+        out: &mut Vec<u8>,
     ) -> Result<(DispatchedId, Option<Millis>), Unencodable> {
-        let (stomp, envelope) = (self.stomp(), &record.envelope);
+        let envelope = &record.envelope;
         let mut message = match StoredLanguage::of(record) {
-            StoredLanguage::Openwire => stomp
+            StoredLanguage::Openwire => self
                 .records
                 .decode(record.native)
                 .map_err(Unencodable::Record)?,
@@ -65,77 +63,19 @@ impl OpenwireConnection {
         address_to_part(&mut message, envelope);
         let topic = || message.destination.clone().filter(|to| to.kind.is_topic());
         let destination = queue.or_else(topic);
-        readdress(
-            &mut message,
-            &destination.unwrap_or_else(|| Destination::topic(envelope.key)),
-        );
+        let destination = destination.unwrap_or_else(|| Destination::topic(envelope.key));
+        readdress(&mut message, &destination);
         add_dead_letter_properties(&mut message, envelope);
         stamp.apply(&mut message);
-        let (sequence, out) = (
-            stamp.broker_sequence_id,
-            scope.cx.connections.out(self.session),
-        );
-        self.stomp()
-            .write_message(key.1, sequence.unwrap_or(0), &message, Some(envelope), out);
-        if self.stomp().subscriptions.automatic.contains(&key.1) {
-            self.consumers.touch(key);
-        }
+        let sequence = stamp.broker_sequence_id.unwrap_or(0);
+        self.write_message(number, sequence, &message, Some(envelope), out);
         let id = message.message_id.as_ref().map(DispatchedId::from_wire);
         Ok((id.unwrap_or_default(), envelope.expires))
     }
 
-    /// Writes the record of a retained message.
-    pub fn send_stomp_record(
-        &mut self,
-        key: ConsumerKey,
-        record: &[u8],
-        stamp: &Stamp,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        // Cannot fail: the record was encoded by this process.
-        if let Ok(mut message) = self.stomp().records.decode(record) {
-            stamp.apply(&mut message);
-            let dispatch = MessageDispatch {
-                consumer_id: Some(self.stomp().consumer_id(key.1)),
-                message: Some(message),
-                ..MessageDispatch::default()
-            };
-            self.send_dispatch(&dispatch, scope);
-        }
-    }
-
-    /// Writes a message that comes from no queue, or the end of a browse.
-    pub(super) fn send_dispatch(
-        &mut self,
-        dispatch: &MessageDispatch<'_>,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        let Some(id) = &dispatch.consumer_id else {
-            return;
-        };
-        self.keep_alive.count_output(scope.cx.now);
-        let (out, stomp) = (scope.cx.connections.out(self.session), self.stomp());
-        let Some(message) = &dispatch.message else {
-            return stomp.write_browse_end(id.value, out);
-        };
-        let sequence = message
-            .message_id
-            .as_ref()
-            .map_or(0, |id| id.broker_sequence_id);
-        stomp.write_message(id.value, sequence, message, None, out);
-        // Another connection may be the current one, so nothing can be left to the end of the batch.
-        if stomp.subscriptions.automatic.contains(&id.value)
-            && let Some(consumer) = self.consumers.get_mut((id.session_id, id.value))
-        {
-            consumer.dispatched.remove_settled(sequence);
-        }
-    }
-}
-
-impl StompConnection {
-    fn write_browse_end(&self, number: i64, out: &mut Vec<u8>) {
+    pub(super) fn write_browse_end(&self, number: i64, out: &mut Vec<u8>) {
         if let Some(subscription) = self.subscriptions.get(number) {
-            let mut frame = StompWriter::new(StompCommand::Message, self.decoder.version, out);
+            let mut frame = StompWriter::new(StompCommand::Message, self.version, out);
             frame.header("destination", &subscription.destination);
             frame.header("message-id", 0);
             frame.optional("subscription", subscription.id.as_ref());
@@ -145,7 +85,7 @@ impl StompConnection {
     }
 
     /// Writes the frame, and notes what the client can acknowledge.
-    fn write_message(
+    pub fn write_message(
         &mut self,
         number: i64,
         sequence: i64,
@@ -156,10 +96,7 @@ impl StompConnection {
         let Some(subscription) = self.subscriptions.get(number) else {
             return;
         };
-        let (version, is_automatic) = (
-            self.decoder.version,
-            subscription.ack_mode == StompAckMode::Auto,
-        );
+        let (version, is_automatic) = (self.version, subscription.ack_mode == StompAckMode::Auto);
         let mut frame = StompWriter::new(StompCommand::Message, version, out);
         let shown = |to| ShownJmsDestination(to, &self.temporaries);
         match envelope.filter(|_| subscription.shows_exchange) {
@@ -180,16 +117,11 @@ impl StompConnection {
             frame.header("message-id", ack_id);
             rabbitmq_headers(message, envelope, &mut frame);
         } else {
-            let id = message
-                .message_id
-                .as_ref()
-                .map(ToString::to_string)
-                .unwrap_or_default();
+            let id = message.message_id.as_ref().map(ToString::to_string);
+            let id = id.unwrap_or_default();
             if version < StompVersion::V1_2 && !is_automatic {
-                let named = subscription
-                    .id
-                    .as_deref()
-                    .filter(|_| version == StompVersion::V1_1);
+                let named = subscription.id.as_deref();
+                let named = named.filter(|_| version == StompVersion::V1_1);
                 hash = Some(self.subscriptions.hash(named, &id));
             }
             frame.header("message-id", id);
@@ -341,10 +273,8 @@ fn rabbitmq_headers(
     let Some(id) = &message.message_id else {
         return;
     };
-    let sender = id
-        .producer_id
-        .as_ref()
-        .map(|producer| producer.connection_id.to_str());
+    let sender = id.producer_id.as_ref();
+    let sender = sender.map(|producer| producer.connection_id.to_str());
     match (&id.text_view, sender) {
         (Some(text), _) => frame.header("amqp-message-id", text),
         (None, Some(name))

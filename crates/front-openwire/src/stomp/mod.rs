@@ -36,6 +36,7 @@ mod headers;
 mod input;
 mod map_forms;
 mod message_frame;
+mod output;
 mod send;
 mod subscribe;
 mod subscriptions;
@@ -44,10 +45,9 @@ mod transactions;
 
 use gateway::frontend::StompDialect;
 use openwire::{CanonicalReader, JavaString};
-use stomp::{StompDecoder, StompLimits};
+use stomp::{StompDecoder, StompLimits, StompVersion};
 use transactions::StompTransactions;
 
-use crate::connection::OpenwireConnection;
 use crate::produce::sessions::DEFAULT_SESSION;
 use answers::StompRequests;
 use subscriptions::StompSubscriptions;
@@ -56,26 +56,58 @@ use temporaries::StompTemporaries;
 /// The largest frame before the login.
 const CONNECT_BYTES_MAX: usize = 6 << 10;
 
-/// What a STOMP connection has in addition to an OpenWire connection.
+/// Translates the frames of a client, and executes their commands on its connection.
 pub(super) struct StompConnection {
     decoder: StompDecoder,
-    dialect: StompDialect,
     /// The id of the OpenWire connection; empty before CONNECT.
     id: JavaString,
-    requests: StompRequests,
-    subscriptions: StompSubscriptions,
     transactions: StompTransactions,
-    temporaries: StompTemporaries,
     /// The number of the last message that the client sent.
     last_message: i64,
-    /// How many changes of the topology the waiting frame has requested.
-    changes: u8,
+    /// The last change of the topology that the waiting frame has requested.
+    requested: Option<StompChange>,
     /// The socket is not read while a frame waits.
     is_read_paused: bool,
     /// Frames after DISCONNECT are discarded.
     is_disconnecting: bool,
+}
+
+/// A frame is executed again after each change, and must not request it twice.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StompChange {
+    Declaration,
+    /// Follows the declaration of its queue.
+    Binding,
+    Deletion,
+}
+
+/// What turns the output of a connection into frames. Output is also written while no frame is executed.
+#[derive(Default)]
+pub(super) struct StompOutput {
+    version: StompVersion,
+    dialect: StompDialect,
+    requests: StompRequests,
+    subscriptions: StompSubscriptions,
+    temporaries: StompTemporaries,
+    /// Transactions whose COMMIT is answered, and whether it has succeeded.
+    ended_commits: Vec<(i64, bool)>,
     /// Shares the names that repeat in delivered messages.
-    records: CanonicalReader,
+    pub records: CanonicalReader,
+}
+
+impl StompOutput {
+    pub fn has_ended_commits(&self) -> bool {
+        !self.ended_commits.is_empty()
+    }
+
+    /// Whether a subscription with `ack:auto` has got messages that are not settled yet.
+    pub fn settles_itself(&self, number: i64) -> bool {
+        self.subscriptions.automatic.contains(&number)
+    }
+
+    fn is_rabbitmq(&self) -> bool {
+        self.dialect == StompDialect::Rabbitmq
+    }
 }
 
 impl StompConnection {
@@ -85,26 +117,20 @@ impl StompConnection {
                 frame_bytes_max: CONNECT_BYTES_MAX,
                 ..StompLimits::default()
             }),
-            dialect: StompDialect::default(),
+
             id: JavaString::default(),
-            requests: StompRequests::default(),
-            subscriptions: StompSubscriptions::default(),
+
             transactions: StompTransactions::default(),
-            temporaries: StompTemporaries::default(),
+
             last_message: 0,
-            changes: 0,
+            requested: None,
             is_read_paused: false,
             is_disconnecting: false,
-            records: CanonicalReader::default(),
         }
     }
 
     pub fn is_read_paused(&self) -> bool {
         self.is_read_paused
-    }
-
-    fn is_rabbitmq(&self) -> bool {
-        self.dialect == StompDialect::Rabbitmq
     }
 
     fn consumer_id(&self, value: i64) -> openwire::ConsumerId {
@@ -113,11 +139,5 @@ impl StompConnection {
             session_id: DEFAULT_SESSION,
             value,
         }
-    }
-}
-
-impl OpenwireConnection {
-    fn stomp(&mut self) -> &mut StompConnection {
-        self.stomp.as_mut().expect("a STOMP connection")
     }
 }

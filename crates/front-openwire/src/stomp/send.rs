@@ -7,22 +7,25 @@ use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::TOPICS;
 use declarations::activemq::wildcard::is_wildcard;
 use formats::convert::JMS_PRIORITY_DEFAULT;
-use openwire::primitive::{OpenwireValue, encode_map};
+use openwire::primitive::OpenwireValue;
 use openwire::{
     Destination, DestinationKind, JavaString, Message, MessageId, MessageKind, OpenwireCommand,
     ProducerId, body,
 };
 use stomp::StompFrame;
 
-use super::answers::StompEffect;
+use super::answers::{StompEffect, execute_for};
 use super::declare::StompQueue;
 use super::destination::{JmsPart, StompDestination, TEMP_QUEUE, has_rabbitmq_prefix};
 use super::headers::{invalid, is_true, parsed};
 use super::map_forms::StompForm;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::{StompConnection, StompOutput};
+use crate::connection::OpenwireConnection;
 use crate::produce::sessions::DEFAULT_SESSION;
 use crate::stomp::map_forms;
+use crate::wire::codec::encoded_map;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 type StompProperties = Vec<(JavaString, OpenwireValue)>;
 
@@ -30,24 +33,25 @@ fn text_property(name: &str, value: &str) -> (JavaString, OpenwireValue) {
     (name.into(), OpenwireValue::String(value.into()))
 }
 
-impl OpenwireConnection {
+impl StompConnection {
     pub(super) fn send_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         let text = frame
             .header("destination")
             .ok_or_else(|| OpenwireError::jms("SEND received without a Destination specified!"))?;
         let transaction = self.transaction_of(frame)?;
         let (mut message, mut properties) = (Message::default(), Vec::new());
-        message.destination = self.send_destination(text, frame, scope)?;
+        message.destination = self.send_destination(text, frame, conn, scope)?;
         if message.destination.is_none() {
             return Ok(CommandProgress::Retry);
         }
         match frame.header("reply-to") {
-            Some(text) if self.is_destination(text) => {
-                message.reply_to = self.reply_destination(text, scope)?;
+            Some(text) if is_destination(text, scope.wire.stomp()) => {
+                message.reply_to = self.reply_destination(text, conn, scope)?;
                 if message.reply_to.is_none() {
                     return Ok(CommandProgress::Retry);
                 }
@@ -55,35 +59,28 @@ impl OpenwireConnection {
             Some(text) => properties.push(text_property("reply-to", text)),
             None => {}
         }
-        let now = scope
-            .cx
-            .now
-            .0
-            .saturating_sub(scope.cx.ahead_ms)
-            .cast_signed();
-        self.read_headers(frame, now, &mut message, &mut properties)?;
+        let now = scope.system_ms();
+        read_headers(frame, now, &mut message, &mut properties, scope)?;
         read_body(frame, &mut message, &mut properties)?;
         if !properties.is_empty() {
-            let mut bytes = Vec::new();
-            encode_map(&properties, &mut bytes);
-            message.marshalled_properties = Some(Cow::Owned(bytes));
+            message.marshalled_properties = encoded_map(&properties);
         }
-        let stomp = self.stomp();
+
         let producer = ProducerId {
-            connection_id: stomp.id.clone(),
+            connection_id: self.id.clone(),
             session_id: DEFAULT_SESSION,
             value: 1,
         };
-        message.transaction_id = transaction.map(|number| stomp.transaction_id(number));
+        message.transaction_id = transaction.map(|number| self.transaction_id(number));
         message.producer_id = Some(producer.clone());
         message.message_id = Some(MessageId {
             producer_id: Some(producer),
-            producer_sequence_id: stomp.last_message + 1,
+            producer_sequence_id: self.last_message + 1,
             ..MessageId::default()
         });
         let message = OpenwireCommand::Message(message);
-        let progress = self.execute_for(frame, StompEffect::Nothing, message, scope)?;
-        self.stomp().last_message += i64::from(progress == CommandProgress::Done);
+        let progress = execute_for(frame, StompEffect::Nothing, message, conn, scope)?;
+        self.last_message += i64::from(progress == CommandProgress::Done);
         Ok(progress)
     }
 
@@ -92,10 +89,11 @@ impl OpenwireConnection {
         &mut self,
         text: &str,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
-        let (exchange, key) = match StompDestination::parse(text, self.stomp().dialect)? {
-            StompDestination::Jms(text) => return self.jms_destination(text, scope),
+        let (exchange, key) = match StompDestination::parse(text, scope.wire.stomp().dialect)? {
+            StompDestination::Jms(text) => return self.jms_destination(text, conn, scope),
             StompDestination::Queue(name) => {
                 let queue = StompQueue::named(&name, frame);
                 if self.declare_for(frame, &queue, scope)? == CommandProgress::Retry {
@@ -115,88 +113,29 @@ impl OpenwireConnection {
         ))
     }
 
-    /// In ActiveMQ's dialect, any other `reply-to` is a property.
-    fn is_destination(&mut self, text: &str) -> bool {
-        self.stomp().is_rabbitmq()
-            || has_rabbitmq_prefix(text)
-            || !matches!(JmsPart::parse(text), JmsPart::WithoutPrefix(_))
-    }
-
     /// `None`: the frame must wait until the destination exists.
     fn reply_destination(
         &mut self,
         text: &str,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
-        let is_rabbitmq = self.stomp().is_rabbitmq();
+        let is_rabbitmq = scope.wire.stomp().is_rabbitmq();
         if is_rabbitmq && text.starts_with(TEMP_QUEUE) {
             let part = JmsPart::Own(DestinationKind::TempQueue, text);
-            let Some(queue) = self.jms_part(part, scope)? else {
+            let Some(queue) = self.jms_part(part, conn, scope)? else {
                 return Ok(None);
             };
-            let is_ready = self.subscribe_to_replies(text, &queue, scope)?;
+            let is_ready = self.subscribe_to_replies(text, &queue, conn, scope)?;
             return Ok(is_ready.then_some(queue));
         }
         match JmsPart::parse(text) {
             JmsPart::Named(..) | JmsPart::Own(..) if !is_rabbitmq => {
-                self.jms_destination(text, scope)
+                self.jms_destination(text, conn, scope)
             }
             // RabbitMQ passes the text on as it is.
             _ => Ok(Some(Destination::queue(text))),
         }
-    }
-
-    /// `now` is the time of the system's clock.
-    fn read_headers(
-        &mut self,
-        frame: &StompFrame<'_>,
-        now: i64,
-        message: &mut Message<'_>,
-        properties: &mut StompProperties,
-    ) -> Result<(), OpenwireError> {
-        let is_rabbitmq = self.stomp().is_rabbitmq();
-        message.timestamp = now;
-        if !is_rabbitmq {
-            message.priority = JMS_PRIORITY_DEFAULT.cast_signed();
-        }
-        for (name, value) in &frame.headers {
-            let value = &**value;
-            match &**name {
-                "destination" | "reply-to" | "transaction" | "receipt" | "content-length" => {}
-                // Only the broker sets these. A client may send a message on with all its headers.
-                "message-id" | "redelivered" | "subscription" | "JMSXUserID" => {}
-                "correlation-id" | "JMSCorrelationID" => {
-                    message.correlation_id = Some(value.into())
-                }
-                "type" | "JMSType" => message.message_type = Some(value.into()),
-                "persistent" => message.persistent = is_true(value),
-                "JMSDeliveryMode" => message.persistent = matches!(value, "2" | "PERSISTENT"),
-                "priority" | "JMSPriority" => {
-                    message.priority = parsed::<i32>(name, value)?.clamp(0, 9) as i8;
-                }
-                "JMSXGroupID" => message.group_id = Some(value.into()),
-                "JMSXGroupSeq" => message.group_sequence = parsed(name, value)?,
-                "timestamp" if is_rabbitmq => {
-                    message.timestamp = parsed::<i64>(name, value)?.saturating_mul(1000);
-                }
-                "expiration" if is_rabbitmq => {
-                    message.expiration = now + i64::from(parsed::<u32>(name, value)?);
-                }
-                "user-id" if is_rabbitmq => {
-                    match self.client.as_sender().may_claim(value.as_bytes()) {
-                        true => message.user_id = Some(value.into()),
-                        false => return Err(invalid(name, value)),
-                    }
-                }
-                "timestamp" | "JMSTimestamp" => message.timestamp = parsed(name, value)?,
-                "expires" | "JMSExpiration" if !is_rabbitmq => {
-                    message.expiration = parsed(name, value)?;
-                }
-                "" => return Err(OpenwireError::jms("A header has no name")),
-                name => properties.push(text_property(name, value)),
-            }
-        }
-        Ok(())
     }
 }
 
@@ -227,18 +166,70 @@ fn read_body<'a>(
         Some("jms-map-xml") => Some(map_forms::read(text, StompForm::Xml)),
         Some(other) => Some(Err(format!("The transformation {other} is not supported"))),
     };
-    let (kind, content) = match map {
-        Some(Ok(entries)) => {
-            let mut content = Vec::new();
-            encode_map(&entries, &mut content);
-            (MessageKind::Map, content)
-        }
-        Some(Err(reason)) => {
-            properties.push(text_property("transformation-error", &reason));
-            (MessageKind::Text, body::encode_text(text))
-        }
-        None => (MessageKind::Text, body::encode_text(text)),
+    if let Some(Err(reason)) = &map {
+        properties.push(text_property("transformation-error", reason));
+    }
+    (message.kind, message.content) = match map {
+        Some(Ok(entries)) => (MessageKind::Map, encoded_map(&entries)),
+        Some(Err(_)) | None => (MessageKind::Text, Some(body::encode_text(text).into())),
     };
-    (message.kind, message.content) = (kind, Some(Cow::Owned(content)));
+    Ok(())
+}
+
+/// In ActiveMQ's dialect, any other `reply-to` is a property.
+fn is_destination(text: &str, output: &StompOutput) -> bool {
+    output.is_rabbitmq()
+        || has_rabbitmq_prefix(text)
+        || !matches!(JmsPart::parse(text), JmsPart::WithoutPrefix(_))
+}
+
+/// `now` is the time of the system's clock.
+fn read_headers(
+    frame: &StompFrame<'_>,
+    now: i64,
+    message: &mut Message<'_>,
+    properties: &mut StompProperties,
+    scope: &mut OpenwireScope<'_, '_>,
+) -> Result<(), OpenwireError> {
+    let is_rabbitmq = scope.wire.stomp().is_rabbitmq();
+    message.timestamp = now;
+    if !is_rabbitmq {
+        message.priority = JMS_PRIORITY_DEFAULT.cast_signed();
+    }
+    for (name, value) in &frame.headers {
+        let value = &**value;
+        match &**name {
+            "destination" | "reply-to" | "transaction" | "receipt" | "content-length" => {}
+            // Only the broker sets these. A client may send a message on with all its headers.
+            "message-id" | "redelivered" | "subscription" | "JMSXUserID" => {}
+            "correlation-id" | "JMSCorrelationID" => message.correlation_id = Some(value.into()),
+            "type" | "JMSType" => message.message_type = Some(value.into()),
+            "persistent" => message.persistent = is_true(value),
+            "JMSDeliveryMode" => message.persistent = matches!(value, "2" | "PERSISTENT"),
+            "priority" | "JMSPriority" => {
+                message.priority = parsed::<i32>(name, value)?.clamp(0, 9) as i8;
+            }
+            "JMSXGroupID" => message.group_id = Some(value.into()),
+            "JMSXGroupSeq" => message.group_sequence = parsed(name, value)?,
+            "timestamp" if is_rabbitmq => {
+                message.timestamp = parsed::<i64>(name, value)?.saturating_mul(1000);
+            }
+            "expiration" if is_rabbitmq => {
+                message.expiration = now + i64::from(parsed::<u32>(name, value)?);
+            }
+            "user-id" if is_rabbitmq => {
+                match scope.client.as_sender().may_claim(value.as_bytes()) {
+                    true => message.user_id = Some(value.into()),
+                    false => return Err(invalid(name, value)),
+                }
+            }
+            "timestamp" | "JMSTimestamp" => message.timestamp = parsed(name, value)?,
+            "expires" | "JMSExpiration" if !is_rabbitmq => {
+                message.expiration = parsed(name, value)?;
+            }
+            "" => return Err(OpenwireError::jms("A header has no name")),
+            name => properties.push(text_property(name, value)),
+        }
+    }
     Ok(())
 }

@@ -1,7 +1,5 @@
 //! Opens and closes subscriptions.
 
-use std::collections::BTreeMap;
-
 use declarations::activemq::destination::{DestinationName, single};
 use declarations::activemq::error::OpenwireError;
 use declarations::activemq::wildcard::is_wildcard;
@@ -12,17 +10,19 @@ use openwire::{
 };
 use stomp::{StompFrame, StompVersion};
 
-use super::answers::StompEffect;
-use super::declare::{StompQueue, durable, subscription_queue_of};
+use super::answers::{StompEffect, execute, execute_for};
+use super::declare::{StompQueue, check_change, durable, subscription_queue_of};
 use super::destination::{StompDestination, TEMP_QUEUE};
 use super::headers::{flag, invalid, kept, number, short};
 use super::map_forms::StompForm;
 use super::subscriptions::{StompAckMode, StompSubscription};
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::{StompChange, StompConnection, StompOutput};
+use crate::connection::OpenwireConnection;
 use crate::consume::requeue::LastDelivered;
 use crate::limits::PREFETCH_MAX;
 use crate::produce::sessions::DEFAULT_SESSION;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 /// ActiveMQ's windows. Other subscriptions have the largest one.
 const QUEUE_PREFETCH: i32 = 1_000;
@@ -107,14 +107,14 @@ fn options(frame: &StompFrame<'_>) -> Result<ConsumerInfo, OpenwireError> {
     })
 }
 
-impl OpenwireConnection {
+impl StompOutput {
     /// The header `id`, which is optional in 1.0 and for RabbitMQ.
     fn subscription_id<'f>(
-        &mut self,
+        &self,
         frame: &'f StompFrame<'_>,
     ) -> Result<Option<&'f str>, OpenwireError> {
-        let (id, stomp) = (kept(frame, "id")?, self.stomp());
-        if id.is_none() && stomp.decoder.version > StompVersion::V1_0 && !stomp.is_rabbitmq() {
+        let id = kept(frame, "id")?;
+        if id.is_none() && self.version > StompVersion::V1_0 && !self.is_rabbitmq() {
             let name = frame.command.name();
             return Err(OpenwireError::jms(format!(
                 "{name} received without a subscription id!"
@@ -124,17 +124,14 @@ impl OpenwireConnection {
     }
 
     /// The subscription of a frame, without its queue.
-    fn new_subscription(
-        &mut self,
-        frame: &StompFrame<'_>,
-    ) -> Result<StompSubscription, OpenwireError> {
+    fn new_subscription(&self, frame: &StompFrame<'_>) -> Result<StompSubscription, OpenwireError> {
         let id = self.subscription_id(frame)?;
         let destination = frame.header("destination").filter(|text| !text.is_empty());
         let destination = destination
             .ok_or_else(|| OpenwireError::jms("Invalid empty or 'null' Destination header"))?;
-        let (stomp, name) = (self.stomp(), id.unwrap_or(destination));
-        let is_taken = name.starts_with(TEMP_QUEUE) || stomp.subscriptions.named(name).is_some();
-        if stomp.is_rabbitmq() && is_taken {
+        let name = id.unwrap_or(destination);
+        let is_taken = name.starts_with(TEMP_QUEUE) || self.subscriptions.named(name).is_some();
+        if self.is_rabbitmq() && is_taken {
             return Err(OpenwireError::jms(format!(
                 "Duplicated subscription identifier: {name}"
             )));
@@ -153,24 +150,26 @@ impl OpenwireConnection {
             destination: destination.into(),
             ack_mode,
             form: form.transpose()?.flatten(),
-            shows_exchange: false,
-            bound_queue: None,
-            unacknowledged: BTreeMap::new(),
+            ..StompSubscription::default()
         })
     }
+}
 
+impl StompConnection {
     pub(super) fn subscribe_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let (mut subscription, mut info) = (self.new_subscription(frame)?, options(frame)?);
-        self.consumers.check_room()?;
-        if info.browser && self.stomp().decoder.version == StompVersion::V1_0 {
+    ) -> CommandResult {
+        let (mut subscription, mut info) =
+            (scope.wire.stomp().new_subscription(frame)?, options(frame)?);
+        conn.consumers.check_room()?;
+        if info.browser && self.decoder.version == StompVersion::V1_0 {
             let message = "Queue Browser feature only valid for Stomp v1.1+ clients!";
             return Err(OpenwireError::jms(message));
         }
-        let Some(destination) = self.source(frame, &info, &mut subscription, scope)? else {
+        let Some(destination) = self.source(frame, &info, &mut subscription, conn, scope)? else {
             return Ok(CommandProgress::Retry);
         };
         if info.prefetch_size == 0 {
@@ -181,19 +180,17 @@ impl OpenwireConnection {
                 _ => PREFETCH_MAX.cast_signed(),
             };
         }
-        let stomp = self.stomp();
+        let stomp = scope.wire.stomp();
         let number = stomp.subscriptions.next_number();
-        info.consumer_id = Some(stomp.consumer_id(number));
+        info.consumer_id = Some(self.consumer_id(number));
         info.destination = Some(destination);
         // Advisories and retained messages are dispatched while the command is executed.
         stomp.subscriptions.add(subscription);
-        let (effect, info) = (
-            StompEffect::Subscribe(number),
-            OpenwireCommand::ConsumerInfo(info),
-        );
-        let progress = self.execute_for(frame, effect, info, scope);
+        let effect = StompEffect::Subscribe(number);
+        let info = OpenwireCommand::ConsumerInfo(info);
+        let progress = execute_for(frame, effect, info, conn, scope);
         if progress != Ok(CommandProgress::Done) {
-            self.stomp().subscriptions.take_back();
+            scope.wire.stomp().subscriptions.take_back();
         }
         progress
     }
@@ -204,22 +201,23 @@ impl OpenwireConnection {
         frame: &StompFrame<'_>,
         info: &ConsumerInfo,
         subscription: &mut StompSubscription,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
         let text = frame.header("destination").unwrap_or_default();
-        let parsed = StompDestination::parse(text, self.stomp().dialect)?;
+        let parsed = StompDestination::parse(text, scope.wire.stomp().dialect)?;
         let name = match &parsed {
             StompDestination::Jms(_) if is_durable_for_rabbitmq(frame) => {
                 let message = "The headers durable and auto-delete need RabbitMQ's dialect; \
                                use activemq.subscriptionName or /exchange/amq.topic/";
                 return Err(OpenwireError::jms(message));
             }
-            StompDestination::Jms(text) => return self.jms_destination(text, scope),
+            StompDestination::Jms(text) => return self.jms_destination(text, conn, scope),
             StompDestination::Queue(name) | StompDestination::ExistingQueue(name) => {
                 name.to_string()
             }
             StompDestination::Exchange { .. } => {
-                let number = self.stomp().subscriptions.next_number();
+                let number = scope.wire.stomp().subscriptions.next_number();
                 self.bound_queue_name(frame, number)
             }
         };
@@ -239,12 +237,8 @@ impl OpenwireConnection {
                 key,
             } => {
                 subscription.bound_queue = Some(short("name of the queue", &name)?.into());
-                self.bind_for(
-                    frame,
-                    &StompQueue::bound(&name, frame),
-                    (exchange, key),
-                    scope,
-                )?
+                let bound = StompQueue::bound(&name, frame);
+                self.bind_for(frame, &bound, (exchange, key), scope)?
             }
         };
         if progress == CommandProgress::Retry {
@@ -252,7 +246,8 @@ impl OpenwireConnection {
         }
         subscription.shows_exchange = true;
         let place = DestinationName::new(DestinationKind::Queue, &name);
-        self.client
+        scope
+            .client
             .authorize(Action::Read, &place, "read from", scope.cx)?;
         match scope.cx.names.queue(&name) {
             None => Err(OpenwireError::jms(format!(
@@ -268,27 +263,25 @@ impl OpenwireConnection {
         &mut self,
         name: &str,
         queue: &Destination,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<bool, OpenwireError> {
-        let stomp = self.stomp();
+        let stomp = scope.wire.stomp();
         if stomp.subscriptions.named(name).is_some() {
             return Ok(true);
         }
         let info = ConsumerInfo {
-            consumer_id: Some(stomp.consumer_id(stomp.subscriptions.next_number())),
+            consumer_id: Some(self.consumer_id(stomp.subscriptions.next_number())),
             destination: Some(queue.clone()),
             prefetch_size: PREFETCH_MAX.cast_signed(),
             ..ConsumerInfo::default()
         };
-        if self.execute(OpenwireCommand::ConsumerInfo(info), scope)? == CommandProgress::Done {
-            self.stomp().subscriptions.add(StompSubscription {
+        if execute(OpenwireCommand::ConsumerInfo(info), conn, scope)? == CommandProgress::Done {
+            scope.wire.stomp().subscriptions.add(StompSubscription {
                 id: Some(name.into()),
                 destination: name.into(),
-                ack_mode: StompAckMode::Auto,
-                form: None,
                 shows_exchange: true,
-                bound_queue: None,
-                unacknowledged: BTreeMap::new(),
+                ..StompSubscription::default()
             });
         }
         Ok(false)
@@ -297,22 +290,26 @@ impl OpenwireConnection {
     pub(super) fn unsubscribe_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let (id, destination) = (self.subscription_id(frame)?, frame.header("destination"));
+    ) -> CommandResult {
+        let (id, destination) = (
+            scope.wire.stomp().subscription_id(frame)?,
+            frame.header("destination"),
+        );
         if let Some(name) = subscription_name(frame) {
             let removal = OpenwireCommand::RemoveSubscriptionInfo(RemoveSubscriptionInfo {
                 subscription_name: Some(name),
                 ..RemoveSubscriptionInfo::default()
             });
-            return self.execute_for(frame, StompEffect::Nothing, removal, scope);
+            return execute_for(frame, StompEffect::Nothing, removal, conn, scope);
         }
-        if self.stomp().changes > 0 {
-            self.check_change()?;
-            self.confirm_later(frame, scope);
+        if self.requested.is_some() {
+            check_change(scope)?;
+            scope.confirm_later(frame);
             return Ok(CommandProgress::Done);
         }
-        let subscriptions = &mut self.stomp().subscriptions;
+        let subscriptions = &mut scope.wire.stomp().subscriptions;
         let number = match (id, destination) {
             (Some(id), _) => subscriptions.named(id),
             (None, Some(destination)) => subscriptions.of_destination(destination),
@@ -324,7 +321,7 @@ impl OpenwireConnection {
         };
         let bound_queue = number.and_then(|number| subscriptions.remove(number)?.bound_queue);
         if let Some(number) = number {
-            self.close_consumer((DEFAULT_SESSION, number), LastDelivered::Unknown, scope);
+            conn.close_consumer((DEFAULT_SESSION, number), LastDelivered::Unknown, scope);
         }
         // RabbitMQ's clients end a durable subscription with the headers that began it.
         let named = frame.header("x-queue-name").map(String::from);
@@ -336,14 +333,14 @@ impl OpenwireConnection {
         match (deleted.filter(|_| durable(frame) == Some(true)), number) {
             (Some(name), _) => {
                 let place = DestinationName::new(DestinationKind::Queue, &name);
-                self.client
+                scope
+                    .client
                     .authorize(Action::Configure, &place, "remove", scope.cx)?;
-                self.stomp().changes = 1;
-                self.delete_queue(place.name, scope)?;
-                Ok(CommandProgress::Retry)
+                self.requested = Some(StompChange::Deletion);
+                scope.delete_queue(place.name)
             }
             (None, Some(_)) => {
-                self.confirm_later(frame, scope);
+                scope.confirm_later(frame);
                 Ok(CommandProgress::Done)
             }
             (None, None) => Err(OpenwireError::jms("No subscription matched.")),

@@ -11,14 +11,16 @@ use super::map_forms::StompForm;
 use crate::limits::UNACKNOWLEDGED_MAX;
 
 /// The header `ack` of SUBSCRIBE.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum StompAckMode {
+    #[default]
     Auto,
     /// An ACK also covers all earlier messages.
     Client,
     ClientIndividual,
 }
 
+#[derive(Default)]
 pub(super) struct StompSubscription {
     /// Optional in 1.0.
     pub id: Option<Box<str>>,
@@ -26,7 +28,7 @@ pub(super) struct StompSubscription {
     pub destination: Box<str>,
     pub ack_mode: StompAckMode,
     pub form: Option<StompForm>,
-    /// Its messages show their exchange and key.
+    /// MESSAGE frames show their exchange and key.
     pub shows_exchange: bool,
     /// The queue of a subscription to an exchange.
     pub bound_queue: Option<Box<str>>,
@@ -38,9 +40,9 @@ pub(super) struct StompSubscription {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct StompDelivery {
     pub sequence: i64,
-    /// Of the texts by which the client names it.
+    /// The hash of the texts by which the client names the message.
     pub hash: Option<u64>,
-    /// It was acknowledged in a transaction that was aborted.
+    /// The message was acknowledged in a transaction that was aborted.
     pub was_acknowledged: bool,
 }
 

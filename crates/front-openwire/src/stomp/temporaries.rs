@@ -8,10 +8,13 @@ use declarations::activemq::destination::COMPOSITE_MAX;
 use declarations::activemq::error::OpenwireError;
 use openwire::{Destination, DestinationInfo, DestinationKind, OpenwireCommand};
 
+use super::StompConnection;
+use super::answers::execute;
 use super::destination::JmsPart;
 use super::headers::short;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::OpenwireConnection;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::CommandProgress;
 
 /// The temporary destinations of a connection, and the client's names for them.
 #[derive(Default)]
@@ -28,15 +31,16 @@ impl StompTemporaries {
     }
 }
 
-impl OpenwireConnection {
+impl StompConnection {
     /// `None`: the frame must wait until a temporary destination exists.
     pub(super) fn jms_destination(
         &mut self,
         text: &str,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
         if !text.contains(',') {
-            return self.jms_part(JmsPart::parse(text), scope);
+            return self.jms_part(JmsPart::parse(text), conn, scope);
         }
         if text.split(',').count() > COMPOSITE_MAX {
             let what = "the number of parts of a destination";
@@ -44,7 +48,7 @@ impl OpenwireConnection {
         }
         let mut parts = Vec::new();
         for part in text.split(',') {
-            let Some(part) = self.jms_part(JmsPart::parse(part), scope)? else {
+            let Some(part) = self.jms_part(JmsPart::parse(part), conn, scope)? else {
                 return Ok(None);
             };
             parts.push(part);
@@ -57,11 +61,12 @@ impl OpenwireConnection {
     pub(super) fn jms_part(
         &mut self,
         part: JmsPart<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
         match part {
             JmsPart::Named(kind, name) => Ok(Some(Destination::new(kind, name))),
-            JmsPart::Own(kind, name) => self.own_temporary(kind, name, scope),
+            JmsPart::Own(kind, name) => self.own_temporary(kind, name, conn, scope),
             JmsPart::WithoutPrefix(name) => {
                 let mut kinds = [DestinationKind::Topic, DestinationKind::Queue].into_iter();
                 let named = kinds.find_map(|kind| Some((kind, name.strip_prefix(kind.prefix())?)));
@@ -75,26 +80,27 @@ impl OpenwireConnection {
         &mut self,
         kind: DestinationKind,
         name: &str,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
-        let stomp = self.stomp();
+        let stomp = scope.wire.stomp();
         if let Some(known) = stomp.temporaries.destinations.get(name) {
             return Ok(Some(known.clone()));
         }
         short("name of a temporary destination", name)?;
         // Java clients read the connection and the number from this name.
         let number = stomp.temporaries.names.len() + 1;
-        let destination = Destination::new(kind, format!("{}:{number}", stomp.id));
+        let destination = Destination::new(kind, format!("{}:{number}", self.id));
         let info = DestinationInfo {
-            connection_id: Some(self.client.connection_id()),
+            connection_id: Some(scope.client.connection_id()),
             destination: Some(destination.clone()),
             operation_type: DestinationInfo::ADD,
             ..DestinationInfo::default()
         };
-        if self.execute(OpenwireCommand::DestinationInfo(info), scope)? == CommandProgress::Retry {
+        if execute(OpenwireCommand::DestinationInfo(info), conn, scope)? == CommandProgress::Retry {
             return Ok(None);
         }
-        let (temporaries, name) = (&mut self.stomp().temporaries, Arc::<str>::from(name));
+        let (temporaries, name) = (&mut scope.wire.stomp().temporaries, Arc::<str>::from(name));
         temporaries
             .names
             .insert(destination.clone(), Arc::clone(&name));

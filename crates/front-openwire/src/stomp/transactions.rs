@@ -12,13 +12,15 @@ use openwire::{
 use stomp::{StompCommand, StompFrame};
 
 use super::StompConnection;
-use super::answers::StompEffect;
+use super::answers::{StompEffect, execute_for};
 use super::headers::kept;
 use super::subscriptions::StompDelivery;
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::connection::OpenwireConnection;
 use crate::limits::TRANSACTION_STEPS_MAX;
 use crate::produce::sessions::DEFAULT_SESSION;
+use crate::transaction::transactions::OpenwireTransactions;
+use crate::wire::scope::OpenwireScope;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 #[derive(Default)]
 pub(super) struct StompTransactions {
@@ -26,7 +28,7 @@ pub(super) struct StompTransactions {
     last_number: i64,
     /// By transaction, until its commit is answered: its messages with their subscriptions.
     acknowledged: BTreeMap<i64, Vec<(i64, StompDelivery)>>,
-    /// Of all transactions.
+    /// The sum over all transactions.
     acknowledged_count: usize,
 }
 
@@ -34,21 +36,14 @@ impl StompTransactions {
     /// # Errors
     /// The connection has [`TRANSACTION_STEPS_MAX`] acknowledgements in transactions.
     pub fn check_room(&self) -> Result<(), OpenwireError> {
-        if self.acknowledged_count >= TRANSACTION_STEPS_MAX {
-            let what = "the number of acknowledgements in transactions";
-            return Err(OpenwireError::limit(what, TRANSACTION_STEPS_MAX));
-        }
-        Ok(())
+        let what = "the number of acknowledgements in transactions";
+        OpenwireError::check_room(what, self.acknowledged_count, TRANSACTION_STEPS_MAX)
     }
 
     pub fn enlist(&mut self, transaction: i64, subscription: i64, deliveries: &[StompDelivery]) {
         self.acknowledged_count += deliveries.len();
         let enlisted = self.acknowledged.entry(transaction).or_default();
         enlisted.extend(deliveries.iter().map(|one| (subscription, *one)));
-    }
-
-    pub fn committed(&mut self, transaction: i64) {
-        self.take_acknowledged(transaction);
     }
 
     fn take_acknowledged(&mut self, transaction: i64) -> Vec<(i64, StompDelivery)> {
@@ -76,18 +71,16 @@ impl StompConnection {
             ..TransactionInfo::default()
         })
     }
-}
 
-impl OpenwireConnection {
     /// The number of the transaction that a frame names.
     pub(super) fn transaction_of(
-        &mut self,
+        &self,
         frame: &StompFrame<'_>,
     ) -> Result<Option<i64>, OpenwireError> {
         let Some(name) = frame.header("transaction") else {
             return Ok(None);
         };
-        match self.stomp().transactions.numbers.get(name) {
+        match self.transactions.numbers.get(name) {
             Some(number) => Ok(Some(*number)),
             None => Err(OpenwireError::jms(format!(
                 "Invalid transaction id: {name}"
@@ -98,24 +91,22 @@ impl OpenwireConnection {
     pub(super) fn begin_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         let name = kept(frame, "transaction")?
             .ok_or_else(|| OpenwireError::jms("Must specify the transaction you are beginning"))?;
-        let stomp = self.stomp();
-        if stomp.transactions.numbers.contains_key(name) {
+
+        if self.transactions.numbers.contains_key(name) {
             return Err(OpenwireError::jms(format!(
                 "The transaction was already started: {name}"
             )));
         }
-        stomp.transactions.last_number += 1;
-        let number = stomp.transactions.last_number;
-        let begin = stomp.transaction_step(number, TransactionStep::Begin);
-        let progress = self.execute_for(frame, StompEffect::Nothing, begin, scope)?;
-        self.stomp()
-            .transactions
-            .numbers
-            .insert(name.into(), number);
+        self.transactions.last_number += 1;
+        let number = self.transactions.last_number;
+        let begin = self.transaction_step(number, TransactionStep::Begin);
+        let progress = execute_for(frame, StompEffect::Nothing, begin, conn, scope)?;
+        self.transactions.numbers.insert(name.into(), number);
         Ok(progress)
     }
 
@@ -123,8 +114,9 @@ impl OpenwireConnection {
     pub(super) fn end_frame(
         &mut self,
         frame: &StompFrame<'_>,
+        conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         let (Some(number), Some(name)) = (self.transaction_of(frame)?, frame.header("transaction"))
         else {
             return Err(OpenwireError::jms(
@@ -135,41 +127,63 @@ impl OpenwireConnection {
             StompCommand::Commit => (TransactionStep::CommitOnePhase, StompEffect::Commit(number)),
             _ => (TransactionStep::Rollback, StompEffect::Nothing),
         };
-        let command = self.stomp().transaction_step(number, step);
-        let progress = self.execute_for(frame, effect, command, scope);
+        let command = self.transaction_step(number, step);
+        let progress = execute_for(frame, effect, command, conn, scope);
         if progress != Ok(CommandProgress::Retry) {
-            self.stomp().transactions.numbers.remove(name);
+            self.transactions.numbers.remove(name);
         }
         if progress.is_err() || step == TransactionStep::Rollback {
-            self.undo_transaction(number);
+            self.undo_transaction(number, conn, scope);
         }
         progress
     }
 
+    /// Ends the transactions whose COMMIT is answered.
+    pub fn end_commits(
+        &mut self,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        for (number, is_committed) in std::mem::take(&mut scope.wire.stomp().ended_commits) {
+            match is_committed {
+                true => drop(self.transactions.take_acknowledged(number)),
+                false => self.undo_transaction(number, conn, scope),
+            }
+        }
+    }
+
     /// The transaction was aborted, or its commit refused.
-    pub(super) fn undo_transaction(&mut self, number: i64) {
-        let id = self.stomp().transaction_id(number);
-        // It is still open if its commit failed early.
-        let _ = self.transactions.end(&id);
-        for (subscription, mut delivery) in self.stomp().transactions.take_acknowledged(number) {
+    fn undo_transaction(
+        &mut self,
+        number: i64,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let id = self.transaction_id(number);
+        // The transaction is still open if its commit failed early.
+        let _ = conn.transactions.end(&id);
+        for (subscription, mut delivery) in self.transactions.take_acknowledged(number) {
             delivery.was_acknowledged = true;
-            self.stomp()
-                .subscriptions
-                .add_delivery(subscription, delivery);
+            let subscriptions = &mut scope.wire.stomp().subscriptions;
+            subscriptions.add_delivery(subscription, delivery);
             let key = (DEFAULT_SESSION, subscription);
-            if let Some(consumer) = self.consumers.get_mut(key) {
+            if let Some(consumer) = conn.consumers.get_mut(key) {
                 consumer.window.contract(1);
             }
-            self.consumers.touch(key);
+            conn.consumers.touch(key);
         }
     }
 
     /// A part of a transaction has failed, and its client may not notice: the commit must fail, too.
-    pub(super) fn spoil_transaction(&mut self, frame: &StompFrame<'_>) {
+    pub(super) fn spoil_transaction(
+        &self,
+        frame: &StompFrame<'_>,
+        transactions: &mut OpenwireTransactions,
+    ) {
         let is_part = matches!(frame.command, StompCommand::Send | StompCommand::Ack);
         if is_part && let Ok(Some(number)) = self.transaction_of(frame) {
-            let id = self.stomp().transaction_id(number);
-            self.transactions.mark_rollback_only(&id);
+            let id = self.transaction_id(number);
+            transactions.mark_rollback_only(&id);
         }
     }
 }

@@ -7,20 +7,23 @@
 
 use broker::command_batch::{DeliveryOutcome, Positions};
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
-use gateway::frontend::Context;
 use jms::ConsumerKey;
 use openwire::{BaseCommand, ExceptionClass, TransactionId, TransactionInfo, TransactionStep};
 
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use super::transactions::OpenwireTransactions;
+use crate::connection::commands::required;
+use crate::consume::consumers::OpenwireConsumers;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
-impl OpenwireConnection {
+impl OpenwireTransactions {
     pub fn transact(
         &mut self,
         info: &TransactionInfo,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         let step = TransactionStep::from_wire(info.step).ok_or_else(|| {
             OpenwireError::jms(format!("Unknown transaction info type: {}", info.step))
         })?;
@@ -28,38 +31,30 @@ impl OpenwireConnection {
             self.recover_branches(info.base, scope)?;
             return Ok(CommandProgress::Done);
         }
-        let id = info
-            .transaction_id
-            .as_ref()
-            .ok_or_else(|| OpenwireError::jms("Transaction ID is null"))?;
+        let id = required(&info.transaction_id, "Transaction")?;
         if let TransactionId::Xa(xid) = id {
-            let progress = self.transact_xa(info.base, step, xid, scope)?;
+            let progress = self.transact_xa(info.base, step, xid, consumers, scope)?;
             if progress == CommandProgress::Done {
-                self.await_copies(scope);
+                scope.await_copies();
             }
             return Ok(progress);
         }
         match step {
             TransactionStep::Begin => {
-                self.transactions.begin(id)?;
-                self.respond(info.base, scope);
-                Ok(CommandProgress::Done)
+                self.begin(id)?;
+                scope.complete(info.base)
             }
             TransactionStep::CommitOnePhase | TransactionStep::CommitTwoPhase => {
-                self.commit(info.base, id, scope)
+                self.commit(info.base, id, consumers, scope)
             }
             TransactionStep::Rollback | TransactionStep::Forget => {
-                let ended = self.transactions.end(id)?;
+                let ended = self.end(id)?;
                 for &(key, _) in ended.acknowledged() {
-                    self.consumers.touch(key);
+                    consumers.touch(key);
                 }
-                self.respond(info.base, scope);
-                Ok(CommandProgress::Done)
+                scope.complete(info.base)
             }
-            TransactionStep::End => {
-                self.respond(info.base, scope);
-                Ok(CommandProgress::Done)
-            }
+            TransactionStep::End => scope.complete(info.base),
             TransactionStep::Prepare | TransactionStep::Recover => Err(OpenwireError::xa(
                 XaErrorCode::Protocol,
                 "A local transaction cannot be prepared",
@@ -71,44 +66,35 @@ impl OpenwireConnection {
         &mut self,
         base: BaseCommand,
         id: &TransactionId,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let transaction = self.transactions.get(id)?;
+    ) -> CommandResult {
+        let transaction = self.get(id)?;
         if transaction.is_rollback_only() {
-            self.transactions.end(id)?;
+            self.end(id)?;
             let message = format!("Transaction '{id}' has been rolled back");
-            return Err(OpenwireError::new(
-                ExceptionClass::TransactionRolledBack,
-                message,
-            ));
+            let class = ExceptionClass::TransactionRolledBack;
+            return Err(OpenwireError::new(class, message));
         }
         // A queue may have been deleted since the message was added.
-        let missing = transaction
-            .sends()
-            .iter()
-            .find_map(|send| send.missing_queue(scope.cx.names));
-        if let Some(name) = missing {
-            self.create_queue(&name, scope)?;
-            return Ok(CommandProgress::Retry);
+        let mut sends = transaction.sends().iter();
+        if let Some(name) = sends.find_map(|send| send.missing_queue(scope.cx.names)) {
+            return scope.create_queue(&name);
         }
-        let transaction = self.transactions.end(id)?;
+        let transaction = self.end(id)?;
         if transaction.is_empty() {
-            self.respond(base, scope);
-            return Ok(CommandProgress::Done);
+            return scope.complete(base);
         }
-        scope.cx.commands.begin(self.session);
+        scope.cx.commands.begin(scope.session);
         for send in transaction.sends() {
-            self.publish(send, None, scope);
+            send.publish(None, consumers, scope);
         }
-        settle_all(self, transaction.acknowledged(), scope.cx);
-        let number =
-            u64::from(base.command_id.cast_unsigned()) << 1 | u64::from(base.response_required);
-        scope
-            .cx
-            .commands
-            .commit(self.session, OpenwireToken::Commit.token(number));
-        self.transactions.commit(number, transaction);
-        self.await_copies(scope);
+        settle_all(transaction.acknowledged(), consumers, scope);
+        let number = OpenwireToken::number_of(base);
+        let token = OpenwireToken::Commit.token(number);
+        scope.cx.commands.commit(scope.session, token);
+        self.start_commit(number, transaction);
+        scope.await_copies();
         Ok(CommandProgress::Done)
     }
 
@@ -117,88 +103,37 @@ impl OpenwireConnection {
         &mut self,
         number: u64,
         result: Result<(), OpenwireError>,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        let Some(transaction) = self.transactions.committed(number) else {
+        let Some(transaction) = self.end_commit(number) else {
             return;
         };
         if result.is_ok() {
-            self.count_confirmed(transaction.send_count(), scope);
+            scope.count(|it| it.confirmed += transaction.send_count());
         }
-        self.end_acknowledged(transaction.acknowledged(), &result, scope);
-        let base = BaseCommand {
-            command_id: ((number >> 1) as u32).cast_signed(),
-            response_required: number & 1 == 1,
-        };
-        match result {
-            Ok(()) => self.respond(base, scope),
-            Err(failure) => self.fail(base, &failure, scope),
-        }
-    }
-
-    /// Removes the messages of a committed transaction from their consumers. Otherwise the client can
-    /// acknowledge them again.
-    pub fn end_acknowledged<E>(
-        &mut self,
-        acknowledged: &[(ConsumerKey, i64)],
-        result: &Result<(), E>,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        for &(key, sequence) in acknowledged {
-            if result.is_ok() {
-                self.count_acknowledged(key, 1, scope);
-            }
-            let Some(consumer) = self.consumers.get_mut(key) else {
-                continue;
-            };
-            let is_held = match result {
-                Ok(()) => consumer.dispatched.end_commit(sequence),
-                Err(_) => consumer.dispatched.abort_commit(sequence),
-            };
-            if !is_held {
-                continue;
-            }
-            if result.is_ok() {
-                consumer.window.contract(1);
-            }
-            self.consumers.touch(key);
-        }
+        consumers.end_acknowledged(transaction.acknowledged(), &result, scope);
+        scope.reply(OpenwireToken::command_of(number), result);
     }
 }
 
 /// Settles the acknowledged messages; neighbours of one queue share a command. Messages that their
 /// consumer no longer holds are already back in their queue and are skipped.
 fn settle_all(
-    conn: &mut OpenwireConnection,
     acknowledged: &[(ConsumerKey, i64)],
-    cx: &mut Context<'_>,
+    consumers: &mut OpenwireConsumers,
+    scope: &mut OpenwireScope<'_, '_>,
 ) {
-    let mut run = None;
-    let mut positions = Vec::new();
-    for &(key, sequence) in acknowledged {
-        let Some(consumer) = conn.consumers.get_mut(key) else {
-            continue;
-        };
-        let Some((queue, position)) = consumer.dispatched.start_commit(sequence) else {
-            continue;
-        };
-        if run.is_some_and(|run| run != queue) {
-            flush(conn, &mut run, &mut positions, cx);
+    let held = acknowledged
+        .iter()
+        .filter_map(|&(key, sequence)| consumers.get_mut(key)?.dispatched.start_commit(sequence));
+    let mut held = held.peekable();
+    while let Some((queue, first)) = held.next() {
+        let mut run = vec![first];
+        while let Some((_, next)) = held.next_if(|(other, _)| *other == queue) {
+            run.push(next);
         }
-        run = Some(queue);
-        positions.push(position);
-    }
-    flush(conn, &mut run, &mut positions, cx);
-}
-
-fn flush(
-    conn: &OpenwireConnection,
-    run: &mut Option<broker::id::QueueId>,
-    positions: &mut Vec<broker::id::Position>,
-    cx: &mut Context<'_>,
-) {
-    if let Some(queue) = run.take() {
-        let positions = Positions::Many(std::mem::take(positions));
-        cx.settle(conn.session, queue, positions, DeliveryOutcome::Accept);
+        let (positions, outcome) = (Positions::Many(run), DeliveryOutcome::Accept);
+        scope.cx.settle(scope.session, queue, positions, outcome);
     }
 }

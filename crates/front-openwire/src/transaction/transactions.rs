@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
 use jms::ConsumerKey;
-use openwire::TransactionId;
+use openwire::{TransactionId, TransactionInfo};
 
+use super::xa::XaRequests;
 use super::xa_acks::BranchAcks;
+use super::xa_replay::FailoverReplay;
 use super::xid::branch_name;
 use crate::consume::dispatched::DispatchedMessages;
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, TRANSACTIONS_MAX};
-use crate::produce::send::PreparedMessage;
+use crate::produce::prepared::PreparedMessage;
 
 /// What counts toward the limits of a transaction.
 #[derive(Clone, Copy, Default)]
@@ -44,7 +46,7 @@ impl TransactionSize {
     }
 
     /// # Errors
-    /// It exceeds a limit.
+    /// The size exceeds a limit.
     pub fn check(self) -> Result<(), OpenwireError> {
         if self.bytes > TRANSACTION_BYTES_MAX {
             let what = "openwire-transaction-bytes";
@@ -62,12 +64,12 @@ impl TransactionSize {
 #[derive(Default)]
 pub(crate) struct OpenwireTransaction {
     sends: Vec<PreparedMessage>,
-    /// Of a local transaction.
+    /// Only a local transaction has these.
     acknowledged: Vec<(ConsumerKey, i64)>,
-    /// Of the sends.
+    /// The size of `sends`.
     sent: TransactionSize,
     is_rollback_only: bool,
-    /// Of a branch.
+    /// Only an XA branch has these.
     branch_acks: BranchAcks,
     /// For each send of a branch, its place among those of all connections.
     arrivals: Vec<u64>,
@@ -152,6 +154,8 @@ pub(crate) struct OpenwireTransactions {
     bytes: usize,
     /// Transactions being written to the log, by the number of their commit.
     committing: BTreeMap<u64, OpenwireTransaction>,
+    pub(super) xa: XaRequests,
+    pub replay: Option<FailoverReplay>,
 }
 
 impl OpenwireTransactions {
@@ -273,12 +277,12 @@ impl OpenwireTransactions {
     }
 
     /// Keeps an ended transaction until it is in the log.
-    pub fn commit(&mut self, number: u64, transaction: OpenwireTransaction) {
+    pub fn start_commit(&mut self, number: u64, transaction: OpenwireTransaction) {
         self.committing.insert(number, transaction);
     }
 
     /// The commit is answered.
-    pub fn committed(&mut self, number: u64) -> Option<OpenwireTransaction> {
+    pub fn end_commit(&mut self, number: u64) -> Option<OpenwireTransaction> {
         self.committing.remove(&number)
     }
 
@@ -291,6 +295,13 @@ impl OpenwireTransactions {
             TransactionKey::Local(_) => None,
         });
         parts.collect()
+    }
+
+    /// Lets this commit fail when it is executed.
+    pub fn doom_commit(&mut self, info: &TransactionInfo) {
+        if let Some(id) = &info.transaction_id {
+            self.mark_rollback_only(id);
+        }
     }
 }
 
@@ -342,10 +353,10 @@ mod tests {
         assert_eq!(ended.sends().len(), 1);
         transactions.add_send(&id(1), message(1), 0).unwrap();
         // A transaction that is being committed no longer counts.
-        transactions.commit(7, ended);
+        transactions.start_commit(7, ended);
         assert!(transactions.end_all().is_empty());
         assert!(transactions.get(&id(1)).is_err());
         assert_eq!(transactions.bytes, 0);
-        assert!(transactions.committed(7).is_some() && transactions.committed(7).is_none());
+        assert!(transactions.end_commit(7).is_some() && transactions.end_commit(7).is_none());
     }
 }

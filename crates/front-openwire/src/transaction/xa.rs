@@ -26,6 +26,7 @@ use broker::id::{Position, QueueId, Token};
 use broker::refusal::Refusal;
 use broker::shard_state::TransactionDecision;
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
+use gateway::frontend::Context;
 use gateway::guard::Exception;
 use jms::ConsumerKey;
 use openwire::{
@@ -33,32 +34,36 @@ use openwire::{
     OpenwireIdentity, TransactionId, TransactionStep, XaTransactionId,
 };
 
-use super::transactions::{OpenwireTransaction, not_started};
+use super::transactions::{OpenwireTransaction, OpenwireTransactions, not_started};
 use super::xa_acks::{BranchAcks, DetachedDeliveries};
 use super::xa_branches::EndedBranch;
 use super::xid::{branch_name, fingerprint, xid_of};
-use crate::connection::input::CommandProgress;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consume::consumers::OpenwireConsumers;
 use crate::destination::retained_messages::RetainAction;
 use crate::limits::TRANSACTION_BYTES_MAX;
-use crate::produce::send::PreparedMessage;
+use crate::produce::prepared::PreparedMessage;
+use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
+use crate::wire::waiting::{CommandProgress, CommandResult};
 
 /// What a connection has asked the broker, by the number of the token.
 #[derive(Default)]
 pub(crate) struct XaRequests {
     pending: BTreeMap<u64, XaRequest>,
     last: u64,
-    /// Of all [`XaPart`]s.
+    /// The sum over all [`XaPart`]s.
     shown_bytes: usize,
 }
+
+/// The answer to PREPARE.
+type XaVote = Result<i32, OpenwireError>;
 
 enum XaRequest {
     Prepare {
         base: BaseCommand,
         sends: u64,
         /// The answer if the branch is only asked for, and the broker does not know it.
-        unknown: Option<Result<i32, OpenwireError>>,
+        unknown: Option<XaVote>,
     },
     CommitOnePhase {
         base: BaseCommand,
@@ -87,7 +92,7 @@ struct XaPart {
 }
 
 impl XaRequests {
-    /// That of the request that is added next.
+    /// The token of the request that is added next.
     fn next_token(&self) -> Token {
         OpenwireToken::Branch.token(self.last + 1)
     }
@@ -99,7 +104,7 @@ impl XaRequests {
     }
 }
 
-/// Whether [`OpenwireConnection::show_sent`] needs a prepared message at the commit.
+/// Whether [`PreparedMessage::show_sent`] needs a prepared message at the commit.
 fn is_shown_later(send: &PreparedMessage, scope: &OpenwireScope<'_, '_>) -> bool {
     send.retain != RetainAction::Nothing || scope.jms.policy_steps.publishing
 }
@@ -107,6 +112,25 @@ fn is_shown_later(send: &PreparedMessage, scope: &OpenwireScope<'_, '_>) -> bool
 fn rolled_back(id: &TransactionId) -> OpenwireError {
     let text = format!("Transaction '{id}' has been rolled back");
     OpenwireError::xa(XaErrorCode::RolledBack, text)
+}
+
+/// The vote on a branch that has nothing to prepare. It counts unless the broker has prepared the branch earlier.
+fn vote_without_work(
+    ended: Option<EndedBranch>,
+    id: &TransactionId,
+    cx: &mut Context<'_>,
+) -> XaVote {
+    match ended {
+        None => Err(OpenwireError::illegal_state(format!(
+            "Cannot prepare a transaction that had not been started or previously returned \
+             XA_RDONLY: {id}"
+        ))),
+        Some(ended) if ended.is_rollback_only => {
+            ended.roll_back(cx);
+            Err(rolled_back(id))
+        }
+        Some(_) => Ok(IntegerResponse::XA_RDONLY),
+    }
 }
 
 /// The broker has refused the work of a branch.
@@ -120,38 +144,40 @@ fn refused(refusal: &Refusal) -> OpenwireError {
     }
 }
 
-impl OpenwireConnection {
+impl OpenwireTransactions {
     pub fn transact_xa(
         &mut self,
         base: BaseCommand,
         step: TransactionStep,
         xid: &XaTransactionId,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
+    ) -> CommandResult {
         let name = branch_name(xid)?;
         let id = &TransactionId::Xa(xid.clone());
-        let is_active = self.is_branch_active(&name, scope);
+        let is_active = scope.shared.branches.is_active(&name, scope);
         let stores = matches!(
             step,
             TransactionStep::Prepare | TransactionStep::CommitOnePhase
         );
         if stores && let Some(queue) = self.missing_queue_of_branch(id, &name, scope) {
-            self.create_queue(&queue, scope)?;
-            return Ok(CommandProgress::Retry);
+            return scope.create_queue(&queue);
         }
         // A client does not wait for the answer to BEGIN, so END must fail, too.
-        if !is_active && matches!(step, TransactionStep::Begin | TransactionStep::End) {
-            self.check_xid_is_free(id, &name, scope)?;
+        let joins = matches!(step, TransactionStep::Begin | TransactionStep::End);
+        if joins && !is_active && scope.shared.branches.is_taken(&name) {
+            let text = format!("Transaction '{id}' belongs to another user");
+            return Err(OpenwireError::xa(XaErrorCode::Duplicate, text));
         }
         match step {
             TransactionStep::Begin => {
                 self.join_branch(id, name, scope)?;
-                self.respond(base, scope);
+                scope.respond(base);
             }
-            TransactionStep::End => self.respond(base, scope),
-            TransactionStep::Prepare => self.prepare_branch(base, id, name, scope),
+            TransactionStep::End => scope.respond(base),
+            TransactionStep::Prepare => self.prepare_branch(base, id, name, consumers, scope),
             TransactionStep::CommitOnePhase if is_active => {
-                self.commit_in_one_phase(base, id, &name, scope)?;
+                self.commit_in_one_phase(base, id, &name, consumers, scope)?;
             }
             TransactionStep::CommitOnePhase | TransactionStep::CommitTwoPhase => {
                 // A prepared branch is active again if a client has repeated its part after a failover.
@@ -201,7 +227,7 @@ impl OpenwireConnection {
             token: self.xa.next_token(),
         };
         self.ask_about_branches(list, XaRequest::Recover(base), scope)?;
-        self.waiting.add_barrier();
+        scope.wire.waiting.add_barrier();
         Ok(())
     }
 
@@ -215,7 +241,7 @@ impl OpenwireConnection {
         let decide = BranchCommand::Decide {
             token: self.xa.next_token(),
             name,
-            by: BranchDecider::Owner(self.client.user()),
+            by: BranchDecider::Owner(scope.client.user()),
             decision,
         };
         self.ask_about_branches(decide, request, scope)
@@ -228,9 +254,8 @@ impl OpenwireConnection {
         request: XaRequest,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
-        let command = self.client.rights().permit(command.into(), scope.cx)?;
+        scope.ask(command.into())?;
         self.xa.add(request);
-        scope.cx.commands.push(self.session, command);
         Ok(())
     }
 
@@ -239,25 +264,18 @@ impl OpenwireConnection {
         base: BaseCommand,
         id: &TransactionId,
         name: Arc<str>,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        let own = self.transactions.get(id).ok();
+        let own = self.get(id).ok();
         let last_send = own.map_or(0, OpenwireTransaction::last_sequence);
-        let work = match self.end_branch(id, &name, scope) {
-            None => Err(Err(OpenwireError::illegal_state(format!(
-                "Cannot prepare a transaction that had not been started or previously returned \
-                 XA_RDONLY: {id}"
-            )))),
-            Some(ended) if ended.is_rollback_only => {
-                ended.roll_back(scope.cx);
-                Err(Err(rolled_back(id)))
-            }
-            Some(ended) if ended.is_empty() => Err(Ok(IntegerResponse::XA_RDONLY)),
-            Some(ended) => Ok(ended),
+        let (work, unknown) = match self.end_branch(id, &name, scope) {
+            Some(ended) if !ended.is_rollback_only && !ended.is_empty() => (Some(ended), None),
+            ended => (None, Some(vote_without_work(ended, id, scope.cx))),
         };
-        let info = self.client.info();
+        let info = scope.client.info();
         let fingerprint = info.fault_tolerant.then(|| {
-            let connection = self.client.connection_id().value;
+            let connection = scope.client.connection_id().value;
             fingerprint(&[
                 name.as_bytes(),
                 connection.as_bytes(),
@@ -266,22 +284,19 @@ impl OpenwireConnection {
         });
         let preparation = BranchPreparation {
             name,
-            user: self.client.user(),
+            user: scope.client.user(),
             fingerprint,
             is_reconnected: info.failover_reconnect,
-            only_repeats: work.is_err(),
+            only_repeats: work.is_none(),
         };
-        scope.cx.commands.begin_branch(self.session, preparation);
-        let (sends, unknown) = match work {
-            Ok(ended) => (self.submit_parts(ended, scope), None),
-            Err(unknown) => (0, Some(unknown)),
-        };
+        scope.cx.commands.begin_branch(scope.session, preparation);
+        let sends = work.map_or(0, |ended| self.submit_parts(ended, consumers, scope));
         let token = self.xa.add(XaRequest::Prepare {
             base,
             sends,
             unknown,
         });
-        scope.cx.commands.commit(self.session, token);
+        scope.cx.commands.commit(scope.session, token);
     }
 
     fn commit_in_one_phase(
@@ -289,6 +304,7 @@ impl OpenwireConnection {
         base: BaseCommand,
         id: &TransactionId,
         name: &str,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         let ended = self.end_branch(id, name, scope);
@@ -298,18 +314,23 @@ impl OpenwireConnection {
             return Err(rolled_back(id));
         }
         if ended.is_empty() {
-            self.respond(base, scope);
+            scope.respond(base);
             return Ok(());
         }
-        scope.cx.commands.begin(self.session);
-        let sends = self.submit_parts(ended, scope);
+        scope.cx.commands.begin(scope.session);
+        let sends = self.submit_parts(ended, consumers, scope);
         let token = self.xa.add(XaRequest::CommitOnePhase { base, sends });
-        scope.cx.commands.commit(self.session, token);
+        scope.cx.commands.commit(scope.session, token);
         Ok(())
     }
 
     /// Adds the work of all connections to the broker's transaction. Returns the number of sends.
-    fn submit_parts(&mut self, ended: EndedBranch, scope: &mut OpenwireScope<'_, '_>) -> u64 {
+    fn submit_parts(
+        &mut self,
+        ended: EndedBranch,
+        consumers: &mut OpenwireConsumers,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> u64 {
         let (mut sends, mut acks) = (Vec::new(), Vec::new());
         let count = ended.parts.iter().map(|(_, part)| part.send_count()).sum();
         for (session, part) in ended.parts {
@@ -322,14 +343,20 @@ impl OpenwireConnection {
         while let Some((_, session, first)) = sends.next() {
             let rest = std::iter::from_fn(|| sends.next_if(|(_, of, _)| *of == session));
             let run = std::iter::once(first).chain(rest.map(|(.., send)| send));
-            self.with_participant(session, scope, |connection, scope| {
-                connection.submit_sends(run, scope);
-            });
+            match session == scope.session {
+                true => self.submit_sends(run, consumers, scope),
+                false => scope.with_other(session, |it, scope| {
+                    it.transactions.submit_sends(run, &mut it.consumers, scope)
+                }),
+            }
         }
         for (session, acks) in acks.into_iter().filter(|(_, acks)| acks.count() > 0) {
-            self.with_participant(session, scope, |connection, scope| {
-                connection.submit_acks(acks, scope);
-            });
+            match session == scope.session {
+                true => self.submit_acks(acks, consumers, scope),
+                false => scope.with_other(session, |it, scope| {
+                    it.transactions.submit_acks(acks, &mut it.consumers, scope)
+                }),
+            }
         }
         count
     }
@@ -337,11 +364,12 @@ impl OpenwireConnection {
     fn submit_sends(
         &mut self,
         sends: impl Iterator<Item = PreparedMessage>,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let mut part = XaPart::default();
         for send in sends {
-            self.publish(&send, None, scope);
+            send.publish(None, consumers, scope);
             let bytes = part.shown_bytes + send.record.len();
             // Like all retaining, it ends at a limit.
             if scope.cx.commands.is_preparing()
@@ -358,7 +386,12 @@ impl OpenwireConnection {
         }
     }
 
-    fn submit_acks(&mut self, acks: BranchAcks, scope: &mut OpenwireScope<'_, '_>) {
+    fn submit_acks(
+        &mut self,
+        acks: BranchAcks,
+        consumers: &mut OpenwireConsumers,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
         let mut deliveries: BTreeMap<QueueId, Vec<Position>> = BTreeMap::new();
         for (_, queue, position) in &acks.detached.0 {
             deliveries.entry(*queue).or_default().push(*position);
@@ -368,7 +401,7 @@ impl OpenwireConnection {
             ..XaPart::default()
         };
         for (key, sequences) in acks.by_consumer {
-            let Some(consumer) = self.consumers.get_mut(key) else {
+            let Some(consumer) = consumers.get_mut(key) else {
                 continue;
             };
             for sequence in sequences {
@@ -393,10 +426,7 @@ impl OpenwireConnection {
     ) {
         let token = self.xa.add(XaRequest::Outcome(part));
         let acknowledge = BranchCommand::Acknowledge { token, deliveries };
-        scope.cx.commands.push(
-            self.session,
-            Exception::HeldDelivery.permit(acknowledge.into()),
-        );
+        scope.push(Exception::HeldDelivery.permit(acknowledge.into()));
     }
 
     /// The broker has answered a request other than RECOVER.
@@ -404,6 +434,7 @@ impl OpenwireConnection {
         &mut self,
         number: u64,
         result: Result<(), Refusal>,
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let Some(request) = self.xa.pending.remove(&number) else {
@@ -417,7 +448,7 @@ impl OpenwireConnection {
             } => {
                 let vote = match (result, unknown) {
                     (Ok(()), _) => {
-                        self.count_confirmed(sends, scope);
+                        scope.count(|it| it.confirmed += sends);
                         Ok(IntegerResponse::XA_OK)
                     }
                     (Err(_), Some(unknown)) => unknown,
@@ -426,18 +457,18 @@ impl OpenwireConnection {
                 match vote {
                     Ok(vote) if base.response_required => {
                         let response = IntegerResponse::to(base.command_id, vote);
-                        self.send(&OpenwireCommand::IntegerResponse(response), scope);
+                        scope.send(&OpenwireCommand::IntegerResponse(response));
                     }
                     Ok(_) => {}
-                    Err(failure) => self.fail(base, &failure, scope),
+                    Err(failure) => scope.fail(base, &failure),
                 }
             }
             XaRequest::CommitOnePhase { base, sends } => match result {
                 Ok(()) => {
-                    self.count_confirmed(sends, scope);
-                    self.respond(base, scope);
+                    scope.count(|it| it.confirmed += sends);
+                    scope.respond(base);
                 }
-                Err(refusal) => self.fail(base, &refused(&refusal), scope),
+                Err(refusal) => scope.fail(base, &refused(&refusal)),
             },
             XaRequest::Decide {
                 base,
@@ -450,38 +481,37 @@ impl OpenwireConnection {
                 {
                     ended.roll_back(scope.cx);
                 }
-                match result.or(unknown) {
-                    Ok(()) => self.respond(base, scope),
-                    Err(failure) => self.fail(base, &failure, scope),
-                }
+                scope.reply(base, result.or(unknown));
             }
             XaRequest::Outcome(part) => {
                 self.xa.shown_bytes -= part.shown_bytes;
                 if result.is_ok() {
                     for sent in &part.shown {
-                        self.show_sent(sent, scope);
+                        sent.show_sent(consumers, scope);
                     }
                     for (key, ..) in part.detached.0 {
-                        self.count_acknowledged(key, 1, scope);
+                        consumers.count_acknowledged(key, 1, scope);
                     }
                 } else {
-                    part.detached.release(self.session, scope.cx);
+                    part.detached.release(scope.session, scope.cx);
                 }
-                self.end_acknowledged(&part.acknowledged, &result, scope);
+                consumers.end_acknowledged(&part.acknowledged, &result, scope);
             }
             XaRequest::Recover(_) => unreachable!("a list is never refused"),
         }
     }
 
     /// The broker has listed the prepared branches, or has answered a decision with the branch of another user.
+    /// Returns whether the next command has waited for the answer.
     pub fn branches_listed(
         &mut self,
         token: Token,
         branches: &[BranchReport],
+        consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    ) -> bool {
         let (_, number) = OpenwireToken::of(token);
-        let visible = self.client.rights().visible_branches(branches, scope.cx);
+        let visible = scope.client.rights().visible_branches(branches, scope.cx);
         match (self.xa.pending.get(&number), &visible[..]) {
             (Some(&XaRequest::Recover(base)), _) => {
                 self.xa.pending.remove(&number);
@@ -491,16 +521,12 @@ impl OpenwireConnection {
                     base.command_id,
                     ids.map(AnyStructure::Identity).collect(),
                 );
-                self.send(&OpenwireCommand::DataArrayResponse(response), scope);
-                self.barrier_removed(scope);
+                scope.send(&OpenwireCommand::DataArrayResponse(response));
+                return true;
             }
             (Some(&XaRequest::Decide { base, decision, .. }), [branch]) => {
-                match self
-                    .client
-                    .rights()
-                    .permit_decision(token, branch, decision, scope.cx)
-                {
-                    Ok(decide) => scope.cx.commands.push(self.session, decide),
+                match (scope.client.rights()).permit_decision(token, branch, decision, scope.cx) {
+                    Ok(decide) => scope.push(decide),
                     // With XAER_NOTA, a transaction manager would forget the branch.
                     Err(forbidden) => {
                         self.xa.pending.remove(&number);
@@ -508,11 +534,12 @@ impl OpenwireConnection {
                             "User {} is not authorized to decide another user's transaction",
                             forbidden.user
                         );
-                        self.fail(base, &OpenwireError::xa(XaErrorCode::Failed, text), scope);
+                        scope.fail(base, &OpenwireError::xa(XaErrorCode::Failed, text));
                     }
                 }
             }
-            _ => self.branch_answered(number, Err(Refusal::NoTransaction), scope),
+            _ => self.branch_answered(number, Err(Refusal::NoTransaction), consumers, scope),
         }
+        false
     }
 }

@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker::id::SessionId;
-use declarations::activemq::error::{OpenwireError, XaErrorCode};
+use declarations::activemq::error::OpenwireError;
 use gateway::frontend::Context;
 use openwire::TransactionId;
 
-use super::transactions::{OpenwireTransaction, TransactionSize};
+use super::transactions::{OpenwireTransaction, OpenwireTransactions, TransactionSize};
 use super::xid::branch_name;
-use crate::connection::{OpenwireConnection, OpenwireScope};
-use crate::produce::send::PreparedMessage;
+use crate::produce::prepared::PreparedMessage;
 use crate::wire::lifecycle::OpenwirePhase;
+use crate::wire::scope::OpenwireScope;
 
 #[derive(Default)]
 pub(crate) struct ActiveBranches {
@@ -42,6 +42,23 @@ pub(crate) struct EndedBranch {
     pub is_rollback_only: bool,
 }
 
+impl ActiveBranches {
+    fn usable(&self, name: &str, scope: &OpenwireScope<'_, '_>) -> Option<&ActiveBranch> {
+        let (rights, branch) = (scope.client.rights(), self.by_name.get(name));
+        branch.filter(|branch| rights.may_use_open_branch(&branch.user, scope.cx))
+    }
+
+    /// Whether the branch is active for the user of the current connection.
+    pub fn is_active(&self, name: &str, scope: &OpenwireScope<'_, '_>) -> bool {
+        self.usable(name, scope).is_some()
+    }
+
+    /// Whether the branch is active for any user.
+    pub fn is_taken(&self, name: &str) -> bool {
+        self.by_name.contains_key(name)
+    }
+}
+
 impl EndedBranch {
     pub fn is_empty(&self) -> bool {
         self.parts.iter().all(|(_, part)| part.is_empty())
@@ -56,39 +73,7 @@ impl EndedBranch {
     }
 }
 
-impl OpenwireConnection {
-    fn active_branch<'s>(
-        &self,
-        name: &str,
-        scope: &'s OpenwireScope<'_, '_>,
-    ) -> Option<&'s ActiveBranch> {
-        let branch = scope.shared.branches.by_name.get(name);
-        branch.filter(|branch| {
-            self.client
-                .rights()
-                .may_use_open_branch(&branch.user, scope.cx)
-        })
-    }
-
-    pub fn is_branch_active(&self, name: &str, scope: &OpenwireScope<'_, '_>) -> bool {
-        self.active_branch(name, scope).is_some()
-    }
-
-    /// # Errors
-    /// Another user has this branch open.
-    pub fn check_xid_is_free(
-        &self,
-        id: &TransactionId,
-        name: &str,
-        scope: &OpenwireScope<'_, '_>,
-    ) -> Result<(), OpenwireError> {
-        if scope.shared.branches.by_name.contains_key(name) && !self.is_branch_active(name, scope) {
-            let text = format!("Transaction '{id}' belongs to another user");
-            return Err(OpenwireError::xa(XaErrorCode::Duplicate, text));
-        }
-        Ok(())
-    }
-
+impl OpenwireTransactions {
     /// Starts, joins or resumes a branch: the client does not say which. Its Xid must be free.
     pub fn join_branch(
         &mut self,
@@ -97,7 +82,7 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         let branches = &mut scope.shared.branches.by_name;
-        if let Err(failure) = self.transactions.begin(id) {
+        if let Err(failure) = self.begin(id) {
             // The client does not wait for this error.
             if let Some(branch) = branches.get_mut(&name) {
                 branch.is_incomplete = true;
@@ -105,10 +90,10 @@ impl OpenwireConnection {
             return Err(failure);
         }
         let branch = branches.entry(name).or_insert_with(|| ActiveBranch {
-            user: self.client.user(),
+            user: scope.client.user(),
             ..ActiveBranch::default()
         });
-        branch.sessions.insert(self.session);
+        branch.sessions.insert(scope.session);
         Ok(())
     }
 
@@ -127,11 +112,11 @@ impl OpenwireConnection {
             TransactionId::Local(_) => None,
         };
         let Some(branch) = branch else {
-            return self.transactions.add_send(id, copies, arrival);
+            return self.add_send(id, copies, arrival);
         };
         let sent = branch.sent.plus(TransactionSize::of(copies.as_ref()));
         sent.check()?;
-        self.transactions.add_send(id, copies, arrival)?;
+        self.add_send(id, copies, arrival)?;
         branch.sent = sent;
         Ok(())
     }
@@ -139,12 +124,12 @@ impl OpenwireConnection {
     /// The connection ends, and its transactions with it. After an orderly close its sends stay in a branch
     /// that has another connection. A client that has lost its connection may repeat them.
     pub fn end_transactions(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let is_orderly = self.lifecycle.phase() == OpenwirePhase::Removed;
-        for (name, part) in self.transactions.end_all() {
+        let is_orderly = scope.wire.lifecycle.phase() == OpenwirePhase::Removed;
+        for (name, part) in self.end_all() {
             let Some(mut branch) = scope.shared.branches.by_name.remove(&name) else {
                 continue;
             };
-            branch.sessions.remove(&self.session);
+            branch.sessions.remove(&scope.session);
             let Some(heir) = branch.sessions.first().copied() else {
                 continue;
             };
@@ -166,10 +151,11 @@ impl OpenwireConnection {
         name: &str,
         scope: &OpenwireScope<'_, '_>,
     ) -> Option<Arc<str>> {
-        let mut sessions = self.active_branch(name, scope)?.sessions.iter().copied();
-        sessions.find_map(|session| {
-            let connection = scope.others.get(session).unwrap_or(self);
-            let mut sends = connection.transactions.get(id).ok()?.sends().iter();
+        let branch = scope.shared.branches.usable(name, scope)?;
+        branch.sessions.iter().find_map(|session| {
+            let other = scope.others.get(*session);
+            let transactions = other.map_or(self, |it| &it.connection.transactions);
+            let mut sends = transactions.get(id).ok()?.sends().iter();
             sends.find_map(|send| send.missing_queue(scope.cx.names))
         })
     }
@@ -181,38 +167,24 @@ impl OpenwireConnection {
         name: &str,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Option<EndedBranch> {
-        self.active_branch(name, scope)?;
+        scope.shared.branches.usable(name, scope)?;
         let branch = scope.shared.branches.by_name.remove(name)?;
         let mut ended = EndedBranch {
             parts: Vec::new(),
             is_rollback_only: branch.is_incomplete,
         };
         for session in branch.sessions {
-            self.with_participant(session, scope, |connection, _| {
-                let Ok(part) = connection.transactions.end(id) else {
-                    return;
-                };
+            let other = scope.others.get_mut(session);
+            let transactions = other.map_or(&mut *self, |it| &mut it.connection.transactions);
+            if let Ok(part) = transactions.end(id) {
                 ended.is_rollback_only |= part.is_rollback_only();
                 ended.parts.push((session, part));
-            });
+            }
         }
         // Each connection has counted only its own acknowledgements.
         let sizes = ended.parts.iter().map(|(_, part)| part.size());
         let size = sizes.fold(TransactionSize::default(), TransactionSize::plus);
         ended.is_rollback_only |= size.check().is_err();
         Some(ended)
-    }
-
-    /// Runs `work` on this connection or another one, as [`OpenwireScope::with_other`] allows it.
-    pub fn with_participant(
-        &mut self,
-        session: SessionId,
-        scope: &mut OpenwireScope<'_, '_>,
-        work: impl FnOnce(&mut OpenwireConnection, &mut OpenwireScope<'_, '_>),
-    ) {
-        match session == self.session {
-            true => work(self, scope),
-            false => scope.with_other(session, work),
-        }
     }
 }

@@ -15,7 +15,8 @@ use openwire::{
     OpenwireCommand, OpenwireIdentity, TransactionId, TransactionInfo, TransactionStep,
 };
 
-use crate::connection::OpenwireConnection;
+use super::transactions::OpenwireTransactions;
+use crate::consume::consumers::OpenwireConsumers;
 
 /// A replay has no end mark. It ends with a command that is never replayed, or after this time.
 const REPLAY_MS_MAX: u64 = 30_000;
@@ -36,10 +37,15 @@ impl FailoverReplay {
     }
 }
 
-impl OpenwireConnection {
+impl OpenwireTransactions {
     /// Must see each command before it is executed.
     #[cold]
-    pub fn follow_replay(&mut self, command: &OpenwireCommand<'_>, now: Millis) {
+    pub fn follow_replay(
+        &mut self,
+        command: &OpenwireCommand<'_>,
+        consumers: &OpenwireConsumers,
+        now: Millis,
+    ) {
         let Some(replay) = self.replay.take().filter(|it| now <= it.deadline) else {
             return;
         };
@@ -49,11 +55,11 @@ impl OpenwireConnection {
             ..replay
         };
         self.replay = match command {
-            // It has no id.
+            // A keep-alive has no command id.
             OpenwireCommand::KeepAliveInfo(_) => Some(replay),
             OpenwireCommand::TransactionInfo(info) => {
                 if id != replay.last_command_id.wrapping_add(1) {
-                    self.gap_before(info);
+                    self.gap_before(info, consumers);
                 }
                 Some(next)
             }
@@ -70,12 +76,12 @@ impl OpenwireConnection {
         };
     }
 
-    fn gap_before(&mut self, info: &TransactionInfo) {
+    fn gap_before(&mut self, info: &TransactionInfo, consumers: &OpenwireConsumers) {
         if TransactionStep::from_wire(info.step) == Some(TransactionStep::End)
             && let Some(id @ TransactionId::Xa(_)) = &info.transaction_id
-            && self.consumers.iter().any(|one| one.dispatched.is_tracked())
+            && consumers.iter().any(|one| one.dispatched.is_tracked())
         {
-            self.transactions.mark_rollback_only(id);
+            self.mark_rollback_only(id);
         }
     }
 }

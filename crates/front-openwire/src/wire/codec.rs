@@ -1,7 +1,13 @@
 //! The wire format of a connection: that of the handshake, then the negotiated one.
 
+use std::borrow::Cow;
+use std::ops::Range;
+
+use declarations::activemq::error::OpenwireError;
+use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{
-    Negotiated, OpenwireDecoder, OpenwireEncoder, OpenwireLimits, OpenwireMalformed, Received,
+    JavaString, Message, Negotiated, OpenwireDecoder, OpenwireEncoder, OpenwireLimits,
+    OpenwireMalformed, Received, encode_canonical,
 };
 
 pub(crate) struct OpenwireCodec {
@@ -51,4 +57,21 @@ impl OpenwireCodec {
     ) -> Result<Option<Received<'b>>, OpenwireMalformed> {
         self.decoder.feed(bytes)
     }
+}
+
+/// The properties of a message, or the body of a map message.
+pub(crate) fn encoded_map(entries: &[(JavaString, OpenwireValue)]) -> Option<Cow<'static, [u8]>> {
+    let mut bytes = Vec::new();
+    encode_map(entries, &mut bytes);
+    Some(Cow::Owned(bytes))
+}
+
+/// Appends the stored form of a message to `record`, and returns the place of its body.
+#[inline]
+pub(crate) fn encode_stored(
+    message: &Message<'_>,
+    record: &mut Vec<u8>,
+) -> Result<Range<usize>, OpenwireError> {
+    let encoded = encode_canonical(message, record);
+    encoded.map_err(|error| OpenwireError::jms(format!("The message cannot be stored: {error}")))
 }

@@ -2,17 +2,14 @@
 //! ends pulls that have timed out, and checks blocked sends.
 
 use broker::id::Millis;
-use gateway::frontend::CloseMode;
-use openwire::{KeepAliveInfo, Negotiated, OpenwireCommand};
-
-use super::lifecycle::OpenwirePhase;
-use crate::connection::{OpenwireConnection, OpenwireScope};
+use openwire::Negotiated;
 
 /// While the connection is not read, or its peer does not read, the limit is this many times longer.
 const UNREAD_FACTOR: u64 = 4;
 /// About 35 years.
 const NEVER_MS: u64 = 1 << 40;
 
+#[derive(Default)]
 pub(crate) struct KeepAlive {
     timer: Option<Millis>,
     /// Limit for a silent peer; 0 without keep-alives.
@@ -40,12 +37,9 @@ pub(crate) enum KeepAliveCheck {
 impl KeepAlive {
     pub fn new(now: Millis) -> KeepAlive {
         KeepAlive {
-            timer: None,
-            silence_ms_max: 0,
-            interval_ms: 0,
             last_received: now,
             last_sent: now,
-            close_at: None,
+            ..KeepAlive::default()
         }
     }
 
@@ -103,13 +97,13 @@ impl KeepAlive {
     }
 
     /// The timer has expired. Returns whether the connection must be closed.
-    fn expire(&mut self, now: Millis) -> bool {
+    pub fn expire(&mut self, now: Millis) -> bool {
         self.timer = None;
         self.close_at.is_some_and(|at| at <= now)
     }
 
     /// Starts the timer again. `is_reading` is false if silence may not be the peer's fault.
-    fn check(&mut self, now: Millis, is_reading: bool) -> KeepAliveCheck {
+    pub fn check(&mut self, now: Millis, is_reading: bool) -> KeepAliveCheck {
         if let Some(at) = self.close_at {
             self.check_at(at);
         }
@@ -135,51 +129,6 @@ impl KeepAlive {
         match is_idle {
             true => KeepAliveCheck::Send,
             false => KeepAliveCheck::Idle,
-        }
-    }
-}
-
-impl OpenwireConnection {
-    /// Must be called when the timer has expired.
-    pub fn on_timer(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let now = scope.cx.now;
-        let is_over = self.keep_alive.expire(now);
-        if self.lifecycle.is_closing() {
-            return;
-        }
-        if self.lifecycle.phase() == OpenwirePhase::Negotiating {
-            self.close_connection(CloseMode::Now, scope);
-            return;
-        }
-        if is_over {
-            self.close_connection(CloseMode::AfterFlush, scope);
-            return;
-        }
-        self.wake_blocked(scope);
-        self.continue_sliced_replay(scope);
-        self.expire_pulls(scope);
-        if let Some(at) = self.next_pull_end() {
-            self.keep_alive.check_at(at);
-        }
-        // Silence does not count while reading is paused; an alarm may last long.
-        let is_stomp_paused = self.stomp.as_ref().is_some_and(|it| it.is_read_paused());
-        if self.blocked_sends.is_read_paused() || is_stomp_paused {
-            self.keep_alive.count_input(now);
-        }
-        let has_unsent = scope.cx.connections.unsent(self.session) > 0;
-        let is_reading = !self.waiting.is_blocked() && !has_unsent;
-        match self.keep_alive.check(now, is_reading) {
-            KeepAliveCheck::Idle => {}
-            KeepAliveCheck::Send => {
-                let info = KeepAliveInfo::default();
-                self.send(&OpenwireCommand::KeepAliveInfo(info), scope);
-            }
-            KeepAliveCheck::Silent { seconds } => {
-                let reason = format!("nothing received for {seconds} s");
-                scope.shared.networks.note_failure(self.session, &reason);
-                scope.cx.connections.set_end_reason(self.session, &reason);
-                self.close_connection(CloseMode::Now, scope);
-            }
         }
     }
 }

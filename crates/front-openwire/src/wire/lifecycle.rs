@@ -2,9 +2,10 @@
 //! client can remove its registration and register again on the same socket.
 
 /// The phase of a connection.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum OpenwirePhase {
     /// Waits for the peer's WireFormatInfo.
+    #[default]
     Negotiating,
     /// Waits for the peer's ConnectionInfo.
     Connecting,
@@ -16,6 +17,7 @@ pub(crate) enum OpenwirePhase {
     Removed,
 }
 
+#[derive(Default)]
 pub(crate) struct OpenwireLifecycle {
     phase: OpenwirePhase,
     /// All deliveries were returned, and the broker's session has ended or is about to end.
@@ -27,15 +29,6 @@ pub(crate) struct OpenwireLifecycle {
 }
 
 impl OpenwireLifecycle {
-    pub fn new() -> OpenwireLifecycle {
-        OpenwireLifecycle {
-            phase: OpenwirePhase::Negotiating,
-            is_released: false,
-            registers_again: false,
-            is_closing: false,
-        }
-    }
-
     pub fn phase(&self) -> OpenwirePhase {
         self.phase
     }
@@ -87,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_removed_connection_registers_again_after_the_end_of_its_session() {
-        let mut lifecycle = OpenwireLifecycle::new();
+        let mut lifecycle = OpenwireLifecycle::default();
         lifecycle.enter(OpenwirePhase::Open);
         assert!(lifecycle.register_again(), "nothing to wait for");
         lifecycle.enter(OpenwirePhase::Removed);

@@ -65,4 +65,17 @@ impl OpenwireToken {
             token.0 & ((1 << 56) - 1),
         )
     }
+
+    /// The number of a token that is answered whether or not its command requests a response.
+    pub fn number_of(base: BaseCommand) -> u64 {
+        u64::from(base.command_id.cast_unsigned()) << 1 | u64::from(base.response_required)
+    }
+
+    /// The inverse of [`OpenwireToken::number_of`].
+    pub fn command_of(number: u64) -> BaseCommand {
+        BaseCommand {
+            command_id: ((number >> 1) as u32).cast_signed(),
+            response_required: number & 1 == 1,
+        }
+    }
 }

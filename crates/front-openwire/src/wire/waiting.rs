@@ -2,9 +2,18 @@
 //! the start when everything that it requested is answered; until then, later commands wait.
 
 use broker::refusal::Refusal;
+use declarations::activemq::error::OpenwireError;
 use jms::ConsumerKey;
 
-use crate::connection::input::CommandProgress;
+/// The result of a command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum CommandProgress {
+    Done,
+    /// The command waits for an answer and is then executed again from the start.
+    Retry,
+}
+
+pub(crate) type CommandResult = Result<CommandProgress, OpenwireError>;
 
 #[derive(Default)]
 pub(crate) struct WaitingCommand {

@@ -30,7 +30,7 @@ pub enum MessageEvent {
 }
 
 /// A message that was just routed from a destination.
-pub struct SentMessage<'a> {
+pub struct RoutedJmsMessage<'a> {
     pub place: &'a DestinationName,
     /// The stored form, and the destination that it names: that of a composite's first part.
     pub record: &'a [u8],
@@ -86,7 +86,7 @@ impl JmsState {
 
     /// Counts and keeps a message as the policy of its destination says. Returns the advisories to send: ActiveMQ
     /// calls such a message delivered, to the broker.
-    pub fn apply_sent_policy(&mut self, sent: &SentMessage<'_>, now: Millis) -> Vec<Advisory> {
+    pub fn apply_sent_policy(&mut self, sent: &RoutedJmsMessage<'_>, now: Millis) -> Vec<Advisory> {
         let (place, mut advisories) = (sent.place, Vec::new());
         self.memory_usage.count(place, sent.body_bytes);
         let policy = self.settings.policies.of(place);

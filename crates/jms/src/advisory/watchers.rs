@@ -67,10 +67,8 @@ impl Watchers {
 
     pub fn of(&self, topic: &str) -> Vec<(SessionId, ConsumerKey)> {
         let exact = self.exact.get(topic).into_iter().flatten().copied();
-        let patterns = self
-            .patterns
-            .iter()
-            .filter(|(pattern, ..)| pattern.matches(topic));
+        let patterns = self.patterns.iter();
+        let patterns = patterns.filter(|(pattern, ..)| pattern.matches(topic));
         exact
             .chain(patterns.map(|(_, session, key)| (*session, *key)))
             .collect()
@@ -79,12 +77,9 @@ impl Watchers {
     /// Whether anybody watches more than the advisories of temporary destinations, which every Java
     /// client watches.
     pub fn watch_others(&self) -> bool {
-        let temporaries = [TEMP_QUEUE, TEMP_TOPIC];
-        let known = temporaries
-            .iter()
-            .filter(|name| self.exact.contains_key(**name))
-            .count();
-        !self.patterns.is_empty() || self.exact.len() > known
+        let is_watched = |topic: &str| usize::from(self.exact.contains_key(topic));
+        let temporaries = is_watched(TEMP_QUEUE) + is_watched(TEMP_TOPIC);
+        !self.patterns.is_empty() || self.exact.len() > temporaries
     }
 
     /// All queues, for a new watcher of queue advisories.

@@ -15,7 +15,7 @@ use broker::event::CommandAnswer;
 use broker::id::{Millis, QueueId, SessionId};
 use declarations::activemq::destination::DestinationName;
 use gateway::frontend::Context;
-use gateway::guard::{Exception, SessionCommand};
+use gateway::guard::SessionCommand;
 use openwire::MESSAGE_WINDOW_BYTES;
 
 use crate::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken, ask};
@@ -47,7 +47,7 @@ struct DestinationUsage {
 struct UsageMeasurement {
     place: DestinationName,
     waiting: BTreeSet<SessionId>,
-    /// Of a topic: the most messages that wait for one subscriber.
+    /// For a topic, the most messages that wait for one subscriber.
     pending_max: u64,
 }
 
@@ -137,15 +137,12 @@ impl JmsState {
                 ask(Ask::Status { token, queue }, cx);
             }
         }
-        let queue = cx
-            .names
-            .queue(&place.name)
-            .filter(|_| !place.kind.is_topic());
-        let command = match queue.map(|queue| queue.id) {
-            Some(queue) => Exception::Housekeeping.permit(Ask::Measure { token, queue }),
-            None => SessionCommand::Barrier { token }.into(),
-        };
-        cx.commands.push(HOUSEKEEPING_SESSION, command);
+        match cx.names.queue(&place.name).map(|queue| queue.id) {
+            Some(queue) if !place.kind.is_topic() => ask(Ask::Measure { token, queue }, cx),
+            Some(_) | None => {
+                (cx.commands).push(HOUSEKEEPING_SESSION, SessionCommand::Barrier { token })
+            }
+        }
     }
 
     /// Ends a measurement. Returns the connections that have waited for it.
@@ -156,14 +153,10 @@ impl JmsState {
         now: Millis,
     ) -> Vec<SessionId> {
         let memory = &mut self.memory_usage;
-        let Some(UsageMeasurement {
-            place,
-            waiting,
-            pending_max,
-        }) = memory.measurements.remove(&number)
-        else {
+        let Some(done) = memory.measurements.remove(&number) else {
             return Vec::new();
         };
+        let place = done.place;
         let usage = memory.destinations.entry(place.clone()).or_default();
         let bytes = match answer {
             Some(CommandAnswer::Measured {
@@ -172,7 +165,7 @@ impl JmsState {
                 ..
             }) => messages * MESSAGE_WINDOW_BYTES as u64 + body_bytes,
             // A topic, or a queue that does not exist.
-            _ => pending_max * usage.message_bytes.max(MESSAGE_WINDOW_BYTES as u64),
+            _ => done.pending_max * usage.message_bytes.max(MESSAGE_WINDOW_BYTES as u64),
         };
         let policy = self.settings.policies.of(&place);
         let valid_ms = match policy.memory_limit(place.kind) {
@@ -184,6 +177,6 @@ impl JmsState {
         usage.bytes = Some(bytes);
         usage.full_until = now.plus(valid_ms);
         usage.measurement = None;
-        waiting.into_iter().collect()
+        done.waiting.into_iter().collect()
     }
 }

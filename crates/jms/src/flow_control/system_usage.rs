@@ -27,7 +27,7 @@ use crate::state::JmsState;
 const HEAD_BYTES: u64 = 256;
 /// Between two periodic measurements. Each queue adds a millisecond.
 const PERIOD_MS: u64 = 2000;
-/// So many queues make a measurement that found a store full valid for another millisecond.
+/// A measurement that found a store full is valid for another millisecond per this many queues.
 const QUEUES_PER_MS: u64 = 100;
 /// Between two log lines about a full store.
 const WARNING_MS: u64 = 30_000;
@@ -50,12 +50,13 @@ pub enum SystemStore {
     Temporary,
 }
 
+#[derive(Default)]
 pub struct SystemUsage {
     /// By [`SystemStore`].
     stores: [SystemStoreUsage; 2],
     /// There is a limit.
     pub(crate) is_on: bool,
-    /// Else no send needs to ask for room.
+    /// While this is false, no send needs to ask for room.
     pub(crate) may_be_full: bool,
     measured_at: Option<Millis>,
     /// At the last measurement.
@@ -125,10 +126,7 @@ impl SystemUsage {
             }),
             is_on,
             may_be_full: is_on,
-            measured_at: None,
-            queues: 0,
-            measurement: None,
-            next_warning: Millis(0),
+            ..SystemUsage::default()
         }
     }
 
@@ -278,17 +276,19 @@ impl JmsState {
         }
         system.measured_at = Some(cx.now);
         system.may_be_full = !system.stores.iter().all(SystemStoreUsage::has_room);
+        let mut lines = Vec::new();
         let kinds = [("persistent", "store"), ("non-persistent", "temp")];
         for (usage, (kind, key)) in system.stores.iter().zip(kinds) {
             if usage.is_full() && !done.waiting.is_empty() && system.next_warning <= cx.now {
                 system.next_warning = cx.now.plus(WARNING_MS);
-                self.housekeeping.log(format!(
+                lines.push(format!(
                     "JMS and STOMP producers cannot send {kind} messages: {} bytes of them wait for consumers; \
                      see activemq.{key}_usage",
                     usage.measured
                 ));
             }
         }
+        lines.into_iter().for_each(|line| self.log(line));
         done.waiting.into_iter().collect()
     }
 }

@@ -22,7 +22,7 @@ pub struct DestinationPolicies {
     /// With their patterns.
     pub queues: Vec<(String, DestinationPolicy)>,
     pub topics: Vec<(String, DestinationPolicy)>,
-    /// Of the destinations that no pattern matches.
+    /// The policy of the destinations that no pattern matches.
     pub others: DestinationPolicy,
     /// A durable subscription is removed after this time without a subscriber.
     pub offline_subscriber_ms: Option<u64>,
@@ -35,7 +35,7 @@ pub struct DestinationPolicy {
     pub is_exclusive: bool,
     /// Sends wait while the destination holds this much.
     pub memory_bytes_max: Option<u64>,
-    /// That limit applies to queues, too. ActiveMQ's queues otherwise move messages to disk before they reach it.
+    /// The memory limit applies to queues, too. ActiveMQ's queues otherwise move messages to disk before they reach it.
     pub counts_queued: bool,
     /// A send fails when it has waited this long for space. `None`: never.
     pub space_timeout_ms: Option<u64>,

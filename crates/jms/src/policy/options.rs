@@ -43,7 +43,7 @@ impl DestinationPolicies {
         }
     }
 
-    /// The options of a durable subscription that is bound with these keys.
+    /// The options of a durable subscription's queue that is bound with these keys.
     pub fn durable_options<'k>(
         &self,
         queue: &str,

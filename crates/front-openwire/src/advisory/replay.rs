@@ -1,0 +1,201 @@
+//! Tells a new watcher what exists already.
+//!
+//! A bridge gets the consumers in slices, so that neither a turn nor its output grows with their number. The consumers
+//! of one connection are listed at once, and then sent. Invariant: the peer gets each consumer once, and before its
+//! removal.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use broker::id::SessionId;
+use broker::topology::Pattern;
+use declarations::activemq::destination::{DestinationName, pattern};
+use jms::{Advisory, ConsumerKey, HOUSEKEEPING_SESSION, JmsState};
+use openwire::ConsumerInfo;
+
+use super::advising::AdvisoryAudience;
+use super::{OpenwireAdvisory, announced};
+use crate::connection::connections::ServedConnection;
+use crate::consume::consumers::OpenwireConsumers;
+use crate::limits::ADVISORY_UNSENT_BYTES_MAX;
+use crate::network::Forwarder;
+use crate::produce::sessions::OpenwireSessions;
+use crate::wire::scope::OpenwireScope;
+
+/// Advisories and connections in one slice.
+const SLICE_MAX: usize = 1_024;
+const PAUSE_MS: u64 = 2;
+/// A bridge with more waiting advisories is closed.
+const WAITING_MAX: usize = 250_000;
+
+pub(crate) struct AdvisoryReplay {
+    watcher: ConsumerKey,
+    topics: Vec<Pattern>,
+    /// The connections whose consumers are not listed yet. The housekeeping session has those of other protocols.
+    unlisted: BTreeSet<SessionId>,
+    waiting: VecDeque<OpenwireAdvisory>,
+}
+
+impl AdvisoryReplay {
+    /// Returns whether a new advisory of the connection `origin` is left to the replay.
+    pub fn defer(
+        &mut self,
+        watcher: ConsumerKey,
+        advisory: &OpenwireAdvisory,
+        origin: SessionId,
+    ) -> bool {
+        let is_deferred = self.watcher == watcher && advisory.advisory.is_about_consumers();
+        let is_listed_later = advisory.is_about_new_consumer() && self.unlisted.contains(&origin);
+        if is_deferred && !is_listed_later && !self.is_overrun() {
+            self.waiting.push_back(advisory.clone());
+        }
+        is_deferred
+    }
+
+    /// Whether the bridge must be closed.
+    pub fn is_overrun(&self) -> bool {
+        self.waiting.len() > WAITING_MAX
+    }
+}
+
+/// The advisories that announced these consumers, if the watcher `wants` their topics.
+fn consumer_advisories<'a>(
+    consumers: impl Iterator<Item = (DestinationName, &'a ConsumerInfo)>,
+    wants: impl Fn(&str) -> bool,
+    jms: &JmsState,
+) -> Vec<OpenwireAdvisory> {
+    let all = consumers.map(|(place, info)| (jms.advisory_of_consumer(&place), info));
+    let wanted = all.filter(|(advisory, _)| wants(&advisory.topic));
+    Vec::from_iter(wanted.map(|(advisory, info)| OpenwireAdvisory::of_consumer(advisory, info)))
+}
+
+impl OpenwireConsumers {
+    /// The open consumers, and those that the connection's bridge has for its peer, by their destinations.
+    fn with_demand<'a>(
+        &'a self,
+        forwarder: Option<&'a Forwarder>,
+    ) -> impl Iterator<Item = (DestinationName, &'a ConsumerInfo)> {
+        let open = self.iter().filter(|consumer| consumer.opening.is_none());
+        let own = open.flat_map(|it| {
+            let places = announced(it.info.destination.as_ref()).into_iter();
+            places.map(|place| (place, &*it.info))
+        });
+        own.chain(forwarder.into_iter().flat_map(Forwarder::demand))
+    }
+
+    /// Replays the existing destinations, consumers and so on to a new watcher.
+    pub fn watch(
+        &mut self,
+        key: ConsumerKey,
+        topics: &[DestinationName],
+        sessions: &OpenwireSessions,
+        forwarder: Option<&Forwarder>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        for place in topics {
+            scope.jms.watchers.add(&place.name, scope.session, key);
+        }
+        let patterns = Vec::from_iter(topics.iter().map(|it| Pattern::new(pattern(&it.name))));
+        let wants = |topic: &str| patterns.iter().any(|pattern| pattern.matches(topic));
+        let temporaries = scope.shared.temporary_infos.values();
+        let mut replayed = Vec::from_iter(temporaries.map(OpenwireAdvisory::of_temporary));
+        let is_for_temporaries = (topics.iter()).all(|it| Advisory::is_temporaries_topic(&it.name));
+        let is_sliced = !is_for_temporaries
+            && (scope.wire.network.as_ref()).is_some_and(|peer| peer.replay.is_none());
+        if !is_for_temporaries {
+            let existing = scope.jms.existing_destinations(wants, scope.cx.names);
+            replayed.extend(existing.into_iter().map(OpenwireAdvisory::from));
+            let others = scope.others.iter().map(|it| {
+                (
+                    &it.client,
+                    &it.wire,
+                    &it.connection.sessions,
+                    it.connection
+                        .consumers
+                        .with_demand(it.connection.forwarder.as_deref()),
+                )
+            });
+            let own = (
+                &*scope.client,
+                &*scope.wire,
+                sessions,
+                self.with_demand(forwarder),
+            );
+            for (client, wire, sessions, consumers) in others.chain([own]) {
+                if client.is_authenticated() && !wire.is_dialled() {
+                    replayed.push(OpenwireAdvisory::of_connection(client));
+                }
+                if !is_sliced {
+                    replayed.extend(consumer_advisories(consumers, wants, scope.jms));
+                }
+                for info in sessions.producers().map(|producer| &producer.info) {
+                    let places = announced(info.destination.as_ref());
+                    let all = places.iter().map(|it| scope.jms.advisory_of_producer(it));
+                    let wanted = all.filter(|it| wants(&it.topic));
+                    replayed.extend(wanted.map(|it| OpenwireAdvisory::of_producer(it, info)));
+                }
+            }
+            if !is_sliced {
+                let demand = scope.shared.networks.local_demand();
+                replayed.extend(consumer_advisories(demand, wants, scope.jms));
+            }
+        }
+        for advisory in replayed.iter().filter(|it| wants(it.topic())) {
+            self.send_advisory(key, advisory, AdvisoryAudience::NewWatcher, scope);
+        }
+        if is_sliced && let Some(peer) = &mut scope.wire.network {
+            let others = scope.others.iter().map(|other| other.client.session);
+            peer.replay = Some(AdvisoryReplay {
+                watcher: key,
+                topics: patterns,
+                unlisted: others
+                    .chain([scope.session, HOUSEKEEPING_SESSION])
+                    .collect(),
+                waiting: VecDeque::new(),
+            });
+            self.continue_sliced_replay(forwarder, scope);
+        }
+    }
+
+    /// Sends a slice, and sets the timer for the next one.
+    pub fn continue_sliced_replay(
+        &mut self,
+        forwarder: Option<&Forwarder>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let peer = scope.wire.network.as_mut();
+        let Some(mut replay) = peer.and_then(|peer| peer.replay.take()) else {
+            return;
+        };
+        for _ in 0..SLICE_MAX {
+            if scope.cx.connections.unsent(scope.session) > ADVISORY_UNSENT_BYTES_MAX {
+                break;
+            }
+            if let Some(advisory) = replay.waiting.pop_front() {
+                let audience = AdvisoryAudience::NewWatcher;
+                self.send_advisory(replay.watcher, &advisory, audience, scope);
+                continue;
+            }
+            let Some(session) = replay.unlisted.pop_first() else {
+                return;
+            };
+            let wants = |topic: &str| replay.topics.iter().any(|it| it.matches(topic));
+            let listed = if session == HOUSEKEEPING_SESSION {
+                consumer_advisories(scope.shared.networks.local_demand(), wants, scope.jms)
+            } else if session == scope.session {
+                consumer_advisories(self.with_demand(forwarder), wants, scope.jms)
+            } else if let Some(ServedConnection { connection, .. }) = scope.others.get(session) {
+                let consumers = connection
+                    .consumers
+                    .with_demand(connection.forwarder.as_deref());
+                consumer_advisories(consumers, wants, scope.jms)
+            } else {
+                Vec::new()
+            };
+            replay.waiting = listed.into();
+        }
+        scope.wire.keep_alive.check_at(scope.cx.now.plus(PAUSE_MS));
+        if let Some(peer) = &mut scope.wire.network {
+            peer.replay = Some(replay);
+        }
+    }
+}

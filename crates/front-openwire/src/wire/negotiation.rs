@@ -1,0 +1,55 @@
+//! Agrees on the wire format with a new peer, and tells it when the server stops.
+
+use gateway::frontend::CloseMode;
+use openwire::{
+    BrokerInfo, OpenwireCommand, ShutdownInfo, WireFormatInfo, WireFormatOptions, negotiate,
+};
+
+use super::lifecycle::OpenwirePhase;
+use super::scope::OpenwireScope;
+use crate::limits::HANDSHAKE_MS;
+
+impl OpenwireScope<'_, '_> {
+    /// Sends the server's options and limits the time of the handshake.
+    pub fn open(&mut self) {
+        self.shared.sequence.restart(self.cx.now);
+        self.wire
+            .keep_alive
+            .check_at(self.cx.now.plus(HANDSHAKE_MS));
+        if self.wire.stomp.is_none() {
+            let info = self.shared.options.to_info();
+            self.send(&OpenwireCommand::WireFormatInfo(info));
+        }
+    }
+
+    /// Both sides' options are known; everything that follows is encoded accordingly.
+    pub fn negotiated(&mut self, info: &WireFormatInfo) {
+        if self.wire.lifecycle.phase() != OpenwirePhase::Negotiating {
+            return;
+        }
+        let Ok(theirs) = WireFormatOptions::parse(info) else {
+            self.close_connection(CloseMode::AfterFlush);
+            return;
+        };
+        let agreed = negotiate(&self.shared.options, &theirs);
+        self.wire.codec.negotiated(&agreed);
+        self.wire.lifecycle.enter(OpenwirePhase::Connecting);
+        self.wire.keep_alive.start(&agreed, self.cx.now);
+        // The broker that has accepted the connection speaks first.
+        if self.wire.is_dialled() {
+            return;
+        }
+        let ours = &self.shared.settings;
+        let url = ours.url_for(self.client.peer());
+        let info = BrokerInfo::of(&ours.broker_id, &ours.broker_name, &url);
+        self.send(&OpenwireCommand::BrokerInfo(info));
+    }
+
+    /// The server stops.
+    pub fn shut_down(&mut self) {
+        if self.wire.lifecycle.phase() != OpenwirePhase::Negotiating {
+            let info = ShutdownInfo::default();
+            self.send(&OpenwireCommand::ShutdownInfo(info));
+        }
+    }
+}
