@@ -160,8 +160,8 @@ impl Conversation {
     /// Performs a line without a client.
     fn control(&mut self, words: &mut TranscriptWords<'_>) {
         let world = &mut self.world;
-        match words.next() {
-            "advance" => world.advance_time(duration(words.next())),
+        match words.word() {
+            "advance" => world.advance_time(duration(words.word())),
             "alarms" => world.alarm(Alarms {
                 memory: words.has("memory"),
                 disk: words.has("disk"),
@@ -177,7 +177,7 @@ impl Conversation {
             "hold-logins" => world.hold_logins(),
             "finish-logins" => world.finish_logins(),
             "vhost" => {
-                let name = words.next();
+                let name = words.word();
                 if words.has("deleted") {
                     world.change(TopologyChange::DeleteNamespace { name: name.into() });
                 } else {
@@ -237,7 +237,7 @@ impl Conversation {
 /// `policy NAME max-length=5` limits all queues, `policy NAME deleted` ends it. `policy NAME shards=2 key=k`
 /// shards the exchanges whose names begin with NAME.
 fn policy_change(words: &mut TranscriptWords<'_>) -> TopologyChange {
-    let name = words.next();
+    let name = words.word();
     if words.has("deleted") {
         return TopologyChange::DeletePolicy {
             layer: PolicyLayer::User,

@@ -85,15 +85,15 @@ impl TranscriptClient for AmqpTranscriptClient {
         for command in command.split("; ") {
             let line = TranscriptLine::of(command);
             let mut words = line.words();
-            let mut name = words.next();
+            let mut name = words.word();
             let number = name.parse().ok();
             if number.is_some() {
-                name = words.next();
+                name = words.word();
             }
             let is_connection = name.starts_with("connection.");
             let channel = number.unwrap_or(u16::from(!is_connection));
             match name {
-                "send" => bytes.extend(words.next().chars().map(|octet| octet as u8)),
+                "send" => bytes.extend(words.word().chars().map(|octet| octet as u8)),
                 "heartbeat" => encode::heartbeat(&mut bytes),
                 "basic.publish" => {
                     self.open(world, channel);
@@ -160,8 +160,8 @@ fn publish(
     body: &str,
 ) {
     let method = Method::BasicPublish {
-        exchange: words.next(),
-        routing_key: words.next(),
+        exchange: words.word(),
+        routing_key: words.word(),
         mandatory: words.has("mandatory"),
         immediate: words.has("immediate"),
     };
@@ -194,13 +194,13 @@ fn publish(
 fn method<'a>(name: &str, words: &mut TranscriptWords<'a>) -> Method<'a> {
     match name {
         "connection.start-ok" => Method::ConnectionStartOk {
-            mechanism: words.next(),
-            response: words.next().as_bytes(),
+            mechanism: words.word(),
+            response: words.word().as_bytes(),
             client_properties: capabilities(words),
             locale: "en_US",
         },
         "connection.secure-ok" => Method::ConnectionSecureOk {
-            response: words.next().as_bytes(),
+            response: words.word().as_bytes(),
         },
         "connection.tune-ok" => Method::ConnectionTuneOk {
             channel_max: words.number(),
@@ -208,10 +208,10 @@ fn method<'a>(name: &str, words: &mut TranscriptWords<'a>) -> Method<'a> {
             heartbeat: words.number(),
         },
         "connection.open" => Method::ConnectionOpen {
-            vhost: words.next(),
+            vhost: words.word(),
         },
         "connection.update-secret" => Method::ConnectionUpdateSecret {
-            new_secret: words.next().as_bytes(),
+            new_secret: words.word().as_bytes(),
             reason: "",
         },
         "connection.close" => Method::ConnectionClose {
@@ -230,8 +230,8 @@ fn method<'a>(name: &str, words: &mut TranscriptWords<'a>) -> Method<'a> {
         },
         "channel.close-ok" => Method::ChannelCloseOk,
         "exchange.declare" => Method::ExchangeDeclare {
-            exchange: words.next(),
-            kind: words.next(),
+            exchange: words.word(),
+            kind: words.word(),
             passive: words.has("passive"),
             durable: words.has("durable"),
             auto_delete: words.has("auto-delete"),
@@ -240,19 +240,19 @@ fn method<'a>(name: &str, words: &mut TranscriptWords<'a>) -> Method<'a> {
             arguments: arguments(words),
         },
         "exchange.delete" => Method::ExchangeDelete {
-            exchange: words.next(),
+            exchange: words.word(),
             if_unused: words.has("if-unused"),
             nowait: words.has("nowait"),
         },
         "exchange.bind" => Method::ExchangeBind {
-            destination: words.next(),
-            source: words.next(),
-            routing_key: words.next(),
+            destination: words.word(),
+            source: words.word(),
+            routing_key: words.word(),
             nowait: words.has("nowait"),
             arguments: arguments(words),
         },
         "queue.declare" => Method::QueueDeclare {
-            queue: words.next(),
+            queue: words.word(),
             passive: words.has("passive"),
             durable: words.has("durable"),
             exclusive: words.has("exclusive"),
@@ -261,24 +261,24 @@ fn method<'a>(name: &str, words: &mut TranscriptWords<'a>) -> Method<'a> {
             arguments: arguments(words),
         },
         "queue.bind" => Method::QueueBind {
-            queue: words.next(),
-            exchange: words.next(),
-            routing_key: words.next(),
+            queue: words.word(),
+            exchange: words.word(),
+            routing_key: words.word(),
             nowait: words.has("nowait"),
             arguments: arguments(words),
         },
         "queue.unbind" => Method::QueueUnbind {
-            queue: words.next(),
-            exchange: words.next(),
-            routing_key: words.next(),
+            queue: words.word(),
+            exchange: words.word(),
+            routing_key: words.word(),
             arguments: arguments(words),
         },
         "queue.purge" => Method::QueuePurge {
-            queue: words.next(),
+            queue: words.word(),
             nowait: words.has("nowait"),
         },
         "queue.delete" => Method::QueueDelete {
-            queue: words.next(),
+            queue: words.word(),
             if_unused: words.has("if-unused"),
             if_empty: words.has("if-empty"),
             nowait: words.has("nowait"),
@@ -289,8 +289,8 @@ fn method<'a>(name: &str, words: &mut TranscriptWords<'a>) -> Method<'a> {
             global: words.has("global"),
         },
         "basic.consume" => Method::BasicConsume {
-            queue: words.next(),
-            consumer_tag: words.next(),
+            queue: words.word(),
+            consumer_tag: words.word(),
             no_local: words.has("no-local"),
             no_ack: words.has("no-ack"),
             exclusive: words.has("exclusive"),
@@ -298,11 +298,11 @@ fn method<'a>(name: &str, words: &mut TranscriptWords<'a>) -> Method<'a> {
             arguments: arguments(words),
         },
         "basic.cancel" => Method::BasicCancel {
-            consumer_tag: words.next(),
+            consumer_tag: words.word(),
             nowait: words.has("nowait"),
         },
         "basic.get" => Method::BasicGet {
-            queue: words.next(),
+            queue: words.word(),
             no_ack: words.has("no-ack"),
         },
         "basic.ack" => Method::BasicAck {

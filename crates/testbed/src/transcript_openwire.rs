@@ -30,9 +30,9 @@ impl OpenwireTranscriptClient {
         now: Millis,
     ) -> OpenwireCommand<'static> {
         let client = &mut self.0;
-        match words.next() {
+        match words.word() {
             "Message" => {
-                let mut message = client.text(destination(words.next()), body);
+                let mut message = client.text(destination(words.word()), body);
                 message.persistent = !words.has("volatile");
                 message.transaction_id = words
                     .numbered("transaction")
@@ -51,7 +51,7 @@ impl OpenwireTranscriptClient {
             }
             "MessageAck" => OpenwireCommand::MessageAck(self.ack(words)),
             "ConsumerInfo" => {
-                let (value, to) = (words.number(), destination(words.next()));
+                let (value, to) = (words.number(), destination(words.word()));
                 let mut info = client.consumer(value, to, words.number());
                 info.browser = words.has("browser");
                 info.exclusive = words.has("exclusive");
@@ -78,28 +78,28 @@ impl OpenwireTranscriptClient {
             }),
             "ProducerInfo" => OpenwireCommand::ProducerInfo(ProducerInfo {
                 producer_id: Some(client.producer_id()),
-                destination: Some(destination(words.next())),
+                destination: Some(destination(words.word())),
                 window_size: words.numbered("window").unwrap_or_default(),
                 ..ProducerInfo::default()
             }),
             "DestinationInfo" => {
-                let operation = match words.next() {
+                let operation = match words.word() {
                     "add" => DestinationInfo::ADD,
                     "remove" => DestinationInfo::REMOVE,
                     other => panic!("unknown word {other:?}"),
                 };
-                client.temporary(destination(words.next()), operation)
+                client.temporary(destination(words.word()), operation)
             }
             "RemoveInfo" => self.remove(words),
             "RemoveSubscriptionInfo" => {
                 OpenwireCommand::RemoveSubscriptionInfo(RemoveSubscriptionInfo {
-                    subscription_name: Some(words.next().into()),
+                    subscription_name: Some(words.word().into()),
                     ..RemoveSubscriptionInfo::default()
                 })
             }
             "TransactionInfo" => {
                 let number = words.number();
-                let step = match words.next() {
+                let step = match words.word() {
                     "begin" => TransactionStep::Begin,
                     "commit" => TransactionStep::CommitOnePhase,
                     "rollback" => TransactionStep::Rollback,
@@ -109,7 +109,7 @@ impl OpenwireTranscriptClient {
             }
             "Xa" => {
                 let id = xid(words.number());
-                let what = match words.next() {
+                let what = match words.word() {
                     "begin" => TransactionStep::Begin,
                     "end" => TransactionStep::End,
                     "prepare" => TransactionStep::Prepare,
@@ -132,14 +132,14 @@ impl OpenwireTranscriptClient {
     /// `Standard first [last]`: the range between two messages, without those of other consumers.
     /// `Standard last count=2` has no first message.
     fn ack(&self, words: &mut TranscriptWords<'_>) -> MessageAck {
-        let named = words.next();
+        let named = words.word();
         let kind = (0..).map_while(AckType::from_wire);
         let kind = kind.into_iter().find(|kind| format!("{kind:?}") == named);
         let kind = kind.unwrap_or_else(|| panic!("unknown word {named:?}"));
         let transaction = words.numbered("transaction");
         let branch = words.numbered("xid").map(xid);
         let count = words.numbered("count");
-        let first = self.received(words.next());
+        let first = self.received(words.word());
         let last = words.next_if_any().map(|text| self.received(text));
         let has_first = last.is_some() || count.is_none();
         let last = last.unwrap_or(first);
@@ -164,7 +164,7 @@ impl OpenwireTranscriptClient {
             id.expect("always set").broker_sequence_id
         });
         let last = seen.or(words.numbered("last")).unwrap_or(-1);
-        match words.next() {
+        match words.word() {
             "consumer" => self.0.remove(self.0.consumer_id(words.number()), last),
             "session" => self.0.remove(self.0.consumer_id(1).session(), last),
             "connection" => {

@@ -37,7 +37,7 @@ pub fn add(settings: &mut ActivemqSettings, words: &mut TranscriptWords<'_>) {
 
 /// `rights read queue://a.> topic://b` gives every client a right. What has none is closed.
 pub fn grant(settings: &mut ActivemqSettings, words: &mut TranscriptWords<'_>) {
-    let action = match words.next() {
+    let action = match words.word() {
         "read" => Action::Read,
         "write" => Action::Write,
         "admin" => Action::Configure,

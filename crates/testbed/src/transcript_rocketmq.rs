@@ -36,10 +36,10 @@ impl TranscriptClient for RocketmqTranscriptClient {
     fn perform(&mut self, world: &mut GatewayHarness, command: &str) {
         let line = TranscriptLine::of(command);
         let mut words = line.words();
-        let name = words.next();
+        let name = words.word();
         let mut body = line.body.to_owned();
         if name == "answer" {
-            let code = named(ResponseCode::ALL, words.next());
+            let code = named(ResponseCode::ALL, words.word());
             words.finish();
             let request = self.asked.as_ref().expect("a request of the broker");
             return self.client.answer(world, request, code, body.as_bytes());
@@ -53,13 +53,13 @@ impl TranscriptClient for RocketmqTranscriptClient {
                 let pairs = std::mem::take(&mut pairs).into_iter();
                 let texts = pairs.map(|(name, value)| format!("{name}\u{1}{value}\u{2}"));
                 properties = texts.collect();
-                send_fields(words.next(), words.next(), &properties)
+                send_fields(words.word(), words.word(), &properties)
             }
             RequestCode::PullMessage => {
-                pull_fields(words.next(), words.next(), words.next(), "4", "0")
+                pull_fields(words.word(), words.word(), words.word(), "4", "0")
             }
             RequestCode::HeartBeat if body.is_empty() => {
-                let (client, group) = (words.next(), words.next());
+                let (client, group) = (words.word(), words.word());
                 body = heartbeat_body(client, group, &words.rest());
                 Vec::new()
             }

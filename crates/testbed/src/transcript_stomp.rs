@@ -63,9 +63,9 @@ impl StompTranscriptClient {
     fn write(&self, line: &str, out: &mut Vec<u8>) {
         let line = TranscriptLine::of(line);
         let mut words = line.words();
-        let name = words.next();
+        let name = words.word();
         if name == "send" {
-            return out.extend(words.next().chars().map(|byte| byte as u8));
+            return out.extend(words.word().chars().map(|byte| byte as u8));
         }
         let command = StompCommand::from_name(name.as_bytes()).expect("a command");
         let mut frame = StompWriter::new(command, self.decoder.version, out);

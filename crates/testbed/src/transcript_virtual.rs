@@ -17,20 +17,20 @@ pub fn add_rule(rules: &mut RoutingRules, words: &mut TranscriptWords<'_>) {
         prefix: prefix.into(),
         postfix: String::new(),
     };
-    match words.next() {
+    match words.word() {
         "composite" => rules.forwards.push(ForwardRule {
             keeps: match words.has("keeps") {
                 true => SourceKeeps::All,
                 false => SourceKeeps::Nothing,
             },
-            source: place(words.next()),
+            source: place(words.word()),
             targets: words.rest().into_iter().map(target).collect(),
         }),
-        "mirror" => rules.mirror = Some(affixes(words.next())),
+        "mirror" => rules.mirror = Some(affixes(words.word())),
         "topics" => {
             let rule = SubscriptionRule {
-                topics: Pattern::new((rules.pattern_of)(words.next())),
-                queues: affixes(words.next()),
+                topics: Pattern::new((rules.pattern_of)(words.word())),
+                queues: affixes(words.word()),
                 needs_consumer: words.has("selector-aware"),
             };
             rules.subscriptions.get_or_insert_default().push(rule);

@@ -65,14 +65,14 @@ fn escape(characters: &mut std::str::CharIndices<'_>) -> char {
 
 impl<'a> TranscriptWords<'a> {
     /// The next word.
-    pub fn next(&mut self) -> &'a str {
+    pub fn word(&mut self) -> &'a str {
         assert!(!self.0.is_empty(), "a word is missing");
         self.0.remove(0)
     }
 
     /// The next word, unless there is none.
     pub fn next_if_any(&mut self) -> Option<&'a str> {
-        (!self.0.is_empty()).then(|| self.next())
+        (!self.0.is_empty()).then(|| self.word())
     }
 
     /// All words that are left.
@@ -82,7 +82,7 @@ impl<'a> TranscriptWords<'a> {
 
     /// The next word as a number.
     pub fn number<T: FromStr>(&mut self) -> T {
-        parsed(self.next())
+        parsed(self.word())
     }
 
     /// Whether there is this word.
