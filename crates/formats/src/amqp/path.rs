@@ -20,7 +20,7 @@ pub fn has_visited(path: ArrayRef<'_>, cluster: &[u8], vhost: &[u8]) -> bool {
     })
 }
 
-/// One of the properties that [`path_filter`] reads.
+/// One of the properties that the filter of an upstream exchange reads.
 pub(super) fn path_property(name: &str, headers: TableRef<'_>) -> Option<Value<'static>> {
     let path = || headers.find(RECEIVED_FROM)?.as_array();
     if name == HOPS {

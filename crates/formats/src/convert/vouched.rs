@@ -2,7 +2,7 @@
 //! arrival and delivery. `docs/interop.md` has the table.
 //!
 //! A sender could claim one in two ways:
-//! - In the field itself. A front end asks [`MessageSender`] before it stores the message.
+//! - In the field itself. A front end asks `gateway::sender` before it stores the message.
 //! - In a property with the name under which the consumers of some protocol read the field. Conversions and filters
 //!   ask `VouchedName::of`, and leave such a property out.
 //!

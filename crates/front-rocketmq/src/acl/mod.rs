@@ -3,7 +3,7 @@
 //!
 //! - A user's password is its secret key. It is never returned.
 //! - The entries of both versions are the access rules of the user's permission in the front end's
-//!   namespace ([`entry`]). The patterns of the permission decide where no rule matches ([`decision`]).
+//!   namespace. The patterns of the permission decide where no rule matches.
 //! - A super user has the tag `administrator`, and a rule that allows everything while it has the tag.
 //! - Requests ([`requests`]) wait for their turn ([`changes`]), because each reads what it changes.
 //!

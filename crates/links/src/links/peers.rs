@@ -6,7 +6,6 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-
 use super::departure::PeerDeparture;
 use super::{LinkNotice, Links};
 use crate::connection::LinkRole;
