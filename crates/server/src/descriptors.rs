@@ -7,7 +7,7 @@ use crate::error::ServerError;
 
 /// For the store, spilled messages, the control socket, and the rest of the server.
 const RESERVED: usize = 160;
-/// Of each kind. With fewer, the server does not start.
+/// Connections of each kind. With fewer, the server does not start.
 const CONNECTIONS_MIN: usize = 4;
 const HTTP_CONNECTIONS_MAX: usize = 1024;
 
@@ -15,7 +15,7 @@ const HTTP_CONNECTIONS_MAX: usize = 1024;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct DescriptorBudget {
     limit: usize,
-    /// Of all protocols together.
+    /// The limit for all protocols together.
     pub connections: usize,
     pub per_http_port: usize,
 }

@@ -35,7 +35,7 @@ const DOUBLINGS_MAX: usize = 6;
 const ALARM_MS: u64 = 5 * 60_000;
 /// A panic counts for later ones until this long after its refusal.
 const REMEMBERED_MS: u64 = 10 * 60_000;
-/// Of one front end. Refusals of single clients do not help if there are more.
+/// Panics of one front end. Refusals of single clients do not help if there are more.
 const PANICS_MAX: usize = 5;
 const RECORDS_MAX: usize = 64;
 /// Characters of a user's name that are kept and compared. A record must fit a note.
@@ -78,7 +78,7 @@ enum PanicRefusal {
 
 #[derive(Default)]
 pub struct FrontendPanics {
-    /// Of all members, in the order in which they became known.
+    /// The panics of all members, in the order in which they became known.
     records: Vec<FrontendPanic>,
     /// The last note of each member.
     notes: BTreeMap<u64, Vec<u8>>,

@@ -242,7 +242,7 @@ impl ClosedPort {
             true => socket.listen(BACKLOG),
             false => listen_or_ask(&socket, name, at),
         };
-        // It stays reserved, so that the system gives it to no connection before the next attempt.
+        // The port stays reserved, so that the system gives it to no connection before the next attempt.
         if let Err(source) = listening.and_then(|()| socket.set_nonblocking(true)) {
             self.reserved = Some(socket);
             return Err(ServerError::Listen { name, at, source });

@@ -30,7 +30,7 @@ const SWEEP_MS: u64 = 1000;
 #[derive(Default)]
 pub struct LoginThrottle {
     failures: HashMap<(IpAddr, Arc<str>), FailureCount>,
-    /// Of `failures`, by address.
+    /// How many entries of `failures` each address has.
     shares: UserShares,
     /// The counts of at most [`COUNTED_MAX`] addresses without room in `failures`. More are not limited.
     further_users: HashMap<IpAddr, FailureCount>,

@@ -127,7 +127,7 @@ pub struct ControlMailbox {
     sessions: ControlSessions,
     local_clients: Vec<LocalClient>,
     answers: Vec<PendingAnswer>,
-    /// Of the query that runs.
+    /// Who has sent the query that runs.
     asker: Option<QueryAsker>,
     pub(crate) transition: NodeTransition,
 }

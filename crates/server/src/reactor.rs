@@ -149,7 +149,7 @@ pub(crate) struct Reactor {
     cluster: Option<ClusterNode>,
     waker: Arc<Waker>,
     accept_retry: Option<Instant>,
-    /// Of the listeners with a limit. Each of their connections has a clone.
+    /// Only listeners with a limit have an entry. Each of their connections has a clone.
     listener_places: HashMap<config::ListenerName, Arc<()>>,
     /// Limits log lines about rejected connections.
     rejected_log: LogThrottle,

@@ -8,7 +8,7 @@ use gateway::frontend::DiskUsage;
 /// Measurements from the system; `None` where it reports nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ResourceUsage {
-    /// Of the whole process.
+    /// The resident memory of the whole process.
     pub resident_bytes: Option<u64>,
     pub disk: Option<DiskUsage>,
 }

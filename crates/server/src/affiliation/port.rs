@@ -32,7 +32,7 @@ struct JoinPortLoop {
     links: Links,
     requests: PeerRequests,
     handle: ControlHandle,
-    /// It was reset: a cluster that still lists it cannot claim it.
+    /// The node was reset: a cluster that still lists it cannot claim it.
     is_outside: bool,
     is_closed: Arc<AtomicBool>,
 }
@@ -57,7 +57,7 @@ impl JoinPort {
         let port = JoinPortLoop {
             poll,
             links,
-            // It serves clients, so no founder may take it for empty.
+            // The node serves clients, so no founder may take it for empty.
             requests: PeerRequests::new(Arc::clone(&joiner), handle.clone(), true),
             handle,
             is_outside,

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{AuditedAction, shorten};
 use crate::throttle::SourceThrottle;
 
-/// Of each source in one window of the throttle: ten a second.
+/// Refusals recorded for each source in one window of the throttle: ten a second.
 const RECORDED_MAX: u32 = 100;
 
 pub struct RefusedChanges {

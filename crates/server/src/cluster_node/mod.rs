@@ -85,7 +85,7 @@ pub(crate) struct ClusterNode {
     election_timeout: Duration,
     disk: Arc<dyn Disk>,
     links: Option<Links>,
-    /// Of the peers that `links` knows.
+    /// The version of the list of peers that `links` knows.
     peers_version: Option<u64>,
     pub joiner: Arc<Joiner>,
     /// `None` if `cluster.nodes` says whom to ask.

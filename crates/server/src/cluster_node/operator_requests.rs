@@ -63,7 +63,7 @@ impl ClusterNode {
     fn begin(&mut self, goal: RequestedGoal, reply: ClusterReply, engine: &mut BrokerEngine) {
         let begun = engine.with_replica(|replica, _| match &goal {
             RequestedGoal::Forgotten(name) => match replica.forget(name) {
-                // It may be the only voter, and have an heir.
+                // This node may be the only voter, and have an heir.
                 Err(MemberRefusal::NoMajorityLeft(_)) if *name == self.name => {
                     replica.ask_to_leave()
                 }

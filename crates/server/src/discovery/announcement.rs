@@ -17,7 +17,7 @@ const KIND: &str = ".ActiveMQ-4.";
 pub struct Announcement {
     /// `false` in the last one of a broker.
     pub is_alive: bool,
-    /// It needs the allow-list, and has no TLS option: anybody can send a datagram.
+    /// The endpoint needs the allow-list, and has no TLS option: anybody can send a datagram.
     pub endpoint: Endpoint,
 }
 

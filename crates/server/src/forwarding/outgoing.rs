@@ -21,12 +21,12 @@ const OUTDATED: &str = "its version takes no requests from other members";
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ForwardError {
     NoLeader(LoopEnded),
-    /// It has had no effect.
+    /// The request has had no effect.
     NotTaken {
         member: String,
         why: String,
     },
-    /// It may have had an effect.
+    /// The request may have had an effect.
     Unanswered {
         member: String,
         why: String,

@@ -50,7 +50,7 @@ use worker::IoWorker;
 
 /// The poll of a thread, the reactor's handle of it, and its waker.
 pub(crate) const FILES_PER_THREAD: usize = 3;
-/// Of a single node.
+/// The lease of a single node.
 const ENDLESS_LEASE: u64 = u64::MAX;
 
 enum IoOrder {
@@ -88,7 +88,7 @@ impl IoCommon {
 pub(crate) struct IoThreads {
     threads: Vec<IoThread>,
     common: Arc<IoCommon>,
-    /// Of the reactor's poll.
+    /// The registry of the reactor's poll.
     registry: Registry,
 }
 

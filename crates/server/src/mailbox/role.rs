@@ -6,9 +6,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// The reactor sets it. Other threads read it without asking the event loop.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum NodeRole {
-    /// It is in no cluster.
+    /// The node is in no cluster.
     Single,
-    /// It has `[cluster]`, but is no member. The text says why, as a sentence for operators.
+    /// The node has `[cluster]`, but is no member. The text says why, as a sentence for operators.
     Waits(String),
     /// A member that does not lead. `leader` is a name: `host:port`.
     Follows {

@@ -39,7 +39,7 @@ pub(crate) struct SettingsKeeper {
     record: Option<SettingsRecord>,
     /// The values with which the front ends of the lead were created.
     of_frontends: Option<SharedValues>,
-    /// Of this node's file. `None` until they are computed.
+    /// The hashes of this node's file. `None` until they are computed.
     hashes: Option<FileHashes>,
     requests: VecDeque<(FileRequest, ClusterReply)>,
     job: Option<(BackgroundJob<FileOutcome>, Option<ClusterReply>)>,

@@ -23,7 +23,7 @@ pub(super) struct ByPart<T> {
     pub definitions: T,
 }
 
-/// Of a node's file. `None`: unknown, or unreadable. Members report it as JSON.
+/// The hashes of a node's file. `None`: unknown, or unreadable. Members report it as JSON.
 pub(super) type FileHashes = ByPart<Option<String>>;
 
 /// The content of [`Topology::shared_settings`], as JSON.
@@ -31,7 +31,7 @@ pub(super) type FileHashes = ByPart<Option<String>>;
 pub(super) struct SettingsRecord {
     /// The salt of the hashes. A new cluster on the same log has another id.
     pub cluster: u128,
-    /// Of the last file whose settings were applied completely.
+    /// The values of the last file whose settings were applied completely.
     pub values: SharedValues,
     pub applied: ByPart<AppliedFile>,
 }

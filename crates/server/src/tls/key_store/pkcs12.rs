@@ -17,7 +17,7 @@ use super::{
     DAMAGED, KeyStoreContent, KeyStorePasswords, WRONG_KEY_PASSWORD, WRONG_PASSWORD, utf16,
 };
 
-/// Of all derivations of keys from passwords in one store. `keytool` takes 10,000 to 100,000 for each.
+/// The sum over all derivations of keys in one store. `keytool` takes 10,000 to 100,000 for each.
 const ITERATIONS_MAX: u32 = 2_000_000;
 
 const DATA: &str = "1.2.840.113549.1.7.1";
