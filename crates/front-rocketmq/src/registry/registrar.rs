@@ -232,10 +232,10 @@ impl DialledNameServer {
         self.logged = self.session.health.clone();
         let (name, mut info) = (&self.name, |line: String| cx.connections.log_info(&line));
         match &self.logged {
-            NameServerHealth::Unknown => {}
+            NameServerHealth::Unknown | NameServerHealth::Withdrawn => {}
             NameServerHealth::Itself => info(format!("name server {name} is this broker's")),
             NameServerHealth::Registered => info(format!("registered at name server {name}")),
-            NameServerHealth::Withdrawn => info(format!("unregistered at name server {name}")),
+            NameServerHealth::Unregistered => info(format!("unregistered at name server {name}")),
             NameServerHealth::Faulty(reason) => {
                 shared.add_log_line(format!("name server {name}: {reason}"));
             }

@@ -66,6 +66,8 @@ pub struct RegistrationRound {
     pub kind: RoundKind,
     pub tables: Arc<BrokerTables>,
     pub faults: Vec<String>,
+    /// The name server had addresses of this broker when the round began.
+    pub was_registered: bool,
     steps: VecDeque<RegistrationStep>,
     /// What this round registers.
     expected: Vec<RegisteredAddress>,
@@ -112,6 +114,7 @@ impl RegistrationRound {
             kind,
             tables,
             faults: Vec::new(),
+            was_registered: !told.addresses.is_empty(),
             steps: match kind {
                 RoundKind::Check | RoundKind::Renewal => [RegistrationStep::List].into(),
                 RoundKind::Withdrawal => registered.map(RegistrationStep::Unregister).collect(),

@@ -40,6 +40,8 @@ pub enum NameServerHealth {
     Itself,
     Registered,
     Withdrawn,
+    /// The broker is withdrawn, and the name server has just confirmed that.
+    Unregistered,
     Faulty(String),
 }
 
@@ -114,7 +116,8 @@ impl NameServerSession {
 
     /// Whether a withdrawal has nothing left to do.
     pub fn has_left(&self) -> bool {
-        !self.is_connected() || self.health == NameServerHealth::Withdrawn
+        use NameServerHealth::{Unregistered, Withdrawn};
+        !self.is_connected() || matches!(self.health, Withdrawn | Unregistered)
     }
 
     pub fn time_skipped(&mut self, ms: u64) {
@@ -169,6 +172,7 @@ impl NameServerSession {
             return link.ask(&step, &tables, cx);
         }
         self.health = match (round.kind, round.faults.is_empty()) {
+            (RoundKind::Withdrawal, true) if round.was_registered => NameServerHealth::Unregistered,
             (RoundKind::Withdrawal, _) => NameServerHealth::Withdrawn,
             (_, true) => NameServerHealth::Registered,
             (_, false) => NameServerHealth::Faulty(round.faults.join("; ")),

@@ -335,6 +335,17 @@ fn a_silent_or_lying_name_server_is_a_fault() {
 }
 
 #[test]
+fn no_withdrawal_is_logged_without_a_registration() {
+    let mut world = RegistrarWorld::new(&[]);
+    world.broker.disconnect(world.dialled);
+    world.change_nodes(|nodes| nodes.is_suspended = true);
+    world.broker.advance_time(1_000);
+    world.accept("10.0.0.3", "10.0.0.9:9876");
+    assert!(world.run(6).is_empty());
+    assert_ne!(world.logged(), UNREGISTERED);
+}
+
+#[test]
 fn a_stop_waits_a_second_for_the_withdrawal() {
     let [mut answering, mut silent] = [(); 2].map(|()| RegistrarWorld::new(&[]));
     for world in [&mut answering, &mut silent] {
