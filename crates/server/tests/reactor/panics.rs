@@ -252,10 +252,11 @@ fn the_next_leader_refuses_the_client_through_every_node() {
         assert_eq!(ask(address, &format!("LOGIN {user}\n")), "OK");
         let fatal = format!("LOGIN {user}\nPANIC received\n");
         assert_eq!(talk(address, &fatal, 2), None);
-        for member in &mut members {
+        // While a busy leader prints its backtrace, the others can elect the next one. Its note comes later.
+        let all = Vec::from_iter(members.iter().map(|it| alarms(it.dir.path(), count)));
+        for (member, alarms) in members.iter_mut().zip(all) {
             assert_eq!(ask(member.amqp, &format!("LOGIN {user}\n")), "DENIED");
             assert_eq!(ask(member.amqp, "COUNT jobs\n"), "COUNT 1");
-            let alarms = alarms(member.dir.path(), count);
             assert!(
                 alarms[0].contains(&format!("{user:?} at 127.0.0.1:")),
                 "{alarms:?}"
