@@ -117,7 +117,9 @@ impl NameServerSession {
     /// Whether a withdrawal has nothing left to do.
     pub fn has_left(&self) -> bool {
         use NameServerHealth::{Unregistered, Withdrawn};
-        !self.is_connected() || matches!(self.health, Withdrawn | Unregistered)
+        // During a round, the health is still that of the round before.
+        let is_idle = self.link.as_ref().is_none_or(|link| link.round.is_none());
+        !self.is_connected() || (is_idle && matches!(self.health, Withdrawn | Unregistered))
     }
 
     pub fn time_skipped(&mut self, ms: u64) {

@@ -346,6 +346,19 @@ fn no_withdrawal_is_logged_without_a_registration() {
 }
 
 #[test]
+fn a_stop_withdraws_a_broker_that_is_just_returning() {
+    let mut world = RegistrarWorld::new(&[]);
+    for is_suspended in [true, false] {
+        world.run(0);
+        world.change_nodes(|nodes| nodes.is_suspended = is_suspended);
+    }
+    world.broker.stop();
+    assert!(!world.is_closed());
+    assert_eq!(world.run(0), [103, 104]);
+    assert!(world.is_closed());
+}
+
+#[test]
 fn a_stop_waits_a_second_for_the_withdrawal() {
     let [mut answering, mut silent] = [(); 2].map(|()| RegistrarWorld::new(&[]));
     for world in [&mut answering, &mut silent] {
