@@ -6,7 +6,6 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
-use std::time::Instant;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -15,8 +14,8 @@ use socket2::{Domain, Socket, Type};
 use crate::console::browse;
 use crate::http::{GUEST, call, send};
 use crate::server::OperatorProcess;
-use crate::waiting::{DEADLINE, Polling};
-use members::{SeenMember, ThreeMembers, expect, require};
+
+use members::{SeenMember, ThreeMembers, expect, require, soon};
 
 /// `ann:secret`
 const ANN: &str = "YW5uOnNlY3JldA==";
@@ -55,9 +54,11 @@ fn a_follower_answers_like_the_leader() {
         let refusal = follower.refusal("cluster forget nobody")?;
         require!(refusal.contains("nobody"), refusal);
         follower.run(&format!("cluster lead {}", follower.name))?;
-        let cluster = leader.json("cluster status --json")?;
-        require!(cluster["leader"] == follower.name, cluster);
-        Ok(())
+        soon(|| {
+            let cluster = leader.json("cluster status --json")?;
+            require!(cluster["leader"] == follower.name, cluster);
+            Ok(())
+        })
     });
 }
 
@@ -132,17 +133,14 @@ fn remote_and_streaming(follower: &SeenMember) -> Result<(), String> {
     let file = follower.dir.join("traced");
     let mut trace = command("trace --follow --data-dir data");
     let _trace = OperatorProcess::start(trace.stdout(File::create(&file).unwrap()));
-    let (limit, polling) = (Instant::now() + DEADLINE / 4, Polling::start());
-    while !fs::read_to_string(&file).unwrap().contains("passing") {
-        require!(
-            polling.pause() && Instant::now() < limit,
-            "nothing is traced"
-        );
+    soon(|| {
         command("send queue://traced --body passing --profile b")
             .output()
             .unwrap();
-    }
-    Ok(())
+        let traced = fs::read_to_string(&file).unwrap();
+        require!(traced.contains("passing"), traced);
+        Ok(())
+    })
 }
 
 /// The leader sees the real client.
@@ -188,12 +186,15 @@ fn clients(leader: &SeenMember, follower: &SeenMember) -> Result<(), String> {
 }
 
 fn nodes_and_replicas(leader: &SeenMember, follower: &SeenMember) -> Result<(), String> {
-    let nodes = follower.get("/nodes")?;
     let is_measured = |node: &Value| node["running"] == true && node["mem_used"].as_u64() > Some(0);
-    require!(
-        count(&nodes) == 3 && nodes.as_array().unwrap().iter().all(is_measured),
-        nodes
-    );
+    soon(|| {
+        let nodes = follower.get("/nodes")?;
+        require!(
+            count(&nodes) == 3 && nodes.as_array().unwrap().iter().all(is_measured),
+            nodes
+        );
+        Ok(())
+    })?;
     for member in [leader, follower] {
         let node = follower.get(&format!("/nodes/{}", member.rabbit()))?;
         require!(
@@ -278,11 +279,7 @@ fn own_state(leader: &SeenMember, follower: &SeenMember) -> Result<(), String> {
         leader.get("/health/checks/local-alarms")?;
         leader.api("GET /health/checks/alarms", "", 503)
     };
-    let (limit, polling) = (Instant::now() + DEADLINE / 4, Polling::start());
-    let mut found = raised();
-    while found.is_err() && polling.pause() && Instant::now() < limit {
-        found = raised();
-    }
+    let found = soon(raised);
     follower.run("rabbitmqctl set_vm_memory_high_watermark absolute 100GB")?;
     found?;
 
@@ -373,7 +370,7 @@ fn a_request_ends_with_its_lead_and_a_session_outlasts_it() {
     let [cookie, token] = session.each_ref().map(String::as_str);
     let page = |request: &str, status| expect(browse(api, request, &[cookie, token]), status);
     let leader_is_other = |members: &ThreeMembers| {
-        members.step(|leader, follower| {
+        members.until_roles(|leader, follower| {
             if leader.number == own {
                 leader.run(&format!("cluster lead {}", follower.name))?;
             }
@@ -406,8 +403,7 @@ fn a_request_ends_with_its_lead_and_a_session_outlasts_it() {
         members.signal(leader, Signal::CONT);
     };
     let absent = members.names[hanging].clone();
-    members.step(|leader, follower| {
-        page("PUT /api/vhosts/next", 201).or_else(|_| page("PUT /api/vhosts/next", 204))?;
+    members.until_roles(|_, follower| {
         let nodes = follower.get("/nodes")?;
         let stopped = nodes
             .as_array()
@@ -415,6 +411,10 @@ fn a_request_ends_with_its_lead_and_a_session_outlasts_it() {
             .iter()
             .filter(|node| node["running"] == false);
         require!(stopped.count() == 1, nodes);
+        Ok(())
+    });
+    members.step(|leader, follower| {
+        page("PUT /api/vhosts/next", 201).or_else(|_| page("PUT /api/vhosts/next", 204))?;
         let vhost = follower.get("/vhosts/%2F")?;
         require!(
             vhost["cluster_state"].to_string().contains("nodedown"),

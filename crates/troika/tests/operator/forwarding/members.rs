@@ -1,10 +1,11 @@
 //! Three processes that form a cluster on the loopback interface.
 //!
-//! A busy machine can cause an election at any time, so each step is repeated until it passes as a whole.
+//! A busy machine can cause an election at any time. A step that fails is repeated only if there was one.
 
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Instant;
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -14,7 +15,7 @@ use crate::console::browse;
 use crate::control::troika;
 use crate::http::{GUEST, Reply, call};
 use crate::server::{OperatorServer, free_address};
-use crate::waiting::Polling;
+use crate::waiting::{DEADLINE, Polling};
 
 /// Fails the present attempt of a step.
 macro_rules! require {
@@ -64,7 +65,7 @@ impl ThreeMembers {
             servers,
             awake: vec![0, 1, 2],
         };
-        members.step(|leader, _| {
+        members.until_roles(|leader, _| {
             let cluster = &leader.status["cluster"];
             require!(cluster["next_failure"] == "any one node can fail", cluster);
             Ok(())
@@ -89,29 +90,69 @@ impl ThreeMembers {
             match attempt() {
                 Ok(found) => return found,
                 Err(_) if polling.pause() => {}
-                Err(why) => {
-                    let logs: Vec<_> = self.servers.iter().map(OperatorServer::log).collect();
-                    panic!("{}\n{why}", logs.join("\n"));
-                }
+                Err(why) => panic!("{}\n{why}", self.logs()),
             }
         }
     }
 
-    /// `step` gets the leader and a follower.
+    /// Waits for a state of the leader and a follower.
+    pub fn until_roles<T>(
+        &self,
+        mut look: impl FnMut(&SeenMember, &SeenMember) -> Result<T, String>,
+    ) -> T {
+        self.until(|| {
+            self.roles()
+                .and_then(|(leader, follower)| look(&leader, &follower))
+        })
+    }
+
+    /// `step` gets the leader and a follower, and must pass unless an election disturbs it.
     pub fn step<T>(
         &self,
         mut step: impl FnMut(&SeenMember, &SeenMember) -> Result<T, String>,
     ) -> T {
         self.until(|| {
-            let members = self.awake.iter().map(|number| self.member(*number));
-            let members = members.collect::<Result<Vec<_>, _>>()?;
-            let find = |role: &str| {
-                let mut members = members.iter();
-                let found = members.find(|member| member.status["cluster"]["role"] == role);
-                found.ok_or(format!("no {role}"))
-            };
-            step(find("leader")?, find("follower")?)
+            let before = self.changes_of_leader();
+            let (leader, follower) = self.roles()?;
+            step(&leader, &follower).inspect_err(|why| {
+                // A member that has answered has logged what it knew before.
+                let is_settled = self.roles().is_ok();
+                let is_disturbed = !is_settled || self.changes_of_leader() != before;
+                assert!(is_disturbed, "{}\n{why}", self.logs());
+            })
         })
+    }
+
+    /// The leader and a follower, once all members that are awake know that leader.
+    fn roles(&self) -> Result<(SeenMember, SeenMember), String> {
+        let members = self.awake.iter().map(|number| self.member(*number));
+        let mut members = members.collect::<Result<Vec<_>, _>>()?;
+        members.sort_by_key(|member| member.status["cluster"]["role"] != "leader");
+        let leader = members.remove(0);
+        require!(leader.status["cluster"]["role"] == "leader", leader.status);
+        for member in &members {
+            let cluster = &member.status["cluster"];
+            require!(
+                cluster["role"] == "follower" && cluster["leader"] == leader.name,
+                cluster
+            );
+        }
+        Ok((leader, members.remove(0)))
+    }
+
+    fn changes_of_leader(&self) -> usize {
+        let logs = self.logs();
+        let lines = [
+            "this node leads",
+            "this node follows",
+            "has lost its leader",
+        ];
+        lines.iter().map(|line| logs.matches(line).count()).sum()
+    }
+
+    fn logs(&self) -> String {
+        let logs: Vec<_> = self.servers.iter().map(OperatorServer::log).collect();
+        logs.join("\n")
     }
 
     pub fn signal(&mut self, number: usize, signal: Signal) {
@@ -181,6 +222,17 @@ impl SeenMember {
         let answer = expect(browse(self.at("activemq_api"), &request, &headers), 200)?;
         require!(answer["status"] == 200, answer);
         Ok(answer["value"].clone())
+    }
+}
+
+/// Waits within a step, which then has time for another attempt.
+pub fn soon<T>(mut look: impl FnMut() -> Result<T, String>) -> Result<T, String> {
+    let (limit, polling) = (Instant::now() + DEADLINE / 4, Polling::start());
+    loop {
+        let found = look();
+        if found.is_ok() || !polling.pause() || Instant::now() > limit {
+            return found;
+        }
     }
 }
 
