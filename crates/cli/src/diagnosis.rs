@@ -44,6 +44,9 @@ pub fn diagnose(server: &ServerOptions) -> Result<(), CommandFailure> {
 
 /// Prints what is wrong, each with the next command to type.
 pub fn print_findings(diagnosis: &Diagnosis) {
+    if let Some(trust) = &diagnosis.trust {
+        say!("{}", shown_text(trust));
+    }
     if diagnosis.findings.is_empty() {
         return say!("the server is healthy");
     }

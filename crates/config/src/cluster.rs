@@ -189,7 +189,8 @@ impl ClusterConfig {
     }
 
     /// What is allowed, but most likely a mistake.
-    pub(super) fn warnings(&self, listeners: &ListenersConfig) -> Vec<String> {
+    pub(super) fn warnings(&self, config: &crate::ServerConfig) -> Vec<String> {
+        let listeners = &config.listeners;
         let mut warnings = Vec::new();
         let Some(own) = &self.advertise else {
             return warnings;
@@ -202,9 +203,11 @@ impl ClusterConfig {
         }
         let has_clients = self.role != ConfiguredRole::Witness;
         if has_clients && !own.host.is_loopback() && listeners.exposed().next().is_none() {
-            warnings.push(
-                "clients on other machines cannot reach this node of the cluster: see listeners.bind".into(),
-            );
+            let text = "clients on other machines cannot reach this node of the cluster: see listeners.bind";
+            warnings.push(crate::trust::with_remedy(
+                text,
+                config.remedy_for_closed().as_deref(),
+            ));
         }
         warnings
     }

@@ -36,6 +36,8 @@ impl ServerConfig {
         let mut values = serde_json::to_value(self).expect("plain data");
         values["activemq"]["file"] = json!(self.foreign.activemq_file);
         values["rocketmq"]["file"] = json!(self.foreign.rocketmq_file);
+        let trust = self.access.trust.iter().map(ToString::to_string);
+        values["access"]["trust"] = trust.collect();
         values["access"]["activemq_anonymous"] = json!(self.access.activemq_anonymous);
         values["access"]["activemq_anonymous_group"] = json!(self.access.activemq_anonymous_group);
         values

@@ -17,6 +17,7 @@ impl ConfigOverride {
     pub fn option(&self) -> String {
         match self.key.strip_prefix("listeners.") {
             Some("bind") => "--bind".to_owned(),
+            None if self.key == super::TRUST_KEY => "--trust".to_owned(),
             None if self.key == "rocketmq.name_servers" => "-n".to_owned(),
             None if self.key == "rocketmq.allowed_brokers" => "--allowed-brokers".to_owned(),
             Some(listener) => format!("--{}-port", listener.replace('_', "-")),

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 135] = [
+pub(super) const KEYS: [&str; 136] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -59,6 +59,7 @@ pub(super) const KEYS: [&str; 135] = [
     "tls.cert_login_from",
     "tls.cert_login_san_type",
     "tls.cert_login_san_index",
+    "access.trust",
     "access.anonymous_networks",
     "access.default_users",
     "access.loopback_users",
@@ -350,7 +351,7 @@ impl ConfigValueKind {
             | "rocketmq.name_server_only" => ConfigValueKind::Choice,
             "rocketmq.delay_levels" | "rocketmq.file" => ConfigValueKind::Text,
             "rocketmq.name_servers" => ConfigValueKind::Addresses,
-            "rocketmq.allowed_brokers" => ConfigValueKind::Networks,
+            "rocketmq.allowed_brokers" | "access.trust" => ConfigValueKind::Networks,
             _ if key.starts_with("rocketmq.") => ConfigValueKind::Number,
             "bridges.allow" | "bridges.tls.unverified" => ConfigValueKind::Networks,
             "bridges.tls.files" => ConfigValueKind::Files,

@@ -32,6 +32,7 @@ mod sources;
 pub mod spelling;
 pub mod text_file;
 mod tls;
+pub mod trust;
 mod user;
 mod vhost;
 
@@ -70,6 +71,7 @@ use foreign::activemq::XmlSurroundings;
 use foreign::rocketmq::RocketmqLaunch;
 use keys::{check_keys, plain_value, set};
 use mistake::without_value;
+use trust::{TRUST_KEY, TRUST_VARIABLE, TrustSources, TrustedNetwork};
 
 /// Every environment variable with this prefix is a key: `TROIKA__LISTENERS__AMQP=5673`.
 pub const ENV_PREFIX: &str = "TROIKA__";
@@ -93,6 +95,8 @@ pub struct ServerConfig {
     /// What was taken from the settings of another broker.
     #[serde(skip)]
     pub foreign: ForeignSettings,
+    #[serde(skip)]
+    pub trust_sources: TrustSources,
     pub data_dir: DataDir,
     /// Waits while another server uses the data directory, and takes over when that one ends.
     pub standby: bool,
@@ -134,6 +138,8 @@ pub struct ForeignSettings {
     pub rocketmq_file: Option<PathBuf>,
     /// Our keys, each with the place of the foreign one.
     places: Vec<(&'static str, String)>,
+    /// See [`TranslatedSettings::bound`].
+    bound: Vec<ListenerName>,
 }
 
 /// The data directory, relative to the working directory.
@@ -151,6 +157,10 @@ impl Default for DataDir {
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AccessConfig {
+    /// The networks to which the server is open as the original brokers are: see [`trust`].
+    #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub trust: Vec<TrustedNetwork>,
     /// OpenWire and RocketMQ clients from these networks need no credentials. Default: this machine
     /// while no user is configured or created, then none.
     #[serde(
@@ -178,6 +188,7 @@ pub struct AccessConfig {
 impl Default for AccessConfig {
     fn default() -> AccessConfig {
         AccessConfig {
+            trust: Vec::new(),
             anonymous_networks: None,
             default_users: true,
             loopback_users: Vec::new(),
@@ -248,6 +259,9 @@ impl Default for LogConfig {
 
 /// `TROIKA__LISTENERS__AMQP` sets `listeners.amqp`.
 fn key_of_variable(name: &str) -> Option<String> {
+    if name == TRUST_VARIABLE {
+        return Some(TRUST_KEY.into());
+    }
     let key = name.strip_prefix(ENV_PREFIX)?;
     Some(key.to_lowercase().replace("__", "."))
 }
@@ -267,6 +281,7 @@ impl ForeignSettings {
         found.note_overrides(table);
         found.fill(table);
         self.keys.extend(found.keys);
+        self.bound.extend(found.bound);
         let settings = found.settings.into_iter();
         self.places
             .extend(settings.map(|(key, _, place)| (key, place)));
@@ -384,6 +399,10 @@ impl ServerConfig {
             .get("rabbitmq")
             .is_some_and(|it| it.get("volume").is_some());
         let translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, is_image)?;
+        let mut trust_sources = TrustSources::of(&table);
+        trust_sources.has_rabbitmq = node.is_some()
+            || !translation.keys.is_empty()
+            || conf.as_ref().is_some_and(|conf| conf.is_file());
         let mut foreign = ForeignSettings::default();
         foreign.apply(translation, &mut table)?;
         foreign.apply_activemq(&mut table, named_user.is_some())?;
@@ -394,6 +413,9 @@ impl ServerConfig {
         if let Some(node) = node {
             warnings.extend(node.fill(&mut table, is_image));
         }
+        trust_sources.has_activemq = foreign.activemq_file.is_some();
+        trust_sources.has_rocketmq = launch.is_some() || foreign.rocketmq_file.is_some();
+        let has_bind = keys::is_set(&table, "listeners.bind");
         activemq::network_connectors::check_keys(&table)?;
         let mut config: ServerConfig =
             Value::Table(table)
@@ -404,6 +426,7 @@ impl ServerConfig {
                 })?;
         config.warnings = warnings;
         config.foreign = foreign;
+        config.trust_sources = trust_sources;
         config.rabbitmq.file = conf;
         if let Some(in_volume) = config.rabbitmq.data_dir(&config.data_dir.0) {
             config.data_dir = DataDir(in_volume);
@@ -418,6 +441,7 @@ impl ServerConfig {
         if let Some(open) = open {
             config.listeners.keep_only(&open);
         }
+        config.open_trusted_ports(has_bind);
         for port in config.broker.further_ports(config.listeners.remoting) {
             config.listeners.close_default_at(port);
             config
@@ -441,7 +465,8 @@ impl ServerConfig {
             .map_err(|error| config.foreign.with_place(error))?;
         config.warnings.extend(config.open_access_warning());
         if let Some(cluster) = &config.cluster {
-            config.warnings.extend(cluster.warnings(&config.listeners));
+            let warnings = cluster.warnings(&config);
+            config.warnings.extend(warnings);
         }
         Ok(if has_nodes { config } else { config.alone() })
     }
@@ -507,7 +532,7 @@ impl ServerConfig {
         self.activemq.check()?;
         self.rocketmq.check()?;
         self.bridges.check()?;
-        activemq::network_connectors::check(&self.activemq, &self.bridges)?;
+        activemq::network_connectors::check(&self.activemq, &self.trust())?;
         self.amqp.check()?;
         self.tls.check(&self.listeners)?;
         if !LEVELS.contains(&self.log.level.to_lowercase().as_str()) {

@@ -27,11 +27,27 @@ impl Network {
         (self.0.network(), self.0.prefix_len())
     }
 
+    /// The IPv4 network, for one of IPv4-mapped addresses.
+    pub(crate) fn to_canonical(self) -> Network {
+        let (first, bits) = self.prefix();
+        let mapped = (first.to_canonical() != first).then(|| bits.checked_sub(96));
+        let mapped = mapped
+            .flatten()
+            .map(|bits| IpNet::new(first.to_canonical(), bits));
+        mapped.and_then(Result::ok).map_or(self, Network)
+    }
+
     /// Whether all its addresses are loopback addresses.
     pub fn is_loopback(&self) -> bool {
         Network::loopback()
             .iter()
             .any(|loopback| loopback.0.contains(&self.0))
+    }
+}
+
+impl From<IpAddr> for Network {
+    fn from(address: IpAddr) -> Network {
+        Network(address.to_canonical().into())
     }
 }
 

@@ -41,6 +41,7 @@ impl ServerConfig {
         config.users = new.users.clone();
         config.vhosts = new.vhosts.clone();
         config.access = new.access.clone();
+        config.trust_sources = new.trust_sources.clone();
         config.retention = new.retention.clone();
         config.activemq = new.activemq.clone();
         config.rocketmq = new.rocketmq.clone();
@@ -81,7 +82,8 @@ impl ServerConfig {
     pub fn shared_setting_of_fourth_version(&self) -> Option<&'static str> {
         let mut entries = self.activemq.authorization.iter().flatten();
         let has_list = entries.any(|entry| entry.patterns().nth(1).is_some());
-        has_list.then_some("a list of destinations in activemq.authorization")
+        let list = has_list.then_some("a list of destinations in activemq.authorization");
+        list.or((!self.access.trust.is_empty()).then_some(super::TRUST_KEY))
     }
 
     /// A slow hash of the shared settings, salted with the id of the cluster.
@@ -97,6 +99,7 @@ impl ServerConfig {
         let mut vhosts: Vec<_> = self.vhosts.iter().collect();
         vhosts.sort_by_key(|vhost| &vhost.name);
         let AccessConfig {
+            trust,
             anonymous_networks,
             default_users,
             loopback_users,
@@ -132,6 +135,9 @@ impl ServerConfig {
                     .shared_value()
                     .map(|it| json!({ "rocketmq": it })),
             );
+            if !trust.is_empty() {
+                values.push(json!({ "trust": self.trust() }));
+            }
             if !self.bridges.is_default() {
                 values.push(json!({ "bridges": self.bridges }));
             }
@@ -206,6 +212,7 @@ mod tests {
             SHOP,
             &format!("{SHOP}max_queues = 3"),
             "access.anonymous_networks = []",
+            "access.trust = '127.0.0.2'",
             "access.default_users = false",
             "access.loopback_users = \"ann\"",
             "access.remote_users = \"ann\"",

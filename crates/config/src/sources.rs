@@ -67,6 +67,7 @@ impl ServerConfig {
             environment: environment
                 .filter(|(name, _)| {
                     name.starts_with(ENV_PREFIX)
+                        || name == super::TRUST_VARIABLE
                         || name.starts_with(rabbitmq::VARIABLE_PREFIX)
                         || USER_VARIABLES.contains(&name.as_str())
                 })
@@ -138,6 +139,7 @@ impl ServerConfig {
                 .copied()
                 .collect(),
             access: new.access.clone(),
+            trust_sources: new.trust_sources.clone(),
             bridges: new.bridges.clone(),
             users: new.users.clone(),
             vhosts: new.vhosts.clone(),
@@ -184,6 +186,7 @@ impl ServerConfig {
             file_keys: _,
             warnings: _,
             foreign: _,
+            trust_sources: _,
             data_dir,
             standby,
             io_threads,

@@ -85,7 +85,7 @@ fn every_listed_key_is_read() {
             "listeners.bind" | "broker.advertised_host" | "listeners.proxies" => {
                 Value::String("::1".into())
             }
-            "access.anonymous_networks" => Value::String("10.0.0.0/8, ::1".into()),
+            "access.anonymous_networks" | "access.trust" => Value::String("10.0.0.0/8, ::1".into()),
             "listeners.proxy_protocol" | "listeners.tls_required" => {
                 Value::String("amqp,remoting".into())
             }

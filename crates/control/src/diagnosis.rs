@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use api::answer::{Diagnosis, DiagnosisStatus, Finding, FindingCode};
+use api::answer::{BrokerListing, Diagnosis, DiagnosisStatus, Finding, FindingCode};
 use broker::id::ConsumerGroupId;
 use broker::topology::Topology;
 use engine::clock::since_1970;
@@ -90,6 +90,8 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
         findings: found.into_iter().map(|finding| finding.row).collect(),
         more_findings: of_lead.others,
         default_passwords: of_lead.default_passwords,
+        trust: state.remote_logins.trust().summary(),
+        listing: of_lead.listing,
     })
 }
 
@@ -100,6 +102,8 @@ pub(crate) struct LeadFindings {
     /// Queues and groups that are not named.
     others: usize,
     default_passwords: Vec<String>,
+    #[serde(default)]
+    listing: Option<BrokerListing>,
 }
 
 impl LeadFindings {
@@ -124,7 +128,8 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     sort(&mut found);
     let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
     found.truncate(FINDINGS_MAX);
-    found.extend(name_servers::faults(handle)?);
+    let (listing, faults) = name_servers::faults(handle)?;
+    found.extend(faults);
     found.extend(
         crate::tables::reports(state)?
             .iter()
@@ -136,6 +141,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     Ok(LeadFindings {
         found,
         others,
+        listing,
         default_passwords: users.map(String::from).collect(),
     })
 }

@@ -331,7 +331,7 @@ impl AccessControl for AllowAll {
 
 impl Access for AllowAll {
     fn authenticate(&self, peer: &Peer, _credentials: Credentials<'_>) -> Result<User, Denied> {
-        self.anonymous(peer).ok_or(Denied)
+        self.anonymous(peer).ok_or_else(Denied::default)
     }
 
     fn anonymous(&self, _peer: &Peer) -> Option<User> {

@@ -277,7 +277,7 @@ impl AmqpConnection {
         let login = result.map(|user| self.client.set_user(user, self.session, mechanism));
         let key = match login {
             Ok(()) => "user.authentication.success",
-            Err(Denied) => "user.authentication.failure",
+            Err(_) => "user.authentication.failure",
         };
         self.announce(
             key,
@@ -292,15 +292,15 @@ impl AmqpConnection {
                 self.enter(AmqpConnectionPhase::Tuning);
                 self.send(0, &scope.shared.settings.offer().tune(), scope);
             }
-            Err(Denied) if self.client.capabilities().authentication_failure_close => {
+            Err(denied) if self.client.capabilities().authentication_failure_close => {
                 let text = format!(
                     "Login was refused using authentication mechanism {}. For details see the \
                      broker logfile.",
                     mechanism.name()
                 );
-                self.close(AmqpError::refused(text), (0, 0), scope);
+                self.close(AmqpError::refused(denied.explain(&text)), (0, 0), scope);
             }
-            Err(Denied) => self.drop_silently(scope),
+            Err(_) => self.drop_silently(scope),
         }
     }
 }

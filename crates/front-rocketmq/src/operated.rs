@@ -9,7 +9,9 @@ use broker::shared_table::{SharedTable, TableReport};
 use broker::topology::{ConsumerGroup, Topology};
 use gateway::frontend::{Context, Protocol};
 use gateway::operated::{MovedOffsets, OperatedFrontend, OperatedRocketmq};
-use gateway::report::{ConnectionReport, GroupReport, NameServerFault, TrafficReport};
+use gateway::report::{
+    ConnectionReport, GroupReport, NameServerFault, NameServerListing, TrafficReport,
+};
 use remoting::header::offset::ResetClientOffset;
 
 use crate::RocketmqFrontend;
@@ -59,6 +61,10 @@ impl OperatedRocketmq for RocketmqFrontend {
 
     fn name_server_faults(&self) -> Vec<NameServerFault> {
         self.shared.registry.faults.clone()
+    }
+
+    fn listing(&self) -> Option<NameServerListing> {
+        self.registrar.as_ref()?.listing()
     }
 
     fn broker_names(&self) -> Vec<Box<str>> {

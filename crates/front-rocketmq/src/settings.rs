@@ -51,6 +51,10 @@ pub struct RocketmqSettings {
     pub name_servers: Vec<Box<str>>,
     /// The networks from which brokers may register: first address, and length of the prefix.
     pub allowed_brokers: Vec<(IpAddr, u8)>,
+    /// A name server without a broker tells its routes to every peer. Not so at a port that only trust has opened.
+    pub has_public_lists: bool,
+    /// How to open the broker's port to other machines, if trust would do that.
+    pub remedy_for_port: Option<Box<str>>,
     /// Routes contain only the brokers that have registered.
     pub name_server_only: bool,
 }
@@ -91,6 +95,8 @@ impl Default for RocketmqSettings {
             order_messages: false,
             name_servers: Vec::new(),
             allowed_brokers: Vec::new(),
+            has_public_lists: true,
+            remedy_for_port: None,
             name_server_only: false,
         }
     }

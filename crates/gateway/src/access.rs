@@ -108,9 +108,23 @@ pub fn locked_out(fact: &TopologyFact) -> Option<(&str, &'static str)> {
 }
 
 /// The credentials are wrong, or the user may not log in from this address. The log says which; the
-/// peer is not told.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Denied;
+/// peer learns only the remedy.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Denied {
+    /// The setting that would admit this peer, if trust in its address is all that is missing.
+    pub remedy: Option<Box<str>>,
+}
+
+impl Denied {
+    /// The protocol's text for a refusal, and the remedy.
+    pub fn explain(&self, refusal: &str) -> String {
+        match (&self.remedy, refusal.strip_suffix('.')) {
+            (None, _) => refusal.to_owned(),
+            (Some(remedy), Some(_)) => format!("{refusal} Hint: {remedy}"),
+            (Some(remedy), None) => format!("{refusal}; {remedy}"),
+        }
+    }
+}
 
 /// The answer to a login.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -136,6 +150,11 @@ pub trait Access {
     /// The user of a peer that sent no credentials; `None` if credentials are required. For
     /// protocols without a login. Logs nothing.
     fn anonymous(&self, peer: &Peer) -> Option<User>;
+
+    /// Whether trust lets a broker at this address register. Logs nothing.
+    fn admit_broker(&self, _peer: &Peer) -> Result<(), Denied> {
+        Err(Denied::default())
+    }
 
     /// Whether any user can sign requests. Otherwise an unauthenticated peer's large request need
     /// not be buffered to check its signature.

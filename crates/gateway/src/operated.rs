@@ -147,6 +147,9 @@ pub trait OperatedRocketmq {
     /// What is wrong with the registrations at foreign name servers.
     fn name_server_faults(&self) -> Vec<NameServerFault>;
 
+    /// `None` without foreign name servers.
+    fn listing(&self) -> Option<crate::report::NameServerListing>;
+
     /// The names of the broker groups.
     fn broker_names(&self) -> Vec<Box<str>>;
 

@@ -189,3 +189,14 @@ pub struct NameServerFault {
     pub name_server: String,
     pub reason: String,
 }
+
+/// Whether a name server has listed this broker. Of several name servers, the greatest counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum NameServerListing {
+    /// It refuses the broker's address.
+    Refused,
+    #[default]
+    Unlisted,
+    /// At some time of this lead.
+    Listed,
+}

@@ -15,6 +15,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::id::Millis;
 use broker::topology::{NamespaceAccess, Topology, UserSpec};
+use config::trust::with_remedy;
 use server::access::{DISABLED, verify_password};
 use server::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
 use server::password_checker::PasswordChecker;
@@ -26,6 +27,7 @@ use super::request::HttpPeer;
 
 /// Takes the place of a stored hash for credentials that were right.
 const HEADER: &str = "Authorization";
+pub(super) const LOCALHOST_ONLY: &str = "User can only log in via localhost";
 /// Characters of a refused user name that are logged.
 const NAME_SHOWN_MAX: usize = 128;
 
@@ -258,16 +260,30 @@ impl Logins {
         })?;
         if !peer.is_local
             && let Err(reason) = self.remote.check_stored(user)
+            && let Err(remedy) = self.remote.admit_by_trust(user, peer.remote.ip())
         {
-            self.log_refused(peer.remote, name, reason);
-            return Err(ApiError::not_authorised(
-                "User can only log in via localhost",
-            ));
+            self.log_refused(peer.remote, name, &with_remedy(reason, remedy.as_deref()));
+            return Err(ApiError::not_authorised(&with_remedy(
+                LOCALHOST_ONLY,
+                remedy.as_deref(),
+            )));
         }
         Ok(ApiUser {
             name: name.to_owned(),
             tags: user.tags.iter().map(|tag| tag.to_string()).collect(),
         })
+    }
+
+    /// Why a port without logins, which only trust has opened, does not serve this peer. Logs it.
+    pub fn refuse_untrusted(&self, remote: SocketAddr) -> Option<String> {
+        let trust = self.remote.trust();
+        if remote.ip().to_canonical().is_loopback() {
+            return None;
+        }
+        let remedy = trust.remedy_for(remote.ip())?;
+        let reason = with_remedy("this port serves trusted networks only", Some(&remedy));
+        self.log_refused(remote, "", &reason);
+        Some(reason)
     }
 
     fn has_guessed(&self, remote: SocketAddr, user: &UserSpec, is_proven: bool) -> bool {

@@ -145,7 +145,17 @@ impl HttpService {
                 };
                 let listener = tokio::net::TcpListener::from_std(port.listener)?;
                 let open = PortConnections::new(context.http_connections_max);
-                runtime.spawn(accept(listener, port.tls, router, open));
+                let is_for_trusted = port.name == ListenerName::Metrics
+                    && context.config.listeners.is_opened_by_trust(port.name);
+                let node = is_for_trusted.then(|| Arc::clone(&api.node));
+                let router_for = move |remote| match node
+                    .as_ref()
+                    .and_then(|it| it.logins.refuse_untrusted(remote))
+                {
+                    Some(reason) => Router::new().fallback((StatusCode::FORBIDDEN, reason)),
+                    None => router.clone(),
+                };
+                runtime.spawn(accept(listener, port.tls, router_for, open));
             }
         }
         runtime.spawn(sample(Arc::clone(&api.node)));
@@ -181,7 +191,7 @@ async fn sample(node: Arc<ApiNode>) {
 async fn accept(
     listener: tokio::net::TcpListener,
     tls: Option<Arc<ServerTls>>,
-    router: Router,
+    router_for: impl Fn(std::net::SocketAddr) -> Router,
     mut open: PortConnections,
 ) {
     loop {
@@ -192,7 +202,7 @@ async fn accept(
                 };
                 let _ = socket.set_nodelay(true);
                 let _ = SockRef::from(&socket).set_tcp_user_timeout(Some(UNREAD_TIME_MAX));
-                let (router, tls) = (router.clone(), tls.clone());
+                let (router, tls) = (router_for(remote), tls.clone());
                 let activity = ConnectionActivity::new();
                 let own = activity.clone();
                 let task = tokio::spawn(async move {

@@ -5,6 +5,7 @@
 //! none: there, every login is answered at once.
 
 use std::cell::RefCell;
+use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use broker::id::{Millis, SessionId};
 use broker::topology::{Topology, UserOrigin, UserSpec};
 use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
 use config::networks::Network;
+use config::trust::with_remedy;
 use config::{AccessConfig, password};
 use gateway::access::{ANONYMOUS, Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
@@ -69,6 +71,8 @@ pub struct AccessRules {
     /// `None` if every login is answered at once.
     pending: Option<PendingLogins>,
     pub panics: FrontendPanics,
+    /// The connections of web pages of other sites. Trust in their address would not admit them.
+    pub(crate) foreign_pages: HashSet<SessionId>,
 }
 
 impl AccessRules {
@@ -86,6 +90,7 @@ impl AccessRules {
             remote,
             pending,
             panics: FrontendPanics::default(),
+            foreign_pages: HashSet::new(),
         }
     }
 
@@ -97,7 +102,8 @@ impl AccessRules {
     }
 
     /// Must be called for every closed connection.
-    pub fn forget_login(&self, session: SessionId) {
+    pub fn forget_login(&mut self, session: SessionId) {
+        self.foreign_pages.remove(&session);
         if let Some(pending) = &self.pending {
             pending.remove(session);
         }
@@ -118,6 +124,7 @@ impl AccessRules {
             topology,
             rules: self,
             now,
+            is_foreign_page: self.foreign_pages.contains(&login.session),
         };
         let credentials = Credentials::Password {
             name: &login.name,
@@ -134,6 +141,7 @@ impl AccessRules {
         self.anonymous.activemq.is_admitted
             || address.to_canonical().is_loopback()
             || networks.any(|network| network.contains(address))
+            || self.remote.with_trust(|trust| trust.contains(address))
     }
 
     pub fn set_anonymous(&mut self, anonymous: Anonymous) {
@@ -164,6 +172,7 @@ impl AccessControl for AccessRules {
             topology,
             rules: self,
             now,
+            is_foreign_page: false,
         }
     }
 }
@@ -193,6 +202,23 @@ struct Authenticator<'a> {
     topology: &'a Topology,
     rules: &'a AccessRules,
     now: Millis,
+    is_foreign_page: bool,
+}
+
+/// Why credentials do not admit a peer.
+struct LoginRefusal {
+    reason: &'static str,
+    /// See [`Denied::remedy`].
+    remedy: Option<String>,
+}
+
+impl From<&'static str> for LoginRefusal {
+    fn from(reason: &'static str) -> LoginRefusal {
+        LoginRefusal {
+            reason,
+            remedy: None,
+        }
+    }
 }
 
 impl Authenticator<'_> {
@@ -204,7 +230,17 @@ impl Authenticator<'_> {
         let is_foreign_page = protocol.has_browser_clients && address.is_unspecified();
         protocol.has_anonymous_clients
             && !is_foreign_page
-            && networks.any(|network| network.contains(address))
+            && (networks.any(|network| network.contains(address))
+                || (self.rules.remote).with_trust(|it| it.admits_anonymous && it.contains(address)))
+    }
+
+    /// The remedy, if trust in its address would let this peer in without a user.
+    fn anonymous_remedy(&self, peer: &Peer, credentials: Credentials<'_>) -> Option<String> {
+        let could_enter = peer.protocol.spec().has_anonymous_clients && self.ignores(credentials);
+        self.rules.remote.with_trust(|trust| {
+            let remedy = trust.remedy_for(peer.remote.ip());
+            remedy.filter(|_| could_enter && trust.admits_anonymous)
+        })
     }
 
     /// Whether a peer whose credentials prove nothing is let in. As in ActiveMQ, a server with users lets in
@@ -232,10 +268,12 @@ impl Authenticator<'_> {
         peer: &Peer,
         credentials: Credentials<'_>,
         check: impl FnOnce(&[u8], &str) -> bool,
-    ) -> Result<&UserSpec, &'static str> {
+    ) -> Result<&UserSpec, LoginRefusal> {
         let user = match credentials {
-            Credentials::Missing => return Err("no credentials"),
-            Credentials::Unreadable => return Err("unknown mechanism, or unreadable credentials"),
+            Credentials::Missing => return Err("no credentials".into()),
+            Credentials::Unreadable => {
+                return Err("unknown mechanism, or unreadable credentials".into());
+            }
             Credentials::Password { name, password } => {
                 let proven = verify_password(self.topology, name, password, check);
                 if let Some(user) = self.topology.user(name) {
@@ -255,28 +293,34 @@ impl Authenticator<'_> {
                     if !self.admits_anonymous(peer) {
                         is_signed_with("");
                     }
-                    return Err(user.map_or("no such user", |_| "user has no secret_key"));
+                    return Err(user
+                        .map_or("no such user", |_| "user has no secret_key")
+                        .into());
                 };
                 let is_proven = is_signed_with(secret.reveal());
                 self.limit_guesses(peer, user, is_proven)?;
                 if !is_proven {
-                    return Err("wrong signature");
+                    return Err("wrong signature".into());
                 }
                 user
             }
         };
         if user.is_disabled {
-            return Err(DISABLED);
+            return Err(DISABLED.into());
         }
         if !is_of_activemq(peer) && user.tags.iter().any(|tag| &**tag == ACTIVEMQ_ONLY_TAG) {
-            return Err("the user has the tag activemq-only");
+            return Err("the user has the tag activemq-only".into());
         }
         if !peer.is_loopback() {
             let remote = &self.rules.remote;
-            match credentials {
-                Credentials::Password { password, .. } => remote.check(user, Some(password))?,
-                Credentials::Signature { .. } => remote.check_signed(user)?,
-                _ => remote.check(user, None)?,
+            let checked = match credentials {
+                Credentials::Password { password, .. } => remote.check(user, Some(password)),
+                Credentials::Signature { .. } => remote.check_signed(user),
+                _ => remote.check(user, None),
+            };
+            if let Err(reason) = checked {
+                let trusted = remote.admit_by_trust(user, peer.remote.ip());
+                trusted.map_err(|remedy| LoginRefusal { reason, remedy })?;
             }
         }
         Ok(user)
@@ -328,14 +372,18 @@ impl Authenticator<'_> {
         let user = match self.verify_credentials(peer, credentials, check) {
             Ok(user) => Ok(User::stored(user)),
             Err(_) if self.admits_unproven(peer, credentials) => Ok(self.anonymous_user(peer)),
-            Err(reason) => {
-                self.log_denied(peer, credentials, reason);
-                Err(Denied)
+            Err(LoginRefusal { reason, remedy }) => {
+                let remedy = remedy.or_else(|| self.anonymous_remedy(peer, credentials));
+                let remedy = remedy.filter(|_| !self.is_foreign_page);
+                self.log_denied(peer, credentials, &with_remedy(reason, remedy.as_deref()));
+                Err(Denied {
+                    remedy: remedy.map(Box::from),
+                })
             }
         }?;
         if self.has_caused_panic(peer, &user) {
             self.log_denied(peer, credentials, CAUSED_A_PANIC);
-            return Err(Denied);
+            return Err(Denied::default());
         }
         Ok(user)
     }
@@ -405,13 +453,31 @@ impl Access for Authenticator<'_> {
             });
             return Login::Pending;
         }
-        Login::Finished(self.authenticate(peer, credentials))
+        let is_foreign_page = self.rules.foreign_pages.contains(&session);
+        let of_session = Authenticator {
+            is_foreign_page,
+            ..*self
+        };
+        Login::Finished(of_session.authenticate(peer, credentials))
     }
 
     fn anonymous(&self, peer: &Peer) -> Option<User> {
         self.admits_anonymous(peer)
             .then(|| self.anonymous_user(peer))
             .filter(|user| !self.has_caused_panic(peer, user))
+    }
+
+    fn admit_broker(&self, peer: &Peer) -> Result<(), Denied> {
+        let address = peer.remote.ip();
+        self.rules
+            .remote
+            .with_trust(|trust| match trust.admits_brokers {
+                true if trust.is_near(address) => Ok(()),
+                true => Err(Denied {
+                    remedy: trust.remedy_for(address).map(Box::from),
+                }),
+                false => Err(Denied::default()),
+            })
     }
 
     fn has_signing_users(&self) -> bool {

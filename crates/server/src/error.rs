@@ -39,9 +39,9 @@ pub enum ServerError {
         "other machines can reach {at}, and nobody may log in from there: add [[users]] with name \
              and password to troika.toml, or set TROIKA_USER and TROIKA_PASSWORD, or listeners.bind to localhost; \
              guest and admin with their default passwords count only if access.remote_users names them, or \
-             loopback_users.guest = false in rabbitmq.conf"
+             loopback_users.guest = false in rabbitmq.conf{remedy}"
     )]
-    UnprotectedListener { at: IpAddr },
+    UnprotectedListener { at: IpAddr, remedy: String },
     #[error(
         "the process may open {limit} files, and needs at least {needed}; raise the limit with `ulimit -n` \
              or LimitNOFILE="

@@ -92,4 +92,5 @@ pub use parts::ServerParts;
 pub use serve::{AnnounceReady, serve, serve_and_announce};
 pub use server_log::ServerLog;
 pub use start::{Server, ServerHandle};
+pub use startup_lock::STANDBY_LINE;
 pub use tls::issue::{Authority, IssueError, NewCertificates, find_authority};

@@ -285,7 +285,7 @@ impl Listener {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct ListenAddress {
     ip: IpAddr,
-    /// The address comes from a host name, and others may work: a machine without IPv6 has no
+    /// The address comes from a host name or is `::`, and others may work: a machine without IPv6 has no
     /// `::1`.
     may_be_missing: bool,
 }
@@ -309,7 +309,8 @@ fn resolve(hosts: &[ListenHost]) -> Result<Vec<ListenAddress>, ServerError> {
         };
         for ip in found {
             if addresses.iter().all(|known| known.ip != ip) {
-                let may_be_missing = matches!(host, ListenHost::Name(_));
+                let is_beside_others = ip == Ipv6Addr::UNSPECIFIED && hosts.len() > 1;
+                let may_be_missing = matches!(host, ListenHost::Name(_)) || is_beside_others;
                 addresses.push(ListenAddress { ip, may_be_missing });
             }
         }

@@ -152,6 +152,7 @@ impl Reloader {
         self.handle.ask(UseConfig(config.clone()))?;
         self.remote.configure(NamedUsers::of(&config));
         self.log.set_level(&config.log.level);
+        crate::report::trust(&config.trust());
         self.config = config;
         tracing::info!("configuration loaded");
         Ok(())
@@ -217,7 +218,7 @@ impl LoopQuery for UseConfig {
         let anonymous = users::anonymous(&self.0);
         view.event_loop.access.set_anonymous(anonymous);
         let connections = &mut view.event_loop.connections;
-        connections.set_bridges_config(&self.0.bridges);
+        connections.set_bridges_config(&self.0.bridges, &self.0.access.trust);
         view.monitor.reconfigure(view.config, &self.0);
         *view.config = self.0;
     }

@@ -4,13 +4,15 @@
 //! default password is refused however its user was created, changed, imported or restored.
 
 use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use broker::topology::{Topology, UserSpec};
+use config::trust::Trust;
 use config::{PasswordConfig, SecretKey, ServerConfig, password};
 use serde::{Deserialize, Serialize};
 
-use crate::users::{DEFAULT_USERS, has_default_secret};
+use crate::users::{DEFAULT_USERS, has_default_secret, is_built_in};
 
 const LOOPBACK_ONLY: &str = "user is restricted to loopback";
 const DEFAULT_PASSWORD: &str = "a default password works from this machine only; change it, or name \
@@ -33,6 +35,8 @@ pub(crate) struct NamedUsers {
     with_default_password: Vec<String>,
     /// Those in `[[users]]` whose secret key is their default password.
     with_default_secret: Vec<String>,
+    #[serde(default)]
+    pub trust: Trust,
 }
 
 impl NamedUsers {
@@ -54,6 +58,7 @@ impl NamedUsers {
             user.secret_key.as_ref().is_some_and(is_name)
         });
         NamedUsers {
+            trust: config.trust(),
             with_default_secret: signing.map(|user| user.name.clone()).collect(),
             loopback: config.access.loopback_users.iter().cloned().collect(),
             remote: config.access.remote_users.clone(),
@@ -113,6 +118,37 @@ impl RemoteLogins {
             true => Err(DEFAULT_PASSWORD),
             false => Ok(()),
         }
+    }
+
+    /// The trust that is in effect.
+    pub fn trust(&self) -> Trust {
+        self.with_trust(Trust::clone)
+    }
+
+    pub(crate) fn with_trust<T>(&self, read: impl FnOnce(&Trust) -> T) -> T {
+        read(
+            &self
+                .named
+                .read()
+                .unwrap_or_else(PoisonError::into_inner)
+                .trust,
+        )
+    }
+
+    /// Whether trust lifts a refusal of [`RemoteLogins::check`] for this address. The error has the remedy, if trust
+    /// in the address would.
+    pub fn admit_by_trust(&self, user: &UserSpec, address: IpAddr) -> Result<(), Option<String>> {
+        self.with_trust(|trust| {
+            let is_in = |names: &[String]| names.iter().any(|name| **name == *user.name);
+            let is_lifted =
+                is_in(&trust.users) && (is_in(&trust.built_in_users) || !is_built_in(user));
+            // From there, only a request of another site is refused.
+            match is_lifted && !address.to_canonical().is_loopback() {
+                true if trust.contains(address) => Ok(()),
+                true => Err(trust.remedy_for(address)),
+                false => Err(None),
+            }
+        })
     }
 
     /// The users who have their default password, also as a secret key.

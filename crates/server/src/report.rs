@@ -7,6 +7,7 @@ use std::time::Instant;
 use broker::topology::Topology;
 use config::foreign::KeyOutcome;
 use config::networks::Network;
+use config::trust::{Trust, with_remedy};
 use config::{ClusterConfig, ListenerName, ListenersConfig, ServerConfig};
 
 use crate::error::ServerError;
@@ -96,7 +97,14 @@ pub(crate) fn anonymous(networks: &[Network]) {
     }
 }
 
-pub(crate) fn listening(config: &ListenersConfig, addresses: &[(ListenerName, SocketAddr)]) {
+/// Logs what is trusted.
+pub(crate) fn trust(trust: &Trust) {
+    if let Some(summary) = trust.summary() {
+        tracing::info!("{summary}");
+    }
+}
+
+pub(crate) fn listening(config: &ServerConfig, addresses: &[(ListenerName, SocketAddr)]) {
     let mut ips: Vec<IpAddr> = Vec::new();
     for (_, address) in addresses {
         if !ips.contains(&address.ip()) {
@@ -104,7 +112,14 @@ pub(crate) fn listening(config: &ListenersConfig, addresses: &[(ListenerName, So
         }
     }
     tracing::info!("listening at {}", joined(&ips));
-    if let Some(notice) = config.left_defaults_notice() {
+    if ips.iter().all(|ip| ip.to_canonical().is_loopback()) && is_in_container() {
+        let text = "nothing outside this container reaches its ports, because they are on loopback";
+        tracing::info!(
+            "{}",
+            with_remedy(text, config.remedy_for_closed().as_deref())
+        );
+    }
+    if let Some(notice) = config.listeners.left_defaults_notice() {
         tracing::info!("{notice}");
     }
 }
@@ -127,6 +142,18 @@ pub(crate) fn taken(config: &ListenersConfig, taken: &[(ListenerName, SocketAddr
              it cannot take over: {ports}"
         ),
     }
+}
+
+/// Docker and Podman leave a file, systemd and Kubernetes a variable.
+fn is_in_container() -> bool {
+    let has_file = |file| Path::new(file).exists();
+    let has_variable = |name| std::env::var_os(name).is_some();
+    ["/.dockerenv", "/run/.containerenv"]
+        .into_iter()
+        .any(has_file)
+        || ["container", "KUBERNETES_SERVICE_HOST"]
+            .into_iter()
+            .any(has_variable)
 }
 
 fn joined(items: &[impl ToString]) -> String {

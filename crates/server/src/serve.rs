@@ -14,7 +14,7 @@ use crate::parts::ServerParts;
 use crate::reactor::{OperatedState, ReactorRequests};
 use crate::server_log::ServerLog;
 use crate::signals::Signals;
-use crate::start::Server;
+use crate::start::{Server, ServerHandle};
 use crate::startup_lock::StartupLock;
 use crate::{report, service_manager};
 
@@ -40,11 +40,11 @@ pub fn serve(
     parts: ServerParts,
     log: Arc<ServerLog>,
 ) -> Result<(), ServerError> {
-    serve_and_announce(disk, config, parts, log, &|_| {})
+    serve_and_announce(disk, config, parts, log, &|_, _| {})
 }
 
 /// Called once after the ready line, with the addresses of each listener.
-pub type AnnounceReady<'a> = &'a dyn Fn(&[(ListenerName, SocketAddr)]);
+pub type AnnounceReady<'a> = &'a dyn Fn(&[(ListenerName, SocketAddr)], ServerHandle);
 
 /// Like [`serve`], for a command that prints lines of its own.
 pub fn serve_and_announce(
@@ -126,7 +126,7 @@ impl ServingProcess {
             .map_err(ServerError::Signals)?;
         if !std::mem::replace(&mut self.has_been_ready, true) {
             output::tell(&server.ready_line());
-            announce(&Vec::from_iter(server.addresses()));
+            announce(&Vec::from_iter(server.addresses()), server.handle());
             service_manager::notify("READY=1\nSTATUS=ready");
         }
         let outcome = server.reactor.run();

@@ -191,6 +191,7 @@ impl Server {
         let anonymous = users::anonymous(config);
         if cluster.is_none() {
             report::anonymous(&anonymous.networks);
+            report::trust(&config.trust());
         }
         let mut connections = ConnectionTable::new(config.limits.clone());
         if io_threads > 0 {
@@ -255,7 +256,7 @@ impl Server {
             reactor.begin_first_lead()?;
             report::users(reactor.topology(), &remote_logins);
         }
-        report::listening(&config.listeners, &addresses);
+        report::listening(config, &addresses);
         let http_ports = http_ports.into_iter().map(|port| {
             let (name, tls) = (port.name, port.rules.tls.map(|_| Arc::clone(&tls)));
             let listener = port.listen_alone()?;

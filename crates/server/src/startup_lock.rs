@@ -35,7 +35,7 @@ const RELEASE_GAP_MAX: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The line on standard output when a standby starts to wait.
-const STANDBY_LINE: &str = "troika standby";
+pub const STANDBY_LINE: &str = "troika standby";
 
 /// The reserved ports and the locked data directory, until this is dropped.
 pub(crate) struct StartupLock {
@@ -152,7 +152,7 @@ pub(crate) fn check_users(
 ) -> Result<(), ServerError> {
     match listeners::reachable(&config.listeners)?.filter(|_| config.cluster_section().is_none()) {
         Some(at) if !users::admit_others(config) && !has_others() => {
-            Err(ServerError::UnprotectedListener { at })
+            Err(users::unprotected(config, at))
         }
         Some(_) | None => Ok(()),
     }

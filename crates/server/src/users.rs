@@ -6,10 +6,12 @@
 //! at run time. But while it has its password, it ends with the first configured user.
 
 use std::collections::HashSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use broker::topology::{SigningSecret, Topology, TopologyChange, UserOrigin, UserSpec};
 use config::networks::Network;
+use config::trust::TrustedNetwork;
 use config::{PasswordConfig, ServerConfig, UserConfig, password};
 
 use crate::access::{ActivemqAnonymous, Anonymous};
@@ -103,11 +105,28 @@ pub(crate) fn admit_others(config: &ServerConfig) -> bool {
     };
     let has_default_users = config.users.is_empty() && access.default_users;
     config.users.iter().any(is_remote)
+        // Without trust, this server would start on loopback.
+        || !config.listeners.opened_by_trust.is_empty()
+        || (!access.trust.is_empty() && trust_would_admit(config))
         || access.activemq_anonymous
         // Routes need no credentials.
         || config.rocketmq.name_server_only
         || (has_default_users && access.remote_users.iter().any(is_released))
         || networks.into_iter().any(|network| !network.is_loopback())
+}
+
+/// Whether the configuration alone lets any client on a trusted machine log in.
+fn trust_would_admit(config: &ServerConfig) -> bool {
+    let trust = config.trust();
+    let is_lifted = |user: &UserConfig| trust.users.contains(&user.name);
+    trust.admits_anybody() || config.users.iter().any(is_lifted)
+}
+
+/// The error for a server that other machines can reach at this address, but not use.
+pub(crate) fn unprotected(config: &ServerConfig, at: IpAddr) -> ServerError {
+    let remedy = || format!("; {}", config.trust().remedy(TrustedNetwork::Private));
+    let remedy = trust_would_admit(config).then(remedy).unwrap_or_default();
+    ServerError::UnprotectedListener { at, remedy }
 }
 
 /// The changes that make the users match the configuration.

@@ -66,8 +66,8 @@ impl Access for &HarnessAccess {
         let is_password = matches!(credentials, Credentials::Password { .. });
         match proven {
             Some(name) => Ok(user(name)),
-            None if is_password => Err(Denied),
-            None => self.anonymous(peer).ok_or(Denied),
+            None if is_password => Err(Denied::default()),
+            None => self.anonymous(peer).ok_or_else(Denied::default),
         }
     }
 

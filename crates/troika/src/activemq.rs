@@ -30,6 +30,8 @@ pub struct ActivemqOptions {
     task: ActivemqTask,
     /// Another activemq.xml or folder; also written xbean:file:PATH
     file: Option<String>,
+    #[command(flatten)]
+    trust: serve::TrustOption,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -49,19 +51,20 @@ enum ActivemqTask {
 pub fn run(options: &ActivemqOptions) -> Result<ExitCode, String> {
     let file = find_file(options.file.as_deref())?;
     let usual_dir = activemq::data_folder(&file).join(DATA_DIR);
-    let config = load(&file, &usual_dir);
+    let trust = options.trust.networks.as_deref();
+    let config = load(&file, &usual_dir, trust);
     // A mistake in the file must not keep a server from being stopped.
     let data_dir = config
         .as_ref()
         .map_or(usual_dir, |it| it.data_dir.0.clone());
     match options.task {
         ActivemqTask::Console => serve::serve_configured(&config?)?,
-        ActivemqTask::Start => start(&file, &config?)?,
+        ActivemqTask::Start => start(&file, &config?, trust)?,
         ActivemqTask::Stop => stop(&data_dir)?,
         ActivemqTask::Restart => {
             let config = config?;
             stop(&data_dir)?;
-            start(&file, &config)?;
+            start(&file, &config, trust)?;
         }
         ActivemqTask::Status => match process(&data_dir)? {
             Some(process) => say!("the broker is running as process {process}"),
@@ -108,11 +111,12 @@ fn find_file(named: Option<&str>) -> Result<PathBuf, String> {
 }
 
 /// The settings of the files, with the defaults of this command.
-fn load(file: &Path, data_dir: &Path) -> Result<ServerConfig, String> {
+fn load(file: &Path, data_dir: &Path, trust: Option<&str>) -> Result<ServerConfig, String> {
     let text = |path: &Path| Value::from(path.to_string_lossy().into_owned());
     let own = Some(file.with_file_name("troika.toml")).filter(|own| own.exists());
     let with = |defaults: Vec<(&'static str, Value)>| {
         let flags = defaults.into_iter().chain([("activemq.file", text(file))]);
+        let flags = flags.chain(trust.map(|it| (config::trust::TRUST_KEY, it.into())));
         let flags = flags.map(|(key, value)| ConfigOverride { key, value });
         local_config::load(None, Some(own.as_deref().unwrap_or(file)), flags.collect())
     };
@@ -141,7 +145,7 @@ fn process(data_dir: &Path) -> Result<Option<u32>, String> {
     }
 }
 
-fn start(file: &Path, config: &ServerConfig) -> Result<(), String> {
+fn start(file: &Path, config: &ServerConfig, trust: Option<&str>) -> Result<(), String> {
     let data_dir = &config.data_dir.0;
     if let Some(process) = process(data_dir)?.filter(|_| !config.standby) {
         say!("the broker is already running as process {process}");
@@ -156,10 +160,9 @@ fn start(file: &Path, config: &ServerConfig) -> Result<(), String> {
         complain_plainly(warning);
     }
     let log = activemq::data_folder(file).join("troika.log");
-    let process = detach(
-        ["activemq".into(), "console".into(), file.into()].into_iter(),
-        &log,
-    )?;
+    let words = ["activemq".into(), "console".into(), file.into()].into_iter();
+    let trust = trust.map(|it| format!("--trust={it}").into());
+    let process = detach(words.chain(trust), &log)?;
     say!(
         "the broker runs as process {process}; its log is {}",
         log.display()

@@ -8,6 +8,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use terminal::say::say;
+
 /// Runs this program with these words, waits for its ready line, and returns its process id. If it ends instead, its
 /// log is the error.
 pub fn detach(words: impl Iterator<Item = OsString>, path: &Path) -> Result<u32, String> {
@@ -34,6 +36,9 @@ pub fn detach(words: impl Iterator<Item = OsString>, path: &Path) -> Result<u32,
     if let Some(output) = server.stdout.take() {
         // An error leaves the line empty.
         let _ = BufReader::new(output).read_line(&mut ready);
+    }
+    if ready.starts_with(server::STANDBY_LINE) {
+        say!("another server uses the data directory, so this one is a standby, with closed ports");
     }
     if !ready.is_empty() {
         return Ok(server.id());

@@ -4,7 +4,7 @@ use api::node::NodeIdentity;
 use bridge::BridgeFrontend;
 use broker::id::NamespaceId;
 use config::networks::Network;
-use config::{AmqpConfig, ListenersConfig, ServerConfig};
+use config::{AmqpConfig, ListenerName, ListenersConfig, ServerConfig};
 use declarations::activemq::names::ACTIVEMQ_VERSION;
 use front_amqp::{AmqpFrontend, AmqpSettings};
 use front_openwire::{OpenwireFrontend, OpenwireSettings};
@@ -110,6 +110,7 @@ fn limit(count: u64) -> usize {
 /// Settings of the RocketMQ front end. The configuration has checked that all values fit their types.
 pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::RocketmqSettings {
     let table = &config.rocketmq;
+    let remedy_for_port = config.remedy_for_port(ListenerName::Remoting);
     front_rocketmq::RocketmqSettings {
         broker: config.broker.name.as_str().into(),
         further_brokers: config
@@ -138,6 +139,12 @@ pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::Rocket
         name_servers: Vec::from_iter(table.name_servers.iter().map(|it| it.as_str().into())),
         allowed_brokers: Vec::from_iter(table.allowed_brokers.iter().map(Network::prefix)),
         name_server_only: table.name_server_only,
+        has_public_lists: !config
+            .listeners
+            .is_opened_by_trust(ListenerName::Nameserver),
+        remedy_for_port: remedy_for_port
+            .filter(|_| !table.name_servers.is_empty())
+            .map(Box::from),
         ..front_rocketmq::RocketmqSettings::default()
     }
 }
@@ -164,7 +171,7 @@ fn openwire_settings(
 
 #[cfg(test)]
 mod tests {
-    use config::{ListenerName, TransportOpening};
+    use config::TransportOpening;
 
     use super::*;
 

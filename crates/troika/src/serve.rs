@@ -48,10 +48,20 @@ pub struct ServeOptions {
     #[arg(long, value_name = "ADDRESS")]
     bind: Option<String>,
     #[command(flatten)]
+    trust: TrustOption,
+    #[command(flatten)]
     ports: PortOptions,
     /// off, error, warn, info, debug or trace [default: info]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
+}
+
+#[derive(Args, Default)]
+pub struct TrustOption {
+    /// Open the ports, and admit these networks as the original broker would: 10.0.0.0/8, a list with commas, or
+    /// private [default: TROIKA_TRUST]
+    #[arg(long = "trust", value_name = "NETWORKS")]
+    pub networks: Option<String>,
 }
 
 impl ServeOptions {
@@ -77,6 +87,7 @@ impl ServeOptions {
             ("cluster.secret_file", self.cluster_secret_file.clone()),
             ("cluster.listen", self.cluster_listen.clone()),
             ("listeners.bind", self.bind.clone()),
+            (config::trust::TRUST_KEY, self.trust.networks.clone()),
             ("log.level", self.log_level.clone()),
         ];
         let ports = self.ports.0.iter().cloned();
@@ -135,7 +146,7 @@ pub fn serve(flags: &ServeOptions) -> Result<(), String> {
 }
 
 pub fn serve_configured(config: &ServerConfig) -> Result<(), String> {
-    serve_and_announce(config, &|_| {})
+    serve_and_announce(config, &|_, _| {})
 }
 
 pub fn serve_and_announce(

@@ -15,6 +15,12 @@ pub struct Diagnosis {
     /// Users who have their default password. They do not change the status.
     #[serde(default)]
     pub default_passwords: Vec<String>,
+    /// What `access.trust` admits, in English. Absent if nothing is trusted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trust: Option<String>,
+    /// Whether one of `rocketmq.name_servers` lists this broker. Absent without them, and without a leader.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listing: Option<BrokerListing>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -25,6 +31,18 @@ pub enum DiagnosisStatus {
     Warning,
     /// No client, or no publisher, can work.
     Critical,
+}
+
+/// Whether clients can find a broker through its name servers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum BrokerListing {
+    Listed,
+    /// No name server has listed it yet.
+    Unlisted,
+    /// Each of them refuses the broker's address.
+    Refused,
 }
 
 /// It has only the fields that its code needs.

@@ -8,8 +8,9 @@ use toml::{Table, Value};
 use super::network_uri::{MulticastUri, NetworkPeers, NetworkUri};
 use super::virtual_destinations::check_count;
 use super::{ActivemqConfig, ConfigError, NAME_MAX, check_pattern, fits_broker_name};
+use crate::SecretKey;
 use crate::spelling::closest;
-use crate::{BridgesConfig, SecretKey};
+use crate::trust::{Trust, TrustedNetwork};
 
 const KEY: &str = "activemq.network_connectors";
 const DEFAULT_NAME: &str = "NC";
@@ -76,14 +77,18 @@ impl NetworkConnectorConfig {
     }
 
     /// The error is the end of a sentence about the connector.
-    fn check(&self, bridges: &BridgesConfig) -> Result<(), String> {
+    fn check(&self, trust: &Trust) -> Result<(), String> {
         let uri: NetworkUri = self
             .uri
             .parse()
             .map_err(|why| format!("has an invalid uri: {why}"))?;
-        if matches!(uri.peers, NetworkPeers::Multicast(_)) && bridges.allow.is_none() {
-            return Err("needs bridges.allow in troika.toml: any host can announce itself by multicast, and would get \
-                        the password and the messages".into());
+        let lists_none = trust.admits_bridges && trust.networks.is_empty();
+        if matches!(uri.peers, NetworkPeers::Multicast(_)) && lists_none {
+            return Err(format!(
+                "needs bridges.allow in troika.toml: any host can announce itself by multicast, and would get \
+                 the password and the messages; {}",
+                trust.remedy(TrustedNetwork::Private)
+            ));
         }
         for (key, value, range) in [
             ("network_ttl", self.network_ttl, -1..=i32::MAX),
@@ -216,7 +221,7 @@ fn check_key(key: &str, value: &Value) -> Result<(), String> {
     }
 }
 
-pub(crate) fn check(config: &ActivemqConfig, bridges: &BridgesConfig) -> Result<(), ConfigError> {
+pub(crate) fn check(config: &ActivemqConfig, trust: &Trust) -> Result<(), ConfigError> {
     if let Some(Err(why)) = config
         .discovery_uri
         .as_deref()
@@ -238,7 +243,7 @@ pub(crate) fn check(config: &ActivemqConfig, bridges: &BridgesConfig) -> Result<
         } else if !names.insert(name) {
             Err("has the name of another one; give each its own name".into())
         } else {
-            connector.check(bridges)
+            connector.check(trust)
         };
         checked.map_err(|why| mistake(index, name, &why))?;
     }
@@ -274,6 +279,7 @@ mod tests {
     fn mistakes_are_named() {
         let multicast = "[[activemq.network_connectors]]\nuri = 'multicast://default'";
         parse(&format!("bridges.allow = '10.0.0.0/8'\n{multicast}")).unwrap();
+        parse(&format!("access.trust = 'private'\n{multicast}")).unwrap();
         parse(&format!("{STATIC}{ALWAYS}consumer_ttl = 0")).unwrap();
         for (text, expected) in [
             (multicast.to_owned(), "needs bridges.allow"),

@@ -38,6 +38,8 @@ pub struct TranslatedSettings {
     pub(crate) users: Vec<Table>,
     /// Entries of `[[vhosts]]`.
     pub(crate) vhosts: Vec<Table>,
+    /// The file restricts these listeners to an address that no setting has. Trust does not open them.
+    pub(crate) bound: Vec<crate::ListenerName>,
     pub keys: Vec<TranslatedKey>,
     /// What the operator should know about them.
     pub warnings: Vec<String>,

@@ -1,6 +1,7 @@
 //! The settings that have a value for each listener.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -8,6 +9,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{ListenHost, ListenerName, ListenersConfig};
 use crate::ConfigError;
 use crate::list::{one_or_more, texts};
+
+static ALL_ADDRESSES: [ListenHost; 2] = [
+    ListenHost::Address(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
+    ListenHost::Address(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
+];
 
 /// A table whose keys are names of listeners.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,8 +58,19 @@ impl ListenersConfig {
         match own {
             Some(hosts) => &hosts.0,
             None if name == ListenerName::Grpc => self.hosts(ListenerName::Remoting),
+            None if self.is_opened_by_trust(name) => &ALL_ADDRESSES,
             None => &self.bind,
         }
+    }
+
+    /// Whether only `access.trust` lets other machines reach this listener.
+    pub fn is_opened_by_trust(&self, name: ListenerName) -> bool {
+        self.opened_by_trust.contains(&name)
+    }
+
+    /// Whether `bind_of` has an entry for this listener.
+    pub(crate) fn has_own_hosts(&self, name: ListenerName) -> bool {
+        self.entry(&self.bind_of, name).is_some()
     }
 
     /// `None` if only `limits.connections` applies.

@@ -38,6 +38,9 @@ macro_rules! listeners {
             /// These listeners stay closed, whatever their ports are.
             #[serde(skip)]
             pub closed: Vec<ListenerName>,
+            /// For these listeners, `access.trust` takes the place of the default of `bind`.
+            #[serde(skip)]
+            pub opened_by_trust: Vec<ListenerName>,
         }
 
         impl Default for ListenersConfig {
@@ -55,6 +58,7 @@ macro_rules! listeners {
                     proxy_protocol: Vec::new(),
                     proxies: Network::loopback(),
                     closed: Vec::new(),
+                    opened_by_trust: Vec::new(),
                 }
             }
         }

@@ -125,7 +125,7 @@ impl ListenerName {
         [OPENWIRE, STOMP].contains(&self.spec().protocol)
     }
 
-    pub(super) fn serves_stomp(self) -> bool {
+    pub(crate) fn serves_stomp(self) -> bool {
         self.spec().protocol == STOMP || self.spec().opening == TransportOpening::Detection
     }
 }

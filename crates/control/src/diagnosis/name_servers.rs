@@ -1,25 +1,31 @@
 //! The foreign name servers that do not lead clients to this broker as they should.
 
-use api::answer::{Finding, FindingCode};
-use gateway::report::NameServerFault;
+use api::answer::{BrokerListing, Finding, FindingCode};
+use gateway::report::{NameServerFault, NameServerListing};
 use server::mailbox::{ControlHandle, LoopQuery, LoopView};
 
 use super::{Harm, RankedFinding};
 use crate::error::ControlError;
 use crate::frontends;
 
+const UNLISTED: &str = "a name server must run at the address in -n, namesrvAddr, NAMESRV_ADDR or \
+    rocketmq.name_servers, listen for this machine, and accept the broker";
+const REFUSED: &str = "change the setting that the refusal names, at the name server";
+
 struct TakeNameServerFaults;
 
 impl LoopQuery for TakeNameServerFaults {
-    type Answer = Vec<NameServerFault>;
+    type Answer = Option<(NameServerListing, Vec<NameServerFault>)>;
 
-    fn answer(self, view: &mut LoopView<'_>) -> Vec<NameServerFault> {
-        let frontend = frontends::rocketmq(view);
-        frontend.map_or_else(Vec::new, |frontend| frontend.name_server_faults())
+    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
+        let frontend = frontends::rocketmq(view)?;
+        Some((frontend.listing()?, frontend.name_server_faults()))
     }
 }
 
-pub(super) fn faults(handle: &ControlHandle) -> Result<Vec<RankedFinding>, ControlError> {
+pub(super) fn faults(
+    handle: &ControlHandle,
+) -> Result<(Option<BrokerListing>, Vec<RankedFinding>), ControlError> {
     let finding = |fault: NameServerFault| {
         let text = format!("name server {}: {}", fault.name_server, fault.reason);
         RankedFinding {
@@ -31,6 +37,22 @@ pub(super) fn faults(handle: &ControlHandle) -> Result<Vec<RankedFinding>, Contr
             },
         }
     };
-    let faults = handle.ask(TakeNameServerFaults)?;
-    Ok(faults.into_iter().map(finding).collect())
+    let Some((listing, faults)) = handle.ask(TakeNameServerFaults)? else {
+        return Ok((None, Vec::new()));
+    };
+    let (listing, remedy) = match listing {
+        NameServerListing::Listed => (BrokerListing::Listed, None),
+        NameServerListing::Unlisted => (BrokerListing::Unlisted, Some(UNLISTED)),
+        NameServerListing::Refused => (BrokerListing::Refused, Some(REFUSED)),
+    };
+    let unlisted = remedy.filter(|_| !faults.is_empty()).map(|remedy| {
+        let text =
+            format!("no name server lists this broker, so its clients find no route: {remedy}");
+        RankedFinding {
+            harm: Harm::ClientsRefused,
+            row: Finding::new(FindingCode::NameServerFault, text),
+        }
+    });
+    let found = faults.into_iter().map(finding).chain(unlisted);
+    Ok((Some(listing), found.collect()))
 }

@@ -95,12 +95,12 @@ impl OpenwireClientInfo {
             Login::Finished(result) => result,
             Login::Pending => return Ok(None),
         };
-        result.map(Some).map_err(|Denied| {
+        result.map(Some).map_err(|denied| {
             // An unauthenticated peer can send a name of any length; the error quotes only its
             // beginning.
             let name: String = name.chars().take(NAME_SHOWN_MAX).collect();
             let message = format!("User name [{name}] or password is invalid.");
-            OpenwireError::new(ExceptionClass::Security, message)
+            OpenwireError::new(ExceptionClass::Security, denied.explain(&message))
         })
     }
 

@@ -6,7 +6,7 @@ use broker::id::{BrokerGroup, MessageRef, PartitionId, SessionId};
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
-use gateway::access::{Action, Denied};
+use gateway::access::Action;
 use gateway::frontend::{Context, EntryRefusal, Peer};
 use gateway::guard::{ChangePermit, Rights};
 use remoting::message::OffsetMessageId;
@@ -23,6 +23,8 @@ pub(crate) struct RocketmqCaller {
     /// The broker's address as this client sees it.
     pub host: SocketAddr,
     pub identity: ClientIdentity,
+    /// Trust lets the peer register as a broker.
+    pub is_trusted_broker: bool,
     /// The connection is counted in the namespace of the front end.
     has_entered: bool,
 }
@@ -45,6 +47,7 @@ impl RocketmqCaller {
             broker_group,
             host: host.unwrap_or(peer.local),
             identity,
+            is_trusted_broker: cx.access.admit_broker(&peer).is_ok(),
             has_entered: false,
         }
     }
@@ -117,13 +120,13 @@ impl RocketmqCaller {
         let was_known = self.identity.is_authenticated();
         self.identity
             .authenticate(command, scope.cx.access)
-            .map_err(|Denied| {
+            .map_err(|denied| {
                 let remark = if command.access_key().is_none() {
                     "no AccessKey in the request: clients from this address need credentials"
                 } else {
                     "check signature failed: AccessKey or SecretKey is wrong"
                 };
-                RocketmqError::new(ResponseCode::NoPermission, remark)
+                RocketmqError::new(ResponseCode::NoPermission, denied.explain(remark))
             })?;
         self.identity
             .log_unnamed_client(self.session, command, scope.cx);

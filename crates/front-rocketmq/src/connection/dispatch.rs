@@ -73,7 +73,7 @@ impl RocketmqConnection {
         }
         let responder = Responder::new(self.caller.session, command, scope.shared.settings.version);
         self.caller.select_broker_group(responder);
-        if scope.shared.settings.has_foreign_peers() {
+        if scope.shared.settings.has_foreign_peers() || self.caller.is_trusted_broker {
             match registry::take_for_registry(&mut self.caller, responder, frame, command, scope) {
                 RegistryVerdict::Taken => return,
                 RegistryVerdict::Public => {

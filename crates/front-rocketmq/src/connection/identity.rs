@@ -135,7 +135,7 @@ impl ClientIdentity {
         match known {
             Some(_) => {}
             None if at < SIGNERS_MAX => self.signers.push(user),
-            None => return Err(Denied),
+            None => return Err(Denied::default()),
         }
         Ok(at as u16 + 1)
     }

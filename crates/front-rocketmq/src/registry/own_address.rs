@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use gateway::access::Denied;
 use gateway::frontend::{Peer, Protocol};
 use gateway::serving::{NodeAddresses, ServingNode};
 use remoting::body::BrokerData;
@@ -76,6 +77,8 @@ impl NameServerPath {
             false => "the broker listens on loopback only: see listeners.bind",
         };
         let text = format!("clients on other machines cannot reach {ip}; {advice}");
+        let remedy = tables.settings.remedy_for_port.clone().filter(|_| !is_open);
+        let text = Denied { remedy }.explain(&text);
         match (ip.is_loopback(), is_advertised) {
             (true, false) if is_remote => Some(AddressFault::Useless(text)),
             (true, false) => is_open.then_some(AddressFault::Doubtful(text)),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use broker::id::{Millis, SessionId};
 use gateway::dial::{Backoff, DialFailure, DialFailureKind, Dialler, Endpoint};
 use gateway::frontend::{CloseMode, Context, Peer, Protocol};
-use gateway::report::NameServerFault;
+use gateway::report::{NameServerFault, NameServerListing};
 
 use super::found_routes::FoundRoutes;
 use super::listing::TablesJob;
@@ -58,6 +58,10 @@ impl Registrar {
         })
     }
 
+    pub fn listing(&self) -> Option<NameServerListing> {
+        self.name_servers.iter().map(|it| it.session.listing).max()
+    }
+
     pub fn opened(&mut self, session: SessionId, peer: Peer) -> bool {
         let Some(it) = self.find(session) else {
             return false;
@@ -73,6 +77,7 @@ impl Registrar {
         let Some(it) = self.find(session) else {
             return;
         };
+        it.session.forget_refusal();
         match it.reached_at {
             Some(ip) if failure.kind == DialFailureKind::Unresolved => {
                 let host = ip.to_string().into();
@@ -107,6 +112,7 @@ impl Registrar {
 
     pub fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
         if let Some(it) = self.find(session) {
+            it.session.forget_refusal();
             it.fail("connection lost: closed by the peer".into(), cx);
         }
     }

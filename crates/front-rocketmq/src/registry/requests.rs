@@ -41,7 +41,7 @@ pub enum RegistryVerdict {
 }
 
 pub fn is_allowed_broker(caller: &RocketmqCaller, settings: &RocketmqSettings) -> bool {
-    settings.allows_broker(caller.identity.peer().remote.ip())
+    caller.is_trusted_broker || settings.allows_broker(caller.identity.peer().remote.ip())
 }
 
 /// Takes a request before it is authenticated, if foreign brokers or name servers matter to it.
@@ -94,6 +94,11 @@ pub fn take_for_registry(
             }
             return RegistryVerdict::Public;
         }
+        // A broker reads the list before it registers.
+        _ if is_alone && is_list(code) => match scope.cx.access.anonymous(caller.identity.peer()) {
+            Some(_) => return RegistryVerdict::Public,
+            None => Err(stranger(caller, command, scope)),
+        },
         _ if is_alone && !is_for_name_server(code) => {
             let remark = format!(" request type {} not supported", command.code);
             let code = ResponseCode::RequestCodeNotSupported;
@@ -119,6 +124,8 @@ pub fn stranger(
 ) -> RocketmqError {
     let ip = caller.identity.peer().remote.ip().to_canonical();
     let remark = format!("{ip} is not in rocketmq.allowed_brokers of this name server");
+    let denied = scope.cx.access.admit_broker(caller.identity.peer()).err();
+    let remark = denied.unwrap_or_default().explain(&remark);
     let error = RocketmqError::new(ResponseCode::NoPermission, remark);
     report_refusal(caller, command, &error, scope);
     error
@@ -163,6 +170,10 @@ fn report_refusal(
     let name = command.ext.get("brokerName").unwrap_or_default();
     let name: String = name.chars().take(NAME_BYTES_MAX).collect();
     let reason = error.remark.to_string();
+    if command.request_code().is_some_and(is_list) {
+        let line = format!("a RocketMQ broker or client gets no routes: {reason}");
+        return scope.shared.add_log_line(line);
+    }
     let line = format!("registration of the RocketMQ broker {name:?} refused: {reason}");
     scope.shared.add_log_line(line);
     let kind = ChangeKind::RegisterBroker;
@@ -427,7 +438,7 @@ fn is_own_name(name: &str, settings: &RocketmqSettings) -> bool {
 /// same routes as all others.
 fn is_public(code: RequestCode, settings: &RocketmqSettings) -> bool {
     match settings.name_server_only {
-        true => is_list(code),
+        true => is_list(code) && settings.has_public_lists,
         false => code == RequestCode::GetRouteInfoByTopic && !settings.allowed_brokers.is_empty(),
     }
 }

@@ -68,6 +68,8 @@ pub struct RegistrationRound {
     pub faults: Vec<String>,
     /// The name server had addresses of this broker when the round began.
     pub was_registered: bool,
+    /// The name server does not list an address that it has accepted.
+    pub is_missing: bool,
     steps: VecDeque<RegistrationStep>,
     /// What this round registers.
     expected: Vec<RegisteredAddress>,
@@ -115,6 +117,7 @@ impl RegistrationRound {
             tables,
             faults: Vec::new(),
             was_registered: !told.addresses.is_empty(),
+            is_missing: false,
             steps: match kind {
                 RoundKind::Check | RoundKind::Renewal => [RegistrationStep::List].into(),
                 RoundKind::Withdrawal => registered.map(RegistrationStep::Unregister).collect(),
@@ -236,6 +239,7 @@ impl RegistrationRound {
         if let Some(RegisteredAddress { name, address, .. }) = self.expected.iter().find(is_missing)
         {
             let text = format!("it accepts {name:?} at {address}, but does not list it");
+            self.is_missing = true;
             self.faults.push(text);
         }
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
 use gateway::frontend::Context;
+use gateway::report::NameServerListing;
 use remoting::body::{TopicRouteData, from_slice, register_checksum};
 use remoting::header::directory::{DeleteTopic, OwnRegistration, RouteInfo};
 use remoting::header::{EmptyHeader, Header};
@@ -48,6 +49,7 @@ pub enum NameServerHealth {
 #[derive(Default)]
 pub struct NameServerSession {
     pub health: NameServerHealth,
+    pub listing: NameServerListing,
     tables: Option<Arc<BrokerTables>>,
     is_withdrawn: bool,
     told: RegisteredState,
@@ -109,6 +111,11 @@ impl NameServerSession {
         self.link = None;
     }
 
+    /// The name server has gone, and may return with other settings.
+    pub fn forget_refusal(&mut self) {
+        self.listing = self.listing.max(NameServerListing::Unlisted);
+    }
+
     /// Whether the name server can be asked for routes.
     pub fn is_connected(&self) -> bool {
         self.link.is_some() && self.health != NameServerHealth::Itself
@@ -155,6 +162,7 @@ impl NameServerSession {
         }
         if link.path.leads_to_itself(tables) {
             (self.health, link.round_due) = (NameServerHealth::Itself, None);
+            self.listing = NameServerListing::Listed;
             return Ok(());
         }
         if link.round.is_none() && link.round_due.take_if(|due| *due <= now).is_some() {
@@ -179,6 +187,9 @@ impl NameServerSession {
             (_, true) => NameServerHealth::Registered,
             (_, false) => NameServerHealth::Faulty(round.faults.join("; ")),
         };
+        if !self.told.addresses.is_empty() && !round.is_missing {
+            self.listing = NameServerListing::Listed;
+        }
         if round.kind == RoundKind::Renewal {
             link.renewal_due = now.plus(RENEWAL_INTERVAL_MS);
         }
@@ -209,6 +220,7 @@ impl NameServerSession {
                 }
                 (Some((NameServerCall::Step(step), answer)), Some(round)) => {
                     link.answer_due = None;
+                    self.listing = listing_after(self.listing, &step, &answer);
                     take_answer(step, &answer, round, &link.path, &mut self.told)?;
                 }
                 // A name server may notify brokers of others, which does not matter here.
@@ -316,6 +328,23 @@ fn unreadable(failure: RequestFailure) -> String {
     }
 }
 
+/// A name server may tell its brokers to a peer whom it does not let register.
+fn listing_after(
+    known: NameServerListing,
+    step: &RegistrationStep,
+    answer: &CommandRef<'_>,
+) -> NameServerListing {
+    let is_denied = answer.response_code() == Some(ResponseCode::NoPermission);
+    match step {
+        _ if known == NameServerListing::Listed => known,
+        RegistrationStep::List | RegistrationStep::Register(_) if is_denied => {
+            NameServerListing::Refused
+        }
+        RegistrationStep::Register(_) => NameServerListing::Unlisted,
+        _ => known,
+    }
+}
+
 fn take_answer(
     step: RegistrationStep,
     answer: &CommandRef<'_>,
@@ -326,7 +355,9 @@ fn take_answer(
     match (step, refusal_in(answer)) {
         (RegistrationStep::List | RegistrationStep::Verify, Some(reason)) => {
             let advice = match answer.response_code() {
-                Some(ResponseCode::NoPermission) => "; see its rocketmq.allowed_brokers",
+                Some(ResponseCode::NoPermission) if !reason.contains("allowed_brokers") => {
+                    "; see its rocketmq.allowed_brokers"
+                }
                 Some(_) | None => "",
             };
             return Err(format!("it refuses to list its brokers: {reason}{advice}"));

@@ -121,8 +121,10 @@ impl ActivemqSite {
         let admitted = spawn_blocking(admit).await.map_err(failed);
         admitted.flatten().map_err(|error| {
             let status = error.status();
+            let reason = error.into_reason() + "\n";
             let text = match status {
-                StatusCode::SERVICE_UNAVAILABLE => error.into_reason() + "\n",
+                StatusCode::SERVICE_UNAVAILABLE => reason,
+                _ if reason.starts_with(crate::login::LOCALHOST_ONLY) => reason,
                 _ => String::new(),
             };
             let mut refusal = response(status, text);

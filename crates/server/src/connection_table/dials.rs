@@ -2,6 +2,7 @@
 
 use broker::id::SessionId;
 use config::BridgesConfig;
+use config::trust::TrustedNetwork;
 use gateway::dial::{Dialler, Endpoint};
 use gateway::frontend::{CloseMode, Connections};
 
@@ -89,11 +90,16 @@ impl ConnectionTable {
     }
 
     /// Closes the dialled connections that the new settings forbid.
-    pub(crate) fn set_bridges_config(&mut self, config: &BridgesConfig) {
-        if self.dial_rules.config == *config {
+    pub(crate) fn set_bridges_config(
+        &mut self,
+        config: &BridgesConfig,
+        trusted: &[TrustedNetwork],
+    ) {
+        if self.dial_rules.config == *config && self.dial_rules.trust.networks == trusted {
             return;
         }
         self.dial_rules.config = config.clone();
+        self.dial_rules.trust.networks = trusted.to_vec();
         for slot in self.slots() {
             if let Some(connection) = &mut self.slots[slot.0 as usize].connection
                 && let Some(origin) = &mut connection.dialled

@@ -5,13 +5,17 @@
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use config::networks::Network;
+use config::trust::{Trust, TrustedNetwork, with_remedy};
 use config::{BridgesConfig, ServerConfig, is_host_name};
 use gateway::dial::{DialFailure, DialFailureKind, Endpoint, EndpointTls};
 
 const NOT_LISTED: &str = "bridges.allow does not list it";
+const NOT_CHOSEN: &str = "without bridges.allow, only an administrator may choose a peer";
 
 pub(crate) struct DialRules {
     pub config: BridgesConfig,
+    /// Its networks take the place of a missing `bridges.allow`, but do not restrict administrators.
+    pub trust: Trust,
     /// Where this node listens for HTTP and for other nodes.
     own_ports: Vec<SocketAddr>,
     is_of_this_machine: fn(IpAddr) -> bool,
@@ -21,6 +25,7 @@ impl Default for DialRules {
     fn default() -> DialRules {
         DialRules {
             config: BridgesConfig::default(),
+            trust: Trust::default(),
             own_ports: Vec::new(),
             is_of_this_machine,
         }
@@ -57,18 +62,19 @@ impl DialRules {
         }
         let refuse = |why: &str| Err(DialFailureKind::NotAllowed.at(endpoint, why));
         let (host, port) = (&*endpoint.host, endpoint.port);
-        match &self.config.allow {
-            None if endpoint.needs_allow_list => {
-                return refuse("without bridges.allow, only an administrator may choose a peer");
-            }
-            Some(allow) if allow.is_empty() => return refuse("bridges.allow is empty"),
-            None | Some(_) => {}
+        if self.config.allow.as_ref().is_some_and(Vec::is_empty) {
+            return refuse("bridges.allow is empty");
         }
         match host.parse::<IpAddr>() {
             _ if port == 0 => return refuse("0 is no port"),
             Ok(ip) => self.check_address(endpoint, (ip, port).into())?,
             Err(_) if !is_host_name(host) => return refuse("that is no host name"),
             Err(_) if !self.may_be_listed(endpoint) => return refuse(NOT_LISTED),
+            // The name is not resolved, so its address is unknown.
+            Err(_) if self.needs_trust(endpoint) && self.trust.networks.is_empty() => {
+                let remedy = self.trust.remedy(TrustedNetwork::Private);
+                return refuse(&with_remedy(NOT_CHOSEN, Some(&remedy)));
+            }
             Err(_) => {}
         }
         let options = endpoint.tls.as_ref();
@@ -101,12 +107,18 @@ impl DialRules {
                 return Ok(());
             }
             "its address is link-local, and bridges.allow lists no link-local network with it"
+        } else if self.needs_trust(endpoint) && !self.trust.contains(ip) {
+            &with_remedy(NOT_CHOSEN, self.trust.remedy_for(ip).as_deref())
         } else if containing.next().is_some() || is_named() {
             return Ok(());
         } else {
             NOT_LISTED
         };
         Err(DialFailureKind::NotAllowed.at(endpoint, why))
+    }
+
+    fn needs_trust(&self, endpoint: &Endpoint) -> bool {
+        endpoint.needs_allow_list && self.config.allow.is_none()
     }
 
     /// `false` if no address of a name could be allowed. Such a name is not even resolved.
@@ -195,6 +207,7 @@ mod tests {
         let http = ["0.0.0.0:15672", "10.0.0.1:8161"].map(|it| it.parse().unwrap());
         DialRules {
             config: config.bridges.clone(),
+            trust: config.trust(),
             is_of_this_machine: |ip| ip.is_loopback() || ip == IpAddr::from([10, 0, 0, 1]),
             ..DialRules::new(&config, http.into_iter())
         }
@@ -299,6 +312,29 @@ mod tests {
         let listed = Endpoint::new(Protocol::Amqp, "mq.example", 5672);
         let anywhere = ([192, 0, 2, 1], 5672).into();
         assert_eq!(rules(names).check(&listed, anywhere), Ok(()));
+    }
+
+    #[test]
+    fn trust_stands_in_for_a_missing_list_and_does_not_restrict_administrators() {
+        let trust = "access.trust = '10.1.0.0/16,169.254.0.0/16'";
+        let listed = format!("{trust}\nbridges.allow = '10.2.0.0/16'");
+        for (settings, address, needs_allow_list, expected) in [
+            (trust, "10.1.0.1:5672", true, ""),
+            (trust, "10.2.0.1:5672", false, ""),
+            (trust, "10.2.0.1:5672", true, "/16,10.2.0.1"),
+            (trust, "169.254.0.7:80", true, "link-local"),
+            (&listed, "10.1.0.1:5672", true, NOT_LISTED),
+            ("", "10.1.0.1:5672", true, "set TROIKA_TRUST="),
+        ] {
+            let address: SocketAddr = address.parse().unwrap();
+            for host in [&address.ip().to_string(), "mq.example"] {
+                let endpoint = Endpoint {
+                    needs_allow_list,
+                    ..Endpoint::new(Protocol::Amqp, host, address.port())
+                };
+                check(rules(settings).check(&endpoint, address), expected, host);
+            }
+        }
     }
 
     #[test]

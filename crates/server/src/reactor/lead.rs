@@ -165,7 +165,7 @@ impl Reactor {
         let in_effect = cluster.map(|cluster| cluster.settings.begin_serving(config));
         let config = in_effect.as_ref().unwrap_or(config);
         let connections = &mut self.event_loop.connections;
-        connections.set_bridges_config(&config.bridges);
+        connections.set_bridges_config(&config.bridges, &config.access.trust);
         let mut frontends = (self.lead.create_frontends)(&FrontendSetup {
             config,
             node: &self.lead.node,

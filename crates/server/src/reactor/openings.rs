@@ -80,6 +80,9 @@ impl Reactor {
                     let remote = (Ipv4Addr::UNSPECIFIED, peer.remote.port()).into();
                     connections.set_peer(session, Peer { remote, ..peer });
                 }
+                if is_foreign_page {
+                    self.event_loop.access.foreign_pages.insert(session);
+                }
                 let mut stream = WebSocketStream::new(binding, is_foreign_page, answer.len());
                 let mut early = bytes.split_off(request_bytes);
                 let length = stream.decode(&mut early);

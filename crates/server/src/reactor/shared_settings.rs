@@ -19,6 +19,7 @@ impl Reactor {
             return Ok(());
         };
         report::anonymous(&values.anonymous().networks);
+        report::trust(&values.named_users.trust);
         event_loop.access.set_anonymous(values.anonymous());
         event_loop
             .access
@@ -26,7 +27,9 @@ impl Reactor {
         event_loop
             .engine
             .set_retention(retention(&values.retention));
-        event_loop.connections.set_bridges_config(&values.bridges);
+        event_loop
+            .connections
+            .set_bridges_config(&values.bridges, &values.access.trust);
         let hours = retention_hours(&values.retention);
         event_loop.for_each_frontend(|frontend, _| frontend.set_retention_hours(hours));
         Ok(())

@@ -264,7 +264,7 @@ impl OwnFile {
             && !users::admit_others(config)
             && !admit_any(config, topology.users())
         {
-            tracing::warn!("{}", ServerError::UnprotectedListener { at });
+            tracing::warn!("{}", users::unprotected(config, at));
         }
     }
 }

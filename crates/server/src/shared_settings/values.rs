@@ -15,7 +15,7 @@ pub struct SharedValues {
     /// The node from whose file they are.
     pub node: String,
     /// `anonymous_networks` is always set.
-    access: AccessConfig,
+    pub(crate) access: AccessConfig,
     has_default_users: bool,
     pub(crate) named_users: NamedUsers,
     pub(crate) retention: RetentionConfig,

@@ -2,6 +2,7 @@
 //!
 //! The first two are `serve` with the defaults of [`RocketmqLaunch`]. `running` lets the third find them.
 
+mod listing;
 mod running;
 
 use std::ffi::OsString;
@@ -18,7 +19,7 @@ use config::{ConfigOverride, ListenerName, ServerConfig};
 use rustix::process::{Signal, kill_process};
 use terminal::say::{print, say};
 
-use crate::serve::{self, ServeOptions};
+use crate::serve::ServeOptions;
 use running::RunningMark;
 
 const COMMANDS: [&str; 3] = ["mqbroker", "mqnamesrv", "mqshutdown"];
@@ -53,7 +54,7 @@ pub struct MqbrokerOptions {
 /// it has one for its port in ~/.local/state/troika. troika.toml is read only with --config.
 #[derive(Args)]
 pub struct MqnamesrvOptions {
-    /// Networks from which brokers may register, separated by commas [default: this machine]
+    /// Networks from which brokers may register, separated by commas [default: this machine, and --trust]
     #[arg(long, value_name = "NETWORKS")]
     allowed_brokers: Option<String>,
     /// Without effect, as in RocketMQ, although many guides have it
@@ -209,7 +210,9 @@ impl MqScriptOptions {
             let text = format!("mqshutdown will not find this process: {error}");
             config.warnings.push(text);
         });
-        serve::serve_and_announce(&config, &|addresses| announce(part, &config, addresses))
+        listing::serve_and_boot(&config, move |config, addresses| {
+            announce(part, config, addresses)
+        })
     }
 }
 

@@ -68,6 +68,7 @@ mod surface;
 mod surprises;
 mod tables;
 mod transactions;
+mod trust;
 mod two_machines;
 mod unread;
 mod upgrade;

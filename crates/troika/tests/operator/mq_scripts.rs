@@ -121,17 +121,20 @@ fn a_name_server_and_two_brokers_start_in_any_order_and_are_shut_down() {
         &format!("brokerIP1={ip}\nbrokerName=broker-b\nlistenPort=10921"),
     );
     let line = format!("mqbroker -n {ip}:9876 -c a.conf autoCreateTopicEnable=false");
-    let (mut first, boot) = home.start(home.command(&line), "a.log");
+    let mut first = OperatorServer::of(home.command(&line), home.0.path().join("a.log"));
+    first.says("no name server lists this broker");
+    let broker_log = home.0.path().join("logs/rocketmqlogs/broker.log");
+    assert!(first.line().starts_with("troika ready ") && !broker_log.exists());
     let expected = format!(
         "The broker[broker-a, {ip}:10911] boot success. serializeType=JSON and name server is {ip}:9876\n"
     );
-    assert_eq!(boot, expected);
     first.says("autoCreateTopicEnable on the command line is without effect");
     let (mut name_server, boot) = home.start(home.command("mqnamesrv -c namesrv.conf"), "ns.log");
     assert_eq!(
         boot,
         format!("The Name Server boot success. serializeType=JSON, address {ip}:9876\n")
     );
+    assert_eq!(first.line(), expected);
     let logged = fs::read_to_string(home.0.path().join("logs/rocketmqlogs/namesrv.log"));
     assert!(logged.unwrap().ends_with(&boot));
     let mut command = home.command("troika mqbroker -c b.conf --enable-proxy");
@@ -220,4 +223,25 @@ fn settings_are_printed_and_mistakes_start_nothing() {
         assert!(said.contains(error), "{said}");
     }
     assert!(!home.0.path().join(".local").exists());
+}
+
+#[test]
+fn a_broker_that_its_name_server_refuses_does_not_boot() {
+    let (home, ip) = (ScriptHome::new(), own_address(0));
+    let line = format!("mqnamesrv --bind {ip} --nameserver-port 9877 --allowed-brokers 192.0.2.7");
+    let _name_server = home.start(home.command(&line), "ns.log");
+    let line = format!("mqbroker --bind {ip} --remoting-port 10951 -n {ip}:9877");
+    let mut broker = OperatorServer::of(home.command(&line), home.0.path().join("log"));
+    assert!(broker.line().starts_with("troika ready "));
+    assert_eq!(
+        (&*broker.line(), broker.process.wait().code()),
+        ("", Some(1))
+    );
+    broker.says("no name server lists this broker");
+    // The list is explicit, so trust would not help.
+    let log = broker.log();
+    assert!(
+        log.contains("is not in rocketmq.allowed_brokers") && !log.contains("TRUST"),
+        "{log}"
+    );
 }

@@ -96,6 +96,16 @@ impl XmlTranslator<'_> {
         let is_port = |bean: &&&XmlElement| {
             bean.written("id") == "jettyPort" || bean.written("class").ends_with("Connector")
         };
+        for host in beans
+            .iter()
+            .filter(is_port)
+            .filter_map(|it| it.attribute("host"))
+        {
+            let host = self.placeholders.resolve(&host.value).unwrap_or_default();
+            if !["0.0.0.0", "::", "[::]"].contains(&host.trim()) {
+                self.settings.bound.push(crate::ListenerName::ActivemqApi);
+            }
+        }
         // The first is the plain one.
         let Some(port) = beans
             .iter()

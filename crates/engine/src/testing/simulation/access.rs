@@ -25,7 +25,7 @@ impl Access for SimAuthenticator<'_> {
         {
             return Ok(User::stored(user));
         }
-        self.anonymous(peer).ok_or(Denied)
+        self.anonymous(peer).ok_or_else(Denied::default)
     }
 
     fn anonymous(&self, peer: &Peer) -> Option<User> {

@@ -1,0 +1,86 @@
+//! Holds a broker's boot lines back until a name server lists it.
+//!
+//! A name server may start later, so the broker waits for one that it cannot reach. But if all of them refuse its
+//! address, only their operator can help, and the start fails. A member of a cluster keeps running: the others need it.
+//!
+//! A thread asks the control socket, which also answers for the leader of a cluster.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use api::answer::{BrokerListing, Diagnosis, FindingCode};
+use api::client::ControlClient;
+use api::question;
+use config::{ListenerName, ServerConfig};
+
+use crate::serve;
+
+/// A start fails when all name servers have refused the broker for this long.
+const REFUSED_TIME_MAX: Duration = Duration::from_secs(3);
+/// The pause between two questions doubles from the first to the second.
+const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(250)];
+
+/// Runs the server, and calls `boot` with its addresses when clients can find it.
+pub(super) fn serve_and_boot(
+    config: &ServerConfig,
+    boot: impl Fn(&ServerConfig, &[(ListenerName, SocketAddr)]) + Copy + Send + 'static,
+) -> Result<(), String> {
+    let failure = Arc::new(OnceLock::new());
+    serve::serve_and_announce(config, &|addresses, server| {
+        if config.rocketmq.name_servers.is_empty() {
+            return boot(config, addresses);
+        }
+        let (config, addresses) = (config.clone(), addresses.to_vec());
+        let failure = Arc::clone(&failure);
+        let wait = move || match wait_until_listed(&config) {
+            Ok(()) => boot(&config, &addresses),
+            Err(why) => {
+                failure.get_or_init(|| why);
+                server.stop();
+            }
+        };
+        if let Err(error) = thread::Builder::new().name("listing".into()).spawn(wait) {
+            tracing::warn!("the boot line will not be printed: {error}");
+        }
+    })?;
+    failure.get().cloned().map_or(Ok(()), Err)
+}
+
+fn wait_until_listed(config: &ServerConfig) -> Result<(), String> {
+    let (mut pause, mut refused_since, mut logged) = (PAUSES[0], None, String::new());
+    loop {
+        thread::sleep(pause);
+        pause = PAUSES[1].min(2 * pause);
+        let Some(diagnosis) = diagnose(&config.data_dir.0) else {
+            continue;
+        };
+        let faults = diagnosis
+            .findings
+            .iter()
+            .filter(|it| it.code == FindingCode::NameServerFault);
+        let faults = Vec::from_iter(faults.map(|it| &*it.text));
+        match diagnosis.listing {
+            Some(BrokerListing::Listed) => return Ok(()),
+            Some(BrokerListing::Refused) if config.cluster.is_none() => {
+                if refused_since.get_or_insert_with(Instant::now).elapsed() >= REFUSED_TIME_MAX {
+                    return Err(faults.join("\n"));
+                }
+            }
+            Some(BrokerListing::Refused | BrokerListing::Unlisted) | None => refused_since = None,
+        }
+        // The log has the fault of each name server already. The last finding sums them up.
+        if let Some(summary) = faults.last().filter(|it| **it != logged) {
+            tracing::warn!("{summary}");
+            logged = (*summary).to_owned();
+        }
+    }
+}
+
+/// `None` while the server does not answer.
+fn diagnose(data_dir: &Path) -> Option<Diagnosis> {
+    let mut client = ControlClient::connect(data_dir).ok()?;
+    Some(client.ask(&question::diagnose()).ok()?.result)
+}
