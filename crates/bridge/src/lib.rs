@@ -50,4 +50,4 @@ pub use links::BridgeLinks;
 pub use local::{LocalSource, LocalTarget};
 pub use plan::{LinkAckMode, LinkOptions, LinkPlan, MessageEdit, SourceMessage};
 pub use route::TargetRoute;
-pub use uris::{EndPlace, endpoint};
+pub use uris::{EndPlace, endpoint, idle_options};

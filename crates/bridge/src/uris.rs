@@ -14,16 +14,22 @@ use crate::route::TargetRoute;
 /// The URIs of one end.
 const URIS_MAX: usize = 16;
 
-/// The options that [`endpoint`] reads. `fail_if_no_peer_cert` is usual in RabbitMQ's URIs, and always holds
-/// for a client.
-pub(crate) const TLS_OPTIONS: [&str; 6] = [
-    "cacertfile",
-    "certfile",
-    "keyfile",
-    "server_name_indication",
-    "verify",
-    "fail_if_no_peer_cert",
-];
+/// ActiveMQ's options for its sockets, with or without `socket.` before them.
+const TUNING_OPTIONS: &str = "keepAlive useKeepAlive soTimeout soWriteTimeout soLinger connectionTimeout tcpNoDelay \
+    socketBufferSize sendBufferSize receiveBufferSize ioBufferSize useInactivityMonitor trace daemon";
+
+/// Whether an option of an OpenWire URI only tunes ActiveMQ's transport.
+pub(crate) fn is_tuning(name: &str) -> bool {
+    let bare = name.strip_prefix("socket.").unwrap_or(name);
+    name.starts_with("wireFormat.") || TUNING_OPTIONS.split(' ').any(|it| it == bare)
+}
+
+/// The options of a valid URI that are taken without effect.
+pub fn idle_options(uri: &BridgeUri) -> impl Iterator<Item = &str> {
+    uri.options()
+        .map(|(name, _)| name)
+        .filter(|name| is_tuning(name))
+}
 
 /// One URI or a list of them, under `key`.
 pub(crate) fn parse_uris(key: &str, value: &Value) -> Result<Vec<BridgeUri>, String> {
@@ -72,24 +78,15 @@ pub fn endpoint(uri: &BridgeUri) -> Result<Endpoint, String> {
     };
     let host = uri.host().ok_or("it has no host")?;
     let mut endpoint = Endpoint::new(protocol, host, uri.port());
-    if !uri.scheme().uses_tls() {
-        return match TLS_OPTIONS.iter().find(|name| uri.option(name).is_some()) {
-            Some(name) => Err(format!("the option {name} needs a scheme with TLS")),
-            None => Ok(endpoint),
-        };
+    let mut tls = EndpointTls::default();
+    // Of a repeated option, the first counts.
+    for (name, value) in Vec::from_iter(uri.options()).into_iter().rev() {
+        if !uri.scheme().uses_tls() && EndpointTls::has_option(name) {
+            return Err(format!("the option {name} needs a scheme with TLS"));
+        }
+        tls.set(name, value)?;
     }
-    let text = |name| uri.option(name).map(Box::from);
-    endpoint.tls = Some(EndpointTls {
-        ca_file: text("cacertfile"),
-        certificate_file: text("certfile"),
-        key_file: text("keyfile"),
-        server_name: text("server_name_indication"),
-        skips_verification: match uri.option("verify") {
-            None | Some("verify_peer") => false,
-            Some("verify_none") => true,
-            Some(_) => return Err("the option verify is verify_peer or verify_none".into()),
-        },
-    });
+    endpoint.tls = uri.scheme().uses_tls().then_some(tls);
     Ok(endpoint)
 }
 

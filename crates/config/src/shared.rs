@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::activemq::ACTIVEMQ_ONLY_TAG;
+use super::activemq::{ACTIVEMQ_ONLY_TAG, NetworkUri};
 use super::{
     AccessConfig, DefaultQueueType, PasswordConfig, RetentionConfig, ServerConfig, UserConfig,
     VhostConfig, password,
@@ -83,7 +83,11 @@ impl ServerConfig {
         let mut entries = self.activemq.authorization.iter().flatten();
         let has_list = entries.any(|entry| entry.patterns().nth(1).is_some());
         let list = has_list.then_some("a list of destinations in activemq.authorization");
-        list.or((!self.access.trust.is_empty()).then_some(super::TRUST_KEY))
+        let connectors = self.activemq.network_connectors.iter();
+        let mut uris = connectors.filter_map(|it| it.uri.parse::<NetworkUri>().ok());
+        let has_option = uris.any(|uri| uri.has_newer_option());
+        list.or(has_option.then_some("a TLS option in activemq.network_connectors"))
+            .or((!self.access.trust.is_empty()).then_some(super::TRUST_KEY))
     }
 
     /// A slow hash of the shared settings, salted with the id of the cluster.

@@ -7,6 +7,7 @@ use gateway::bridges::{BridgeNeeds, BridgeUri, LinkKind, LocalAccess};
 use serde_json::{Map, Value};
 
 use crate::plan::LinkAckMode;
+use crate::shovel::definition::reconnect_delay_ms;
 use crate::shovel::keys::Keys;
 use crate::uris::amqp_uris;
 
@@ -99,6 +100,7 @@ impl UpstreamOptions {
         // A link never waits for one binding before it sends the next, and always has a channel for them.
         keys.flag("bind-nowait")?;
         keys.choice("channel-use-mode", &[("multiple", ()), ("single", ())])?;
+        keys.name("ha-policy")?;
         let ack_modes = [
             ("on-confirm", LinkAckMode::OnConfirm),
             ("on-publish", LinkAckMode::OnPublish),
@@ -106,7 +108,6 @@ impl UpstreamOptions {
         ];
         let queue_types = [("classic", "classic"), ("quorum", "quorum")];
         let cleanup_modes = [("default", false), ("never", true)];
-        let delay_s = keys.number("reconnect-delay", 0, TIME_MS_MAX / 1000)?;
         let prefetch = keys.number("prefetch-count", 0, u16::MAX.into())?;
         let max_hops = keys.number("max-hops", 1, i16::MAX as u64)?;
         let options = UpstreamOptions {
@@ -114,12 +115,12 @@ impl UpstreamOptions {
             queue: object_name(&mut keys, "queue")?,
             consumer_tag: keys.name("consumer-tag")?,
             prefetch: prefetch.unwrap_or(1000) as u16,
-            reconnect_delay_ms: (delay_s.unwrap_or(5) * 1000).max(RECONNECT_DELAY_MS_MIN),
+            reconnect_delay_ms: reconnect_delay_ms(&mut keys)?.max(RECONNECT_DELAY_MS_MIN),
             ack_mode: keys.choice("ack-mode", &ack_modes)?.unwrap_or_default(),
             trusts_user_id: keys.flag("trust-user-id")?,
             max_hops: max_hops.unwrap_or(1) as i16,
             buffer: BufferOptions {
-                expires_ms: keys.number("expires", 1, TIME_MS_MAX)?,
+                expires_ms: keys.number("expires", 0, TIME_MS_MAX)?.filter(|ms| *ms > 0),
                 message_ttl_ms: keys.number("message-ttl", 0, TIME_MS_MAX)?,
                 queue_type: (keys.choice("queue-type", &queue_types)?).unwrap_or("classic"),
             },
@@ -128,6 +129,26 @@ impl UpstreamOptions {
         keys.finish()?;
         Ok(options)
     }
+}
+
+/// The keys of an upstream, or of an entry of a set, that ask for something and get nothing.
+fn idle_keys(value: &Value) -> impl Iterator<Item = &'static str> {
+    let idle = [
+        (
+            value.get("ha-policy").is_some(),
+            "ha-policy: the upstream's own policies decide how its queues are mirrored",
+        ),
+        (
+            value["channel-use-mode"] == "single",
+            "channel-use-mode: bindings have a channel of their own",
+        ),
+        (
+            value["expires"] == 0,
+            "expires: with 0, the queue in the upstream never expires",
+        ),
+    ];
+    idle.into_iter()
+        .filter_map(|(is_idle, text)| is_idle.then_some(text))
 }
 
 /// Forms send an empty text for a field that is not filled in.
@@ -147,6 +168,7 @@ pub fn check_upstream(vhost: &str, value: &Value) -> Result<BridgeNeeds, String>
     };
     let mut needs = BridgeNeeds::default();
     needs.local.push(access(vhost, Action::Write));
+    needs.idle_keys.extend(idle_keys(value));
     for uri in uris {
         if uri.host().is_some() {
             needs.remote.push(uri);
@@ -162,13 +184,15 @@ pub fn check_upstream(vhost: &str, value: &Value) -> Result<BridgeNeeds, String>
 pub fn check_upstream_set(value: &Value) -> Result<BridgeNeeds, String> {
     let entries = value.as_array().filter(|it| it.len() <= UPSTREAMS_MAX);
     let wrong = || format!("a set should be a list of at most {UPSTREAMS_MAX} objects");
+    let mut needs = BridgeNeeds::default();
     for entry in entries.ok_or_else(wrong)? {
+        needs.idle_keys.extend(idle_keys(entry));
         let mut keys = Keys::of("an entry of a set", entry)?;
         let name = keys.typed(ENTRY_NAME, "a string", Value::as_str)?;
         name.ok_or("Key \"upstream\" not found")?;
         UpstreamOptions::read(keys)?;
     }
-    Ok(BridgeNeeds::default())
+    Ok(needs)
 }
 
 #[cfg(test)]

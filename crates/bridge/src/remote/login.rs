@@ -8,10 +8,10 @@ use amqp::frame::FRAME_MAX_FLOOR;
 use amqp::tune::Tuning;
 use amqp::{AmqpLimits, FrameMax, SaslMechanism, Table};
 use gateway::bridges::{BridgeUri, Password};
+use gateway::dial::EndpointTls;
 
 use super::CALLS;
 use crate::end::START_MS_MAX;
-use crate::uris::TLS_OPTIONS;
 
 /// As in RabbitMQ's shovels.
 const HEARTBEAT_S: u16 = 10;
@@ -81,13 +81,22 @@ impl AmqpLogin {
             "connection_timeout" => {
                 self.timeout_ms = Some(number(1..=u32::MAX.into())?.min(START_MS_MAX));
             }
-            "auth_mechanism" => self.mechanisms.push(match &*value.to_ascii_lowercase() {
-                "plain" => SaslMechanism::Plain,
-                "amqplain" => SaslMechanism::Amqplain,
-                "external" => SaslMechanism::External,
-                _ => return Err("the option auth_mechanism is plain, amqplain or external".into()),
-            }),
-            _ if TLS_OPTIONS.contains(&name) => {}
+            "auth_mechanism" => self.mechanisms.push(
+                match value
+                    .to_ascii_lowercase()
+                    .trim_start_matches("amqp_auth_mechanisms:")
+                {
+                    "plain" => SaslMechanism::Plain,
+                    "amqplain" => SaslMechanism::Amqplain,
+                    "external" => SaslMechanism::External,
+                    _ => {
+                        return Err(
+                            "the option auth_mechanism is plain, amqplain or external".into()
+                        );
+                    }
+                },
+            ),
+            _ if EndpointTls::has_option(name) => {}
             _ => return Err(format!("the option {name:?} is not supported")),
         }
         Ok(())

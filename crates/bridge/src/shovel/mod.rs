@@ -3,7 +3,7 @@
 //! Caveat: the count of `src-delete-after` is logged after its messages. If the lead ends in between, the next one
 //! moves that many more.
 
-mod definition;
+pub(crate) mod definition;
 mod ends;
 mod jms_migration;
 pub(crate) mod keys;

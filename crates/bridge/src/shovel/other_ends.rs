@@ -2,10 +2,11 @@
 
 use declarations::rocketmq::topic::is_legal as is_legal_name;
 use gateway::bridges::{BridgeUri, UriScheme};
+use gateway::dial::EndpointTls;
 use serde_json::Value;
 
 use super::definition::{DeleteAfter, EndDefinition, EndProtocol, ShovelDefinition};
-use crate::uris::{TLS_OPTIONS, endpoint, parse_uris};
+use crate::uris::{endpoint, is_tuning, parse_uris};
 
 /// The URIs of an OpenWire or RocketMQ end.
 pub(super) fn uris(
@@ -33,8 +34,13 @@ fn check_uri(uri: &BridgeUri, protocol: EndProtocol) -> Result<(), String> {
     if uri.path().is_some() {
         return Err(format!("with {} it has no path", protocol.name()));
     }
-    if uri.options().any(|(name, _)| !TLS_OPTIONS.contains(&name)) {
-        return Err(format!("the only options are {}", TLS_OPTIONS.join(", ")));
+    let is_known = |name: &str| {
+        EndpointTls::has_option(name) || protocol == EndProtocol::Openwire && is_tuning(name)
+    };
+    if let Some((name, _)) = uri.options().find(|(name, _)| !is_known(name)) {
+        return Err(format!(
+            "the only options are those of TLS and of ActiveMQ's sockets, not {name:?}"
+        ));
     }
     if protocol == EndProtocol::Rocketmq && uri.user().is_some() != uri.password().is_some() {
         return Err("an access key and a secret key belong together".into());

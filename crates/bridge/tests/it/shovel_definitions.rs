@@ -35,8 +35,8 @@ fn an_invalid_definition_is_refused_with_its_reason() {
         ),
         (json!({"src-uri": "amqp://u:secret@h:0"}), "the port"),
         (
-            json!({"src-uri": "amqp://u:secret@h?depth=2"}),
-            "\"depth\" is not supported",
+            json!({"src-uri": "amqp://u:secret@h?width=2"}),
+            "\"width\" is not supported",
         ),
         (
             json!({"src-uri": "amqp://h?frame_max=100"}),

@@ -30,20 +30,36 @@ pub struct BrokerAddress {
     pub tls: Option<BrokerTls>,
 }
 
-/// The options of an `ssl://` URI. They have the names that a shovel's have.
+/// The options of an `ssl://` URI, with their values. A shovel's URI has the same.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct BrokerTls {
-    pub cacertfile: Option<String>,
-    pub certfile: Option<String>,
-    pub keyfile: Option<String>,
-    pub server_name_indication: Option<String>,
-    pub verify_none: bool,
-}
+pub struct BrokerTls(pub Vec<(String, String)>);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MulticastUri {
     pub address: SocketAddrV4,
     pub group: String,
+}
+
+impl NetworkUri {
+    /// Whether it has a TLS option that programs before the fourth machine version cannot read.
+    pub(crate) fn has_newer_option(&self) -> bool {
+        const OLDER: [&str; 5] = [
+            "cacertfile",
+            "certfile",
+            "keyfile",
+            "server_name_indication",
+            "verify",
+        ];
+        let NetworkPeers::Listed(lists) = &self.peers else {
+            return false;
+        };
+        let mut options = lists
+            .iter()
+            .flatten()
+            .flat_map(|it| &it.tls)
+            .flat_map(|it| &it.0);
+        options.any(|(name, _)| !OLDER.contains(&&**name))
+    }
 }
 
 impl FromStr for NetworkUri {
@@ -201,24 +217,39 @@ fn address(text: &str) -> Result<BrokerAddress, String> {
     };
     let (host, port) = host.zip(port).ok_or(MALFORMED)?;
     for (name, value) in pairs(options) {
-        match (name, &mut tls) {
-            ("cacertfile", Some(tls)) => tls.cacertfile = Some(value.into()),
-            ("certfile", Some(tls)) => tls.certfile = Some(value.into()),
-            ("keyfile", Some(tls)) => tls.keyfile = Some(value.into()),
-            ("server_name_indication", Some(tls)) => {
-                tls.server_name_indication = Some(value.into())
-            }
-            ("verify", Some(tls)) if matches!(value, "verify_none" | "verify_peer") => {
-                tls.verify_none = value == "verify_none"
-            }
-            _ => return Err(unknown(name)),
-        }
+        // A comma would end the broker's URI.
+        let value = value.replace("%2C", ",").replace("%2c", ",");
+        let tls = tls.as_mut().filter(|_| is_tls_option(name, &value));
+        tls.ok_or_else(|| unknown(name))?
+            .0
+            .push((name.into(), value));
     }
     Ok(BrokerAddress {
         host: host.into(),
         port,
         tls,
     })
+}
+
+/// Whether the dialler takes this option with this value.
+fn is_tls_option(name: &str, value: &str) -> bool {
+    let mut items = value.split(',').map(str::to_ascii_lowercase);
+    match name {
+        "cacertfile" | "certfile" | "keyfile" | "server_name_indication" => true,
+        "verify" => matches!(value, "verify_none" | "verify_peer"),
+        "verifyHostName"
+        | "socket.verifyHostName"
+        | "fail_if_no_peer_cert"
+        | "socket.needClientAuth"
+        | "socket.wantClientAuth" => value.parse::<bool>().is_ok(),
+        "depth" => value.parse::<u8>().is_ok(),
+        "versions" | "socket.enabledProtocols" => {
+            items.any(|it| it == "tlsv1.2" || it == "tlsv1.3")
+        }
+        "socket.enabledCipherSuites" => items.any(|it| it.starts_with("tls_")),
+        "customize_hostname_check" => value == "https",
+        _ => false,
+    }
 }
 
 fn pairs(options: &str) -> impl Iterator<Item = (&str, &str)> {

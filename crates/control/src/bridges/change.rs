@@ -26,7 +26,7 @@ const VALUE_BYTES_MAX: usize = 16 << 10;
 
 pub(crate) struct PlannedDefinition {
     pub parameter: ComponentParameter,
-    /// Why it is paused, although nobody has asked for it.
+    /// Why it is paused, although nobody has asked for it, and what of it has no effect.
     pub warning: Option<String>,
     needs: BridgeNeeds,
 }
@@ -53,9 +53,10 @@ pub(crate) fn planned_definition(
         .map(|uri| format!("it is paused until it is set with the password of {uri}"));
     parameter.paused = warning.is_some()
         || known.is_some_and(|known| known.paused && secrets::lacking_password(known).is_none());
+    let warnings = Vec::from_iter(warning.into_iter().chain(check::without_effect(&needs)));
     Ok(PlannedDefinition {
         parameter,
-        warning,
+        warning: (!warnings.is_empty()).then(|| warnings.join("; ")),
         needs,
     })
 }

@@ -1,5 +1,7 @@
 //! Checks a definition with the code that runs it.
 
+use std::collections::BTreeSet;
+
 use api::bridge::BridgeKind;
 use gateway::bridges::BridgeNeeds;
 use serde_json::Value;
@@ -12,4 +14,16 @@ pub(super) fn check(kind: BridgeKind, vhost: &str, value: &Value) -> Result<Brid
         BridgeKind::FederationUpstreamSet => bridge::federation::check_upstream_set(value),
         BridgeKind::Network => Err("network connectors are defined in the settings".to_owned()),
     }
+}
+
+/// A remark for each key, and each option of a URI, that is taken without effect.
+pub(super) fn without_effect(needs: &BridgeNeeds) -> BTreeSet<String> {
+    let options = needs.remote.iter().flat_map(bridge::idle_options);
+    let options =
+        options.map(|name| format!("no effect of {name:?}: it tunes ActiveMQ's transport"));
+    let keys = needs
+        .idle_keys
+        .iter()
+        .map(|it| format!("no effect of {it}"));
+    keys.chain(options).collect()
 }

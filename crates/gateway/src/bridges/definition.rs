@@ -27,6 +27,8 @@ pub struct BridgeNeeds {
     pub remote: Vec<BridgeUri>,
     /// The user id that it gives to messages in this broker.
     pub user_id: Option<Vec<u8>>,
+    /// The keys that are taken without effect, each with the reason.
+    pub idle_keys: Vec<&'static str>,
 }
 
 /// A permission that a local end needs.

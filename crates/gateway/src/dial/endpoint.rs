@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::EndpointTls;
 use crate::frontend::Protocol;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -19,22 +20,6 @@ pub struct Endpoint {
     /// connections do not apply, and operators neither see nor close the connection. At a stop, the front end has a
     /// second to close it.
     pub is_internal: bool,
-}
-
-/// The default verifies the peer's certificate and name, with the server's own settings. These
-/// settings must list each file, and each peer that is not verified.
-#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub struct EndpointTls {
-    /// `cacertfile`: the authorities to trust.
-    pub ca_file: Option<Box<str>>,
-    /// `certfile`: the certificate to present.
-    pub certificate_file: Option<Box<str>>,
-    /// `keyfile`: its key, unless the certificate's file has it.
-    pub key_file: Option<Box<str>>,
-    /// `server_name_indication`: the name to ask for and to verify, instead of the host.
-    pub server_name: Option<Box<str>>,
-    /// `verify=verify_none`: any certificate is accepted.
-    pub skips_verification: bool,
 }
 
 impl Endpoint {

@@ -15,6 +15,7 @@ mod backoff;
 mod discovery;
 mod endpoint;
 mod recorded;
+mod tls_options;
 
 use std::fmt;
 
@@ -24,8 +25,9 @@ use crate::frontend::Protocol;
 
 pub use backoff::Backoff;
 pub use discovery::{DiscoveryRole, MulticastGroup};
-pub use endpoint::{Endpoint, EndpointTls};
+pub use endpoint::Endpoint;
 pub use recorded::RecordedDials;
+pub use tls_options::{EndpointTls, HandshakeOptions, TlsVersionChoice};
 
 /// The kinds of sessions that follow those of [`Protocol::session`].
 pub(crate) const BRIDGE_CONNECTION: u8 = 5;

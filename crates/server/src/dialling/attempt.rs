@@ -185,7 +185,8 @@ impl DialAttempt {
         }
         let (endpoint, settings) = (self.endpoint.clone(), Arc::clone(around.tls));
         let options = endpoint.tls.as_ref();
-        let files = options.map(|options| ClientFiles::of(options, &around.rules.config.tls));
+        let files =
+            options.map(|options| ClientFiles::of(options, &around.rules.tls_defaults(&endpoint)));
         let may_block = files.is_some() || endpoint.host.parse::<IpAddr>().is_err();
         let plan = move || DialPlan::of(&endpoint, files, &settings);
         if !may_block {

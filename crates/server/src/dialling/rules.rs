@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use config::networks::Network;
 use config::trust::{Trust, TrustedNetwork, with_remedy};
-use config::{BridgesConfig, ServerConfig, is_host_name};
+use config::{BridgesConfig, BridgesTlsConfig, ServerConfig, is_host_name};
 use gateway::dial::{DialFailure, DialFailureKind, Endpoint, EndpointTls};
 
 const NOT_LISTED: &str = "bridges.allow does not list it";
@@ -65,6 +65,11 @@ impl DialRules {
         if self.config.allow.as_ref().is_some_and(Vec::is_empty) {
             return refuse("bridges.allow is empty");
         }
+        // Trust would not mend these.
+        let options = endpoint.tls.as_ref();
+        if let Some(why) = options.and_then(|options| self.tls_refusal(endpoint, options)) {
+            return refuse(why);
+        }
         match host.parse::<IpAddr>() {
             _ if port == 0 => return refuse("0 is no port"),
             Ok(ip) => self.check_address(endpoint, (ip, port).into())?,
@@ -77,9 +82,7 @@ impl DialRules {
             }
             Err(_) => {}
         }
-        let options = endpoint.tls.as_ref();
-        let why = options.and_then(|options| self.tls_refusal(endpoint, options));
-        why.map_or(Ok(()), refuse)
+        Ok(())
     }
 
     /// The rules for an address of the endpoint's host.
@@ -117,6 +120,15 @@ impl DialRules {
         Err(DialFailureKind::NotAllowed.at(endpoint, why))
     }
 
+    /// What completes the TLS options of an endpoint. Trust lends the server's certificate to nobody.
+    pub fn tls_defaults(&self, endpoint: &Endpoint) -> BridgesTlsConfig {
+        let mut defaults = self.config.tls.clone();
+        if self.needs_trust(endpoint) {
+            (defaults.certificate, defaults.key) = (None, None);
+        }
+        defaults
+    }
+
     fn needs_trust(&self, endpoint: &Endpoint) -> bool {
         endpoint.needs_allow_list && self.config.allow.is_none()
     }
@@ -143,7 +155,14 @@ impl DialRules {
         };
         let mut unverified = listed.unverified.iter();
         let may_skip = unverified.any(|it| it.covers(&endpoint.host, endpoint.port));
+        // With the public authorities, anybody can get a certificate for some name.
+        let has_own_authorities = options.ca_file.is_some() || listed.ca.is_some();
+        let may_skip_name = may_skip || has_own_authorities && !endpoint.needs_allow_list;
         let refusals = [
+            (
+                options.certificate_file.is_some() && self.needs_trust(endpoint),
+                "without bridges.allow, only an administrator may choose a peer that gets a certfile",
+            ),
             (
                 is_unlisted(&options.ca_file),
                 "bridges.tls.files does not list its cacertfile",
@@ -163,6 +182,11 @@ impl DialRules {
             (
                 options.skips_verification && !may_skip,
                 "it has verify_none, and bridges.tls.unverified does not list it",
+            ),
+            (
+                !options.handshake.verifies_name() && !may_skip_name,
+                "it does not verify the peer's name: that needs an administrator and a cacertfile or bridges.tls.ca, \
+                 or an entry in bridges.tls.unverified",
             ),
         ];
         let mut refusals = refusals.into_iter();
@@ -351,6 +375,49 @@ mod tests {
     }
 
     #[test]
+    fn a_user_gets_no_identity_by_trust_and_skips_no_name_unasked() {
+        let tls =
+            "[bridges.tls]\ncertificate = 'own.pem'\nfiles = 'a.pem'\nunverified = '10.0.0.9'";
+        let (trust, allow) = ("access.trust = 'private'", "bridges.allow = '10.0.0.0/8'");
+        let any_name = [("verifyHostName", "false"), ("cacertfile", "a.pem")];
+        for (settings, host, is_user, options, expected) in [
+            (
+                trust,
+                "10.0.0.2",
+                true,
+                &[("certfile", "a.pem")][..],
+                "gets a certfile",
+            ),
+            (allow, "10.0.0.2", true, &[("certfile", "a.pem")], ""),
+            (allow, "10.0.0.2", true, &any_name, "the peer's name"),
+            (allow, "10.0.0.9", true, &any_name, ""),
+            (trust, "10.0.0.2", false, &any_name, ""),
+            (trust, "10.0.0.2", false, &any_name[..1], "the peer's name"),
+            (
+                trust,
+                "10.0.0.2",
+                false,
+                &[("server_name_indication", "disable")],
+                "the peer's name",
+            ),
+        ] {
+            let mut endpoint = Endpoint::new(Protocol::Amqp, host, 5671);
+            endpoint.needs_allow_list = is_user;
+            for (name, value) in options {
+                endpoint
+                    .tls
+                    .get_or_insert_default()
+                    .set(name, value)
+                    .unwrap();
+            }
+            let rules = rules(&format!("{settings}\n{tls}"));
+            check(rules.check_endpoint(&endpoint), expected, settings);
+            let presents = rules.tls_defaults(&endpoint).certificate.is_some();
+            assert_eq!(presents, !is_user || settings == allow);
+        }
+    }
+
+    #[test]
     fn tls_options_must_be_listed() {
         let rules = rules("[bridges.tls]\nfiles = ['/a.pem']\nunverified = ['old.example']");
         for (host, files, skips_verification, expected) in [
@@ -391,6 +458,7 @@ mod tests {
                 key_file,
                 server_name: Some("old.example".into()),
                 skips_verification,
+                ..EndpointTls::default()
             });
             check(rules.check_endpoint(&endpoint), expected, expected);
         }

@@ -11,19 +11,24 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use config::BridgesTlsConfig;
-use gateway::dial::EndpointTls;
+use gateway::dial::{EndpointTls, HandshakeOptions, TlsVersionChoice};
 use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, ClientConnection};
 
 use super::files::FileVersions;
-use super::peer_verifier::PeerVerifier;
+use super::peer_verifier::{PeerVerifier, TOO_DEEP};
 use super::{has_own_key, pem, provider};
 use crate::error::ServerError;
 
 /// Reads from the socket in one step of a handshake, of 4 KB each.
 const HANDSHAKE_READS_MAX: usize = 8;
+
+/// The combinations of options whose settings are kept. Users can write any number of them.
+const KEPT_SETTINGS_MAX: usize = 256;
 
 const UNKNOWN_ISSUER: &str = "no trusted authority has issued its certificate";
 const BAD_SIGNATURE: &str =
@@ -37,6 +42,7 @@ pub(crate) struct ClientFiles {
     /// Certificate and key.
     identity: Option<[String; 2]>,
     skips_verification: bool,
+    handshake: HandshakeOptions,
 }
 
 /// The settings for each combination of files that was used.
@@ -63,14 +69,23 @@ impl ClientFiles {
             ca: ca.filter(|_| !options.skips_verification).map(String::from),
             identity: certificate.map(|it| [it, key.unwrap_or(it)].map(String::from)),
             skips_verification: options.skips_verification,
+            handshake: options.handshake.clone(),
         }
     }
 
     fn read(&self) -> Result<ClientConfig, String> {
-        let builder = ClientConfig::builder_with_provider(provider());
-        let builder = builder.with_safe_default_protocol_versions();
-        let builder = builder.expect("the provider supports TLS 1.2 and 1.3");
-        let verifier = Arc::new(self.verifier()?);
+        let versions = match self.handshake.only_version {
+            None => &[&TLS13, &TLS12][..],
+            Some(TlsVersionChoice::Tls12) => &[&TLS12],
+            Some(TlsVersionChoice::Tls13) => &[&TLS13],
+        };
+        let builder =
+            ClientConfig::builder_with_provider(with_suites(&self.handshake.cipher_suites));
+        let builder = builder.with_protocol_versions(versions);
+        let builder = builder.map_err(
+            |_| "enabledCipherSuites has none with forward secrecy and AEAD for its versions",
+        )?;
+        let verifier = Arc::new(self.verifier()?.with_options(&self.handshake));
         let builder = builder
             .dangerous()
             .with_custom_certificate_verifier(verifier);
@@ -82,6 +97,7 @@ impl ClientFiles {
             None => builder.with_no_client_auth(),
         };
         config.resumption = Resumption::disabled();
+        config.enable_sni = !self.handshake.hides_name;
         Ok(config)
     }
 
@@ -95,6 +111,20 @@ impl ClientFiles {
         let verifier = PeerVerifier::of_authorities(certificates);
         verifier.ok_or_else(|| format!("{file}: none of its certificates can be used"))
     }
+}
+
+/// The provider with only the suites that have these names. Without names, it has all.
+fn with_suites(names: &[Box<str>]) -> Arc<CryptoProvider> {
+    let mut chosen = CryptoProvider::clone(&provider());
+    chosen.cipher_suites.retain(|suite| {
+        let own = suite
+            .suite()
+            .as_str()
+            .unwrap_or_default()
+            .replace("TLS13_", "TLS_");
+        names.is_empty() || names.iter().any(|name| **name == own)
+    });
+    Arc::new(chosen)
 }
 
 fn read_identity(certificate: &str, key: &str) -> Result<CertifiedKey, String> {
@@ -139,7 +169,11 @@ impl ClientSettings {
             Some((_, config)) => config,
             None => {
                 let config = Arc::new(files.read()?);
-                known().insert(files, (versions, Arc::clone(&config)));
+                let mut kept = known();
+                if kept.len() >= KEPT_SETTINGS_MAX {
+                    kept.clear();
+                }
+                kept.insert(files, (versions, Arc::clone(&config)));
                 config
             }
         };
@@ -206,6 +240,7 @@ fn explain(error: &rustls::Error) -> String {
             Some(name) => return format!("the peer has ended TLS with the alert {name}"),
             None => "the peer has ended TLS with an unknown alert",
         },
+        rustls::Error::General(text) if text == TOO_DEEP => TOO_DEEP,
         rustls::Error::InvalidMessage(_) => "the peer does not speak TLS",
         rustls::Error::PeerIncompatible(_) => {
             "the peer has no TLS version or cipher in common with us"

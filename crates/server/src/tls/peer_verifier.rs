@@ -1,8 +1,9 @@
-//! Decides which certificates of dialled peers are accepted: webpki does, with two additions.
+//! Decides which certificates of dialled peers are accepted: webpki does, with these additions.
 //!
 //! - A peer's certificate that is itself among the authorities needs no issuer. webpki refuses it if
 //!   it is marked as an authority, as those of `openssl req -x509` are. Name and validity still count.
 //! - `verify_none` accepts any certificate, also one of X.509 version 1.
+//! - A URI can limit the length of the chain, and turn the check of the name off.
 //!
 //! Invariant: the peer always proves that it has the key of its certificate.
 //!
@@ -10,6 +11,7 @@
 
 use std::sync::Arc;
 
+use gateway::dial::HandshakeOptions;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -21,12 +23,16 @@ use x509_cert::der::Decode;
 use super::client_verifier::{check_validity, verify_tls12_signature, verify_tls13_signature};
 use super::provider;
 
+pub(super) const TOO_DEEP: &str =
+    "its chain of certificates is longer than the option depth allows";
+
 #[derive(Debug)]
 pub(super) enum PeerVerifier {
     AnyCertificate,
     Trusted {
         webpki: Arc<WebPkiServerVerifier>,
         listed: Vec<CertificateDer<'static>>,
+        options: HandshakeOptions,
     },
 }
 
@@ -49,7 +55,19 @@ impl PeerVerifier {
     ) -> Option<PeerVerifier> {
         let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider());
         let webpki = builder.build().ok()?;
-        Some(PeerVerifier::Trusted { webpki, listed })
+        let options = HandshakeOptions::default();
+        Some(PeerVerifier::Trusted {
+            webpki,
+            listed,
+            options,
+        })
+    }
+
+    pub fn with_options(mut self, chosen: &HandshakeOptions) -> PeerVerifier {
+        if let PeerVerifier::Trusted { options, .. } = &mut self {
+            options.clone_from(chosen);
+        }
+        self
     }
 }
 
@@ -62,16 +80,42 @@ impl ServerCertVerifier for PeerVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self {
-            PeerVerifier::AnyCertificate => {}
-            PeerVerifier::Trusted { listed, .. } if listed.iter().any(|it| it == own) => {
-                let parsed = Certificate::from_der(own).or(Err(CertificateError::BadEncoding))?;
-                check_validity(&parsed, now)?;
-                verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
+        let PeerVerifier::Trusted {
+            webpki,
+            listed,
+            options,
+        } = self
+        else {
+            return Ok(ServerCertVerified::assertion());
+        };
+        let verify = |intermediates: &[CertificateDer<'_>]| {
+            let verified = match listed.iter().any(|it| it == own) {
+                true => {
+                    let parsed =
+                        Certificate::from_der(own).or(Err(CertificateError::BadEncoding))?;
+                    check_validity(&parsed, now)?;
+                    verify_server_name(&ParsedCertificate::try_from(own)?, name)
+                }
+                false => webpki
+                    .verify_server_cert(own, intermediates, name, ocsp, now)
+                    .map(drop),
+            };
+            // The name is checked last.
+            match verified {
+                Err(Error::InvalidCertificate(
+                    CertificateError::NotValidForName
+                    | CertificateError::NotValidForNameContext { .. },
+                )) if !options.verifies_name() => Ok(()),
+                other => other,
             }
-            PeerVerifier::Trusted { webpki, .. } => {
-                return webpki.verify_server_cert(own, intermediates, name, ocsp, now);
-            }
+        };
+        verify(intermediates)?;
+        // A peer sends its chain in order, and may add the authority.
+        if let Some(allowed) = options
+            .intermediates_max
+            .and_then(|max| intermediates.get(..max.into()))
+        {
+            verify(allowed).map_err(|_| Error::General(TOO_DEEP.into()))?;
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -44,12 +44,12 @@ fn group(uri: MulticastUri) -> MulticastGroup {
 
 fn endpoint(address: BrokerAddress) -> Endpoint {
     Endpoint {
-        tls: address.tls.map(|tls| EndpointTls {
-            ca_file: tls.cacertfile.map(Into::into),
-            certificate_file: tls.certfile.map(Into::into),
-            key_file: tls.keyfile.map(Into::into),
-            server_name: tls.server_name_indication.map(Into::into),
-            skips_verification: tls.verify_none,
+        tls: address.tls.map(|options| {
+            let mut tls = EndpointTls::default();
+            for (name, value) in &options.0 {
+                assert_eq!(tls.set(name, value), Ok(true), "it was checked");
+            }
+            tls
         }),
         ..Endpoint::new(Protocol::Openwire, &address.host, address.port)
     }
@@ -105,5 +105,36 @@ fn options(config: &NetworkConnectorConfig) -> BridgeOptions {
         excluded: list(&config.excluded_destinations),
         replay_when_no_consumers: config.replay_when_no_consumers,
         replay_delay_ms: config.replay_delay.map_or(usual.replay_delay_ms, u64::from),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gateway::bridges::BridgeUri;
+
+    use super::*;
+
+    /// The configuration cannot ask the dialler, so it has its own list.
+    #[test]
+    fn a_connector_takes_the_tls_options_of_a_shovel() {
+        let names = "cacertfile certfile keyfile server_name_indication verify verifyHostName socket.verifyHostName \
+            fail_if_no_peer_cert socket.needClientAuth socket.wantClientAuth depth versions socket.enabledProtocols \
+            socket.enabledCipherSuites customize_hostname_check";
+        let values =
+            "false verify_none 3 256 https disable TLSv1.1 TLSv1.1%2CTLSv1.2 TLS_A%2CTLS_B %2C ";
+        for name in names.split(' ') {
+            let taken = values.split(' ').filter_map(|value| {
+                let uri = format!("ssl://mq:1?{name}={value}");
+                let NetworkPeers::Listed(lists) =
+                    format!("static:({uri})").parse::<NetworkUri>().ok()?.peers
+                else {
+                    return None;
+                };
+                let of_shovel = bridge::endpoint(&BridgeUri::parse(&uri).unwrap());
+                assert_eq!(Ok(endpoint(lists[0][0].clone())), of_shovel, "{uri}");
+                Some(())
+            });
+            assert_ne!(taken.count(), 0, "{name}");
+        }
     }
 }

@@ -43,7 +43,8 @@ const LISTS: [&str; 3] = [
 /// Options of a URI for ActiveMQ's sockets and retries. So are those of `wireFormat`.
 const TUNING_OPTIONS: &str = "keepAlive useKeepAlive soTimeout soWriteTimeout soLinger connectionTimeout tcpNoDelay \
     socketBufferSize ioBufferSize useInactivityMonitor trace daemon backOffMultiplier minConnectTime timeout \
-    maxReconnectAttempts startupMaxReconnectAttempts randomize priorityBackup updateURIsSupported";
+    maxReconnectAttempts startupMaxReconnectAttempts randomize priorityBackup updateURIsSupported sendBufferSize \
+    receiveBufferSize";
 
 impl XmlTranslator<'_> {
     pub(super) fn read_networks(&mut self, broker: &XmlElement) {
@@ -154,7 +155,8 @@ fn without_tuning(uri: &str) -> (String, Vec<&str>) {
         let mut separator = '?';
         for option in options.split('&').filter(|it| !it.is_empty()) {
             let name = option.split('=').next().unwrap_or_default();
-            if name.starts_with("wireFormat.") || TUNING_OPTIONS.split(' ').any(|it| it == name) {
+            let bare = name.strip_prefix("socket.").unwrap_or(name);
+            if name.starts_with("wireFormat.") || TUNING_OPTIONS.split(' ').any(|it| it == bare) {
                 removed.push(name);
             } else {
                 kept.push(std::mem::replace(&mut separator, '&'));

@@ -413,6 +413,45 @@ fn an_object_that_exists_otherwise_is_not_as_defined() {
 }
 
 #[test]
+fn a_key_without_effect_does_not_lose_its_bridge() {
+    let uri = "amqps://a:b@mq?depth=2&versions=tlsv1.2&customize_hostname_check=https&auth_mechanism=external";
+    let upstream =
+        json!({"uri": uri, "ha-policy": "all", "reconnect-delay": 0.5, "bind-nowait": false});
+    let shovel = json!({
+        "src-protocol": "openwire", "src-uri": "ssl://mq?socket.verifyHostName=false&socket.tcpNoDelay=true",
+        "src-queue": "q", "dest-uri": "amqp://", "dest-queue": "q",
+    });
+    for (component, value, key) in [
+        ("federation-upstream", upstream, "ha-policy"),
+        (
+            "federation-upstream",
+            json!({"uri": uri, "expires": 0}),
+            "expires",
+        ),
+        (
+            "federation-upstream-set",
+            json!([{"upstream": "a", "ha-policy": "all"}]),
+            "ha-policy",
+        ),
+        ("shovel", shovel, "\"socket.tcpNoDelay\""),
+    ] {
+        let mut topology = started();
+        let parameter =
+            json!({"component": component, "vhost": "/", "name": "north", "value": value});
+        let found = reasons(&mut topology, &json!({"parameters": [parameter]})).concat();
+        let is_alone = found.matches("no effect").count() == 1;
+        assert!(
+            is_alone && found.starts_with(&format!("approximated: no effect of {key}: ")),
+            "{found}"
+        );
+        let stored = topology
+            .scope(NamespaceId::DEFAULT)
+            .component_parameter(component, "north");
+        assert!(stored.is_some_and(|it| !it.paused), "{component}");
+    }
+}
+
+#[test]
 fn a_key_without_effect_does_not_lose_its_policy() {
     for (key, value, reason) in [
         (

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fs;
 
-use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::pki_types::CertificateDer;
 use rustls::{ServerConfig, ServerConnection, SupportedProtocolVersion};
 
@@ -48,11 +48,24 @@ fn handshake(
     (certificate, key): (&CertificateDer<'static>, &KeyPair),
     version: &'static SupportedProtocolVersion,
 ) -> String {
+    let chain = vec![certificate.clone()];
+    connect(options, name, (chain, key), &[version])
+        .err()
+        .unwrap_or_default()
+}
+
+/// The peer's side of the connection, or the reason of the failure.
+fn connect(
+    options: &EndpointTls,
+    name: &str,
+    (chain, key): (Vec<CertificateDer<'static>>, &KeyPair),
+    versions: &[&'static SupportedProtocolVersion],
+) -> Result<ServerConnection, String> {
     let key = key.serialize_der().try_into().unwrap();
     let key = provider().key_provider.load_private_key(key).unwrap();
-    let own = SingleCertAndKey::from(CertifiedKey::new(vec![certificate.clone()], key));
+    let own = SingleCertAndKey::from(CertifiedKey::new(chain, key));
     let server = ServerConfig::builder_with_provider(provider());
-    let server = server.with_protocol_versions(&[version]).unwrap();
+    let server = server.with_protocol_versions(versions).unwrap();
     let server = server
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(own));
@@ -61,12 +74,12 @@ fn handshake(
         unread: VecDeque::new(),
     };
     let files = ClientFiles::of(options, &BridgesTlsConfig::default());
-    let mut session = ClientSettings::default().session(files, name).unwrap();
+    let mut session = ClientSettings::default().session(files, name)?;
     loop {
         match shake_hands(&mut session, &mut peer) {
-            Ok(HandshakeStep::Done) => return String::new(),
+            Ok(HandshakeStep::Done) => return Ok(peer.session),
             Ok(step) => assert_eq!(step, HandshakeStep::HasMore),
-            Err(reason) => return reason,
+            Err(reason) => return Err(reason),
         }
     }
 }
@@ -134,6 +147,106 @@ fn an_unverified_peer_may_have_version_1_but_must_own_its_key() {
             let found = handshake(&options, "localhost", (&old, key), version);
             assert_eq!(found, reason);
         }
+    }
+}
+
+#[test]
+fn each_option_of_a_uri_has_its_effect() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = |name: &str| {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params
+            .distinguished_name
+            .push(rcgen::DnType::CommonName, name);
+        params
+    };
+    let [root_key, middle_key, key, other_key] = [(); 4].map(|()| KeyPair::generate().unwrap());
+    let root = authority("root").self_signed(&root_key).unwrap();
+    let other = authority("other").self_signed(&other_key).unwrap();
+    let middle =
+        authority("middle").signed_by(&middle_key, &Issuer::new(authority("root"), root_key));
+    let own = CertificateParams::new(["*.mq.example".to_owned()]).unwrap();
+    let own = own.signed_by(&key, &Issuer::new(authority("middle"), middle_key));
+    let chain = [&own.unwrap(), &middle.unwrap(), &root].map(|it| it.der().clone());
+    for (name, certificate) in [("root", &root), ("other", &other)] {
+        fs::write(dir.path().join(name), as_pem(certificate.der())).unwrap();
+    }
+    const NAME: &str = "a.mq.example";
+    for (trusted, name, option, expected) in [
+        (
+            "root",
+            NAME,
+            "fail_if_no_peer_cert=true",
+            "Some(\"a.mq.example\") TLSv1_3",
+        ),
+        ("root", NAME, "customize_hostname_check=https", "TLSv1_3"),
+        (
+            "root",
+            "a.b.mq.example",
+            "customize_hostname_check=https",
+            "for another name",
+        ),
+        ("root", NAME, "depth=1", "TLSv1_3"),
+        ("root", NAME, "depth=0", TOO_DEEP),
+        ("root", NAME, "versions=tlsv1.1,tlsv1.2", "TLSv1_2"),
+        ("root", NAME, "versions=['tlsv1.2','tlsv1.3']", "TLSv1_3"),
+        ("root", NAME, "socket.enabledProtocols=TLSv1.2", "TLSv1_2"),
+        (
+            "root",
+            NAME,
+            "socket.enabledCipherSuites=TLS_AES_128_GCM_SHA256",
+            "TLS13_AES_128_GCM_SHA256",
+        ),
+        (
+            "root",
+            NAME,
+            "socket.enabledCipherSuites=X,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+            "TLSv1_2",
+        ),
+        (
+            "root",
+            NAME,
+            "socket.enabledCipherSuites=SSL_RSA_WITH_RC4_128_SHA",
+            "has none",
+        ),
+        ("root", "wrong", "verifyHostName=true", "for another name"),
+        (
+            "root",
+            "wrong",
+            "socket.verifyHostName=false",
+            "Some(\"wrong\") TLSv1_3",
+        ),
+        ("other", "wrong", "verifyHostName=false", UNKNOWN_ISSUER),
+        (
+            "root",
+            "wrong",
+            "server_name_indication=disable",
+            "None TLSv1_3",
+        ),
+        (
+            "other",
+            "wrong",
+            "server_name_indication=disable",
+            UNKNOWN_ISSUER,
+        ),
+    ] {
+        let mut options = EndpointTls {
+            ca_file: dir.path().join(trusted).to_str().map(Box::from),
+            ..EndpointTls::default()
+        };
+        let (key_name, value) = option.split_once('=').unwrap();
+        assert_eq!(options.set(key_name, value), Ok(true));
+        let seen =
+            connect(&options, name, (chain.to_vec(), &key), rustls::ALL_VERSIONS).map(|peer| {
+                let (version, suite) = (
+                    peer.protocol_version().unwrap(),
+                    peer.negotiated_cipher_suite().unwrap(),
+                );
+                format!("{:?} {version:?} {suite:?}", peer.server_name())
+            });
+        let seen = seen.unwrap_or_else(|reason| reason);
+        assert!(seen.contains(expected), "{option}: {seen}");
     }
 }
 
