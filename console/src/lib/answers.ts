@@ -78,6 +78,9 @@ export interface BridgeRow {
 /** From the best to the worst. */
 export type BridgeState = "paused" | "running" | "starting" | "blocked" | "retrying" | "idle" | "stopped";
 
+/** Whether clients can find a broker through its name servers. */
+export type BrokerListing = "listed" | "unlisted" | "refused";
+
 /** The times are unknown if the file cannot be read. */
 export interface CertificateExpiry {
   expires: string | null;
@@ -370,9 +373,13 @@ export interface Diagnosis {
   default_passwords: string[];
   /** The most harmful is the first. */
   findings: Finding[];
+  /** Whether one of `rocketmq.name_servers` lists this broker. Absent without them, and without a leader. */
+  listing?: BrokerListing;
   /** Queues and groups that are left out. */
   more_findings: number;
   status: DiagnosisStatus;
+  /** What `access.trust` admits, in English. Absent if nothing is trusted. */
+  trust?: string;
 }
 
 export type DiagnosisStatus = "ok" | "warning" | "critical";

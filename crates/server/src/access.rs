@@ -662,7 +662,7 @@ mod tests {
         ] {
             let access = rules.access(&topology, Millis(0));
             let user = access.authenticate(&peer(protocol, HERE), credentials);
-            assert_eq!(user, Err(Denied), "{protocol:?}");
+            assert_eq!(user, Err(Denied::default()), "{protocol:?}");
         }
     }
 

@@ -139,11 +139,8 @@ impl RemoteLogins {
     /// in the address would.
     pub fn admit_by_trust(&self, user: &UserSpec, address: IpAddr) -> Result<(), Option<String>> {
         self.with_trust(|trust| {
-            let is_in = |names: &[String]| names.iter().any(|name| **name == *user.name);
-            let is_lifted =
-                is_in(&trust.users) && (is_in(&trust.built_in_users) || !is_built_in(user));
-            // From there, only a request of another site is refused.
-            match is_lifted && !address.to_canonical().is_loopback() {
+            // On loopback, only the request of another site is refused, which trust must not admit.
+            match is_lifted(trust, user) && !address.to_canonical().is_loopback() {
                 true if trust.contains(address) => Ok(()),
                 true => Err(trust.remedy_for(address)),
                 false => Err(None),
@@ -179,6 +176,12 @@ impl RemoteLogins {
         let is_default = self.has_default_password(user);
         self.check(user, is_default.then_some(user.name.as_bytes()))
     }
+}
+
+/// Whether this user may log in from trusted networks, whatever its name and password are.
+pub(crate) fn is_lifted(trust: &Trust, user: &UserSpec) -> bool {
+    let is_in = |names: &[String]| names.iter().any(|name| **name == *user.name);
+    is_in(&trust.users) && (is_in(&trust.built_in_users) || !is_built_in(user))
 }
 
 /// Whether any of these users could log in from another machine.
@@ -232,6 +235,23 @@ mod tests {
         ] {
             let checked = RemoteLogins::new(&parse(&text)).check_signed(&signer("admin", secret));
             assert_eq!(checked.is_ok(), is_admitted, "{secret} with {text}");
+        }
+    }
+
+    #[test]
+    fn trust_lifts_a_default_password_only_for_its_networks() {
+        let logins = RemoteLogins::new(&parse("access.trust = '10.0.0.0/8,127.0.0.1'"));
+        let admit = |name, address: &str| {
+            logins.admit_by_trust(&UserSpec::created(name), address.parse().unwrap())
+        };
+        assert_eq!(admit("guest", "::ffff:10.0.0.1"), Ok(()));
+        assert!(admit("guest", "192.0.2.7").is_err_and(|it| it.unwrap().ends_with(",192.0.2.7")));
+        for (name, address) in [
+            ("ann", "10.0.0.1"),
+            ("guest", "127.0.0.1"),
+            ("guest", "0.0.0.0"),
+        ] {
+            assert_eq!(admit(name, address), Err(None), "{name} at {address}");
         }
     }
 

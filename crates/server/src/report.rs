@@ -11,7 +11,7 @@ use config::trust::{Trust, with_remedy};
 use config::{ClusterConfig, ListenerName, ListenersConfig, ServerConfig};
 
 use crate::error::ServerError;
-use crate::remote_logins::RemoteLogins;
+use crate::remote_logins::{RemoteLogins, is_lifted};
 use crate::signals::Signals;
 
 /// The first lines of each start.
@@ -74,18 +74,22 @@ pub(crate) fn unjoinable(section: &ClusterConfig, error: &ServerError) -> String
 
 /// Logs the users, and which are restricted to this machine.
 pub(crate) fn users(topology: &Topology, remote: &RemoteLogins) {
-    let names = |loopback_only: bool| {
-        let users = topology.users();
-        let users = users.filter(|user| remote.check(user, None).is_err() == loopback_only);
-        let names: Vec<&str> = users.map(|user| &*user.name).collect();
-        names.join(", ")
-    };
-    let (local, others) = (names(true), names(false));
-    if !others.is_empty() {
-        tracing::info!("users: {others}");
+    let (trust, mut groups) = (remote.trust(), [const { Vec::new() }; 3]);
+    for user in topology.users() {
+        let group = match remote.check(user, None) {
+            Ok(()) => 0,
+            Err(_) if !trust.networks.is_empty() && is_lifted(&trust, user) => 1,
+            Err(_) => 2,
+        };
+        groups[group].push(&*user.name);
     }
-    if !local.is_empty() {
-        tracing::info!("users from this machine only: {local}");
+    let places = [
+        "",
+        " from this machine and trusted networks",
+        " from this machine only",
+    ];
+    for (place, names) in places.iter().zip(groups).filter(|it| !it.1.is_empty()) {
+        tracing::info!("users{place}: {}", names.join(", "));
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) struct TablesJob {
 }
 
 /// A snapshot of topics, settings and nodes.
-struct BrokerListing {
+struct TablesSnapshot {
     topology: Topology,
     namespace: NamespaceId,
     settings: Arc<RocketmqSettings>,
@@ -95,7 +95,7 @@ impl TablesJob {
                 .as_ref()
                 .is_some_and(|it| it.is_current(shared, cx))
         {
-            let (listing, (sender, result)) = (BrokerListing::of(shared, cx), mpsc::channel());
+            let (listing, (sender, result)) = (TablesSnapshot::of(shared, cx), mpsc::channel());
             (self.listed, self.running) =
                 (Some(ListedState::of(shared, cx)), Some((cx.now, result)));
             // Sending fails only if the lead has ended.
@@ -141,10 +141,10 @@ impl ListedState {
     }
 }
 
-impl BrokerListing {
-    fn of(shared: &RocketmqCoordinator, cx: &Context<'_>) -> BrokerListing {
+impl TablesSnapshot {
+    fn of(shared: &RocketmqCoordinator, cx: &Context<'_>) -> TablesSnapshot {
         let permitted = |group| shared.tools.registered_permissions(group, u32::MAX);
-        BrokerListing {
+        TablesSnapshot {
             permissions: shared.groups.all().map(permitted).collect(),
             topology: cx.topology.clone(),
             namespace: cx.names.namespace(),

@@ -128,6 +128,9 @@ mod tests {
             let mut expected = file.clone();
             expected.access.anonymous_networks = Some(users::anonymous(file).networks);
             expected.users.clear();
+            // The cluster stores the resulting trust, not its sources.
+            expected.trust_sources = other.trust_sources.clone();
+            assert_eq!(values.named_users.trust, file.trust());
             assert_eq!(values.replace_in(other), expected);
         }
     }

@@ -91,7 +91,7 @@ fn a_network_connector_keeps_its_attributes_and_lists() {
     for (uri, rest, expected) in [
         ("http://b:1", "", "must begin with static:"),
         (
-            "static:(ssl://b:1?verifyHostName=false)",
+            "static:(ssl://b:1?verifyHostName=maybe)",
             "",
             "option verifyHostName",
         ),
