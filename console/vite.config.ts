@@ -6,6 +6,8 @@ const broker = process.env.TROIKA ?? 'http://127.0.0.1:15672';
 
 export default defineConfig({
   plugins: [svelte()],
+  // The server may have the console below a prefix.
+  base: './',
   server: { proxy: { '/api': { target: broker } } },
   build: {
     target: 'es2022',

@@ -130,13 +130,13 @@
       >
         <Icon name={isMenuOpen ? 'close' : 'menu'} />
       </button>
-      <a class="brand" href={to([])}><img src="/icon.svg" alt="" width="24" height="24" /> Troika</a>
+      <a class="brand" href={to([])}><img src="icon.svg" alt="" width="24" height="24" /> Troika</a>
       <button class="quiet icon-only" aria-label={t('search')} onclick={() => (isSearching = true)}>
         <Icon name="search" />
       </button>
     </header>
     <aside class={['side', { open: isMenuOpen }]}>
-      <a class="brand" href={to([])}><img src="/icon.svg" alt="" width="26" height="26" /> Troika</a>
+      <a class="brand" href={to([])}><img src="icon.svg" alt="" width="26" height="26" /> Troika</a>
       <button class="search" onclick={() => (isSearching = true)}>
         <Icon name="search" />
         {t('search')} <kbd>/</kbd>
@@ -149,7 +149,7 @@
             {t(word)}
           </a>
         {/each}
-        <a href="/docs/{language() === 'zh' ? 'zh/' : ''}index.html" target="_blank">
+        <a href="docs/{language() === 'zh' ? 'zh/' : ''}index.html" target="_blank">
           <Icon name="guide" />
           {t('guides')}
         </a>

@@ -58,7 +58,7 @@ export async function request<T>(
   if (method !== 'GET') await tokenKnown;
   let response: Response;
   try {
-    response = await fetch(`/api${url}`, {
+    response = await fetch(`api${url}`, {
       method,
       signal: signal ?? null,
       headers: { 'X-Troika-Token': token, ...headers },
@@ -104,7 +104,7 @@ export async function openStream(
   url: string,
   signal: AbortSignal,
 ): Promise<ReadableStreamDefaultReader<Uint8Array>> {
-  const response = await fetch(`/api${url}`, { signal, headers: { 'X-Troika-Token': token } });
+  const response = await fetch(`api${url}`, { signal, headers: { 'X-Troika-Token': token } });
   if (!response.ok || !response.body) throw new RequestError(response.status, `http_${response.status}`, '');
   return response.body.getReader();
 }

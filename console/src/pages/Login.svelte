@@ -18,7 +18,7 @@
 <svelte:head><title>{t('login')} · Troika</title></svelte:head>
 <main>
   <form onsubmit={submit}>
-    <img src="/icon.svg" alt="" width="44" height="44" />
+    <img src="icon.svg" alt="" width="44" height="44" />
     <h1>Troika</h1>
     <Failure error={action.error} />
     <label>

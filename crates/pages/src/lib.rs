@@ -43,7 +43,7 @@ mod tests {
     #[test]
     fn the_page_contains_no_script() {
         let page = std::str::from_utf8(CONSOLE[0].1).unwrap();
-        assert!(page.contains("src=\"/console.js\""), "{page}");
+        assert!(page.contains("src=\"./console.js\""), "{page}");
         for wrong in ["<style", "style=", "onload=", "<script>"] {
             assert!(!page.contains(wrong), "{wrong} in {page}");
         }

@@ -37,7 +37,7 @@
   <p class="name">
     {t(`condition.${condition}.about`, values)}
     {#if condition === 'no_majority'}
-      <a href="/docs/cluster.html#after-losing-two-nodes" target="_blank">{t('cluster.recover')}</a>
+      <a href="docs/cluster.html#after-losing-two-nodes" target="_blank">{t('cluster.recover')}</a>
     {/if}
   </p>
   {#if notes.size > 0}

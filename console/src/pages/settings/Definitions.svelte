@@ -74,7 +74,7 @@
 <section>
   <p>{t('definitions.about')}</p>
   <div class="buttons start">
-    <a class="button" href="/api/definitions?download=definitions.json" download>
+    <a class="button" href="api/definitions?download=definitions.json" download>
       <Icon name="download" />
       {t('definitions.export')}
     </a>

@@ -82,7 +82,7 @@
   <section>
     <h2>{t('report')}</h2>
     <p>{t('report.about')}</p>
-    <a class="button" href="/api/troika/report" download>
+    <a class="button" href="api/troika/report" download>
       <Icon name="download" />
       {t('report.download')}
     </a>
