@@ -25,7 +25,7 @@ use rustls::crypto::aws_lc_rs;
 use serde::Deserialize;
 use serde_json::Value;
 use ureq::Agent;
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
 
 use crate::failure::CommandFailure;
 use crate::password::read_password;
@@ -40,7 +40,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(120);
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ServerProfile {
-    /// The address of its HTTP API.
+    /// The address of its console, with the prefix if it has one.
     url: String,
     /// An administrator.
     user: String,
@@ -50,6 +50,10 @@ struct ServerProfile {
     password_file: Option<PathBuf>,
     /// The certificates to trust, in PEM. Default: those that browsers trust.
     ca: Option<PathBuf>,
+    /// A client certificate in PEM, for a server that requires one.
+    certificate: Option<PathBuf>,
+    /// Its key, not encrypted. Default: the file of the certificate.
+    key: Option<PathBuf>,
 }
 
 pub struct RemoteServer {
@@ -100,14 +104,27 @@ impl ServerProfile {
         let text = read(file)?;
         Ok(text.lines().next().unwrap_or_default().to_owned())
     }
+
+    fn identity(&self) -> Result<Option<ClientCert>, CommandFailure> {
+        let Some(certificate) = &self.certificate else {
+            return Ok(None);
+        };
+        let file = self.key.as_ref().unwrap_or(certificate);
+        let key = PrivateKey::from_pem(read_pem(file)?.as_bytes());
+        let key = key.map_err(|_| usage(format!("{} has no private key", file.display())))?;
+        Ok(Some(ClientCert::new_with_certs(
+            &certificates(certificate)?,
+            key,
+        )))
+    }
 }
 
-fn trusted(ca: Option<&Path>) -> Result<RootCerts, CommandFailure> {
-    let Some(file) = ca else {
-        return Ok(RootCerts::WebPki);
-    };
-    let text = config::text_file::read_pem(file);
-    let text = text.map_err(|error| usage(format!("{}: {error}", file.display())))?;
+fn read_pem(file: &Path) -> Result<String, CommandFailure> {
+    config::text_file::read_pem(file).map_err(|error| usage(format!("{}: {error}", file.display())))
+}
+
+fn certificates(file: &Path) -> Result<Vec<Certificate<'static>>, CommandFailure> {
+    let text = read_pem(file)?;
     let certificates = parse_pem(text.as_bytes()).filter_map(|item| match item {
         Ok(PemItem::Certificate(certificate)) => Some(certificate),
         _ => None,
@@ -115,15 +132,24 @@ fn trusted(ca: Option<&Path>) -> Result<RootCerts, CommandFailure> {
     let certificates: Vec<_> = certificates.collect();
     match certificates.is_empty() {
         true => Err(usage(format!("{} has no certificate", file.display()))),
-        false => Ok(RootCerts::Specific(Arc::new(certificates))),
+        false => Ok(certificates),
     }
 }
 
 /// A client that trusts the certificates of `ca`, or else those that browsers trust.
 pub(crate) fn http_agent(ca: Option<&Path>) -> Result<Agent, CommandFailure> {
+    agent_with(ca, None)
+}
+
+fn agent_with(ca: Option<&Path>, identity: Option<ClientCert>) -> Result<Agent, CommandFailure> {
+    let trusted = match ca {
+        Some(file) => RootCerts::Specific(Arc::new(certificates(file)?)),
+        None => RootCerts::WebPki,
+    };
     let tls = TlsConfig::builder()
         .unversioned_rustls_crypto_provider(Arc::new(aws_lc_rs::default_provider()))
-        .root_certs(trusted(ca)?)
+        .root_certs(trusted)
+        .client_cert(identity)
         .build();
     let config = Agent::config_builder()
         .tls_config(tls)
@@ -150,7 +176,7 @@ impl RemoteServer {
         let profile = ServerProfile::find(name)?;
         Ok(RemoteServer {
             url: profile.url.trim_end_matches('/').to_owned(),
-            agent: http_agent(profile.ca.as_deref())?,
+            agent: agent_with(profile.ca.as_deref(), profile.identity()?)?,
             authorization: basic_authorization(&profile.user, &profile.password()?),
         })
     }
@@ -184,7 +210,7 @@ impl RemoteServer {
             }
             (401, _) => "user name or password of the profile is wrong".to_owned(),
             (404, _) => {
-                "this server has no API for `troika`; is it a different version?".to_owned()
+                "this server has no API for `troika`; is it a different version, or at another path?".to_owned()
             }
             (_, Some(reason)) => reason.to_owned(),
             (_, None) => format!("unexpected answer with status {status}"),

@@ -20,6 +20,8 @@ const FRAME_BYTES: RangeInclusive<u64> = 4096..=16 << 20;
 pub struct AmqpConfig {
     /// The version of RabbitMQ that clients see.
     pub version: String,
+    /// Replaces the parameter `cluster_name` at a start.
+    pub cluster_name: Option<String>,
     #[serde(deserialize_with = "one_or_more", serialize_with = "names")]
     pub auth_mechanisms: Vec<SaslMechanism>,
     /// The user of clients that log in with `ANONYMOUS`.
@@ -61,6 +63,7 @@ impl Default for AmqpConfig {
     fn default() -> AmqpConfig {
         AmqpConfig {
             version: RABBITMQ_VERSION.into(),
+            cluster_name: None,
             auth_mechanisms: vec![SaslMechanism::Plain, SaslMechanism::Amqplain],
             anonymous_login_user: "guest".into(),
             heartbeat: 60,
@@ -85,6 +88,12 @@ impl AmqpConfig {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         if self.auth_mechanisms.is_empty() {
             let text = "amqp.auth_mechanisms names no mechanism";
+            return Err(ConfigError::Value(text.into()));
+        }
+        let is_name =
+            |name: &String| (1..=255).contains(&name.len()) && !name.contains(char::is_control);
+        if !self.cluster_name.as_ref().is_none_or(is_name) {
+            let text = "amqp.cluster_name must have 1 to 255 bytes of printable text";
             return Err(ConfigError::Value(text.into()));
         }
         for (key, value, range) in self.numbers() {

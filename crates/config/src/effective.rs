@@ -38,6 +38,11 @@ impl ServerConfig {
         values["rocketmq"]["file"] = json!(self.foreign.rocketmq_file);
         let trust = self.access.trust.iter().map(ToString::to_string);
         values["access"]["trust"] = trust.collect();
+        for name in &self.listeners.turned_off {
+            values["listeners"][name.as_str()] = json!(false);
+        }
+        values["access"]["password_min_length"] = json!(self.access.password_min_length);
+        values["access"]["password_pattern"] = json!(self.access.password_pattern);
         values["access"]["activemq_anonymous"] = json!(self.access.activemq_anonymous);
         values["access"]["activemq_anonymous_group"] = json!(self.access.activemq_anonymous_group);
         values

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 136] = [
+pub(super) const KEYS: [&str; 153] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -37,6 +37,7 @@ pub(super) const KEYS: [&str; 136] = [
     "listeners.amqps",
     "listeners.openwires",
     "listeners.management_tls",
+    "listeners.metrics_tls",
     "listeners.stomp",
     "listeners.stomps",
     "listeners.stomp_ws",
@@ -47,6 +48,7 @@ pub(super) const KEYS: [&str; 136] = [
     "listeners.auto_tls",
     "listeners.stomp_dialect",
     "listeners.web_origins",
+    "listeners.allowed_origins",
     "listeners.tls_required",
     "tls.certificate",
     "tls.key",
@@ -56,14 +58,27 @@ pub(super) const KEYS: [&str; 136] = [
     "tls.trust_store_password",
     "tls.client_revocations",
     "tls.require_client_certificate",
+    "tls.client_chain_depth",
+    "tls.versions",
+    "tls.ciphers",
+    "tls.session_resumption",
+    "tls.cert_login_listeners",
     "tls.cert_login_from",
     "tls.cert_login_san_type",
     "tls.cert_login_san_index",
+    "http.path_prefix",
+    "http.metrics_path",
+    "http.metrics_login",
+    "http.session_minutes",
+    "http.max_body_size",
+    "http.disabled",
     "access.trust",
     "access.anonymous_networks",
     "access.default_users",
     "access.loopback_users",
     "access.remote_users",
+    "access.password_min_length",
+    "access.password_pattern",
     "access.activemq_anonymous",
     "access.activemq_anonymous_group",
     "broker.name",
@@ -71,6 +86,7 @@ pub(super) const KEYS: [&str; 136] = [
     "broker.cluster",
     "broker.advertised_host",
     "amqp.version",
+    "amqp.cluster_name",
     "amqp.auth_mechanisms",
     "amqp.anonymous_login_user",
     "amqp.heartbeat",
@@ -133,6 +149,7 @@ pub(super) const KEYS: [&str; 136] = [
     "limits.memory_percent",
     "limits.volatile_bytes",
     "limits.disk_free_bytes",
+    "limits.disk_free_memory_percent",
     "compaction.garbage_bytes_min",
     "compaction.bytes_per_second",
     "retention.hours",
@@ -147,14 +164,20 @@ pub(super) const KEYS: [&str; 136] = [
     "rocketmq.file",
 ];
 /// These hold tables, like [`TABLE_KEYS`].
-const LISTENER_TABLES: [&str; 2] = ["listeners.bind_of", "listeners.connections_of"];
-const USER_KEYS: [&str; 6] = [
+const LISTENER_TABLES: [&str; 4] = [
+    "listeners.bind_of",
+    "listeners.connections_of",
+    "tls.listeners",
+    "http.headers",
+];
+const USER_KEYS: [&str; 7] = [
     "name",
     "password",
     "password_hash",
     "secret_key",
     "tags",
     "loopback_only",
+    "permissions",
 ];
 const VHOST_KEYS: [&str; 7] = [
     "name",
@@ -317,6 +340,7 @@ enum ConfigValueKind {
     Names,
     Origins,
     Files,
+    Words,
     /// Any text, such as names and paths.
     Text,
 }
@@ -324,7 +348,9 @@ enum ConfigValueKind {
 impl ConfigValueKind {
     fn of(key: &str) -> ConfigValueKind {
         match ListenerName::of_key(key) {
-            Some(name) if name.spec().is_optional => return ConfigValueKind::PortOrFalse,
+            Some(name) if name.spec().is_optional || name.spec().may_be_off => {
+                return ConfigValueKind::PortOrFalse;
+            }
             Some(_) => return ConfigValueKind::Port,
             None => {}
         }
@@ -333,6 +359,8 @@ impl ConfigValueKind {
             | "access.default_users"
             | "access.activemq_anonymous"
             | "definitions.skip_if_unchanged"
+            | "http.metrics_login"
+            | "tls.session_resumption"
             | "tls.require_client_certificate" => ConfigValueKind::Choice,
             _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
             "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
@@ -358,13 +386,22 @@ impl ConfigValueKind {
             "broker.advertised_host" => ConfigValueKind::Address,
             "listeners.bind" | "cluster.nodes" => ConfigValueKind::Addresses,
             "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,
-            "listeners.proxy_protocol" | "listeners.tls_required" => ConfigValueKind::Listeners,
-            "amqp.version" | "amqp.anonymous_login_user" => ConfigValueKind::Text,
+            "listeners.proxy_protocol" | "listeners.tls_required" | "tls.cert_login_listeners" => {
+                ConfigValueKind::Listeners
+            }
+            "tls.versions" | "tls.ciphers" | "http.disabled" => ConfigValueKind::Words,
+            "amqp.version" | "amqp.cluster_name" | "amqp.anonymous_login_user" => {
+                ConfigValueKind::Text
+            }
             "access.loopback_users" | "access.remote_users" => ConfigValueKind::Users,
             "amqp.auth_mechanisms" => ConfigValueKind::Mechanisms,
-            "listeners.web_origins" => ConfigValueKind::Origins,
+            "listeners.web_origins" | "listeners.allowed_origins" => ConfigValueKind::Origins,
             "io_threads"
             | "tls.cert_login_san_index"
+            | "tls.client_chain_depth"
+            | "http.session_minutes"
+            | "http.max_body_size"
+            | "access.password_min_length"
             | "cluster.election_timeout_ms"
             | "cluster.machine_version_max"
             | "cluster.copy_bytes_per_second" => ConfigValueKind::Number,
@@ -395,6 +432,7 @@ impl ConfigValueKind {
                 | ConfigValueKind::Names
                 | ConfigValueKind::Origins
                 | ConfigValueKind::Files
+                | ConfigValueKind::Words
                 | ConfigValueKind::Mechanisms,
                 Value::String(_),
             ) => None,
@@ -407,6 +445,7 @@ impl ConfigValueKind {
                 | ConfigValueKind::Names
                 | ConfigValueKind::Origins
                 | ConfigValueKind::Files
+                | ConfigValueKind::Words
                 | ConfigValueKind::Mechanisms,
                 Value::Array(list),
             ) if list.iter().all(Value::is_str) =>
@@ -426,6 +465,7 @@ impl ConfigValueKind {
             (ConfigValueKind::PortOrFalse, _) => Some("a port, from 0 to 65535, or false"),
             (ConfigValueKind::Origins, _) => Some("a list of origins, such as [\"https://shop.example\"]"),
             (ConfigValueKind::Files, _) => Some("a path in quotes, or a list of them"),
+            (ConfigValueKind::Words, _) => Some("a text in quotes, or a list of them"),
             (ConfigValueKind::Choice, _) => Some("true or false"),
         }
     }
@@ -480,6 +520,7 @@ pub(super) fn plain_value(key: &str, text: &str) -> Value {
         | ConfigValueKind::Names
         | ConfigValueKind::Origins
         | ConfigValueKind::Files
+        | ConfigValueKind::Words
         | ConfigValueKind::Mechanisms
         | ConfigValueKind::Text => None,
     };

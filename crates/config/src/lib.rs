@@ -15,6 +15,7 @@ mod effective;
 mod error;
 mod flags;
 pub mod foreign;
+mod http;
 mod io_threads;
 mod keys;
 mod limits;
@@ -24,6 +25,7 @@ mod mistake;
 pub mod networks;
 mod openwire;
 pub mod password;
+mod password_rule;
 mod rabbitmq_node;
 mod renamed;
 mod rocketmq;
@@ -51,6 +53,7 @@ pub use effective::EffectiveSetting;
 pub use error::{ConfigError, ConfigOrigin};
 pub use flags::ConfigOverride;
 pub use foreign::rabbitmq::RabbitmqConfig;
+pub use http::{HttpConfig, HttpFeature, UrlPath};
 pub use limits::LimitsConfig;
 pub use listeners::{
     ConfiguredDialect, ListenHost, ListenerName, ListenerSpec, ListenersConfig, OptionalPort,
@@ -58,11 +61,12 @@ pub use listeners::{
 };
 pub use mistake::toml_mistake;
 pub use openwire::OpenwireConfig;
+pub use password_rule::PasswordRule;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
 pub use rocketmq::{DelayLevels, RocketmqConfig};
 pub use sources::ConfigSources;
-pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsConfig};
-pub use user::{PasswordConfig, SecretKey, UserConfig};
+pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsCipher, TlsConfig, TlsVersion};
+pub use user::{PasswordConfig, PermissionConfig, SecretKey, UserConfig};
 pub use vhost::{DefaultQueueType, VhostConfig};
 
 use crate::networks::Network;
@@ -109,6 +113,7 @@ pub struct ServerConfig {
     pub joinable: Option<ClusterConfig>,
     pub listeners: ListenersConfig,
     pub tls: TlsConfig,
+    pub http: HttpConfig,
     pub access: AccessConfig,
     pub broker: BrokerConfig,
     pub amqp: AmqpConfig,
@@ -177,6 +182,12 @@ pub struct AccessConfig {
     /// named here, or have these passwords in `[[users]]`.
     #[serde(deserialize_with = "list::one_or_more")]
     pub remote_users: Vec<String>,
+    /// Of new passwords and secret keys, in bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password_min_length: Option<usize>,
+    /// A regular expression that they must match.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password_pattern: Option<String>,
     /// OpenWire and STOMP clients from all networks may log in without credentials.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub activemq_anonymous: bool,
@@ -193,6 +204,8 @@ impl Default for AccessConfig {
             default_users: true,
             loopback_users: Vec::new(),
             remote_users: Vec::new(),
+            password_min_length: None,
+            password_pattern: None,
             activemq_anonymous: false,
             activemq_anonymous_group: None,
         }
@@ -398,7 +411,13 @@ impl ServerConfig {
         let is_image = table
             .get("rabbitmq")
             .is_some_and(|it| it.get("volume").is_some());
-        let translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, is_image)?;
+        let is_standby = table.get("standby") == Some(&Value::Boolean(true));
+        let around = foreign::rabbitmq::ConfSurroundings {
+            is_image,
+            is_node: node.is_some(),
+            has_links: table.contains_key("cluster") || (node.is_some() && !is_standby),
+        };
+        let translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, around)?;
         let mut trust_sources = TrustSources::of(&table);
         trust_sources.has_rabbitmq = node.is_some()
             || !translation.keys.is_empty()
@@ -417,6 +436,7 @@ impl ServerConfig {
         trust_sources.has_rocketmq = launch.is_some() || foreign.rocketmq_file.is_some();
         let has_bind = keys::is_set(&table, "listeners.bind");
         activemq::network_connectors::check_keys(&table)?;
+        let turned_off = ListenersConfig::take_turned_off(&mut table);
         let mut config: ServerConfig =
             Value::Table(table)
                 .try_into()
@@ -424,6 +444,7 @@ impl ServerConfig {
                     let text = without_value(e.to_string().trim_end());
                     ConfigError::Value(text.replace('\n', " "))
                 })?;
+        config.listeners.turned_off = turned_off;
         config.warnings = warnings;
         config.foreign = foreign;
         config.trust_sources = trust_sources;
@@ -464,6 +485,7 @@ impl ServerConfig {
             .check()
             .map_err(|error| config.foreign.with_place(error))?;
         config.warnings.extend(config.open_access_warning());
+        config.warnings.extend(config.weak_password_warning());
         if let Some(cluster) = &config.cluster {
             let warnings = cluster.warnings(&config);
             config.warnings.extend(warnings);
@@ -489,7 +511,7 @@ impl ServerConfig {
         let wrong = |text: String| Err(ConfigError::Value(text));
         self.users.iter().try_for_each(UserConfig::check)?;
         if let Some(user) = self.users.iter().find(|user| !user.has_credentials())
-            && self.tls.client_ca.is_none()
+            && !self.tls.has_client_ca()
         {
             return wrong(format!(
                 "user \"{}\" needs a password, password_hash or secret_key, or a TLS certificate: \
@@ -534,6 +556,8 @@ impl ServerConfig {
         self.bridges.check()?;
         activemq::network_connectors::check(&self.activemq, &self.trust())?;
         self.amqp.check()?;
+        self.http.check()?;
+        self.check_password_rule()?;
         self.tls.check(&self.listeners)?;
         if !LEVELS.contains(&self.log.level.to_lowercase().as_str()) {
             let levels = LEVELS.join(", ");

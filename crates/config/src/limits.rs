@@ -34,6 +34,8 @@ pub struct LimitsConfig {
     pub volatile_bytes: usize,
     /// Publishers are blocked while the data directory's file system has less free space.
     pub disk_free_bytes: u64,
+    /// The same as a share of the memory of the machine or its container. The larger limit applies.
+    pub disk_free_memory_percent: u64,
 }
 
 impl Default for LimitsConfig {
@@ -49,6 +51,7 @@ impl Default for LimitsConfig {
             memory_percent: 60,
             volatile_bytes: 32 << 20,
             disk_free_bytes: 50_000_000,
+            disk_free_memory_percent: 0,
         }
     }
 }

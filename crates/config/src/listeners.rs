@@ -11,8 +11,11 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 
+use toml::{Table, Value};
+
 use super::ConfigError;
 pub use optional::OptionalPort;
+pub use per_listener::PerListener;
 pub use spec::{ConfiguredDialect, ListenerSpec, TlsMode, TransportOpening};
 pub use table::{ListenerName, ListenersConfig};
 
@@ -55,7 +58,7 @@ impl ListenersConfig {
     /// `None` if the listener is closed.
     pub fn port(&self, name: ListenerName) -> Option<u16> {
         match name {
-            _ if self.closed.contains(&name) => None,
+            _ if self.closed.contains(&name) || self.turned_off.contains(&name) => None,
             ListenerName::RemotingVip => {
                 let beside = ListenersConfig::vip_beside(self.remoting);
                 Some(self.remoting_vip.unwrap_or(beside))
@@ -99,6 +102,21 @@ impl ListenersConfig {
         }
     }
 
+    /// Removes the ports that are `false` from a configuration, unless their type has that value.
+    pub(super) fn take_turned_off(table: &mut Table) -> Vec<ListenerName> {
+        let Some(section) = table.get_mut("listeners").and_then(Value::as_table_mut) else {
+            return Vec::new();
+        };
+        let is_off = |name: &ListenerName| {
+            name.spec().may_be_off && section.get(name.as_str()) == Some(&Value::Boolean(false))
+        };
+        let names = Vec::from_iter(ListenerName::ALL.into_iter().filter(is_off));
+        for name in &names {
+            section.remove(name.as_str());
+        }
+        names
+    }
+
     /// Closes all other listeners.
     pub(super) fn keep_only(&mut self, open: &[ListenerName]) {
         self.closed = ListenerName::ALL.into();
@@ -128,10 +146,15 @@ impl ListenersConfig {
                  PROXY headers"
             ));
         }
-        if let Some(text) = self.web_origins.iter().find(|it| !optional::is_origin(it)) {
-            return wrong(format!(
-                "listeners.web_origins has \"{text}\"; it needs a scheme and a host, such as \"https://shop.example\""
-            ));
+        for (key, origins) in [
+            ("web_origins", &self.web_origins),
+            ("allowed_origins", &self.allowed_origins),
+        ] {
+            if let Some(text) = origins.iter().find(|it| !optional::is_origin(it)) {
+                return wrong(format!(
+                    "listeners.{key} has \"{text}\"; it needs a scheme and a host, such as \"https://shop.example\""
+                ));
+            }
         }
         match self.clash() {
             Some((one, other, port)) => wrong(format!(

@@ -21,13 +21,11 @@ const AMQP_PORT: u16 = 5672;
 /// How far these ports are above that of AMQP.
 const MANAGEMENT_DISTANCE: u16 = 10_000;
 const LINKS_DISTANCE: u16 = CLUSTER_PORT - AMQP_PORT;
-const START_ARGUMENTS: &str = "RABBITMQ_SERVER_START_ARGS";
 /// These are never reported as without effect.
-const READ_VARIABLES: [&str; 8] = [
+const READ_VARIABLES: [&str; 7] = [
     "RABBITMQ_NODENAME",
     "RABBITMQ_ERLANG_COOKIE",
     "RABBITMQ_DIST_PORT",
-    "RABBITMQ_NODE_IP_ADDRESS",
     "RABBITMQ_USE_LONGNAME",
     "RABBITMQ_MNESIA_BASE",
     "RABBITMQ_LOG_BASE",
@@ -47,7 +45,6 @@ pub struct RabbitmqNode {
     bind: String,
     amqp_port: u16,
     links_port: Option<u16>,
-    management_port: Option<u16>,
 }
 
 /// The name of this machine, as it is set: with or without a domain.
@@ -90,7 +87,6 @@ impl RabbitmqNode {
                 .into(),
             amqp_port,
             links_port: port("RABBITMQ_DIST_PORT")?.or(beside),
-            management_port: variable(START_ARGUMENTS).and_then(management_port),
         };
         Ok(node.named(variable("RABBITMQ_NODENAME").unwrap_or(DEFAULT_LABEL)))
     }
@@ -150,8 +146,7 @@ impl RabbitmqNode {
     /// Whether the variable is read here, and not with `rabbitmq.conf`.
     pub(super) fn reads(&self, variable: &str, has_conf: bool) -> bool {
         READ_VARIABLES.contains(&variable)
-            || (variable == "RABBITMQ_NODE_PORT" && !has_conf)
-            || (variable == START_ARGUMENTS && self.management_port.is_some())
+            || (["RABBITMQ_NODE_PORT", "RABBITMQ_NODE_IP_ADDRESS"].contains(&variable) && !has_conf)
     }
 
     /// Where RabbitMQ has its `rabbitmq.conf`, if that folder exists.
@@ -177,9 +172,6 @@ impl RabbitmqNode {
         if !is_image {
             // Its usual port is the management port of the third node on a machine.
             set("listeners", "web_stomp", false.into());
-        }
-        if let Some(chosen) = self.management_port {
-            set("listeners", "management", port(chosen));
         }
         if self.amqp_port != AMQP_PORT && !is_image {
             let beside = self.amqp_port.checked_add(MANAGEMENT_DISTANCE);
@@ -210,13 +202,6 @@ impl RabbitmqNode {
         let port = self.links_port.ok_or("set RABBITMQ_DIST_PORT")?;
         format!("{}:{port}", self.name()).parse()
     }
-}
-
-/// Reads `-rabbitmq_management listener [{port,15673}]`.
-fn management_port(arguments: &str) -> Option<u16> {
-    let (_, rest) = arguments.split_once("-rabbitmq_management ")?;
-    let (_, rest) = rest.split_once("{port,")?;
-    rest.split_once('}')?.0.trim().parse().ok()
 }
 
 /// Of nodes that start at the same time, one writes the file, and no other sees a part of it.

@@ -1,6 +1,6 @@
 //! The settings that the members of a cluster share: `[[users]]`, `[[vhosts]]`, `[access]`, `[retention]`,
-//! `[activemq]`, `[rocketmq]`, `[bridges]`, `broker.name`, `broker.groups`, `broker.cluster` and the virtual hosts
-//! of the listeners.
+//! `[activemq]`, `[rocketmq]`, `[bridges]`, `broker.name`, `broker.groups`, `broker.cluster`,
+//! `amqp.cluster_name` and the virtual hosts of the listeners.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,8 @@ use super::{
 
 /// Whether the members of a cluster share the value of this key.
 fn is_shared_key(key: &str) -> bool {
-    const KEYS: [&str; 5] = [
+    const KEYS: [&str; 6] = [
+        "amqp.cluster_name",
         "broker.name",
         "broker.groups",
         "broker.cluster",
@@ -46,6 +47,7 @@ impl ServerConfig {
         config.activemq = new.activemq.clone();
         config.rocketmq = new.rocketmq.clone();
         config.bridges = new.bridges.clone();
+        config.amqp.cluster_name = new.amqp.cluster_name.clone();
         config.broker.name = new.broker.name.clone();
         config.broker.groups = new.broker.groups.clone();
         config.broker.cluster = new.broker.cluster.clone();
@@ -82,12 +84,23 @@ impl ServerConfig {
     pub fn shared_setting_of_fourth_version(&self) -> Option<&'static str> {
         let mut entries = self.activemq.authorization.iter().flatten();
         let has_list = entries.any(|entry| entry.patterns().nth(1).is_some());
-        let list = has_list.then_some("a list of destinations in activemq.authorization");
         let connectors = self.activemq.network_connectors.iter();
         let mut uris = connectors.filter_map(|it| it.uri.parse::<NetworkUri>().ok());
         let has_option = uris.any(|uri| uri.has_newer_option());
-        list.or(has_option.then_some("a TLS option in activemq.network_connectors"))
-            .or((!self.access.trust.is_empty()).then_some(super::TRUST_KEY))
+        let access = &self.access;
+        let settings = [
+            ("a list of destinations in activemq.authorization", has_list),
+            ("a TLS option in activemq.network_connectors", has_option),
+            (super::TRUST_KEY, !access.trust.is_empty()),
+            (
+                "access.password_min_length",
+                access.password_min_length.is_some(),
+            ),
+            ("access.password_pattern", access.password_pattern.is_some()),
+        ];
+        settings
+            .into_iter()
+            .find_map(|(name, is_used)| is_used.then_some(name))
     }
 
     /// A slow hash of the shared settings, salted with the id of the cluster.
@@ -108,6 +121,8 @@ impl ServerConfig {
             default_users,
             loopback_users,
             remote_users,
+            password_min_length,
+            password_pattern,
             activemq_anonymous,
             activemq_anonymous_group,
         } = &self.access;
@@ -145,6 +160,11 @@ impl ServerConfig {
             if !self.bridges.is_default() {
                 values.push(json!({ "bridges": self.bridges }));
             }
+            if password_min_length.is_some() || password_pattern.is_some() {
+                values.push(json!({ "passwords": [password_min_length, password_pattern] }));
+            }
+            let name = self.amqp.cluster_name.as_ref();
+            values.extend(name.map(|name| json!({ "cluster_name": name })));
         }
         values.to_string()
     }
@@ -157,12 +177,17 @@ fn user_values(user: &UserConfig) -> Value {
         secret_key,
         tags,
         loopback_only,
+        permissions,
     } = user;
     let password = password.as_ref().map(|password| match password {
         PasswordConfig::Clear(text) => json!(["clear", text]),
         PasswordConfig::Hash(text) => json!(["hash", text]),
     });
-    json!([name, password, secret_key, tags, loopback_only])
+    let values = json!([name, password, secret_key, tags, loopback_only]);
+    match permissions {
+        Some(permissions) => json!([values, permissions]),
+        None => values,
+    }
 }
 
 fn vhost_values(vhost: &VhostConfig) -> Value {
@@ -218,6 +243,10 @@ mod tests {
             "access.anonymous_networks = []",
             "access.trust = '127.0.0.2'",
             "access.default_users = false",
+            "access.password_min_length = 9",
+            "access.password_pattern = 'a'",
+            "amqp.cluster_name = 'shop'",
+            &format!("{ANN}permissions = []"),
             "access.loopback_users = \"ann\"",
             "access.remote_users = \"ann\"",
             "access.activemq_anonymous = true",

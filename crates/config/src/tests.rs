@@ -86,11 +86,16 @@ fn every_listed_key_is_read() {
                 Value::String("::1".into())
             }
             "access.anonymous_networks" | "access.trust" => Value::String("10.0.0.0/8, ::1".into()),
-            "listeners.proxy_protocol" | "listeners.tls_required" => {
+            "listeners.proxy_protocol" | "listeners.tls_required" | "tls.cert_login_listeners" => {
                 Value::String("amqp,remoting".into())
             }
             "listeners.stomp_dialect" => Value::String("rabbitmq".into()),
-            "listeners.web_origins" => Value::String("https://shop.example".into()),
+            "listeners.web_origins" | "listeners.allowed_origins" => {
+                Value::String("https://shop.example".into())
+            }
+            "tls.versions" => Value::String("1.3".into()),
+            "tls.ciphers" => Value::String("TLS_AES_256_GCM_SHA384".into()),
+            "http.disabled" => Value::String("api_reference".into()),
             "tls.cert_login_from" => Value::String("common_name".into()),
             "tls.cert_login_san_type" => Value::String("email".into()),
             "rabbitmq.file" => Value::String(env!("CARGO_MANIFEST_DIR").into()),

@@ -1,21 +1,26 @@
 //! `[tls]`: the server's certificate, and those that clients may log in with.
 
+mod suites;
+
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigError, ListenersConfig};
+use super::list::{one_or_more, optional, optional_texts, texts};
+use super::listeners::PerListener;
+use super::{ConfigError, ListenerName, ListenersConfig};
+pub use suites::{TlsCipher, TlsVersion};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TlsConfig {
     /// The certificate of the server, followed by those of its issuers, in PEM format.
     pub certificate: Option<PathBuf>,
-    /// Its private key, not encrypted. Default: the file of the certificate.
+    /// Its private key. Default: the file of the certificate.
     pub key: Option<PathBuf>,
     /// Opens `certificate` if that is a Java key store, in the format JKS or PKCS#12.
     pub key_store_password: Option<StorePassword>,
-    /// Of the key in it. Default: that of the store.
+    /// Of an encrypted key. Default: that of the store.
     pub key_password: Option<StorePassword>,
     /// Opens `client_ca` if that is a Java key store.
     pub trust_store_password: Option<StorePassword>,
@@ -26,6 +31,22 @@ pub struct TlsConfig {
     pub client_revocations: Option<PathBuf>,
     /// TLS clients without a certificate are refused. Plain connections need none.
     pub require_client_certificate: bool,
+    /// The most authorities between a client's certificate and its root.
+    pub client_chain_depth: Option<usize>,
+    /// Empty: all.
+    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
+    pub versions: Vec<TlsVersion>,
+    /// The preferred one first. Empty: all, and the client chooses.
+    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
+    pub ciphers: Vec<TlsCipher>,
+    /// Default: `true`.
+    pub session_resumption: Option<bool>,
+    /// These listeners have a section of their own, in place of this one.
+    #[serde(skip_serializing_if = "PerListener::is_empty")]
+    pub listeners: PerListener<TlsConfig>,
+    /// Where a certificate can replace the password. Default: everywhere.
+    #[serde(deserialize_with = "optional", serialize_with = "optional_texts")]
+    pub cert_login_listeners: Option<Vec<ListenerName>>,
     pub cert_login_from: CertLoginFrom,
     pub cert_login_san_type: CertLoginSanType,
     /// Which of several alternative names of that type; the first is 0.
@@ -72,53 +93,107 @@ pub enum CertLoginSanType {
 }
 
 impl TlsConfig {
+    /// The sections of single listeners. One without a certificate has that of this section. Nothing else is inherited.
+    pub fn of_listeners(&self) -> impl Iterator<Item = (ListenerName, TlsConfig)> {
+        self.listeners.iter().map(|(name, own)| {
+            let mut own = own.clone();
+            if own.certificate.is_none() && own.key.is_none() {
+                own.certificate = self.certificate.clone();
+                own.key = self.key.clone();
+                own.key_store_password = self.key_store_password.clone();
+                own.key_password = self.key_password.clone();
+            }
+            (name, own)
+        })
+    }
+
+    /// Whether a certificate can name a user at any listener.
+    pub fn has_client_ca(&self) -> bool {
+        let mut own = self.listeners.iter().filter(|(name, _)| !name.is_http());
+        self.client_ca.is_some() || own.any(|(_, own)| own.client_ca.is_some())
+    }
+
+    /// The listed ciphers of the listed versions.
+    pub fn usable_ciphers(&self) -> Vec<TlsCipher> {
+        let mut ciphers = match self.ciphers.is_empty() {
+            true => TlsCipher::all().collect(),
+            false => self.ciphers.clone(),
+        };
+        ciphers.retain(|it| self.versions.is_empty() || self.versions.contains(&it.version()));
+        ciphers
+    }
+
     pub(super) fn check(&self, listeners: &ListenersConfig) -> Result<(), ConfigError> {
-        let has_certificate = self.certificate.is_some();
-        for (key, is_set, needed, is_there) in [
+        let wrong = |text: String| Err(ConfigError::Value(text));
+        self.check_section("tls")?;
+        for (name, own) in self.of_listeners() {
+            let section = format!("tls.listeners.{name}");
+            if own.certificate.is_none() {
+                return wrong(format!("{section} needs a certificate, or tls.certificate"));
+            }
+            own.check_section(&section)?;
+            if own.names_users() || !own.listeners.is_empty() {
+                return wrong(format!("{section} has a key that belongs into [tls]"));
+            }
+            let is_auto = [ListenerName::Auto, ListenerName::AutoTls].contains(&name);
+            if let Some(host) = listeners.host_of(name).filter(|_| is_auto) {
+                return wrong(format!(
+                    "{section} has the port of {host}; use tls.listeners.{host}"
+                ));
+            }
+            if listeners.port(name).is_some() && listeners.tls_mode(name).is_none() {
+                return wrong(format!("{section} needs {name} in listeners.tls_required"));
+            }
+        }
+        let lacks_certificate = |name: &ListenerName| {
+            self.certificate.is_none() && self.listeners.iter().all(|(own, _)| own != *name)
+        };
+        if self.certificate.is_none() && !listeners.tls_required.is_empty() {
+            return wrong("listeners.tls_required needs tls.certificate".into());
+        }
+        let open = listeners.open().map(|(name, _)| name);
+        match open.filter(|name| name.is_tls()).find(lacks_certificate) {
+            Some(name) => wrong(format!("listeners.{name} needs tls.certificate")),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether a key of the login by certificate is set.
+    fn names_users(&self) -> bool {
+        self.cert_login_listeners.is_some()
+            || self.cert_login_from != CertLoginFrom::default()
+            || self.cert_login_san_type != CertLoginSanType::default()
+            || self.cert_login_san_index != 0
+    }
+
+    fn check_section(&self, section: &str) -> Result<(), ConfigError> {
+        let certificate = ("certificate", self.certificate.is_some());
+        let client_ca = ("client_ca", self.client_ca.is_some());
+        for ((key, is_set), (needed, is_there)) in [
+            (("key", self.key.is_some()), certificate),
+            (client_ca, certificate),
             (
-                "tls.key",
-                self.key.is_some(),
-                "tls.certificate",
-                has_certificate,
+                ("client_revocations", self.client_revocations.is_some()),
+                client_ca,
             ),
             (
-                "tls.client_ca",
-                self.client_ca.is_some(),
-                "tls.certificate",
-                has_certificate,
-            ),
-            (
-                "tls.client_revocations",
-                self.client_revocations.is_some(),
-                "tls.client_ca",
-                self.client_ca.is_some(),
-            ),
-            (
-                "tls.require_client_certificate",
-                self.require_client_certificate,
-                "tls.client_ca",
-                self.client_ca.is_some(),
-            ),
-            (
-                "listeners.tls_required",
-                !listeners.tls_required.is_empty(),
-                "tls.certificate",
-                has_certificate,
+                (
+                    "require_client_certificate",
+                    self.require_client_certificate,
+                ),
+                client_ca,
             ),
         ] {
             if is_set && !is_there {
-                return Err(ConfigError::Value(format!("{key} needs {needed}")));
+                let text = format!("{section}.{key} needs {section}.{needed}");
+                return Err(ConfigError::Value(text));
             }
         }
-        let mut encrypted = listeners
-            .open()
-            .map(|(name, _)| name)
-            .filter(|name| name.is_tls());
-        match encrypted.next() {
-            Some(name) if !has_certificate => Err(ConfigError::Value(format!(
-                "listeners.{name} needs tls.certificate"
+        match self.usable_ciphers().is_empty() {
+            true => Err(ConfigError::Value(format!(
+                "{section}.ciphers has none for {section}.versions"
             ))),
-            Some(_) | None => Ok(()),
+            false => Ok(()),
         }
     }
 }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::ConfigError;
+use super::password_rule::check_pattern;
 
 /// The maximum length of every name in the log.
 const NAME_BYTES_MAX: usize = 255;
@@ -21,6 +22,18 @@ pub struct UserConfig {
     pub secret_key: Option<SecretKey>,
     pub tags: Vec<String>,
     pub loopback_only: bool,
+    /// `None`: the user has full access to every virtual host.
+    pub permissions: Option<Vec<PermissionConfig>>,
+}
+
+/// What a user may do in one virtual host, as regular expressions for names.
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct PermissionConfig {
+    pub vhost: String,
+    pub configure: String,
+    pub write: String,
+    pub read: String,
 }
 
 /// A password in the configuration.
@@ -63,6 +76,7 @@ struct RawUserConfig {
     tags: Vec<String>,
     #[serde(default)]
     loopback_only: bool,
+    permissions: Option<Vec<PermissionConfig>>,
 }
 
 impl TryFrom<RawUserConfig> for UserConfig {
@@ -76,6 +90,7 @@ impl TryFrom<RawUserConfig> for UserConfig {
             secret_key,
             tags,
             loopback_only,
+            permissions,
         } = written;
         let password = match (password, password_hash) {
             (Some(password), None) => Some(PasswordConfig::Clear(password)),
@@ -93,6 +108,7 @@ impl TryFrom<RawUserConfig> for UserConfig {
             secret_key,
             tags,
             loopback_only,
+            permissions,
         })
     }
 }
@@ -106,6 +122,7 @@ impl UserConfig {
             secret_key: None,
             tags: Vec::new(),
             loopback_only: false,
+            permissions: None,
         }
     }
 
@@ -164,6 +181,15 @@ impl UserConfig {
         }
         if self.secret_key.as_ref().is_some_and(|key| key.0.is_empty()) {
             return wrong(format!("user \"{name}\" has a blank secret_key"));
+        }
+        for permission in self.permissions.iter().flatten() {
+            if permission.vhost.is_empty() {
+                return wrong(format!("a permission of user \"{name}\" needs a vhost"));
+            }
+            let patterns = [&permission.configure, &permission.write, &permission.read];
+            if let Some(why) = patterns.iter().find_map(|it| check_pattern(it).err()) {
+                return wrong(format!("a permission of user \"{name}\" {why}"));
+            }
         }
         Ok(())
     }

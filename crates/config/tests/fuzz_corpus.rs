@@ -91,6 +91,34 @@ fn a_file_means_the_same_in_each_encoding_and_no_report_has_its_password() {
     assert!(counts.iter().all(|count| *count > SEEDS / 50), "{counts:?}");
 }
 
+#[test]
+fn no_advanced_config_causes_a_panic_or_shows_its_password() {
+    const ADVANCED: &str = include_str!("../../../fuzz/corpus/rabbitmq_conf/advanced");
+    let words: Vec<&str> = ADVANCED
+        .split_inclusive([',', '[', '{', ' ', '"'])
+        .collect();
+    let mut readable = 0;
+    for seed in 0..SEEDS / 2 {
+        let mut choices = SeededChoices(seed);
+        let mut changed = words.clone();
+        let piece = [choices.one_of(&words), choices.one_of(&PIECES)][choices.below(2)];
+        let is_password = piece.contains(PASSWORD);
+        changed[choices.below(words.len())] = if is_password { "" } else { piece };
+        eprintln!("seed {seed}");
+        if let Some(translation) = rabbitmq_conf::translate_erlang(changed.concat().as_bytes()) {
+            readable += 1;
+            assert!(
+                translation
+                    .keys
+                    .iter()
+                    .all(|key| !key.to_string().contains(PASSWORD))
+            );
+        }
+    }
+    assert!(readable > SEEDS / 50, "{readable}");
+    assert!(rabbitmq_conf::translate_erlang("[".repeat(100_000).as_bytes()).is_none());
+}
+
 const XML: &str = include_str!("../../../fuzz/corpus/activemq_xml/every-kind");
 
 /// What replaces a value or a name.

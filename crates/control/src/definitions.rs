@@ -4,6 +4,7 @@ use api::json::to_json;
 use gateway::frontend::Protocol;
 use serde_json::{Value, json};
 use server::mailbox::{ControlHandle, TakeTopology};
+use server::users::TakePasswordRule;
 
 use super::changes;
 use super::lists::scope;
@@ -53,7 +54,9 @@ pub(super) fn preview(
         scope(&topology, vhost)?;
     }
     let definitions = Definitions::new(document, vhost).map_err(ControlError::Invalid)?;
-    let definitions = definitions.with_rocketmq(rocketmq_place(handle)?);
+    let definitions = definitions
+        .with_rocketmq(rocketmq_place(handle)?)
+        .with_password_rule(handle.ask(TakePasswordRule)?);
     let (changes, report) = preview::preview(&topology, &definitions);
     changes
         .into_iter()
@@ -75,7 +78,9 @@ pub(super) fn import(
         scope(&handle.ask(TakeTopology)?, vhost)?;
     }
     let definitions = Definitions::new(document, vhost).map_err(ControlError::Invalid)?;
-    let definitions = definitions.with_rocketmq(rocketmq_place(handle)?);
+    let definitions = definitions
+        .with_rocketmq(rocketmq_place(handle)?)
+        .with_password_rule(handle.ask(TakePasswordRule)?);
     let _alone = handle.lock_rewriting();
     let report = definitions.import(&mut handle)?;
     report.log("a control request");

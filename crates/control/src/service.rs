@@ -84,7 +84,7 @@ pub struct ControlState {
     pub default_parameters: Arc<DefaultParameters>,
     pub tls: Arc<ServerTls>,
     pub remote_logins: Arc<RemoteLogins>,
-    /// The file with the certificate of all listeners.
+    /// The file in `tls.certificate`.
     pub certificate: Option<PathBuf>,
     pub started: Instant,
 }

@@ -39,7 +39,7 @@ pub(super) fn list(
 /// the shared settings that are in effect.
 fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
     let (mut config, limits) = handle.ask(TakeSettings)?;
-    let configured_disk = config.limits.disk_free_bytes;
+    let configured_disk = AlarmLimits::of(&config).disk_free_bytes;
     let configured_memory = config.limits.memory_bytes;
     config.limits.memory_bytes = Some(limits.memory_bytes);
     config.limits.disk_free_bytes = limits.disk_free_bytes;

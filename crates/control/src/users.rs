@@ -15,7 +15,7 @@ use config::{SecretKey, password};
 use gateway::access::stored_topic_pattern;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
-use server::users::{is_built_in, origin_after_change, secret_after_change};
+use server::users::{TakePasswordRule, is_built_in, origin_after_change, secret_after_change};
 
 use super::changes::change_in;
 use super::lists::scope;
@@ -77,6 +77,13 @@ fn set_user(
     mut spec: UserSpec,
     change: &UserChange,
 ) -> Result<(), ControlError> {
+    let rule = handle.ask(TakePasswordRule)?;
+    if let Some(NewPassword::Clear(ClearPassword(password))) = &change.password {
+        rule.check(password).map_err(ControlError::Invalid)?;
+    }
+    if let Some(SecretKey(secret)) = change.secret_key.as_ref().filter(|key| !key.0.is_empty()) {
+        rule.check(secret).map_err(ControlError::Invalid)?;
+    }
     if let Some(password) = &change.password {
         if *spec.name != *LOOPBACK_USER && is_built_in(&spec) {
             // It was restricted for its password, which each login checks, too.

@@ -3,7 +3,7 @@
 use amqp::tune::TuneOffer;
 use amqp::{AmqpValue, FrameMax, SaslMechanism, Table};
 use broker::topology::Topology;
-use declarations::rabbitmq::parameter::{RABBITMQ_VERSION, given_cluster_name};
+use declarations::rabbitmq::parameter::{RABBITMQ_VERSION, cluster_name};
 use gateway::frontend::TlsIdentity;
 
 use crate::sasl::suits;
@@ -121,11 +121,9 @@ impl AmqpSettings {
         ]
         .into_iter()
         .fold(Table::new(), |table, name| table.with(name, true));
-        let cluster = given_cluster_name(topology)
-            .unwrap_or_else(|| declarations::rabbitmq::parameter::DEFAULT_CLUSTER_NAME.to_owned());
         Table::new()
             .with("capabilities", capabilities)
-            .with("cluster_name", cluster)
+            .with("cluster_name", cluster_name(topology))
             .with("copyright", "See the licence of the broker")
             .with(
                 "information",

@@ -160,6 +160,11 @@ pub trait Access {
     /// not be buffered to check its signature.
     fn has_signing_users(&self) -> bool;
 
+    /// Why the operator's rule for passwords refuses a new secret. Simulations have no rule.
+    fn check_new_secret(&self, _secret: &str) -> Result<(), String> {
+        Ok(())
+    }
+
     /// What the user may do in a namespace.
     fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
         user.access(names)

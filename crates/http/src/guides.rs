@@ -5,8 +5,7 @@ use std::io::Read;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::http::header::LOCATION;
-use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
+use axum::http::{HeaderMap, Response, Uri};
 use axum::routing::get;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -14,6 +13,7 @@ use flate2::read::GzDecoder;
 use sha2::{Digest, Sha256};
 
 use super::console::{EmbeddedFiles, StaticContent, media_type};
+use super::port_site::redirect;
 use super::reply::ApiError;
 
 struct GuideFile {
@@ -24,13 +24,7 @@ struct GuideFile {
 
 pub(super) fn router(files: EmbeddedFiles) -> Router {
     // The links of a page are relative to its directory.
-    let home = async || {
-        let mut response = Response::new(Body::empty());
-        *response.status_mut() = StatusCode::FOUND;
-        let home = HeaderValue::from_static("/docs/index.html");
-        response.headers_mut().insert(LOCATION, home);
-        response
-    };
+    let home = async || redirect("/docs/index.html");
     let answer = move |uri: Uri, request: HeaderMap| async move { answer(files, &uri, &request) };
     Router::new()
         .route("/docs", get(home))

@@ -214,7 +214,7 @@ pub(super) fn protocol_listener(request: &ApiRequest) -> ApiResult<HealthCheck> 
     reply(check)
 }
 
-/// All listeners with TLS have the same certificate. One that cannot be read fails the check, too.
+/// A certificate that cannot be read fails the check, too.
 pub(super) fn certificates(request: &ApiRequest) -> ApiResult<HealthCheck> {
     /// In days.
     const UNITS: &[(&str, u64)] = &[("days", 1), ("weeks", 7), ("months", 30), ("years", 365)];
@@ -226,28 +226,32 @@ pub(super) fn certificates(request: &ApiRequest) -> ApiResult<HealthCheck> {
     let Ok(within) = request.path("within").parse::<u32>() else {
         return Err(ApiError::bad_request("Invalid expiration value."));
     };
-    let Some(file) = &request.node.control.certificate else {
-        return passed();
-    };
     let limit = since_1970() + Duration::from_secs(u64::from(within) * days * DAY_S);
-    let expiry = tls::expiry(file);
-    if expiry.is_some_and(|expiry| expiry.to_unix_duration() > limit) {
+    let expiring = |listener: ApiListener| {
+        let file = request
+            .node
+            .control
+            .tls
+            .at(listener.name)
+            .certificate_file()?;
+        let expiry = tls::expiry(file);
+        let is_expiring = expiry.is_none_or(|expiry| expiry.to_unix_duration() <= limit);
+        is_expiring.then(|| ExpiringListener {
+            node: request.node.name().to_owned(),
+            protocol: listener.protocol,
+            interface: listener.address.to_string(),
+            port: listener.port,
+            certfile: file.to_string_lossy().into_owned(),
+            certfile_expires_on: expiry.map(|expiry| expiry.to_string()),
+        })
+    };
+    let listeners = request.node.listeners().filter(ApiListener::has_tls);
+    let expired: Vec<_> = listeners.filter_map(expiring).collect();
+    if expired.is_empty() {
         return passed();
     }
-    let listeners = request
-        .node
-        .listeners()
-        .filter(|listener| listener.has_tls());
-    let expired = listeners.map(|listener| ExpiringListener {
-        node: request.node.name().to_owned(),
-        protocol: listener.protocol,
-        interface: listener.address.to_string(),
-        port: listener.port,
-        certfile: file.to_string_lossy().into_owned(),
-        certfile_expires_on: expiry.map(|expiry| expiry.to_string()),
-    });
     reply(HealthCheck {
-        expired: Some(expired.collect()),
+        expired: Some(expired),
         ..HealthCheck::failed("Certificates expiring")
     })
 }

@@ -1,6 +1,7 @@
 //! RabbitMQ's management HTTP API, and the console.
 //!
 //! - [`service`]: accepts connections for both, finds the route of a request, and runs its operation.
+//! - [`port_site`]: the prefix of a port's paths. [`disabled`]: what the configuration turns off.
 //! - [`routes`]: the table of all routes, with who may use them. [`openapi`] describes it, with
 //!   the types of each [`operation`].
 //! - [`body`]: JSON in requests, within a limit of memory.
@@ -43,6 +44,7 @@ mod console;
 mod declaration;
 mod definitions;
 mod destinations;
+mod disabled;
 mod events;
 mod exchanges;
 mod features;
@@ -63,6 +65,7 @@ mod operation;
 mod overview;
 mod parameters;
 mod policies;
+mod port_site;
 mod probes;
 mod queues;
 mod quorum;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api::node::NodeIdentity;
 use broker::topology::Topology;
-use config::{BrokerConfig, ListenerName, ServerConfig};
+use config::{BrokerConfig, HttpConfig, ListenerName, ServerConfig, TlsMode};
 use control::service::ControlState;
 use rustix::process::{Resource, getrlimit};
 use server::forwarding::Forwarding;
@@ -32,10 +32,8 @@ pub(super) struct ApiNode {
     pub mechanisms: Vec<&'static str>,
     /// Names that RocketMQ's clients and tools see.
     pub broker: BrokerConfig,
+    pub http: HttpConfig,
 }
-
-/// The protocols of listeners that refuse connections without TLS.
-const TLS_PROTOCOLS: [&str; 3] = ["https", "amqp/ssl", "openwire/ssl"];
 
 /// A listener as RabbitMQ names its protocol.
 pub(super) struct ApiListener {
@@ -47,7 +45,7 @@ pub(super) struct ApiListener {
 
 impl ApiListener {
     pub fn has_tls(&self) -> bool {
-        TLS_PROTOCOLS.contains(&self.protocol)
+        self.name.spec().tls == Some(TlsMode::Required)
     }
 }
 
@@ -63,7 +61,7 @@ impl ApiNode {
             control: control.without_forwarding(),
             members: MemberSurvey::default(),
             logins: Logins::new(passwords, remote_logins),
-            sessions: ConsoleSessions::default(),
+            sessions: ConsoleSessions::new(config.http.session_minutes),
             events: ConsoleEvents::default(),
             statistics: Statistics::default(),
             mechanisms: config
@@ -73,6 +71,7 @@ impl ApiNode {
                 .map(|one| one.name())
                 .collect(),
             broker: config.broker.clone(),
+            http: config.http.clone(),
         }
     }
 

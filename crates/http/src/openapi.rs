@@ -44,12 +44,19 @@ impl Described for OpenapiDocument {
 }
 
 /// Anyone may ask for it, so it is encoded once, and all replies share the text.
-pub(super) fn document(_: &ApiRequest) -> ApiResult<OpenapiDocument> {
-    static TEXT: ConstantAnswer<OpenapiDocument> = ConstantAnswer::new(whole_document);
-    Ok(TEXT.reply())
+pub(super) fn document(request: &ApiRequest) -> ApiResult<OpenapiDocument> {
+    static AT_ROOT: ConstantAnswer<OpenapiDocument> =
+        ConstantAnswer::new(|| whole_document("/api"));
+    static BELOW_PREFIX: ConstantAnswer<OpenapiDocument> =
+        ConstantAnswer::new(|| whole_document("../api"));
+    Ok(match request.node.http.path_prefix.as_str() {
+        "" => AT_ROOT.reply(),
+        _ => BELOW_PREFIX.reply(),
+    })
 }
 
-fn whole_document() -> OpenapiDocument {
+/// `url` is that of the API, relative to the document's.
+fn whole_document(url: &str) -> OpenapiDocument {
     let paths = ROUTES
         .iter()
         .map(|route| (route.path.to_owned(), path_item(route)));
@@ -66,7 +73,7 @@ fn whole_document() -> OpenapiDocument {
             "title": "RabbitMQ's management API, served by Troika",
             "version": env!("CARGO_PKG_VERSION"),
         },
-        "servers": [{ "url": "/api" }],
+        "servers": [{ "url": url }],
         "components": {
             "securitySchemes": { "basic": { "type": "http", "scheme": "basic" } },
             "parameters": parameters.collect::<Map<_, _>>(),

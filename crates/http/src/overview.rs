@@ -44,7 +44,11 @@ pub(super) fn overview(request: &ApiRequest) -> ApiResult<RabbitOverview> {
         crypto_lib_version: "none",
         disable_stats: false,
         default_queue_type: "classic",
-        is_op_policy_updating_enabled: true,
+        is_op_policy_updating_enabled: !request
+            .node
+            .http
+            .disabled
+            .contains(&config::HttpFeature::OperatorPolicyChanges),
         enable_queue_totals: false,
         require_definition_json_extension: false,
         object_totals: object_totals(request)?,

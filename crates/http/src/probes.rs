@@ -22,6 +22,8 @@ use super::reply::ApiReply;
 /// A server that does not answer for this long has failed.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
 
+pub(super) const PATHS: [&str; 3] = ["/health/live", "/health/ready", "/health/leader"];
+
 /// Returns why it fails.
 type Probe = fn(&ApiNode) -> Result<(), String>;
 
@@ -31,10 +33,11 @@ pub(super) fn add(router: Router, node: &Arc<ApiNode>) -> Router {
         let node = Arc::clone(node);
         get(move || respond(Arc::clone(&node), probe))
     };
+    let [live, ready, leader] = PATHS;
     router
-        .route("/health/live", answer(is_alive))
-        .route("/health/ready", answer(is_serving))
-        .route("/health/leader", answer(is_leading))
+        .route(live, answer(is_alive))
+        .route(ready, answer(is_serving))
+        .route(leader, answer(is_leading))
 }
 
 /// The event loop answers, whatever the cluster does.

@@ -1,5 +1,6 @@
 //! Serves the HTTP APIs on threads of their own.
 
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,14 +10,13 @@ use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::extract::{RawPathParams, Request};
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use axum::routing::any;
-use config::ListenerName;
+use config::{HttpConfig, ListenerName};
 use control::service::ControlState;
 use hyper::server::conn::http1;
-use hyper::service::{Service, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use server::parts::ServiceContext;
 use server::tls::ServerTls;
 use socket2::SockRef;
@@ -37,12 +37,13 @@ use super::login::{ApiUser, Permitted};
 use super::metrics::{self, SCRAPES_MAX};
 use super::node::ApiNode;
 use super::open_connections::{ConnectionActivity, PortConnections};
+use super::port_site::PortSite;
 use super::reply::{ApiError, ApiReply, EncodedReply};
 use super::request::{HttpPeer, RequestHead};
 use super::requested_change::RequestedChange;
 use super::routes::{ApiMethod, ApiOperation, ApiRoute, ROUTES};
 use super::slots::{FairSlots, NetworkSlots};
-use super::{console, events, guides, members, probes, statistics};
+use super::{console, disabled, events, guides, members, probes, statistics};
 
 /// Threads of idle operations end after this time.
 const THREAD_IDLE_MAX: Duration = Duration::from_secs(10);
@@ -52,8 +53,7 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 /// A connection ends if its client does not read for this long.
 const UNREAD_TIME_MAX: Duration = Duration::from_secs(60);
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// RabbitMQ's limit.
-pub(super) const BODY_BYTES_MAX: usize = 20_000_000;
+pub(super) const BODY_BYTES_MAX: usize = HttpConfig::BODY_BYTES_MAX;
 /// A smaller body is read up to its limit first, or its client could miss the answer while it sends.
 pub(super) const REFUSED_AT_ONCE_BYTES: u64 = 2 * BODY_BYTES_MAX as u64;
 /// Of a request that needs no credentials: it has a name and a password.
@@ -130,7 +130,7 @@ impl HttpService {
         {
             let _inside = runtime.enter();
             let management = probes::add(router(&api, pages), &api.node);
-            let metrics = probes::add(metrics::router(&api.node), &api.node);
+            let metrics = probes::add(metrics::router(&api), &api.node);
             let console = activemq::ConsolePort::find(&ports);
             let activemq = activemq::router(&api, console);
             if let Some(links) = &api.node.forwarding {
@@ -138,24 +138,36 @@ impl HttpService {
                 members::serve_members(links, Arc::clone(&api.node));
             }
             for port in ports {
-                let router = match port.name {
-                    ListenerName::ActivemqApi => activemq.clone(),
-                    ListenerName::Metrics => metrics.clone(),
-                    _ => management.clone(),
+                let config = &context.config.http;
+                let site = match port.name {
+                    ListenerName::ActivemqApi => PortSite::plain(activemq.clone()),
+                    ListenerName::Metrics | ListenerName::MetricsTls => {
+                        PortSite::metrics(metrics.clone(), config)
+                    }
+                    _ => PortSite::management(management.clone(), config),
                 };
                 let listener = tokio::net::TcpListener::from_std(port.listener)?;
-                let open = PortConnections::new(context.http_connections_max);
-                let is_for_trusted = port.name == ListenerName::Metrics
+                let own_max = context.config.listeners.connections_max(port.name);
+                let open = PortConnections::new(
+                    own_max
+                        .unwrap_or(usize::MAX)
+                        .min(context.http_connections_max),
+                );
+                let is_for_trusted = [ListenerName::Metrics, ListenerName::MetricsTls]
+                    .contains(&port.name)
                     && context.config.listeners.is_opened_by_trust(port.name);
                 let node = is_for_trusted.then(|| Arc::clone(&api.node));
-                let router_for = move |remote| match node
+                let site = Arc::new(site);
+                let site_for = move |remote| match node
                     .as_ref()
                     .and_then(|it| it.logins.refuse_untrusted(remote))
                 {
-                    Some(reason) => Router::new().fallback((StatusCode::FORBIDDEN, reason)),
-                    None => router.clone(),
+                    Some(reason) => Arc::new(PortSite::plain(
+                        Router::new().fallback((StatusCode::FORBIDDEN, reason)),
+                    )),
+                    None => Arc::clone(&site),
                 };
-                runtime.spawn(accept(listener, port.tls, router_for, open));
+                runtime.spawn(accept(listener, port.tls, site_for, open));
             }
         }
         runtime.spawn(sample(Arc::clone(&api.node)));
@@ -191,7 +203,7 @@ async fn sample(node: Arc<ApiNode>) {
 async fn accept(
     listener: tokio::net::TcpListener,
     tls: Option<Arc<ServerTls>>,
-    router_for: impl Fn(std::net::SocketAddr) -> Router,
+    site_for: impl Fn(std::net::SocketAddr) -> Arc<PortSite>,
     mut open: PortConnections,
 ) {
     loop {
@@ -202,16 +214,16 @@ async fn accept(
                 };
                 let _ = socket.set_nodelay(true);
                 let _ = SockRef::from(&socket).set_tcp_user_timeout(Some(UNREAD_TIME_MAX));
-                let (router, tls) = (router_for(remote), tls.clone());
+                let (site, tls) = (site_for(remote), tls.clone());
                 let activity = ConnectionActivity::new();
                 let own = activity.clone();
                 let task = tokio::spawn(async move {
                     let peer = HttpPeer::new(remote, local, tls.is_some());
                     match tls {
-                        None => serve(socket, peer, router, own).await,
+                        None => serve(socket, peer, site, own).await,
                         Some(tls) => {
                             if let Some(stream) = encrypted(socket, &tls).await {
-                                serve(stream, peer, router, own).await;
+                                serve(stream, peer, site, own).await;
                             }
                         }
                     }
@@ -238,23 +250,19 @@ async fn encrypted(socket: TcpStream, tls: &ServerTls) -> Option<TlsStream<TcpSt
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     peer: HttpPeer,
-    router: Router,
+    site: Arc<PortSite>,
     activity: ConnectionActivity,
 ) {
     let answer = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
         let mut request = request.map(Body::new);
         let peer = peer.with_headers(request.headers());
         request.extensions_mut().insert(peer);
-        if let Some(uri) = without_last_slash(request.uri()) {
-            *request.uri_mut() = uri;
-        }
-        let response = TowerToHyperService::new(router.clone()).call(request);
-        let activity = activity.clone();
+        let (site, activity) = (Arc::clone(&site), activity.clone());
         async move {
             activity.set_busy(true);
-            let response = response.await;
+            let response = site.answer(request).await;
             activity.set_busy(false);
-            response
+            Ok::<_, Infallible>(response)
         }
     });
     let connection = http1::Builder::new()
@@ -264,15 +272,6 @@ async fn serve(
         .serve_connection(TokioIo::new(stream), answer);
     // The client has gone, was too slow, or sent something else than HTTP.
     let _ = connection.await;
-}
-
-/// `/api/queues/` is `/api/queues`.
-fn without_last_slash(uri: &Uri) -> Option<Uri> {
-    let path = uri.path().strip_suffix('/')?;
-    let query = uri
-        .query()
-        .map_or(String::new(), |query| format!("?{query}"));
-    format!("{path}{query}").parse().ok()
 }
 
 fn router(api: &Arc<Api>, pages: &WebPages) -> Router {
@@ -301,6 +300,13 @@ impl Api {
         let (parts, mut body) = request.into_parts();
         let operation = route.find(parts.method.as_str());
         let is_other_site = is_from_other_site(&parts.method, &parts.headers);
+        if let Some(Err(error)) =
+            operation.map(|it| disabled::check_route(&self.node.http, route, it))
+        {
+            let reason = error.refusal().expect("not the server's fault");
+            self.record_refused(route, &parts, reason).await;
+            return error.into_reply().into_response();
+        }
         let mut check = UserCheck::Here;
         if parts.method != Method::OPTIONS
             && let Some(forwarding) = self.forwarding_of(&parts)
@@ -428,7 +434,7 @@ impl Api {
                 let slot;
                 (request.body, slot) = self
                     .bodies
-                    .read(&request.user, body, BODY_BYTES_MAX)
+                    .read(&request.user, body, self.node.http.max_body_size)
                     .await?;
                 slot
             }

@@ -30,16 +30,17 @@ use super::request::{ApiRequest, HttpPeer, RequestHead};
 use super::routes::ApiMethod;
 
 const IDLE_MAX: Duration = Duration::from_secs(3600);
-const AGE_MAX: Duration = Duration::from_secs(12 * 3600);
 /// If there are more, the user with the most loses the one that was unused for longest.
 const SESSIONS_MAX: usize = 1024;
 const TOKEN_HEADER: &str = "x-troika-token";
 /// Random bytes of an id or a token.
 const SECRET_BYTES: usize = 24;
 
-/// By the id in the cookie.
-#[derive(Default)]
-pub(super) struct ConsoleSessions(Mutex<HashMap<String, ConsoleSession>>);
+pub(super) struct ConsoleSessions {
+    /// By the id in the cookie.
+    open: Mutex<HashMap<String, ConsoleSession>>,
+    age_max: Duration,
+}
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct SessionLogin {
@@ -56,8 +57,8 @@ struct ConsoleSession {
 }
 
 impl ConsoleSession {
-    fn is_valid(&self, now: Instant) -> bool {
-        now.duration_since(self.used) < IDLE_MAX && now.duration_since(self.opened) < AGE_MAX
+    fn is_valid(&self, now: Instant, age_max: Duration) -> bool {
+        now.duration_since(self.used) < IDLE_MAX && now.duration_since(self.opened) < age_max
     }
 }
 
@@ -79,8 +80,15 @@ fn random_text() -> Result<String, ApiError> {
 }
 
 impl ConsoleSessions {
+    pub fn new(minutes_max: u64) -> ConsoleSessions {
+        ConsoleSessions {
+            open: Mutex::default(),
+            age_max: Duration::from_secs(minutes_max.saturating_mul(60)),
+        }
+    }
+
     fn locked(&self) -> MutexGuard<'_, HashMap<String, ConsoleSession>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the id and the token of a new session.
@@ -88,7 +96,7 @@ impl ConsoleSessions {
         let [id, token] = [random_text()?, random_text()?];
         let now = Instant::now();
         let mut sessions = self.locked();
-        sessions.retain(|_, session| session.is_valid(now));
+        sessions.retain(|_, session| session.is_valid(now, self.age_max));
         if sessions.len() >= SESSIONS_MAX {
             let all = sessions
                 .iter()
@@ -121,7 +129,7 @@ impl ConsoleSessions {
         let now = Instant::now();
         let mut sessions = self.locked();
         let session = sessions.get_mut(session_id(headers, peer)?)?;
-        session.is_valid(now).then(|| {
+        session.is_valid(now, self.age_max).then(|| {
             session.used = now;
             session.login.clone()
         })
@@ -168,11 +176,12 @@ fn session_id<'a>(headers: &'a HeaderMap, peer: &HttpPeer) -> Option<&'a str> {
 }
 
 /// `value` is empty to remove the cookie.
-fn cookie(peer: &HttpPeer, value: &str) -> String {
+fn cookie(request: &ApiRequest, value: &str) -> String {
+    let (peer, prefix) = (&request.head.peer, request.node.http.path_prefix.as_str());
     let secure = if peer.is_encrypted { "; Secure" } else { "" };
     let age = if value.is_empty() { "; Max-Age=0" } else { "" };
     let name = cookie_name(peer);
-    format!("{name}={value}; Path=/api; HttpOnly; SameSite=Strict{secure}{age}")
+    format!("{name}={value}; Path={prefix}/api; HttpOnly; SameSite=Strict{secure}{age}")
 }
 
 fn shown(user: &ApiUser, token: &str) -> ConsoleLogin {
@@ -206,14 +215,14 @@ pub(super) fn open(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
     let sessions = &request.node.sessions;
     let [id, token] = sessions.open(&request.user.name, &request.password_hash)?;
     let reply = ApiReply::json(&shown(&request.user, &token));
-    Ok(reply.with_cookie(&cookie(&request.head.peer, &id)))
+    Ok(reply.with_cookie(&cookie(request, &id)))
 }
 
 pub(super) fn close(request: &ApiRequest) -> ApiResult {
     if let Some(id) = session_id(&request.head.headers, &request.head.peer) {
         request.node.sessions.locked().remove(id);
     }
-    Ok(ApiReply::done().with_cookie(&cookie(&request.head.peer, "")))
+    Ok(ApiReply::done().with_cookie(&cookie(request, "")))
 }
 
 #[cfg(test)]
@@ -221,8 +230,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_session_in_use_ends_at_the_configured_age() {
+        let sessions = ConsoleSessions::new(5);
+        let [id, _] = sessions.open("ann", "").ok().unwrap();
+        let open = sessions.locked();
+        let is_valid = |seconds| {
+            open[&id].is_valid(
+                open[&id].opened + Duration::from_secs(seconds),
+                sessions.age_max,
+            )
+        };
+        assert!(is_valid(299) && !is_valid(300));
+    }
+
+    #[test]
     fn a_user_ends_no_session_of_another() {
-        let sessions = ConsoleSessions::default();
+        let sessions = ConsoleSessions::new(60);
         let open = |user| sessions.open(user, "").ok().unwrap();
         let [kept, _] = open("ann");
         let own: Vec<_> = (0..SESSIONS_MAX + 5).map(|_| open("bob")).collect();

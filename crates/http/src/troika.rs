@@ -254,6 +254,7 @@ fn transfer(
 
 /// Executes a request of `troika`'s commands, as the control socket does.
 pub(super) fn control(request: &ApiRequest) -> ApiResult<AnswerLines> {
+    crate::disabled::check_command(&request.node.http, &request.body)?;
     let errors = match request.is_set(ERROR_KINDS) {
         true => ErrorDetail::Kinds,
         false => ErrorDetail::Basic,

@@ -49,6 +49,7 @@ impl Interface {
             | ListenerName::Nameserver
             | ListenerName::RemotingVip
             | ListenerName::ManagementTls
+            | ListenerName::MetricsTls
             | ListenerName::Auto
             | ListenerName::AutoTls
             | ListenerName::Metrics => None,

@@ -14,7 +14,7 @@ use broker::topology::{Topology, UserOrigin, UserSpec};
 use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
 use config::networks::Network;
 use config::trust::with_remedy;
-use config::{AccessConfig, password};
+use config::{AccessConfig, PasswordRule, password};
 use gateway::access::{ANONYMOUS, Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
 use gateway::frontend::{Peer, ProtocolFamily};
@@ -73,6 +73,7 @@ pub struct AccessRules {
     pub panics: FrontendPanics,
     /// The connections of web pages of other sites. Trust in their address would not admit them.
     pub(crate) foreign_pages: HashSet<SessionId>,
+    pub password_rule: PasswordRule,
 }
 
 impl AccessRules {
@@ -91,6 +92,7 @@ impl AccessRules {
             pending,
             panics: FrontendPanics::default(),
             foreign_pages: HashSet::new(),
+            password_rule: PasswordRule::default(),
         }
     }
 
@@ -478,6 +480,10 @@ impl Access for Authenticator<'_> {
                 }),
                 false => Err(Denied::default()),
             })
+    }
+
+    fn check_new_secret(&self, secret: &str) -> Result<(), String> {
+        self.rules.password_rule.check(secret)
     }
 
     fn has_signing_users(&self) -> bool {

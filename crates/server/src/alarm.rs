@@ -303,13 +303,17 @@ impl ResourceMonitor {
 }
 
 impl AlarmLimits {
-    fn of(config: &ServerConfig) -> AlarmLimits {
+    /// As they are until an operator changes them.
+    pub fn of(config: &ServerConfig) -> AlarmLimits {
         let memory_bytes = config.limits.memory_bytes;
         let share = |usable: u64| usable / 10 * config.limits.memory_percent / 10;
         let memory_bytes = memory_bytes.or_else(|| usable_memory_bytes().map(share));
+        let percent = config.limits.disk_free_memory_percent;
+        let memory = (percent > 0).then(usable_memory_bytes).flatten();
+        let by_memory = memory.map_or(0, |usable| (usable / 100).saturating_mul(percent));
         AlarmLimits {
             memory_bytes: memory_bytes.unwrap_or(u64::MAX),
-            disk_free_bytes: config.limits.disk_free_bytes,
+            disk_free_bytes: config.limits.disk_free_bytes.max(by_memory),
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::Instant;
 use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
-use config::LimitsConfig;
+use config::{LimitsConfig, ListenerName};
 use gateway::dial::Endpoint;
 use gateway::frontend::{CloseMode, Peer, TlsIdentity, UNAUTHENTICATED_BYTES_MAX};
 
@@ -94,6 +94,8 @@ pub struct Connection {
     pub relayed: Option<Box<RelayOrigin>>,
     /// The socket leads to the translation of gRPC, which has the client's.
     pub grpc: Option<Box<GrpcOrigin>>,
+    /// The listener that has accepted the socket.
+    pub listener: Option<ListenerName>,
     /// Counts it for the limit of its listener, also while it is relayed.
     pub listener_place: Option<Arc<()>>,
     /// The user of a [`LocalClient`](crate::local_client::LocalClient). Lists omit such connections.
@@ -175,6 +177,7 @@ impl Connection {
             websocket: None,
             relayed: None,
             grpc: None,
+            listener: None,
             listener_place: None,
             local_user: None,
             dialled: None,

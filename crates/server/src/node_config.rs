@@ -1,8 +1,13 @@
 //! What the configuration file changes in the topology.
 
+use std::sync::Arc;
+
+use api::node::rabbitmq_name;
 use broker::id::NamespaceId;
+use broker::node::MACHINE_VERSION_THIRD;
 use broker::topology::{Topology, TopologyChange};
 use config::ServerConfig;
+use declarations::rabbitmq::parameter::{CLUSTER_NAME, FIRST_NODE};
 use declarations::rocketmq::reserved_topics::configured_topics;
 
 use crate::apply_changes::ApplyChanges;
@@ -20,7 +25,42 @@ pub(crate) fn configured_changes(
 ) -> Result<Vec<(NamespaceId, TopologyChange)>, ServerError> {
     let mut changes = reservations(topology, config);
     changes.extend(in_default(users::changes(topology, config)?));
+    changes.extend(users::permissions(topology, config));
+    let own_name = config
+        .cluster_section()
+        .map(|section| rabbitmq_name(&section.name()));
+    let names = [
+        first_node(topology, own_name.as_deref()),
+        cluster_name(topology, config),
+    ];
+    changes.extend(in_default(names.into_iter().flatten().collect()));
     Ok(changes)
+}
+
+/// Sets the name that the configuration gives the cluster, unless it has that.
+pub(crate) fn cluster_name(topology: &Topology, config: &ServerConfig) -> Option<TopologyChange> {
+    set_name(topology, CLUSTER_NAME, config.amqp.cluster_name.as_deref()?)
+}
+
+/// Stores the name of the node after which a cluster without a name is called. `None`: the node has no name of its own.
+pub(crate) fn first_node(topology: &Topology, node: Option<&str>) -> Option<TopologyChange> {
+    topology
+        .require_version(MACHINE_VERSION_THIRD, "the name of the first node")
+        .ok()?;
+    let forget = |_| TopologyChange::DeleteParameter {
+        name: FIRST_NODE.into(),
+    };
+    match node {
+        Some(node) => set_name(topology, FIRST_NODE, node),
+        None => topology.parameter(FIRST_NODE).map(forget),
+    }
+}
+
+fn set_name(topology: &Topology, parameter: &str, name: &str) -> Option<TopologyChange> {
+    let value: Arc<str> = serde_json::Value::from(name).to_string().into();
+    let name = parameter.into();
+    (topology.parameter(parameter) != Some(&value))
+        .then_some(TopologyChange::SetParameter { name, value })
 }
 
 /// Reserves the broker's topics in the virtual host of RocketMQ's listener, and in no other.

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use broker::id::NamespaceId;
 use broker::topology::UserOrigin;
-use config::ServerConfig;
+use config::{PasswordRule, ServerConfig};
 
 use crate::apply_changes::ApplyChanges;
 use crate::error::ServerError;
@@ -78,9 +78,9 @@ impl Reloader {
         let mut loaded = FileVersions::of(&self.config.tls);
         let mut last = loaded.clone();
         loop {
-            let request = match self.config.tls.certificate {
-                Some(_) => requests.recv_timeout(CHECK_INTERVAL),
-                None => requests.recv().map_err(RecvTimeoutError::from),
+            let request = match loaded.is_empty() {
+                false => requests.recv_timeout(CHECK_INTERVAL),
+                true => requests.recv().map_err(RecvTimeoutError::from),
             };
             let now = FileVersions::of(&self.config.tls);
             // Certificate and key are replaced one after the other: wait until both are complete.
@@ -196,11 +196,10 @@ impl Reloader {
         let changes = changes
             .into_iter()
             .map(|change| (NamespaceId::DEFAULT, change));
-        for refusal in handle
-            .apply(changes.collect())?
-            .into_iter()
-            .filter_map(Result::err)
-        {
+        let mut results = handle.apply(changes.collect())?;
+        let permissions = users::permissions(&handle.take_topology()?, config);
+        results.extend(handle.apply(permissions)?);
+        for refusal in results.into_iter().filter_map(Result::err) {
             tracing::error!("not changed: {}", refusal.text(&WORDS));
         }
         Ok(())
@@ -217,6 +216,7 @@ impl LoopQuery for UseConfig {
     fn answer(self, view: &mut LoopView<'_>) {
         let anonymous = users::anonymous(&self.0);
         view.event_loop.access.set_anonymous(anonymous);
+        view.event_loop.access.password_rule = PasswordRule::of(&self.0.access);
         let connections = &mut view.event_loop.connections;
         connections.set_bridges_config(&self.0.bridges, &self.0.access.trust);
         view.monitor.reconfigure(view.config, &self.0);

@@ -201,7 +201,7 @@ pub(crate) fn admit_any<'t>(
 pub(crate) fn needs_no_password(config: &ServerConfig, name: &str) -> bool {
     let mut mechanisms = config.amqp.auth_mechanisms.iter();
     let has_anonymous = mechanisms.any(|mechanism| mechanism.name() == "ANONYMOUS");
-    config.tls.client_ca.is_some() || (has_anonymous && config.amqp.anonymous_login_user == name)
+    config.tls.has_client_ca() || (has_anonymous && config.amqp.anonymous_login_user == name)
 }
 
 #[cfg(test)]

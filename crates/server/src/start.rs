@@ -10,7 +10,7 @@ use mio::{Poll, Waker};
 
 use api::node::NodeIdentity;
 use broker::topology::Topology;
-use config::{ListenerName, ServerConfig};
+use config::{ListenerName, PasswordRule, ServerConfig};
 use engine::BrokerEngine;
 use engine::clock::Clock;
 use gateway::event_loop::EventLoop;
@@ -204,12 +204,13 @@ impl Server {
         let pending = PendingLogins::start(Arc::clone(&passwords), control.clone());
         let pending = pending.map_err(ServerError::PasswordThread)?;
         let remote_logins = Arc::new(RemoteLogins::new(config));
-        let access = AccessRules::new(
+        let mut access = AccessRules::new(
             anonymous,
             Arc::clone(&passwords),
             Arc::clone(&remote_logins),
             Some(pending),
         );
+        access.password_rule = PasswordRule::of(&config.access);
         let mut entropy = Entropy::new()?;
         let draw = move || entropy.draw();
         let mut event_loop =
@@ -258,7 +259,10 @@ impl Server {
         }
         report::listening(config, &addresses);
         let http_ports = http_ports.into_iter().map(|port| {
-            let (name, tls) = (port.name, port.rules.tls.map(|_| Arc::clone(&tls)));
+            let (name, tls) = (
+                port.name,
+                port.rules.tls.map(|_| Arc::clone(tls.at(port.name))),
+            );
             let listener = port.listen_alone()?;
             Ok(HttpPort {
                 name,

@@ -7,8 +7,7 @@
 //! - A new connection uses the newest files. Open connections keep what they began with.
 //! - Files that cannot be used change nothing: the server keeps its certificate and logs the reason.
 //!
-//! Caveats: there is one certificate for all listeners and host names; no encrypted keys in PEM; a revocation
-//! list stays in use after its time.
+//! Caveats: a listener has one certificate for all host names; a revocation list stays in use after its time.
 
 pub mod certificates;
 pub(crate) mod client;
@@ -25,11 +24,11 @@ pub(crate) mod stream;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
-use config::TlsConfig;
+use config::{ListenerName, TlsConfig};
 use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{InconsistentKeys, RootCertStore, ServerConfig};
 use x509_cert::der::Encode;
@@ -41,8 +40,9 @@ use stream::TlsStream;
 
 /// A file of the section `[tls]` that cannot be used.
 #[derive(Debug, thiserror::Error)]
-#[error("tls.{key}: {path}: {reason}", path = path.display())]
+#[error("{section}.{key}: {path}: {reason}", path = path.display())]
 pub struct TlsFileError {
+    section: String,
     key: &'static str,
     path: PathBuf,
     reason: String,
@@ -55,6 +55,15 @@ pub struct ServerTls {
     current: RwLock<Option<Arc<ServerConfig>>>,
     /// As they were at the last check.
     files: Mutex<Option<Arc<TlsFiles>>>,
+    /// Of the listeners with a section of their own.
+    own: Vec<(ListenerName, Arc<ServerTls>)>,
+}
+
+impl TlsFileError {
+    fn of_listener(self, name: ListenerName) -> TlsFileError {
+        let section = format!("tls.listeners.{name}");
+        TlsFileError { section, ..self }
+    }
 }
 
 impl ServerTls {
@@ -63,11 +72,28 @@ impl ServerTls {
             Some(certificate) => Some(Arc::new(read_settings(config, certificate)?)),
             None => None,
         };
+        let own = config
+            .of_listeners()
+            .map(|(name, own)| match ServerTls::open(&own) {
+                Ok(tls) => Ok((name, tls)),
+                Err(error) => Err(error.of_listener(name)),
+            });
         Ok(Arc::new(ServerTls {
+            own: own.collect::<Result<_, _>>()?,
             config: config.clone(),
             current: RwLock::new(current),
             files: Mutex::default(),
         }))
+    }
+
+    /// The TLS of one listener.
+    pub fn at<'a>(self: &'a Arc<ServerTls>, listener: ListenerName) -> &'a Arc<ServerTls> {
+        let own = self.own.iter().find(|(name, _)| *name == listener);
+        own.map_or(self, |(_, tls)| tls)
+    }
+
+    pub fn certificate_file(&self) -> Option<&Path> {
+        self.config.certificate.as_deref()
     }
 
     /// The settings for a new connection. Without a configured certificate, they have one that
@@ -79,7 +105,7 @@ impl ServerTls {
         }
         let (certificate, key) = issue::self_signed().map_err(rustls::Error::General)?;
         let settings = Arc::new(
-            builder()
+            builder(&self.config)
                 .with_no_client_auth()
                 .with_single_cert(vec![certificate], key)?,
         );
@@ -87,14 +113,21 @@ impl ServerTls {
         Ok(settings)
     }
 
-    /// The user that the certificate of a client names.
-    pub fn client_name(&self, stream: &TlsStream) -> Option<Arc<str>> {
+    /// The user that the certificate of a client names, if it may log in with that at this listener.
+    pub fn client_name(&self, listener: ListenerName, stream: &TlsStream) -> Option<Arc<str>> {
+        let allowed = self.config.cert_login_listeners.as_ref();
+        if allowed.is_some_and(|allowed| !allowed.contains(&listener)) {
+            return None;
+        }
         let name = client_name::client_name(stream.client_certificate()?, &self.config)?;
         Some(name.into())
     }
 
     /// Reads the files again.
     pub fn reload(&self) {
+        for (_, own) in &self.own {
+            own.reload();
+        }
         let Some(certificate) = &self.config.certificate else {
             return;
         };
@@ -129,10 +162,25 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::clone(PROVIDER.get_or_init(create))
 }
 
-fn builder() -> rustls::ConfigBuilder<ServerConfig, rustls::WantsVerifier> {
-    let versions =
-        ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-    versions.expect("the provider supports TLS 1.2 and 1.3")
+/// A version without a usable cipher suite is not offered: a client that prefers it would fail.
+fn builder(config: &TlsConfig) -> rustls::ConfigBuilder<ServerConfig, rustls::WantsVerifier> {
+    let all = provider();
+    let suite = |number: u16| {
+        all.cipher_suites
+            .iter()
+            .find(|it| u16::from(it.suite()) == number)
+    };
+    let ciphers = config.usable_ciphers().into_iter();
+    let cipher_suites = Vec::from_iter(ciphers.filter_map(|it| suite(it.number).copied()));
+    let mut versions = rustls::ALL_VERSIONS.to_vec();
+    versions.retain(|version| cipher_suites.iter().any(|it| it.version() == *version));
+    let provider = CryptoProvider {
+        cipher_suites,
+        ..CryptoProvider::clone(&all)
+    };
+    let builder = ServerConfig::builder_with_provider(Arc::new(provider));
+    let builder = builder.with_protocol_versions(&versions);
+    builder.expect("the configuration has a usable cipher suite")
 }
 
 fn read_settings(config: &TlsConfig, certificate: &Path) -> Result<ServerConfig, TlsFileError> {
@@ -143,19 +191,28 @@ fn read_settings(config: &TlsConfig, certificate: &Path) -> Result<ServerConfig,
         None => {
             let chain = pem::read(certificate, "certificate")
                 .map_err(in_file("certificate", certificate))?;
-            let keys = pem::read(key_path, "private key").map_err(in_file("key", key_path));
-            (chain, keys?.swap_remove(0))
+            let key = key_store::pem_key(config, key_path);
+            (chain, key.map_err(in_file("key", key_path))?)
         }
     };
     let builder = match &config.client_ca {
-        Some(path) => builder().with_client_cert_verifier(client_verifier(config, path)?),
-        None => builder().with_no_client_auth(),
+        Some(path) => builder(config).with_client_cert_verifier(client_verifier(config, path)?),
+        None => builder(config).with_no_client_auth(),
     };
     let key = provider().key_provider.load_private_key(key);
     let key = key.map_err(|error| in_file("key", key_path)(error.to_string()))?;
     let certified = CertifiedKey::new(chain, key);
     match has_own_key(&certified) {
-        Ok(true) => Ok(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)))),
+        Ok(true) => {
+            let mut settings =
+                builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+            settings.ignore_client_order = !config.ciphers.is_empty();
+            if config.session_resumption == Some(false) {
+                settings.session_storage = Arc::new(NoServerSessionStorage {});
+                settings.send_tls13_tickets = 0;
+            }
+            Ok(settings)
+        }
         Ok(false) => {
             let certificate = certificate.display();
             let reason = format!("the key does not belong to the certificate in {certificate}");
@@ -211,7 +268,7 @@ fn client_verifier(
              has `crlnumber`"
         ))
     })?;
-    let verifier = ClientVerifier::new(webpki, &authorities, &lists);
+    let verifier = ClientVerifier::new(webpki, &authorities, &lists, config.client_chain_depth);
     Ok(Arc::new(
         verifier.map_err(|error| in_lists(error.to_string()))?,
     ))
@@ -219,6 +276,7 @@ fn client_verifier(
 
 fn in_file(key: &'static str, path: &Path) -> impl Fn(String) -> TlsFileError {
     move |reason| TlsFileError {
+        section: "tls".into(),
         key,
         path: path.into(),
         reason,

@@ -9,13 +9,17 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use broker::topology::{SigningSecret, Topology, TopologyChange, UserOrigin, UserSpec};
+use broker::id::NamespaceId;
+use broker::topology::{
+    NamespaceAccess, PermissionSpec, SigningSecret, Topology, TopologyChange, UserOrigin, UserSpec,
+};
 use config::networks::Network;
 use config::trust::TrustedNetwork;
-use config::{PasswordConfig, ServerConfig, UserConfig, password};
+use config::{PasswordConfig, PasswordRule, ServerConfig, UserConfig, password};
 
 use crate::access::{ActivemqAnonymous, Anonymous};
 use crate::error::ServerError;
+use crate::mailbox::{LoopQuery, LoopView};
 
 /// Users that a new server has if the configuration has none. The password is the name, and they are
 /// restricted to loopback. The guides of RabbitMQ and ActiveMQ use them.
@@ -160,6 +164,43 @@ pub fn changes(
     Ok(changes)
 }
 
+/// The permissions that the configuration lists and the topology lacks. Their virtual hosts must exist. Others that
+/// the users have got at run time stay.
+pub fn permissions(
+    topology: &Topology,
+    config: &ServerConfig,
+) -> Vec<(NamespaceId, TopologyChange)> {
+    let listed = config.users.iter().flat_map(|user| {
+        let permissions = user.permissions.iter().flatten();
+        permissions.map(|permission| (&*user.name, permission))
+    });
+    let missing = listed.filter_map(|(user, listed)| {
+        let namespace = topology.namespace(&listed.vhost)?.id;
+        let spec = PermissionSpec {
+            namespace,
+            configure: listed.configure.as_str().into(),
+            write: listed.write.as_str().into(),
+            read: listed.read.as_str().into(),
+            ..PermissionSpec::new(user)
+        };
+        let access = topology.scope(namespace).access(user);
+        let is_set = matches!(access, NamespaceAccess::Limited(known) if known.spec == spec);
+        (!is_set).then_some((namespace, TopologyChange::SetPermission(spec)))
+    });
+    missing.collect()
+}
+
+/// The rule for new passwords that is in effect.
+pub struct TakePasswordRule;
+
+impl LoopQuery for TakePasswordRule {
+    type Answer = PasswordRule;
+
+    fn answer(self, view: &mut LoopView<'_>) -> PasswordRule {
+        view.event_loop.access.password_rule.clone()
+    }
+}
+
 /// A slow hash would protect nothing, because everybody knows the password, and delay the start.
 fn default_user(topology: &Topology, name: &str) -> Result<UserConfig, ServerError> {
     let password = name.as_bytes();
@@ -198,6 +239,7 @@ fn spec(user: &UserConfig, known: Option<&UserSpec>) -> Result<UserSpec, ServerE
         signing_secret: secret.map(|secret| SigningSecret::new(&secret.0)),
         tags: user.tags.iter().map(|tag| tag.as_str().into()).collect(),
         loopback_only: user.loopback_only,
+        needs_permissions: user.permissions.is_some(),
         connections_max: known.and_then(|known| known.connections_max),
         channels_max: known.and_then(|known| known.channels_max),
         ..UserSpec::configured(&user.name, &password_hash)

@@ -3,20 +3,18 @@
 //! A virtual host that is no longer in the configuration stays: a missing line must not delete
 //! messages.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use broker::id::NamespaceId;
 use broker::topology::{NamespaceSpec, QueueType, Topology, TopologyChange};
 use config::{DefaultQueueType, ServerConfig, VhostConfig};
 
-/// The changes that make the virtual hosts match the configuration. Those of listeners are created,
-/// too.
+/// The changes that make the virtual hosts match the configuration. Those of listeners and of
+/// permissions are created, too.
 pub fn changes(topology: &Topology, config: &ServerConfig) -> Vec<TopologyChange> {
     let is_listed = |name: &str| config.vhosts.iter().any(|vhost| vhost.name == name);
-    let mut used = config.listeners.vhosts().to_vec();
-    used.dedup();
-    let missing = used
-        .into_iter()
+    let missing = used(config)
         .filter(|name| !is_listed(name) && topology.namespace(name).is_none())
         .map(NamespaceSpec::new);
     let listed = config.vhosts.iter().filter_map(|vhost| {
@@ -26,6 +24,19 @@ pub fn changes(topology: &Topology, config: &ServerConfig) -> Vec<TopologyChange
     });
     let wanted = listed.chain(missing);
     wanted.map(TopologyChange::SetNamespace).collect()
+}
+
+/// The virtual hosts that listeners and permissions name, each once.
+pub(crate) fn used(config: &ServerConfig) -> impl Iterator<Item = &str> {
+    let permissions = config
+        .users
+        .iter()
+        .flat_map(|user| user.permissions.iter().flatten());
+    let names = config.listeners.vhosts().into_iter();
+    let mut seen = HashSet::new();
+    names
+        .chain(permissions.map(|it| &*it.vhost))
+        .filter(move |name| seen.insert(*name))
 }
 
 /// A limit that is not configured stays as an operator has set it.

@@ -83,7 +83,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("terminal", &[]),
-    ("config", &["amqp"]),
+    ("config", &["amqp", "patterns"]),
     ("api", &["config"]),
     (
         "server",

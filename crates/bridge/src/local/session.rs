@@ -4,7 +4,7 @@ use amqp::Method;
 use broker::event::CommandAnswer;
 use broker::id::{NamespaceId, SessionId};
 use broker::refusal::Refusal;
-use declarations::rabbitmq::parameter::{DEFAULT_CLUSTER_NAME, given_cluster_name};
+use declarations::rabbitmq::parameter::cluster_name;
 
 use super::methods::{self, BridgedError, LocalAnswer, LocalMethod};
 use crate::calls::{CallError, EndCall};
@@ -28,8 +28,7 @@ impl LocalSession {
             namespace: namespace.id,
             executing: None,
         };
-        let name = given_cluster_name(topology).unwrap_or_else(|| DEFAULT_CLUSTER_NAME.into());
-        cx.connected(Some(name))?;
+        cx.connected(Some(cluster_name(topology)))?;
         Ok(session)
     }
 

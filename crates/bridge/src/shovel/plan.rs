@@ -6,7 +6,7 @@ use amqp::client::{bind, declare_with, exclusive, passive};
 use amqp::{AmqpValueRef, Method, ReplyCode, Table, TableRef};
 use broker::id::Millis;
 use broker::topology::{ComponentParameter, Topology};
-use declarations::rabbitmq::parameter::{DEFAULT_CLUSTER_NAME, given_cluster_name};
+use declarations::rabbitmq::parameter::cluster_name;
 use gateway::bridges::{EndStatus, LinkStatus};
 use gateway::frontend::Context;
 
@@ -67,12 +67,8 @@ impl ShovelPlan {
             return;
         }
         let (source, target) = (&self.definition.source, &self.definition.target);
-        let cluster = given_cluster_name(cx.topology);
         let mut entry = Table::new()
-            .with(
-                "shovelled-by",
-                cluster.as_deref().unwrap_or(DEFAULT_CLUSTER_NAME),
-            )
+            .with("shovelled-by", cluster_name(cx.topology))
             .with("shovel-type", "dynamic")
             .with("shovel-name", &*self.parameter.name)
             .with("shovel-vhost", &*self.vhost)

@@ -89,11 +89,12 @@ impl TranslatedSettings {
         }
         match activemq::find(path) {
             Some(file) => activemq::translate(&file, activemq::XmlSurroundings::REAL),
-            None => rabbitmq::translate(Some(path), &[], false),
+            None => rabbitmq::translate(Some(path), &[], rabbitmq::ConfSurroundings::default()),
         }
     }
 
-    /// Translates the text of a `rabbitmq.conf`. `variable` returns the value of an environment variable.
+    /// Translates the text of a `rabbitmq.conf` or an `advanced.config`. `variable` returns the value of an
+    /// environment variable.
     pub fn of_text(
         path: &Path,
         text: &str,
@@ -145,7 +146,13 @@ impl TranslatedSettings {
                 Some((section, name)) => table.get(section).and_then(|section| section.get(name)),
                 None => table.get(*ours),
             };
-            let Some(own) = own.filter(|own| as_list(own) != as_list(value)) else {
+            let differs = |own: &&Value| match (own, value) {
+                (Value::Table(own), Value::Table(entries)) => own
+                    .iter()
+                    .any(|(name, own)| entries.get(name).is_some_and(|it| it != own)),
+                _ => as_list(own) != as_list(value),
+            };
+            let Some(own) = own.filter(differs) else {
                 continue;
             };
             let is_shown = !ours.ends_with("password") && !as_list(own).iter().any(Value::is_table);
@@ -182,7 +189,13 @@ impl TranslatedSettings {
                 continue;
             };
             if let Value::Table(section) = table.entry(section).or_insert(Table::new().into()) {
-                section.entry(name).or_insert(value.clone());
+                let own = section.entry(name).or_insert(value.clone());
+                // An entry for one listener must not remove the restrictions of the others.
+                if let (Value::Table(own), Value::Table(entries)) = (own, value) {
+                    for (name, entry) in entries {
+                        own.entry(name).or_insert(entry.clone());
+                    }
+                }
             }
         }
         for (section, entries) in [("users", &self.users), ("vhosts", &self.vhosts)] {

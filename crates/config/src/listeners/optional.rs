@@ -159,7 +159,7 @@ impl ListenersConfig {
     }
 
     /// The listener whose port is also that of `auto` or `auto_tls`.
-    pub(super) fn host_of(&self, auto: ListenerName) -> Option<ListenerName> {
+    pub(crate) fn host_of(&self, auto: ListenerName) -> Option<ListenerName> {
         let (port, hosts) = match auto == ListenerName::AutoTls {
             true => (
                 self.auto_tls,

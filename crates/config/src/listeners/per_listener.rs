@@ -34,6 +34,10 @@ impl<T> PerListener<T> {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    pub fn iter(&self) -> impl Iterator<Item = (ListenerName, &T)> {
+        self.0.iter().map(|(name, value)| (*name, value))
+    }
 }
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for PerListener<T> {
@@ -98,11 +102,6 @@ impl ListenersConfig {
             return wrong(format!("listeners.bind_of.{name} names no address"));
         }
         for (name, count) in &self.connections_of.0 {
-            if name.is_http() {
-                return wrong(format!(
-                    "listeners.connections_of must not contain {name}: HTTP listeners have a limit of their own"
-                ));
-            }
             if *count == 0 {
                 return wrong(format!("listeners.connections_of.{name} must not be 0"));
             }
@@ -154,7 +153,7 @@ mod tests {
             ("bind_of.openwire = []", "names no address"),
             ("bind_of.openwire = '1.2.3'", "neither an address"),
             ("connections_of.openwire = 0", "must not be 0"),
-            ("connections_of.metrics = 1", "must not contain metrics"),
+            ("connections_of.metrics = 0", "must not be 0"),
         ] {
             let found = parse(text).unwrap_err();
             assert!(found.contains(expected), "{found}");

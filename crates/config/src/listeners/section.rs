@@ -21,6 +21,9 @@ macro_rules! listeners {
             /// Web pages that may use the rights of the browser's address and certificate.
             #[serde(deserialize_with = "one_or_more")]
             pub web_origins: Vec<String>,
+            /// The only web pages that may open a WebSocket. Empty: any.
+            #[serde(deserialize_with = "one_or_more")]
+            pub allowed_origins: Vec<String>,
             /// These listeners refuse connections without TLS.
             #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
             pub tls_required: Vec<ListenerName>,
@@ -41,6 +44,9 @@ macro_rules! listeners {
             /// For these listeners, `access.trust` takes the place of the default of `bind`.
             #[serde(skip)]
             pub opened_by_trust: Vec<ListenerName>,
+            /// The listeners that are not optional, and whose port is `false`.
+            #[serde(skip)]
+            pub turned_off: Vec<ListenerName>,
         }
 
         impl Default for ListenersConfig {
@@ -52,6 +58,7 @@ macro_rules! listeners {
                     $($key: $default,)*
                     stomp_dialect: ConfiguredDialect::default(),
                     web_origins: Vec::new(),
+                    allowed_origins: Vec::new(),
                     tls_required: Vec::new(),
                     openwire_vhost: "/".into(),
                     remoting_vhost: "/".into(),
@@ -59,6 +66,7 @@ macro_rules! listeners {
                     proxies: Network::loopback(),
                     closed: Vec::new(),
                     opened_by_trust: Vec::new(),
+                    turned_off: Vec::new(),
                 }
             }
         }

@@ -15,6 +15,8 @@ pub struct ListenerSpec {
     pub key: &'static str,
     /// The port may be `false`, and a default gives way to other listeners and brokers.
     pub is_optional: bool,
+    /// The port may be `false`, although the listener is not optional.
+    pub may_be_off: bool,
     /// The default port of a server that has `tls.certificate`.
     pub port_with_certificate: Option<u16>,
     /// The protocol's name in `gateway`, or `None` for HTTP. A listener that detects the protocol assumes this one
@@ -38,6 +40,7 @@ impl ListenerSpec {
     pub(super) const PLAIN: ListenerSpec = ListenerSpec {
         key: "",
         is_optional: false,
+        may_be_off: false,
         port_with_certificate: None,
         protocol: None,
         tls: None,

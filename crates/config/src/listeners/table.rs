@@ -27,6 +27,7 @@ listeners! {
         purpose: "AMQP 0-9-1", activemq_scheme: Some("amqp"),
     }
     Openwire(openwire: u16 = OPENWIRE_PORT, OPENWIRE) {
+        may_be_off: true,
         help: "Port for OpenWire: ActiveMQ and JMS clients",
         purpose: "ActiveMQ clients", activemq_scheme: Some("tcp"),
     }
@@ -44,31 +45,39 @@ listeners! {
         purpose: "RocketMQ clients",
     }
     Management(management: u16 = 15672, HTTP) {
+        may_be_off: true,
         help: "Port of RabbitMQ's management HTTP API",
         purpose: "HTTP API", rabbitmq_name: Some("http"),
     }
     Metrics(metrics: u16 = 15692, HTTP) {
+        may_be_off: true,
         help: "Port of the metrics for Prometheus",
         purpose: "Prometheus exporter API over HTTP", rabbitmq_name: Some("http/prometheus"),
     }
     ActivemqApi(activemq_api: u16 = 8161, HTTP) {
+        may_be_off: true,
         help: "Port of ActiveMQ's HTTP API, with Jolokia",
         purpose: "ActiveMQ HTTP API", rabbitmq_name: Some("http/activemq"),
     }
     Amqps(amqps: Option<u16> = None, AMQP) {
-        tls: Some(Required), port_with_certificate: Some(5671),
+        tls: Some(Required), port_with_certificate: Some(5671), may_be_off: true,
         help: "Port for AMQP over TLS",
         purpose: "AMQP 0-9-1 over TLS", rabbitmq_name: Some("amqp/ssl"), activemq_scheme: Some("amqp+ssl"),
     }
     Openwires(openwires: Option<u16> = None, OPENWIRE) {
-        tls: Some(Required), port_with_certificate: Some(61617),
+        tls: Some(Required), port_with_certificate: Some(61617), may_be_off: true,
         help: "Port for OpenWire over TLS",
         purpose: "ActiveMQ clients over TLS", rabbitmq_name: Some("openwire/ssl"), activemq_scheme: Some("ssl"),
     }
     ManagementTls(management_tls: Option<u16> = None, HTTP) {
-        tls: Some(Required), port_with_certificate: Some(15671),
+        tls: Some(Required), port_with_certificate: Some(15671), may_be_off: true,
         help: "Port for the HTTP API over TLS",
         purpose: "HTTP API over TLS (HTTPS)", rabbitmq_name: Some("https"),
+    }
+    MetricsTls(metrics_tls: Option<u16> = None, HTTP) {
+        tls: Some(Required), may_be_off: true,
+        help: "Port of the metrics for Prometheus over TLS",
+        purpose: "Prometheus exporter API over TLS (HTTPS)", rabbitmq_name: Some("https/prometheus"),
     }
     Stomp(stomp: OptionalPort = Usual(61613), STOMP) {
         help: "Port for STOMP",

@@ -29,12 +29,13 @@ pub const TRUST_KEY: &str = "access.trust";
 const GUEST: &str = "guest";
 const ADMIN: &str = "admin";
 
-const RABBITMQ_PORTS: [ListenerName; 5] = [
+const RABBITMQ_PORTS: [ListenerName; 6] = [
     ListenerName::Amqp,
     ListenerName::Amqps,
     ListenerName::Management,
     ListenerName::ManagementTls,
     ListenerName::Metrics,
+    ListenerName::MetricsTls,
 ];
 const ROCKETMQ_PORTS: [ListenerName; 4] = [
     ListenerName::Nameserver,

@@ -9,7 +9,8 @@ use api::rabbitmq::{ComponentValue, RabbitParameter, RabbitVhostParameter};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use broker::topology::{Namespace, PolicyLayer, Topology, TopologyChange};
-use declarations::rabbitmq::parameter::{CLUSTER_NAME, given_cluster_name};
+use declarations::rabbitmq::parameter::CLUSTER_NAME;
+pub use declarations::rabbitmq::parameter::cluster_name;
 use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 use sha2::{Digest, Sha256};
@@ -45,12 +46,6 @@ pub fn set(name: &str, value: &Value) -> Result<TopologyChange, String> {
         name: name.into(),
         value: text.into(),
     })
-}
-
-/// The name that an operator gave the cluster, or else the default.
-pub fn cluster_name(topology: &Topology) -> String {
-    given_cluster_name(topology)
-        .unwrap_or_else(|| declarations::rabbitmq::parameter::DEFAULT_CLUSTER_NAME.to_owned())
 }
 
 /// Identifies the cluster, so definitions do not contain it.

@@ -6,7 +6,7 @@ use api::rabbitmq::{RabbitLimits, RabbitPermission, RabbitTopicPermission, Rabbi
 use broker::topology::{
     NamespaceAccess, TopicPermissionSpec, Topology, TopologyScope, UserOrigin, UserSpec,
 };
-use config::password;
+use config::{PasswordRule, password};
 use declarations::rocketmq::acl_entry::entry_line;
 use gateway::access::shown_topic_pattern;
 use serde::Deserialize;
@@ -60,7 +60,11 @@ impl Default for Tags {
 }
 
 impl UserDefinition {
-    pub fn to_spec(&self, known: Option<&UserSpec>) -> Result<UserSpec, String> {
+    pub fn to_spec(
+        &self,
+        known: Option<&UserSpec>,
+        rule: &PasswordRule,
+    ) -> Result<UserSpec, String> {
         let algorithm = self.hashing_algorithm.as_deref();
         let hash = match (&self.password, &*self.password_hash) {
             (Some(password), _) => {
@@ -70,6 +74,7 @@ impl UserDefinition {
                     Some(hash) => hash.to_owned(),
                     None => {
                         password::check_length(password)?;
+                        rule.check(password)?;
                         let hashed = password::hash(password.as_bytes());
                         hashed.map_err(|error| error.to_string())?
                     }

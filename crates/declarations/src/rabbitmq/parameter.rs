@@ -10,8 +10,15 @@ pub const CLUSTER_NAME: &str = "cluster_name";
 /// The version of RabbitMQ that its clients see, unless another is configured.
 pub const RABBITMQ_VERSION: &str = "4.3.6";
 
-/// That of a single node, which stays when it founds a cluster, and does not change with the leader.
-pub const DEFAULT_CLUSTER_NAME: &str = "rabbit@localhost";
+/// The reserved parameter with the name of a single node, or of the node that has founded the cluster.
+pub const FIRST_NODE: &str = "\0rabbitmq/first-node";
+
+/// The name that an operator gave the cluster, or else that of its first node.
+pub fn cluster_name(topology: &Topology) -> String {
+    let first_node = || from_slice(topology.parameter(FIRST_NODE)?.as_bytes()).ok();
+    let name = given_cluster_name(topology).or_else(first_node);
+    name.unwrap_or_else(|| "rabbit@localhost".into())
+}
 
 /// The name that an operator gave the cluster.
 pub fn given_cluster_name(topology: &Topology) -> Option<String> {

@@ -9,11 +9,12 @@ use broker::node::MACHINE_VERSION_THIRD;
 use broker::refusal::Refusal;
 use broker::shared_table::TableUsage;
 use broker::topology::{
-    ACCESS_RULES_MAX, NamespaceAccess, PermissionSpec, TopologyChange, TopologyScope, UserOrigin,
-    UserSpec,
+    ACCESS_RULES_MAX, NamespaceAccess, PermissionSpec, SigningSecret, TopologyChange,
+    TopologyScope, UserOrigin, UserSpec,
 };
 use declarations::rocketmq::acl_entry::quoted;
 use declarations::rocketmq::error::RocketmqError;
+use gateway::access::Access;
 use gateway::frontend::Context;
 use gateway::guard::ChangePermit;
 use gateway::refused_change::{ChangeKind, RefusedChange};
@@ -85,6 +86,10 @@ impl AclSubject {
         [&spec.configure, &spec.write, &spec.read]
     }
 
+    fn secret(&self) -> Option<&SigningSecret> {
+        self.user.as_ref()?.signing_secret.as_ref()
+    }
+
     fn has_permission(&self) -> bool {
         !self.permission.rules.is_empty() || self.patterns() != [""; 3]
     }
@@ -92,7 +97,11 @@ impl AclSubject {
 
 impl AclRequest {
     /// Refuses what it can before the first change, so that no request is applied in part.
-    fn plan(&self, names: TopologyScope<'_>) -> Result<VecDeque<TopologyChange>, String> {
+    fn plan(
+        &self,
+        names: TopologyScope<'_>,
+        access: &dyn Access,
+    ) -> Result<VecDeque<TopologyChange>, String> {
         let before = AclSubject::find(names, &self.user);
         let mut after = before.clone();
         match &self.edit {
@@ -100,6 +109,9 @@ impl AclRequest {
             AclEdit::Policy(edit) => edit.apply(&mut after, self.may_be_repeated),
             AclEdit::Account(edit) => edit.apply(&mut after),
         }?;
+        if let Some(secret) = after.secret().filter(|new| before.secret() != Some(*new)) {
+            access.check_new_secret(secret.reveal())?;
+        }
         let (mut changes, name) = (VecDeque::new(), self.user.as_str().into());
         if after.user != before.user {
             let origin = before.user.as_ref().map(|user| user.origin);
@@ -180,7 +192,7 @@ impl AclChanges {
     /// Answers requests until one needs a change.
     fn begin(&mut self, cx: &mut Context<'_>) {
         while let Some(request) = self.requests.front() {
-            match request.plan(cx.names) {
+            match request.plan(cx.names, cx.access) {
                 Ok(steps) if steps.is_empty() => request.responder.done(cx),
                 Ok(steps) => {
                     self.steps = steps;

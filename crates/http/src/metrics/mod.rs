@@ -1,4 +1,4 @@
-//! Metrics for Prometheus, without credentials, on a port of their own.
+//! Metrics for Prometheus, on a port of their own. They need credentials only with `http.metrics_login`.
 //!
 //! - `/metrics`, `/metrics/per-object`, `/metrics/detailed`, `/metrics/memory-breakdown`: those of
 //!   [`rabbitmq`]'s plugin; [`catalog`] lists them by family, a [`selection`] chooses some.
@@ -12,7 +12,8 @@
 //! - The message path has no part in a scrape but small queries, which are limited per turn.
 //! - `/metrics` needs the same memory for any number of queues, exchanges and connections.
 //!
-//! Caveat: the other pages keep the counters of all objects until they are sent, some 200 bytes for
+//! Caveats: a follower checks a login against its own users, which may be stale: a node without a leader must still
+//! be scraped. The other pages keep the counters of all objects until they are sent, some 200 bytes for
 //! a queue, because the format wants all samples of a metric together.
 
 mod activemq;
@@ -35,18 +36,20 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::header::{CONTENT_TYPE, WARNING};
-use axum::http::{HeaderValue, Response, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
 use axum::routing::get;
 use axum::{Extension, Router};
 use hyper::body::Frame;
+use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
-use super::node::ApiNode;
+use super::login::Permitted;
 use super::reply::ApiError;
 use super::request::HttpPeer;
+use super::service::{Api, failed};
 use super::slots::NetworkSlots;
 use super::warnings::RequestWarnings;
 use reading::Scrape;
@@ -71,7 +74,7 @@ enum MetricsPage {
 
 /// What scrapes share.
 struct Metrics {
-    node: Arc<ApiNode>,
+    api: Arc<Api>,
     slots: NetworkSlots,
     rates: RocketmqRates,
 }
@@ -79,15 +82,20 @@ struct Metrics {
 /// Pieces of text, or why there are no more.
 type MetricsPiece = Result<Bytes, ScrapeAborted>;
 
-pub(super) fn router(node: &Arc<ApiNode>) -> Router {
+pub(super) fn router(api: &Arc<Api>) -> Router {
     let metrics = Arc::new(Metrics {
-        node: Arc::clone(node),
+        api: Arc::clone(api),
         slots: NetworkSlots::new(SCRAPES_MAX),
         rates: RocketmqRates::default(),
     });
-    let answer = move |Extension(peer): Extension<HttpPeer>, uri: Uri| {
+    let answer = move |Extension(peer): Extension<HttpPeer>, uri: Uri, headers: HeaderMap| {
         let metrics = Arc::clone(&metrics);
-        async move { metrics.answer(peer, &uri).await }
+        async move {
+            match metrics.admit(headers, peer).await {
+                Ok(()) => metrics.answer(peer, &uri).await,
+                Err(error) => error.into_reply().into_response(),
+            }
+        }
     };
     let unknown = async || text_response(StatusCode::NOT_FOUND, "Unknown Registry");
     Router::new()
@@ -129,6 +137,21 @@ impl MetricsPage {
 }
 
 impl Metrics {
+    async fn admit(&self, headers: HeaderMap, peer: HttpPeer) -> Result<(), ApiError> {
+        if !self.api.node.http.metrics_login {
+            return Ok(());
+        }
+        let login = self.api.new_login(&headers, &peer).await;
+        let node = Arc::clone(&self.api.node);
+        let admit = move || {
+            let _login = login;
+            let topology = node.control.handle.ask(InAnyRole(TakeTopology))?;
+            let user = node.logins.authenticate(&headers, &topology, &peer)?;
+            user.check(Permitted::Monitoring, &topology, None)
+        };
+        spawn_blocking(admit).await.map_err(failed)?
+    }
+
     async fn answer(self: &Arc<Metrics>, peer: HttpPeer, uri: &Uri) -> Response<Body> {
         let page = match MetricsPage::of(uri) {
             Ok(Some(page)) => page,
@@ -187,7 +210,7 @@ impl Metrics {
     }
 
     fn write(&self, page: &MetricsPage, out: &mut MetricsText<'_>) -> ScrapeResult {
-        let scrape = &Scrape::begin(&self.node)?;
+        let scrape = &Scrape::begin(&self.api.node)?;
         match page {
             MetricsPage::Aggregated if !scrape.serves => {
                 rabbitmq::of_node("aggregated", scrape, out)

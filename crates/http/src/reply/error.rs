@@ -77,6 +77,11 @@ impl ApiError {
         ApiError::new(StatusCode::FORBIDDEN, "forbidden", reason)
     }
 
+    /// The configuration has turned the operation off.
+    pub fn disabled(reason: String) -> ApiError {
+        ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", reason)
+    }
+
     pub fn precondition_failed(reason: String) -> ApiError {
         ApiError::new(
             StatusCode::PRECONDITION_FAILED,

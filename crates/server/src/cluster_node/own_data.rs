@@ -5,12 +5,14 @@ use broker::id::ShardId;
 use broker::node::Node;
 use broker::topology::{Topology, TopologyChange, UserOrigin, UserSpec};
 use config::ServerConfig;
+use declarations::rabbitmq::parameter::{CLUSTER_NAME, FIRST_NODE};
 use declarations::rocketmq::group::is_internal_group;
 use joining::JoinConsent;
 
-use crate::node_config::try_out;
+use crate::apply_changes::ApplyChanges;
+use crate::node_config::{cluster_name, try_out};
 use crate::parts::ReadDefinitions;
-use crate::users::is_built_in;
+use crate::users::{is_built_in, permissions};
 use crate::vhosts;
 
 /// Whether the node has data that it may not give up.
@@ -60,7 +62,11 @@ fn is_all_defined(stored: &Topology, config: &ServerConfig, definitions: ReadDef
         topology.encode_canonical(&mut bytes);
         bytes
     };
-    try_out(&mut new, configured).is_ok()
+    configured.extend(cluster_name(&new, config));
+    let is_configured = try_out(&mut new, configured).is_ok();
+    let granted = permissions(&new, config);
+    let Ok(_) = ApplyChanges::apply(&mut new, granted);
+    is_configured
         && import(stored.clone()).is_some_and(|again| encoded(&again) == encoded(stored))
         && import(new).is_some_and(|new| object_counts(&new) == object_counts(stored))
 }
@@ -81,7 +87,10 @@ fn object_counts(topology: &Topology) -> [usize; 11] {
         topology.binding_count(),
         group_count(topology),
         topology.user_count(),
-        topology.parameters().count(),
+        topology
+            .parameters()
+            .filter(|(name, _)| ***name != *FIRST_NODE)
+            .count(),
         scopes()
             .map(|scope| scope.component_parameters().count())
             .sum(),
@@ -105,11 +114,25 @@ fn group_count(topology: &Topology) -> usize {
 fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
     let is_configured = |name: &str| {
         name == Topology::DEFAULT_NAMESPACE
-            || config.listeners.vhosts().contains(&name)
+            || vhosts::used(config).any(|used| used == name)
             || config.vhosts.iter().any(|vhost| vhost.name == name)
     };
+    let is_named = config.amqp.cluster_name.is_some() && cluster_name(topology, config).is_none();
+    let is_given = |name: &str| name == FIRST_NODE || (name == CLUSTER_NAME && is_named);
+    let listed = config
+        .users
+        .iter()
+        .flat_map(|user| user.permissions.iter().flatten());
+    let scopes = topology
+        .namespaces()
+        .map(|namespace| topology.scope(namespace.id));
+    let granted = scopes.flat_map(|scope| scope.permissions());
     topology.queue_count() + group_count(topology) + topology.binding_count() > 0
-        || topology.parameters().next().is_some()
+        || !topology.parameters().all(|(name, _)| is_given(name))
+        || granted.count()
+            > listed
+                .count()
+                .saturating_sub(permissions(topology, config).len())
         || !topology
             .users()
             .all(|user| is_configured_user(user, config))
@@ -121,7 +144,6 @@ fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
             !is_configured(&namespace.spec.name)
                 || scope.policies().next().is_some()
                 || scope.component_parameters().next().is_some()
-                || scope.permissions().next().is_some()
                 || scope.topic_permissions().next().is_some()
         })
 }
@@ -139,7 +161,6 @@ mod tests {
     use broker::topology::NamespaceSpec;
 
     use super::*;
-    use crate::apply_changes::ApplyChanges;
     use crate::node_config::configured_changes;
     use crate::parts::DefinitionsFile;
 

@@ -106,7 +106,10 @@ impl Reactor {
         let Some(connection) = self.event_loop.connections.of(session) else {
             return;
         };
-        let created = self.tls.settings().and_then(|mut settings| {
+        let tls = connection
+            .listener
+            .map_or(&self.tls, |name| self.tls.at(name));
+        let created = tls.settings().and_then(|mut settings| {
             if connection.transport.opening == TransportOpening::Grpc {
                 Arc::make_mut(&mut settings).alpn_protocols = vec![b"h2".to_vec()];
             }
@@ -137,9 +140,10 @@ impl Reactor {
         let is_ready =
             connection.stage == ConnectionStage::Accepted && !connection.is_handshaking();
         if let Some(stream) = &mut connection.tls
+            && let Some(listener) = connection.listener
             && is_ready
         {
-            stream.client_name = self.tls.client_name(stream);
+            stream.client_name = self.tls.client_name(listener, stream);
         }
         if connection.has_output() {
             connections.mark_dirty(slot);

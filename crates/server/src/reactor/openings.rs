@@ -58,8 +58,18 @@ impl Reactor {
             let reason = "its protocol is not served over WebSocket";
             return self.refuse_opening(session, peer, reason, b"");
         };
-        let origins = &self.lead.config.listeners.web_origins;
-        match handshake::upgrade(&bytes, peer.protocol.name(), binding, origins) {
+        let listeners = &self.lead.config.listeners;
+        let mut outcome = handshake::upgrade(
+            &bytes,
+            peer.protocol.name(),
+            binding,
+            &listeners.web_origins,
+        );
+        if matches!(outcome, UpgradeOutcome::Accepted { .. }) {
+            outcome = handshake::refuse_unlisted_page(&bytes, &listeners.allowed_origins)
+                .unwrap_or(outcome);
+        }
+        match outcome {
             UpgradeOutcome::Incomplete => {
                 if bytes.len() >= UNAUTHENTICATED_BYTES_MAX {
                     let connections = &mut self.event_loop.connections;

@@ -21,6 +21,7 @@ impl Reactor {
         report::anonymous(&values.anonymous().networks);
         report::trust(&values.named_users.trust);
         event_loop.access.set_anonymous(values.anonymous());
+        event_loop.access.password_rule = values.password_rule();
         event_loop
             .access
             .set_named_users(values.named_users.clone());

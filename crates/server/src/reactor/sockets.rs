@@ -106,6 +106,7 @@ impl Reactor {
                             if let Some(connection) = self.event_loop.connections.of(session) {
                                 connection.listener_place =
                                     self.listener_places.get(&name).cloned();
+                                connection.listener = Some(name);
                                 connection.transport = rules.transport;
                             }
                             if rules.expects_proxy_header {

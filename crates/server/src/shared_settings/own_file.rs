@@ -1,5 +1,6 @@
 //! Hashes a member's file and applies it. All of this is slow, and runs beside the reactor.
 
+use api::node::rabbitmq_name;
 use broker::id::NamespaceId;
 use broker::node::{MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD};
 use broker::topology::Topology;
@@ -12,7 +13,9 @@ use crate::audit::{AuditedAction, ChangeOrigin};
 use crate::error::ServerError;
 use crate::lead_setup::{LeadChanges, LoadDefinitions, PreparedLead};
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
-use crate::node_config::{in_default, reservations, reserved_topics, try_out};
+use crate::node_config::{
+    cluster_name, first_node, in_default, reservations, reserved_topics, try_out,
+};
 use crate::parts::{ReadDefinitions, ServerParts};
 use crate::remote_logins::admit_any;
 use crate::{listeners, report, users, vhosts};
@@ -109,6 +112,11 @@ impl OwnFile {
                 (record, self.hashes())
             }
             earlier => {
+                let topology = lead.take_topology()?;
+                if earlier.is_none() {
+                    let name = first_node(&topology, Some(&rabbitmq_name(&self.node())));
+                    lead.apply_all(in_default(Vec::from_iter(name)))?;
+                }
                 let hashes = self.hashes();
                 let record = self.founding_record(earlier, &hashes);
                 log(&mut lead, &record)?;
@@ -238,6 +246,12 @@ impl OwnFile {
         lead.apply_all(in_default(vhosts))?;
         let mut changes = reservations(&lead.take_topology()?, &self.config);
         changes.extend(in_default(users));
+        let topology = lead.take_topology()?;
+        changes.extend(users::permissions(&topology, &self.config));
+        changes.extend(in_default(Vec::from_iter(cluster_name(
+            &topology,
+            &self.config,
+        ))));
         lead.apply_all(changes)
     }
 

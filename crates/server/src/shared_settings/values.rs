@@ -2,7 +2,9 @@
 
 use broker::topology::Topology;
 use config::activemq::ActivemqConfig;
-use config::{AccessConfig, BridgesConfig, RetentionConfig, RocketmqConfig, ServerConfig};
+use config::{
+    AccessConfig, BridgesConfig, PasswordRule, RetentionConfig, RocketmqConfig, ServerConfig,
+};
 use serde::{Deserialize, Serialize};
 
 use super::record::SettingsRecord;
@@ -87,6 +89,10 @@ impl SharedValues {
             has_default_users: self.has_default_users,
             activemq: ActivemqAnonymous::of(&self.access),
         }
+    }
+
+    pub(crate) fn password_rule(&self) -> PasswordRule {
+        PasswordRule::of(&self.access)
     }
 
     /// What front ends keep for a whole lead.

@@ -14,18 +14,26 @@ use super::key_store;
 
 /// A row for each certificate. A file that cannot be read has one with the reason.
 pub fn rows(config: &TlsConfig) -> Vec<CertificateRow> {
+    let mut rows = rows_of_section("tls", config);
+    for (name, own) in config.listeners.iter() {
+        rows.extend(rows_of_section(&format!("tls.listeners.{name}"), own));
+    }
+    rows
+}
+
+fn rows_of_section(section: &str, config: &TlsConfig) -> Vec<CertificateRow> {
     let mut rows = Vec::new();
     for (key, file, read) in [
         (
-            "tls.certificate",
+            "certificate",
             &config.certificate,
             key_store::chain as fn(_, _) -> _,
         ),
-        ("tls.client_ca", &config.client_ca, key_store::authorities),
+        ("client_ca", &config.client_ca, key_store::authorities),
     ] {
         let Some(file) = file else { continue };
         let place = CertificateRow {
-            key: key.to_owned(),
+            key: format!("{section}.{key}"),
             file: file.to_string_lossy().into_owned(),
             ..CertificateRow::default()
         };

@@ -1,10 +1,11 @@
-//! Decides which client certificates are accepted: webpki does, with two additions.
+//! Decides which client certificates are accepted: webpki does, with three additions.
 //!
 //! - webpki looks only at the first revocation list of an authority. Here a certificate is refused if
 //!   any list has it.
 //! - webpki refuses certificates of X.509 version 1, which OpenSSL before 3.2 makes by default and
 //!   RabbitMQ accepts. They have no extensions, so signature, validity and revocation are all that can
 //!   be checked.
+//! - `tls.client_chain_depth` limits the authorities between a certificate and its root.
 //!
 //! Caveat: the issuer of a version 1 certificate must itself be in `tls.client_ca`, without name
 //! constraints.
@@ -34,6 +35,7 @@ pub(super) struct ClientVerifier {
     /// The serial numbers in all lists, by the encoded name of their authority.
     revoked: HashMap<Vec<u8>, HashSet<Vec<u8>>>,
     algorithms: WebPkiSupportedAlgorithms,
+    depth_max: Option<usize>,
 }
 
 impl ClientVerifier {
@@ -42,6 +44,7 @@ impl ClientVerifier {
         webpki: Arc<dyn ClientCertVerifier>,
         authorities: &[CertificateDer<'_>],
         lists: &[CertificateRevocationListDer<'_>],
+        depth_max: Option<usize>,
     ) -> Result<ClientVerifier, x509_cert::der::Error> {
         let mut revoked = HashMap::<_, HashSet<_>>::new();
         for list in lists {
@@ -60,6 +63,7 @@ impl ClientVerifier {
             webpki,
             authorities: authorities.map(|one| one.tbs_certificate).collect(),
             revoked,
+            depth_max,
             algorithms: super::provider().signature_verification_algorithms,
         })
     }
@@ -82,6 +86,46 @@ impl ClientVerifier {
             None if needs_list => Err(CertificateError::UnknownRevocationStatus),
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Returns the intermediates that may be used. All of them count, and so do the trusted authorities above them
+    /// that are no roots: the verified path cannot be longer.
+    fn within_depth<'c>(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'c>],
+    ) -> Result<Vec<CertificateDer<'c>>, CertificateError> {
+        let Some(depth_max) = self.depth_max else {
+            return Ok(intermediates.to_vec());
+        };
+        let parse = |der: &[u8]| {
+            Certificate::from_der(der)
+                .map(|it| it.tbs_certificate)
+                .map_err(unreadable)
+        };
+        let mut above = self.trusted_intermediates_above(&parse(own)?);
+        let mut usable = Vec::new();
+        for der in intermediates {
+            let sent = parse(der)?;
+            if sent.subject != sent.issuer && !self.authorities.contains(&sent) {
+                above = above.max(self.trusted_intermediates_above(&sent));
+                usable.push(der.clone());
+            }
+        }
+        match usable.len() + above <= depth_max {
+            true => Ok(usable),
+            false => Err(CertificateError::ApplicationVerificationFailure),
+        }
+    }
+
+    fn trusted_intermediates_above(&self, certificate: &TbsCertificate) -> usize {
+        let issuer_of = |issued: &TbsCertificate| {
+            let mut authorities = self.authorities.iter();
+            authorities.find(|it| it.subject == issued.issuer && it.subject != it.issuer)
+        };
+        let chain = std::iter::successors(issuer_of(certificate), |last| issuer_of(last));
+        // Authorities can have signed each other.
+        chain.take(self.authorities.len()).count()
     }
 
     fn verify_version_1(
@@ -178,6 +222,7 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        let intermediates = &self.within_depth(own, intermediates)?;
         if let Some(certificate) = version_1(own) {
             self.verify_version_1(own, &certificate, now)?;
             return Ok(ClientCertVerified::assertion());

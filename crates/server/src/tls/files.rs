@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError};
 use api::answer::CertificateRow;
 use config::TlsConfig;
 
-use super::{ServerTls, certificates, read_settings};
+use super::{ServerTls, certificates};
 
 /// Change and size of each file; `None` if it does not exist. The time is not that of the contents,
 /// because a new owner or mode matters, too.
@@ -16,13 +16,20 @@ pub(crate) struct FileVersions(Vec<Option<(i64, i64, u64)>>);
 
 impl FileVersions {
     pub fn of(config: &TlsConfig) -> FileVersions {
-        let files = [
-            &config.certificate,
-            &config.key,
-            &config.client_ca,
-            &config.client_revocations,
-        ];
-        FileVersions::of_paths(files.into_iter().flatten().map(PathBuf::as_path))
+        let own = config.listeners.iter().map(|(_, own)| own);
+        let files = [config].into_iter().chain(own).flat_map(|section| {
+            [
+                &section.certificate,
+                &section.key,
+                &section.client_ca,
+                &section.client_revocations,
+            ]
+        });
+        FileVersions::of_paths(files.flatten().map(PathBuf::as_path))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     pub fn of_paths<'p>(paths: impl Iterator<Item = &'p Path>) -> FileVersions {
@@ -63,9 +70,7 @@ impl ServerTls {
         {
             return Arc::clone(known);
         }
-        let certificate = self.config.certificate.as_deref();
-        let settings = certificate.map(|path| read_settings(&self.config, path));
-        let error = settings.and_then(Result::err);
+        let error = ServerTls::open(&self.config).err();
         let read = Arc::new(TlsFiles {
             error: error.map(|error| error.to_string()),
             changed_ms: versions.changed_ms(),

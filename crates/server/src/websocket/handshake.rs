@@ -100,6 +100,21 @@ pub fn upgrade(
     }
 }
 
+/// Refuses a complete request from a web page that is not listed. An empty list allows all pages.
+pub fn refuse_unlisted_page(request: &[u8], allowed: &[String]) -> Option<UpgradeOutcome> {
+    let mut headers = [EMPTY_HEADER; HEADERS_MAX];
+    let mut parsed = Request::new(&mut headers);
+    let is_listed = |origin: &str| allowed.iter().any(|it| it.eq_ignore_ascii_case(origin));
+    let is_allowed = allowed.is_empty()
+        || (parsed.parse(request).is_ok() && words(&parsed, "origin").all(is_listed));
+    (!is_allowed).then(|| {
+        refuse(
+            "403 Forbidden",
+            "the page is not in listeners.allowed_origins",
+        )
+    })
+}
+
 /// The comma-separated parts of all headers with a name. A value that is no UTF-8 is one empty part.
 fn words<'a>(request: &'a Request<'_, '_>, name: &'a str) -> impl Iterator<Item = &'a str> {
     let headers = request.headers.iter();

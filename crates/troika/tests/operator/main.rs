@@ -47,6 +47,7 @@ mod password;
 mod ports;
 mod process;
 mod rabbitmq_conf;
+mod rabbitmq_safeguards;
 mod rabbitmq_server;
 mod rabbitmqctl;
 mod read_back;

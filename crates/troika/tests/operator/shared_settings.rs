@@ -317,3 +317,37 @@ fn settings_change_with_all_files_or_a_command_and_never_with_the_leader() {
         "{audit}"
     );
 }
+
+#[test]
+fn the_founder_names_the_cluster_and_every_leader_has_its_rule_for_passwords() {
+    let permissions =
+        "permissions = [{ vhost = 'shop', configure = '^a', write = '', read = '' }]\n";
+    let text = file("ann", "access.password_min_length = 6\n") + permissions;
+    let nodes = ThreeNodes::start([&text, &text, &text]);
+    let is_called = |name: &str| {
+        nodes.on_leader(1, "the cluster's name", || {
+            let found = nodes.ask(1, "status")["cluster_name"].take();
+            (found == name).then_some(()).ok_or(found.to_string())
+        });
+    };
+    is_called(&api::node::rabbitmq_name(&nodes.names[0]));
+    fs::write(
+        nodes.dir(1).join("bob.json"),
+        r#"{"users": [{"name": "bob", "password": "short"}]}"#,
+    )
+    .unwrap();
+    nodes.on_leader(1, "the rule and the permission", || {
+        let said = format!(
+            "{:?} {}",
+            troika(&nodes.dir(1), "definitions import bob.json"),
+            nodes.ask(1, "list permissions")
+        );
+        (said.contains("length is 6") && said.contains("^a"))
+            .then_some(())
+            .ok_or(said)
+    });
+    for node in 0..3 {
+        nodes.reload(node, &format!("amqp.cluster_name = 'shop'\n{text}"));
+    }
+    is_called("shop");
+}

@@ -2,16 +2,21 @@
 //!
 //! Invariant: the password `guest` works from other machines only if the operator has chosen it.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use toml::{Table, Value};
 
-use super::keys::{is_on, table};
-use super::sources::ConfLine;
+use super::ignored::{fulfilled, unknown};
+use super::keys::{clear_text, is_on, table};
+use super::sources::{ConfLine, LineSyntax};
 use super::variables::DEFAULT_USER;
 use crate::foreign::{KeyOutcome, REPEATED_BYTES_MAX, USER_ENTRY};
+use crate::password_rule::check_pattern;
 
 pub(super) const GUEST: &str = "guest";
+const ADMINISTRATOR: &str = "administrator";
+const RIGHTS: [&str; 3] = ["configure", "write", "read"];
+const EVERYTHING: &str = ".*";
 
 /// With one of these keys RabbitMQ creates no default user. With `management.load_definitions` it does.
 pub(super) const REPLACING_KEYS: [&str; 2] = ["load_definitions", "definitions.local.path"];
@@ -20,19 +25,64 @@ pub(super) struct ConfUser {
     /// For `[[users]]`. `None` if the user is not created.
     pub entry: Option<Table>,
     /// Of `default_user` and `default_pass`.
-    pub outcome: KeyOutcome,
+    outcome: KeyOutcome,
+    is_swapped: bool,
+}
+
+impl ConfUser {
+    /// For one of the keys that describe the user. The error is the reason for a refusal.
+    pub fn outcome_of(&self, line: &ConfLine) -> Result<KeyOutcome, String> {
+        let name = match line.key.split_once('.') {
+            None => return clear_text(&line.value).map(|_| self.outcome.clone()),
+            Some(("default_user_tags", _)) => is_on(&line.value).map(|_| "")?,
+            Some((_, name)) if RIGHTS.contains(&name) => {
+                check_pattern(&line.value).map_err(|why| format!("it {why}"))?;
+                name
+            }
+            Some(_) => return Ok(unknown()),
+        };
+        let swapped = |other: &str| {
+            KeyOutcome::Changed(format!(
+                "it is the right to {other}, because RabbitMQ swaps these two keys"
+            ))
+        };
+        Ok(match name {
+            _ if self.entry.is_none() => self.outcome.clone(),
+            "read" if self.is_swapped => swapped("write"),
+            "write" if self.is_swapped => swapped("read"),
+            _ => KeyOutcome::Taken(USER_ENTRY.into()),
+        })
+    }
 }
 
 /// `lines` has the last line of each key.
-pub(super) fn translate(lines: &HashMap<&str, &ConfLine>, is_image: bool) -> ConfUser {
+pub(super) fn translate(lines: &BTreeMap<&str, &ConfLine>, is_image: bool) -> ConfUser {
     let value = |key: &str| lines.get(key).map(|line| &*line.value);
     let none = |reason: &str| ConfUser {
         entry: None,
-        outcome: KeyOutcome::WithoutEffect(reason.into()),
+        outcome: fulfilled(reason),
+        is_swapped: false,
     };
+    let tags = tags(lines);
+    let [configure, mut write, mut read] =
+        RIGHTS.map(|name| value(&format!("default_permissions.{name}")).unwrap_or(EVERYTHING));
+    // The schemas of RabbitMQ 3.10 and 4.3 pass the two on in the wrong order. The user must get the rights
+    // that it has there.
+    let is_of_conf = |key: &str| {
+        lines
+            .get(key)
+            .is_some_and(|line| line.syntax == LineSyntax::Conf)
+    };
+    let is_swapped = write != read
+        && is_of_conf("default_permissions.write")
+        && is_of_conf("default_permissions.read");
+    if is_swapped {
+        std::mem::swap(&mut write, &mut read);
+    }
+    let is_unlimited = tags.contains(&ADMINISTRATOR) && [configure, write, read] == [EVERYTHING; 3];
     let written = (value("default_user"), value("default_pass"));
-    if written == (None, None) {
-        return none("default_user and default_pass are not set");
+    if written == (None, None) && is_unlimited && tags.len() == 1 {
+        return none("guest is an administrator with all rights");
     }
     let (name, password) = (written.0.unwrap_or(GUEST), written.1.unwrap_or(GUEST));
     let is_in_variable = lines
@@ -65,24 +115,37 @@ pub(super) fn translate(lines: &HashMap<&str, &ConfLine>, is_image: bool) -> Con
     let fields: [(&str, Value); 4] = [
         ("name", name.into()),
         ("password", password.into()),
-        ("tags", tags(lines).into()),
+        ("tags", tags.into()),
         ("loopback_only", is_restricted.into()),
     ];
+    // An administrator can give itself the rights in other virtual hosts.
+    let vhost = value("default_vhost").unwrap_or("/");
+    let permission = [
+        ("vhost", vhost),
+        ("configure", configure),
+        ("write", write),
+        ("read", read),
+    ];
+    let permission = table(permission.map(|(name, text)| (name, text.into())));
+    let permissions = (!is_unlimited).then(|| ("permissions", vec![permission].into()));
     ConfUser {
-        entry: Some(table(fields)),
+        entry: Some(table(fields.into_iter().chain(permissions))),
         outcome,
+        is_swapped,
     }
 }
 
-fn tags<'a>(lines: &HashMap<&'a str, &ConfLine>) -> Vec<&'a str> {
-    let tags = lines.iter().filter_map(|(&key, line)| {
-        let tag = key.strip_prefix("default_user_tags.")?;
-        (is_on(&line.value) == Ok(true)).then_some(tag)
-    });
-    let mut tags: Vec<&str> = tags.collect();
-    if !lines.contains_key("default_user_tags.administrator") {
-        tags.push("administrator");
+/// Any key of `default_user_tags` replaces the default.
+fn tags<'a>(lines: &BTreeMap<&'a str, &ConfLine>) -> Vec<&'a str> {
+    let named = lines
+        .iter()
+        .filter_map(|(&key, line)| Some((key.strip_prefix("default_user_tags.")?, line)));
+    let named: Vec<_> = named.collect();
+    if named.is_empty() {
+        return vec![ADMINISTRATOR];
     }
-    tags.sort_unstable();
-    tags
+    let given = named
+        .into_iter()
+        .filter(|(_, line)| is_on(&line.value) == Ok(true));
+    given.map(|(tag, _)| tag).collect()
 }

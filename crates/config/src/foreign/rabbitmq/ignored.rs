@@ -1,6 +1,8 @@
-//! The keys of `rabbitmq.conf` for which Troika has no setting.
+//! The keys of `rabbitmq.conf` for which Troika has no setting, and whose value does not matter.
+//!
+//! Invariant: a key about who may come in, encryption or durability is never without effect. So the lists of that
+//! outcome have no prefix below which such a key could be, unless its protocol is not served.
 
-use super::sources::ERLANG_FILE;
 use crate::foreign::KeyOutcome;
 
 /// Each reason with its keys, separated by blanks. A key stands for those below it, too; `*` at its end
@@ -10,7 +12,11 @@ type ReasonedKeys = [(&'static str, &'static str)];
 const REFUSED: &ReasonedKeys = &[
     (
         "Troika checks only its own users; remove the key, and create the users",
-        "auth_backends auth_ldap auth_http auth_oauth2 auth_cache trust_store",
+        "auth_backends http_dispatch.auth_backends auth_ldap auth_http auth_oauth2 auth_cache.cached_backend",
+    ),
+    (
+        "Troika has no list of single certificates; remove the key, and name their authority in ssl_options.cacertfile",
+        "trust_store",
     ),
     (
         "each server would have queues of its own; remove the key, and name the nodes in Troika's cluster.nodes",
@@ -18,32 +24,105 @@ const REFUSED: &ReasonedKeys = &[
          cluster_formation.consul cluster_formation.etcd cluster_formation.aws",
     ),
     (
-        "Troika reads no encrypted keys; decrypt the key with `openssl pkey`, and remove this line",
-        "ssl_options.password management.ssl.password management.listener.ssl_opts.password",
-    ),
-    (
         "Troika imports definitions from local files only; use load_definitions",
         "definitions.https definitions.tls",
     ),
     (
-        "Troika has no defaults by pattern; set users, limits and operator policies in definitions",
-        "default_users default_limits default_policies",
+        "Troika adds no users to new virtual hosts; remove the key, and list the user and its rights in [[users]]",
+        "default_users",
     ),
     (
-        "Troika has no such check; name a file of revocation lists in tls.client_revocations",
-        "ssl_options.crl_check",
+        "Troika gives new virtual hosts no limits; remove the key, and set them in [[vhosts]] or in definitions",
+        "default_limits",
+    ),
+    (
+        "Troika gives new virtual hosts no policies; remove the key, and put the operator policy into definitions",
+        "default_policies",
+    ),
+    (
+        "Troika has no limit for one kind of parameter; remove the key, and limit the peers in bridges.allow",
+        "runtime_parameters",
+    ),
+    (
+        "bridges have only the options in [bridges.tls] and in their URIs; remove the key, and use those",
+        "amqp_client.ssl_options",
+    ),
+    (
+        "Troika reads no further file of Erlang; move its settings into advanced.config",
+        "-config",
+    ),
+];
+
+/// Troika does at least what any value asks for.
+const FULFILLED: &ReasonedKeys = &[
+    (
+        "Troika stores new passwords as Argon2id, and reads RabbitMQ's hashes",
+        "password_hashing_module",
+    ),
+    (
+        "Troika's users need no cache, so a change applies at once",
+        "auth_cache.cache_module auth_cache.cache_refusals auth_cache.cache_ttl",
+    ),
+    (
+        "it applies only with OAuth 2, which is off",
+        "management.oauth_* management.uaa_* management.enable_uaa",
+    ),
+    (
+        "the console keeps no password in the browser",
+        "management.credential_encryption_secret",
+    ),
+    (
+        "each member of a cluster has every queue",
+        "quorum_queue.initial_cluster_size quorum_queue.continuous_membership_reconciliation",
+    ),
+    (
+        "all that Troika stores has checksums",
+        "quorum_queue.compute_checksums quorum_queue.wal_compute_checksums quorum_queue.segment_compute_checksums",
+    ),
+    (
+        "only a majority of a cluster serves clients",
+        "cluster_partition_handling",
+    ),
+    ("Troika never uses SSL 3", "ssl_allow_poodle_attack"),
+    (
+        "as in RabbitMQ, only the versions among the options of a port count",
+        "ssl.versions",
+    ),
+];
+
+/// The server is as safe without them.
+const OMITTED: &ReasonedKeys = &[
+    (
+        "all messages are in Troika's data_dir, which must be on storage that lasts",
+        "raft.data_dir stream.data_dir ra.data_dir osiris.data_dir mnesia.dir",
+    ),
+    (
+        "a handshake may take 10 s, and limits.unauthenticated_connections limits their number",
+        "ssl_handshake_timeout stomp.login_timeout",
+    ),
+    (
+        "STOMP clients send CONNECT, and need a login unless they are in access.anonymous_networks",
+        "stomp.default_user stomp.default_pass stomp.implicit_connect web_stomp.use_http_auth",
+    ),
+    (
+        "Troika runs only the shovels that are parameters; create them with `troika shovel`, or in definitions",
+        "shovel.shovels",
+    ),
+    (
+        "this port serves no pages; management.hsts.policy sets the header for the host",
+        "web_stomp.hsts",
     ),
 ];
 
 const WITHOUT_EFFECT: &ReasonedKeys = &[
     (
         "Troika does not have this protocol or plugin",
-        "mqtt web_mqtt stream amqp1_0 shovel federation message_interceptors \
-         session_max_per_connection link_max_per_session",
+        "mqtt web_mqtt stream amqp1_0 amqp10_client session_max_per_connection link_max_per_session \
+         message_interceptors channel_interceptor tracing aws",
     ),
     (
-        "STOMP clients send CONNECT, and need a login unless they are in access.anonymous_networks",
-        "stomp.default_user stomp.default_pass stomp.implicit_connect web_stomp.use_http_auth",
+        "Troika chooses this for its shovels and federation links itself",
+        "shovel federation",
     ),
     (
         "STOMP clients that name no virtual host work in listeners.openwire_vhost",
@@ -57,26 +136,40 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
         "Troika sends a text message if a frame is UTF-8, else a binary one",
         "web_stomp.ws_frame",
     ),
-    ("Troika has no such setting for STOMP", "stomp web_stomp"),
+    (
+        "Troika has no such setting for STOMP",
+        "stomp.default_nack_requeue stomp.default_topic_exchange stomp.hide_server_info stomp.max_frame_size* \
+         stomp.num_acceptors stomp.tcp_listen_options stomp.proxy_protocol web_stomp.proxy_protocol \
+         web_stomp.cowboy_opts web_stomp.ws_opts web_stomp.num_acceptors web_stomp.tcp.backlog \
+         web_stomp.use_file_handle_cache",
+    ),
     (
         "it is about a cluster of RabbitMQ; those of Troika have the section [cluster]",
-        "cluster_formation cluster_partition_handling cluster_keepalive_interval cluster_tags \
-         node_tags queue_master_locator queue_leader_locator mirroring_sync_batch_size raft \
-         quorum_* net_ticktime distribution mnesia_* mnesia khepri_* delegate_count",
+        "cluster_formation cluster_keepalive_interval cluster_tags node_tags queue_master_locator \
+         queue_leader_locator mirroring_* raft quorum_* net_ticktime distribution.listener.port_range mnesia_* \
+         mnesia khepri_* metadata_store delegate_count consumer_disconnected_timeout",
     ),
     (
         "it is about Erlang's runtime",
         "hipe_compile background_gc_* num_acceptors sysmon_handler erlang vm_memory_* \
-         memory_monitor_interval total_memory_available_override_value credit_flow_*",
+         memory_monitor_interval credit_flow_* default_worker_pool_size vhost_restart_strategy \
+         credentials_obfuscation",
     ),
     (
         "Troika stores messages in another way",
-        "queue_index_* msg_store_* classic_queue lazy_queue_* disk_monitor_*",
+        "queue_index_* msg_store_* message_store_shutdown_timeout classic_queue lazy_queue_* disk_monitor_*",
     ),
-    ("Troika writes one log, to standard error", "log log_levels"),
+    (
+        "Troika writes one log, to standard error",
+        "log log_levels management.http_log_dir http_dispatch.access_log_dir",
+    ),
     (
         "Troika chooses this for its HTTP API and statistics itself",
-        "management management_agent prometheus collect_statistics collect_statistics_interval \
+        "management.db_cache_multiplier management.delegate_count management.disable_stats \
+         management.enable_queue_totals management.rates_mode management.sample_retention_policies \
+         management.definitions.require_json_extension management.http.hide_allow_header \
+         management.listener.server management_agent prometheus.return_per_object_metrics \
+         prometheus.filter_aggregated_queue_metrics_pattern collect_statistics collect_statistics_interval \
          reverse_dns_lookups track_auth_attempt_source",
     ),
     (
@@ -84,47 +177,80 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
         "tcp_listen_options socket_writer initial_frame_max",
     ),
     (
-        "Troika has TLS 1.2 and 1.3 with strong ciphers only",
-        "ssl_options ssl_handshake_timeout ssl_allow_poodle_attack",
-    ),
-    (
-        "Troika stores new passwords as Argon2id, and has no rules for them",
-        "password_hashing_module credential_validator anonymous_login_pass",
-    ),
-    (
         "Troika has one fixed set of features",
-        "deprecated_features feature_flags product motd_file connection_max_per_node \
-         ranch_connection_max definitions.hashing",
-    ),
-    (
-        "the name is a parameter; set it with `rabbitmqctl set_cluster_name`",
-        "cluster_name",
-    ),
-    (
-        "Troika needs a size; use disk_free_limit.absolute",
-        "disk_free_limit.relative",
+        "feature_flags product motd_file connection_max_per_node definitions.hashing event_exchange.protocol",
     ),
 ];
 
-/// The outcome of a key that is not translated.
-pub(super) fn outcome(key: &str) -> KeyOutcome {
+/// The groups of keys that describe one port or one kind of connection.
+const PORTS: &str = "ssl_options amqp_client.ssl_options management.tcp management.ssl management.listener.ssl_opts \
+    prometheus.tcp prometheus.ssl web_stomp.ssl";
+/// Their options that only tune it.
+const PORT_TUNING: &str = "backlog compress idle_timeout inactivity_timeout request_timeout shutdown_timeout \
+    max_keepalive log_alert log_level bypass_pem_cache";
+
+/// With one of these in its name, an unknown setting of Erlang may be a safeguard.
+const SAFETY_WORDS: &str =
+    "auth ssl tls cert crypt user pass login permission listener origin secret trust";
+
+fn reason(lists: &ReasonedKeys, key: &str) -> Option<String> {
     let covers = |listed: &str| match listed.strip_suffix('*') {
         Some(start) => key.starts_with(start),
         None => {
             (key.strip_prefix(listed)).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         }
     };
-    let reason = |lists: &ReasonedKeys| {
-        let mut lists = lists.iter();
-        let found = lists.find(|(_, keys)| keys.split_whitespace().any(covers));
-        found.map(|(reason, _)| (*reason).to_owned())
-    };
-    if key == ERLANG_FILE || key.starts_with('-') {
-        let reason = "Troika does not read Erlang's terms; write the settings into rabbitmq.conf";
-        return KeyOutcome::WithoutEffect(reason.into());
+    let found = lists
+        .iter()
+        .find(|(_, keys)| keys.split_whitespace().any(covers));
+    found.map(|(reason, _)| (*reason).to_owned())
+}
+
+fn is_port_tuning(key: &str) -> bool {
+    let has = |list: &str, word: &str| list.split_whitespace().any(|it| it == word);
+    key.rsplit_once('.')
+        .is_some_and(|(port, name)| has(PORTS, port) && has(PORT_TUNING, name))
+}
+
+/// `None` for a key that is in no list.
+fn listed(key: &str) -> Option<KeyOutcome> {
+    if is_port_tuning(key) {
+        return Some(KeyOutcome::WithoutEffect(
+            "Troika tunes its connections itself".into(),
+        ));
     }
-    let unknown = || KeyOutcome::Refused("Troika does not know this key; is it misspelt?".into());
-    let refused = reason(REFUSED).map(KeyOutcome::Refused);
-    let ignored = || reason(WITHOUT_EFFECT).map(KeyOutcome::WithoutEffect);
-    refused.or_else(ignored).unwrap_or_else(unknown)
+    let refused = reason(REFUSED, key).map(KeyOutcome::Refused);
+    refused
+        .or_else(|| reason(FULFILLED, key).map(|how| fulfilled(&how)))
+        .or_else(|| reason(OMITTED, key).map(KeyOutcome::Omitted))
+        .or_else(|| reason(WITHOUT_EFFECT, key).map(KeyOutcome::WithoutEffect))
+}
+
+/// The outcome of a key that is not translated.
+pub(super) fn outcome(key: &str) -> KeyOutcome {
+    listed(key).unwrap_or_else(unknown)
+}
+
+pub(super) fn unknown() -> KeyOutcome {
+    KeyOutcome::Refused("Troika does not know this key; is it misspelt?".into())
+}
+
+/// The outcome of a key that needs no setting, because Troika does what it asks for.
+pub(super) fn fulfilled(how: &str) -> KeyOutcome {
+    KeyOutcome::Taken(format!("it is: {how}"))
+}
+
+/// The outcome of a setting in Erlang's syntax whose name or form is unknown. There, any name is valid.
+pub(super) fn of_erlang(key: &str) -> KeyOutcome {
+    let is_safeguard = SAFETY_WORDS
+        .split_whitespace()
+        .any(|word| key.contains(word));
+    match listed(key) {
+        Some(outcome) => outcome,
+        None if is_safeguard => KeyOutcome::Refused(
+            "Troika cannot read this setting, which may be a safeguard; move it to rabbitmq.conf"
+                .into(),
+        ),
+        None => KeyOutcome::WithoutEffect("Troika has no such setting".into()),
+    }
 }

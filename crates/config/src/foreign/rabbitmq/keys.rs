@@ -1,26 +1,27 @@
 //! Our setting for each key of `rabbitmq.conf`.
 
+mod access;
+mod http;
+mod limits;
+mod listeners;
 mod stomp;
+mod tls;
 
-use std::collections::{HashMap, HashSet};
-use std::net::{IpAddr, SocketAddr};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Bound;
 
 use toml::{Table, Value};
 
 use super::default_user::{self, ConfUser, GUEST, REPLACING_KEYS};
-use super::ignored;
-use super::sources::ConfLine;
-use crate::AmqpConfig;
-use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings, USER_ENTRY};
-use crate::keys::{KEYS, mismatch, plain_value};
+use super::sources::{ConfLine, LineSyntax};
+use super::{ConfSurroundings, ignored};
+use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
+use crate::keys::{mismatch, plain_value};
+use crate::{TlsCipher, TlsVersion};
+use listeners::NamedAddresses;
 
 /// Keys whose value stays as it is. Those of our section `[amqp]` have the same name in RabbitMQ.
-const RENAMED: [(&str, &str); 12] = [
-    ("management.tcp.port", "listeners.management"),
-    ("management.ssl.port", "listeners.management_tls"),
-    ("prometheus.tcp.port", "listeners.metrics"),
-    ("ssl_options.certfile", "tls.certificate"),
-    ("ssl_options.keyfile", "tls.key"),
+const RENAMED: [(&str, &str); 7] = [
     ("ssl_cert_login_from", "tls.cert_login_from"),
     ("ssl_cert_login_san_type", "tls.cert_login_san_type"),
     ("ssl_cert_login_san_index", "tls.cert_login_san_index"),
@@ -37,27 +38,49 @@ const RENAMED: [(&str, &str); 12] = [
 type KeyResult = Result<KeyOutcome, String>;
 
 struct ConfTranslator<'a> {
-    /// The last line of each key.
-    lines: HashMap<&'a str, &'a ConfLine>,
+    /// The line that counts for each key.
+    lines: BTreeMap<&'a str, &'a ConfLine>,
+    around: ConfSurroundings,
     user: ConfUser,
     /// The texts in each of our lists.
     listed: HashSet<(&'static str, String)>,
+    /// Of the listeners of AMQP without and with TLS.
+    plain: NamedAddresses<'a>,
+    secure: NamedAddresses<'a>,
+    /// By the prefix of a port's options.
+    versions: HashMap<&'static str, Vec<TlsVersion>>,
+    ciphers: HashMap<&'static str, Vec<TlsCipher>>,
+    allows_client_tls_1_2: bool,
     translation: TranslatedSettings,
 }
 
-pub(super) fn translate(lines: &[ConfLine], is_image: bool) -> TranslatedSettings {
-    let last_lines = lines.iter().map(|line| (&*line.key, line)).collect();
+pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> TranslatedSettings {
+    let successors = successors(lines);
+    let counting = lines
+        .iter()
+        .zip(&successors)
+        .filter(|(_, later)| later.is_none());
+    let counting = counting.map(|(line, _)| (&*line.key, line)).collect();
     let mut translator = ConfTranslator {
-        user: default_user::translate(&last_lines, is_image),
-        lines: last_lines,
+        user: default_user::translate(&counting, around.is_image),
+        lines: counting,
+        around,
         listed: HashSet::new(),
+        plain: NamedAddresses::default(),
+        secure: NamedAddresses::default(),
+        versions: HashMap::new(),
+        ciphers: HashMap::new(),
+        allows_client_tls_1_2: false,
         translation: TranslatedSettings::default(),
     };
-    for line in lines {
-        let last = translator.lines[&*line.key];
-        let outcome = match std::ptr::eq(line, last) || line.value.is_empty() {
-            true => translator.take(line).unwrap_or_else(KeyOutcome::Refused),
-            false => KeyOutcome::WithoutEffect(format!("{} sets it again", last.place)),
+    let allows = translator
+        .values("amqp_client.ssl_options.versions.")
+        .any(|it| it == "tlsv1.2");
+    translator.allows_client_tls_1_2 = allows;
+    for (line, successor) in lines.iter().zip(successors) {
+        let outcome = match successor {
+            None => translator.outcome(line),
+            Some(later) => KeyOutcome::WithoutEffect(format!("{} sets it again", later.place)),
         };
         translator.translation.keys.push(TranslatedKey {
             place: line.place.clone(),
@@ -65,13 +88,58 @@ pub(super) fn translate(lines: &[ConfLine], is_image: bool) -> TranslatedSetting
             outcome,
         });
     }
+    translator.add_addresses();
+    translator.add_http_ports();
     translator.add_vhosts(lines);
     translator.translation.users.extend(translator.user.entry);
     translator.translation
 }
 
+/// For each line, a later one that replaces it.
+fn successors(lines: &[ConfLine]) -> Vec<Option<&ConfLine>> {
+    /// Of the name of a setting in Erlang's syntax.
+    const PARTS_MAX: usize = 3;
+    let (mut keys, mut settings) = (HashMap::new(), HashMap::new());
+    let mut found = Vec::new();
+    for line in lines.iter().rev() {
+        let key = &*line.key;
+        let groups = key
+            .match_indices('.')
+            .take(PARTS_MAX)
+            .map(|(at, _)| &key[..at]);
+        let replacing = groups.chain([key]).find_map(|name| settings.get(name));
+        found.push(replacing.or(keys.get(key)).copied());
+        keys.entry(key).or_insert(line);
+        if let LineSyntax::Erlang {
+            replaces: Some(name),
+            ..
+        } = &line.syntax
+        {
+            settings.entry(&**name).or_insert(line);
+        }
+    }
+    found.reverse();
+    found
+}
+
 fn without_effect(reason: &str) -> KeyResult {
     Ok(KeyOutcome::WithoutEffect(reason.to_owned()))
+}
+
+fn as_it_is(how: &str) -> KeyResult {
+    Ok(ignored::fulfilled(how))
+}
+
+/// For the key of a list, which can only say that the list is empty.
+fn nothing(value: &str, meaning: &str) -> KeyResult {
+    match value {
+        "none" => as_it_is(meaning),
+        _ => Err("it must be none; an entry has a key of its own below this one".into()),
+    }
+}
+
+fn omitted(reason: &str) -> KeyResult {
+    Ok(KeyOutcome::Omitted(reason.to_owned()))
 }
 
 impl<'a> ConfTranslator<'a> {
@@ -79,39 +147,80 @@ impl<'a> ConfTranslator<'a> {
         self.lines.get(key).map(|line| &*line.value)
     }
 
-    fn take(&mut self, line: &ConfLine) -> KeyResult {
+    fn is_set_to_on(&self, key: &str) -> bool {
+        self.value(key).map(is_on) == Some(Ok(true))
+    }
+
+    /// The lines whose keys begin with `prefix`, sorted by key.
+    fn lines_under<'s>(
+        &'s self,
+        prefix: &'s str,
+    ) -> impl Iterator<Item = &'a ConfLine> + use<'a, 's> {
+        let following = self
+            .lines
+            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        following
+            .map(|(_, line)| *line)
+            .take_while(move |line| line.key.starts_with(prefix))
+    }
+
+    fn values<'s>(&'s self, prefix: &'s str) -> impl Iterator<Item = &'a str> + use<'a, 's> {
+        self.lines_under(prefix).map(|line| &*line.value)
+    }
+
+    fn first_line(&self, prefix: &str) -> Option<&'a ConfLine> {
+        self.lines_under(prefix).next()
+    }
+
+    fn has_keys(&self, prefix: &str) -> bool {
+        self.first_line(prefix).is_some()
+    }
+
+    /// Whether definitions replace the default user.
+    fn loads_users(&self) -> bool {
+        REPLACING_KEYS
+            .iter()
+            .any(|key| self.lines.contains_key(key))
+    }
+
+    fn outcome(&mut self, line: &'a ConfLine) -> KeyOutcome {
+        let taken = match line.syntax {
+            LineSyntax::Conf => return self.take(line).unwrap_or_else(KeyOutcome::Refused),
+            LineSyntax::Erlang {
+                is_plain: false, ..
+            } => Ok(ignored::unknown()),
+            LineSyntax::Erlang { is_plain: true, .. } => self.take(line),
+        };
+        match taken {
+            Ok(outcome) if outcome == ignored::unknown() => ignored::of_erlang(&line.key),
+            Ok(outcome) => outcome,
+            Err(why) => KeyOutcome::Refused(why),
+        }
+    }
+
+    fn take(&mut self, line: &'a ConfLine) -> KeyResult {
         let (key, value) = (&*line.key, &*line.value);
         if REPLACING_KEYS.contains(&key) {
             self.set("access.default_users", false, line)?;
+            self.translation
+                .append("access.anonymous_networks", [].into_iter(), &line.place);
         }
         if let Some((_, ours)) = RENAMED.iter().find(|(theirs, _)| *theirs == key) {
             return self.copy(ours, line);
         }
-        let parts: Vec<&str> = key.splitn(2, '.').collect();
+        let parts: Vec<&str> = key.splitn(3, '.').collect();
         match parts[..] {
-            ["listeners", rest] => self.take_listener(rest, line),
-            ["management" | "prometheus", _] => self.take_http(line),
-            ["stomp" | "web_stomp", _] => self.take_stomp(line),
-            ["ssl_options", rest] => self.take_tls(rest, line),
-            ["loopback_users"] if value == "none" => self.add("access.remote_users", GUEST, line),
-            ["loopback_users"] => Err("write loopback_users.NAME = true, or none".into()),
-            ["loopback_users", user] => match is_on(value)? {
-                true => self.add("access.loopback_users", user, line),
-                false => self.add("access.remote_users", user, line),
-            },
-            ["default_user" | "default_pass"] => Ok(self.user.outcome.clone()),
-            ["default_user_tags" | "default_permissions", _] if self.user.entry.is_none() => {
-                Ok(self.user.outcome.clone())
+            ["listeners", _, ..] => self.take_listener(&key["listeners.".len()..], line),
+            ["management" | "prometheus", _, ..] => self.take_http(line),
+            ["stomp" | "web_stomp", _, ..] => self.take_stomp_safeguard(line),
+            ["ssl_options"] | ["amqp_client", "ssl_options"] => nothing(value, "it sets no option"),
+            ["ssl_options", _, ..] => self.take_tls(tls::AMQP, line),
+            ["amqp_client", "ssl_options", name] => self.take_client_tls(name, line),
+            ["loopback_users", ..] => {
+                self.take_loopback_users(key.strip_prefix("loopback_users."), line)
             }
-            ["default_user_tags", _] => is_on(value).map(|_| KeyOutcome::Taken(USER_ENTRY.into())),
-            ["default_permissions", "configure" | "read" | "write"] => match value {
-                ".*" => Ok(KeyOutcome::Taken(USER_ENTRY.into())),
-                _ => Err(
-                    "users of the configuration have all permissions; put this one into \
-                          definitions"
-                        .into(),
-                ),
-            },
+            ["default_user" | "default_pass"]
+            | ["default_user_tags" | "default_permissions", _] => self.user.outcome_of(line),
             ["default_vhost"] => Ok(KeyOutcome::Taken("an entry of [[vhosts]]".into())),
             ["default_queue_type"] => match value {
                 "classic" | "quorum" | "stream" => Ok(KeyOutcome::Taken(
@@ -122,44 +231,63 @@ impl<'a> ConfTranslator<'a> {
             ["anonymous_login_user"] if value == "none" => Ok(KeyOutcome::Taken(
                 "no ANONYMOUS among the mechanisms".into(),
             )),
-            ["auth_mechanisms", _]
-                if value == "ANONYMOUS" && self.value("anonymous_login_user") == Some("none") =>
-            {
-                without_effect("anonymous_login_user is none")
-            }
-            ["auth_mechanisms", _] => self.add("amqp.auth_mechanisms", value, line),
-            ["auth_backends", _]
-                if ["internal", "rabbit_auth_backend_internal"].contains(&value) =>
-            {
-                without_effect("Troika always checks its own users")
-            }
+            ["anonymous_login_pass"] => self.take_anonymous_password(),
+            ["auth_mechanisms", _] => self.take_mechanism(line),
+            ["auth_backends", _, ..]
+            | ["http_dispatch", "auth_backends", _]
+            | ["auth_cache", "cached_backend", ..] => Self::take_backend(line),
+            ["credential_validator", name] => self.take_password_rule(name, line),
             ["definitions", "import_backend"] => match value {
                 "local_filesystem" | "local" | "rabbit_definitions_import_local_filesystem" => {
-                    without_effect("Troika always reads local files")
+                    as_it_is("Troika always reads local files")
                 }
-                _ => Err("Troika imports definitions from local files only".into()),
+                _ => Err(
+                    "Troika imports definitions from local files only; use load_definitions".into(),
+                ),
             },
             ["proxy_protocol"] => self.take_proxy_protocol(line),
-            ["vm_memory_high_watermark", "absolute"] => {
-                self.set("limits.memory_bytes", bytes(value)?, line)
-            }
-            ["vm_memory_high_watermark", "relative"] => {
-                self.set("limits.memory_percent", percent(value)?, line)
-            }
-            ["disk_free_limit", "absolute"] => {
-                self.set("limits.disk_free_bytes", bytes(value)?, line)
-            }
-            ["log", "default.level" | "console.level"] => {
-                self.set("log.level", level(value)?, line)
-            }
-            _ => {
-                let mut ours = KEYS.into_iter().filter(|ours| *ours != "amqp.version");
-                match ours.find(|ours| ours.strip_prefix("amqp.") == Some(key)) {
-                    Some(_) if value == "infinity" => without_effect("Troika's default stays"),
-                    Some(ours) => self.take_amqp(ours, line),
-                    None => Ok(ignored::outcome(key)),
+            ["ranch_connection_max"] => self.take_connections_max(&["amqp", "amqps"], line),
+            ["distribution", "listener", "interface"] => self.take_links_address(line),
+            ["log", "default" | "console", "level"] => self.set("log.level", level(value)?, line),
+            _ => self.take_limit(&parts, line),
+        }
+    }
+
+    /// The keys of STOMP that are about who may come in. `stomp` has the others.
+    fn take_stomp_safeguard(&mut self, line: &ConfLine) -> KeyResult {
+        let is_port = line.key.contains(".listener") || line.key.ends_with(".port");
+        let other = match self.take_stomp(line) {
+            // The port stays closed.
+            Ok(KeyOutcome::WithoutEffect(why)) if is_port => omitted(&why),
+            other => other,
+        };
+        match &*line.key {
+            "stomp.ssl_cert_login" => is_on(&line.value)
+                .map(|_| KeyOutcome::Taken("a part of tls.cert_login_listeners".into())),
+            // The default ports for WebSocket would take the same logins without TLS.
+            "stomp.listeners.tcp" if line.value == "none" => {
+                self.set("listeners.stomp_ws", false, line)?;
+                if !self.has_keys("web_stomp.") {
+                    self.set("listeners.web_stomp", false, line)?;
                 }
+                other
             }
+            "web_stomp.max_connections" => {
+                self.take_connections_max(&["web_stomp", "web_stomp_tls"], line)
+            }
+            "web_stomp.allow_origins" => nothing(&line.value, "any page may connect"),
+            key if key.starts_with("web_stomp.allow_origins.") => self.add(
+                "listeners.allowed_origins",
+                line.value.trim_matches('"'),
+                line,
+            ),
+            "web_stomp.ssl.port" | "web_stomp.ssl.listener" => other,
+            "web_stomp.tcp.ip" | "web_stomp.ssl.ip" if other == Ok(ignored::unknown()) => {
+                as_it_is("it applies together with the port")
+            }
+            "web_stomp.ssl.ip" => other,
+            key if key.starts_with(tls::WEB_STOMP.prefix) => self.take_tls(tls::WEB_STOMP, line),
+            _ => other,
         }
     }
 
@@ -176,23 +304,46 @@ impl<'a> ConfTranslator<'a> {
         self.set(key, plain_value(key, line.value.trim_matches('"')), line)
     }
 
-    /// A number above our maximum becomes that. For `frame_max`, 0 means no limit.
-    fn take_amqp(&mut self, ours: &'static str, line: &ConfLine) -> KeyResult {
-        let (Some(range), Ok(number)) = (AmqpConfig::range(&line.key), line.value.parse::<u64>())
-        else {
-            return self.copy(ours, line);
-        };
-        let (min, max) = range.into_inner();
-        if number > max || (number == 0 && line.key == "frame_max") {
-            self.set(ours, max as i64, line)?;
-            return Ok(KeyOutcome::Changed(format!(
-                "{ours} is {max}, the most that Troika allows"
-            )));
+    /// A number above our maximum becomes that.
+    fn set_at_most(
+        &mut self,
+        ours: &'static str,
+        number: i64,
+        max: i64,
+        line: &ConfLine,
+    ) -> KeyResult {
+        let taken = self.set(ours, number.min(max), line)?;
+        Ok(match number > max {
+            true => KeyOutcome::Changed(format!("{ours} is {max}, the most that Troika allows")),
+            false => taken,
+        })
+    }
+
+    /// Sets an entry of a table. `path` also has the names of the tables in between.
+    fn put_entry(&mut self, key: &'static str, path: &[&str], value: Value, line: &ConfLine) {
+        if self.translation.get(key).is_none() {
+            self.translation.set(key, Table::new().into(), &line.place);
         }
-        match number < min {
-            true => Err(format!("it must be at least {min}")),
-            false => self.copy(ours, line),
-        }
+        let mut settings = self.translation.settings.iter_mut();
+        let (_, table, _) = settings
+            .find(|(known, ..)| *known == key)
+            .expect("just set");
+        let entry = path.iter().fold(table, |outer, name| {
+            let outer = outer.as_table_mut().expect("no path begins with another");
+            outer.entry(*name).or_insert(Table::new().into())
+        });
+        *entry = value;
+    }
+
+    fn put(
+        &mut self,
+        key: &'static str,
+        path: &[&str],
+        value: Value,
+        line: &ConfLine,
+    ) -> KeyResult {
+        self.put_entry(key, path, value, line);
+        Ok(KeyOutcome::Taken(format!("{} in {key}", path.join("."))))
     }
 
     /// Adds a text to a list.
@@ -201,102 +352,6 @@ impl<'a> ConfTranslator<'a> {
         let new = is_new.then(|| text.into()).into_iter();
         self.translation.append(key, new, &line.place);
         Ok(KeyOutcome::Taken(key.to_owned()))
-    }
-
-    /// `rest` is `tcp.NAME` or `ssl.NAME`, with a port or an address.
-    fn take_listener(&mut self, rest: &str, line: &ConfLine) -> KeyResult {
-        let (ours, value) = match (rest.split('.').next(), &*line.value) {
-            (Some("tcp"), "none") => return self.add("listeners.tls_required", "amqp", line),
-            (Some("ssl"), "none") => {
-                return without_effect("the port of TLS opens with a certificate");
-            }
-            (Some("tcp"), value) => ("listeners.amqp", value),
-            (Some("ssl"), value) => ("listeners.amqps", value),
-            _ => return Ok(ignored::outcome(&line.key)),
-        };
-        let (address, port) = match (value.parse::<SocketAddr>(), value.rsplit_once(':')) {
-            (Ok(address), _) => (Some(address.ip().to_string()), address.port().to_string()),
-            (Err(_), Some((host, port))) => (Some(host.to_owned()), port.to_owned()),
-            (Err(_), None) => (None, value.to_owned()),
-        };
-        let port = plain_value(ours, &port);
-        if self
-            .translation
-            .get(ours)
-            .is_some_and(|known| *known != port)
-        {
-            return Err("Troika has one port for AMQP, and one for AMQP over TLS".into());
-        }
-        let taken = self.set(ours, port, line)?;
-        match address {
-            None => Ok(taken),
-            Some(address) => {
-                self.add("listeners.bind", &address, line)?;
-                Ok(KeyOutcome::Taken(format!(
-                    "{ours}, and listeners.bind for all ports"
-                )))
-            }
-        }
-    }
-
-    /// The keys of the management plugin and of that for Prometheus.
-    fn take_http(&mut self, line: &ConfLine) -> KeyResult {
-        let has_tls = self.value("management.listener.ssl") == Some("true");
-        let (path, name) = line.key.rsplit_once('.').unwrap_or_default();
-        match (path, name) {
-            ("management.listener", "port") if has_tls => {
-                self.copy("listeners.management_tls", line)
-            }
-            ("management.listener", "port") => self.copy("listeners.management", line),
-            (_, "ip")
-                if !line
-                    .value
-                    .parse()
-                    .is_ok_and(|ip: IpAddr| ip.is_unspecified()) =>
-            {
-                Err("all ports of Troika have the same addresses; use listeners.bind".into())
-            }
-            ("management.ssl" | "management.listener.ssl_opts", "certfile" | "keyfile") => {
-                match (self.value("ssl_options.certfile"), name) {
-                    (Some(_), _) => without_effect("all ports have the certificate of ssl_options"),
-                    (None, "certfile") => self.copy("tls.certificate", line),
-                    (None, _) => self.copy("tls.key", line),
-                }
-            }
-            _ => Ok(ignored::outcome(&line.key)),
-        }
-    }
-
-    fn take_tls(&mut self, name: &str, line: &ConfLine) -> KeyResult {
-        let verifies = self.value("ssl_options.verify") == Some("verify_peer");
-        match (name, &*line.value) {
-            ("verify", "verify_peer") if self.value("ssl_options.cacertfile").is_none() => {
-                Err("it needs ssl_options.cacertfile".into())
-            }
-            ("verify", "verify_peer") => Ok(KeyOutcome::Taken("tls.client_ca".into())),
-            ("verify", "verify_none") | ("crl_check", "false") => {
-                without_effect("it is the default")
-            }
-            ("verify", _) => Err("it must be verify_peer or verify_none".into()),
-            ("cacertfile" | "fail_if_no_peer_cert", _) if !verifies => {
-                without_effect("without verify_peer, clients are not asked for a certificate")
-            }
-            ("cacertfile", _) => self.copy("tls.client_ca", line),
-            ("fail_if_no_peer_cert", value) => {
-                self.set("tls.require_client_certificate", is_on(value)?, line)
-            }
-            _ => Ok(ignored::outcome(&line.key)),
-        }
-    }
-
-    fn take_proxy_protocol(&mut self, line: &ConfLine) -> KeyResult {
-        if !is_on(&line.value)? {
-            return without_effect("it is the default");
-        }
-        self.add("listeners.proxy_protocol", "amqp", line)?;
-        let ours =
-            "listeners.proxy_protocol; name the networks of the proxies in listeners.proxies";
-        Ok(KeyOutcome::Taken(ours.into()))
     }
 
     fn add_vhosts(&mut self, lines: &[ConfLine]) {
@@ -327,30 +382,16 @@ pub(super) fn is_on(value: &str) -> Result<bool, String> {
     }
 }
 
-/// Reads `50MB`. As in RabbitMQ, `MB` is a power of ten, and `M`, `Mi` and `MiB` are one of two.
-fn bytes(value: &str) -> Result<i64, String> {
-    let wrong = || "it must be a size, such as 2GB or 512MiB".to_owned();
-    let (number, unit) = value.split_at(value.find(char::is_alphabetic).unwrap_or(value.len()));
-    let unit = unit.to_ascii_lowercase();
-    let (prefix, rest) = unit.split_at_checked(1).unwrap_or_default();
-    let power = ["", "k", "m", "g", "t"]
-        .iter()
-        .position(|known| *known == prefix);
-    let base: f64 = match rest {
-        "b" => 1000.0,
-        "" | "i" | "ib" => 1024.0,
-        _ => return Err(wrong()),
-    };
-    match (number.trim().parse::<f64>(), power) {
-        (Ok(number), Some(power)) if number >= 0.0 => Ok((number * base.powi(power as i32)) as i64),
-        _ => Err(wrong()),
-    }
+fn number(value: &str) -> Result<i64, String> {
+    let number = value.parse().ok().filter(|number| *number >= 0);
+    number.ok_or_else(|| "it must be a whole number".into())
 }
 
-fn percent(value: &str) -> Result<i64, String> {
-    match value.parse::<f64>() {
-        Ok(part) if (0.01..=1.0).contains(&part) => Ok((part * 100.0).round() as i64),
-        _ => Err("it must be a number from 0.01 to 1".into()),
+/// Refuses a value that RabbitMQ would decrypt.
+pub(super) fn clear_text(value: &str) -> Result<&str, String> {
+    match value.starts_with("encrypted:") {
+        true => Err("Troika decrypts no values; write it in clear, or as $(VARIABLE)".into()),
+        false => Ok(value),
     }
 }
 

@@ -1,15 +1,18 @@
 //! `[rabbitmq]`: `rabbitmq.conf`, and the environment variables of RabbitMQ's container image.
 //!
-//! - `sources`: finds the files, and splits them into keys and values. `variables`: the environment.
+//! - `sources`: finds the files, and splits them into keys and values. `variables`: the environment, and `env_file`.
+//!   `erlang`: the files and arguments in Erlang's syntax.
 //! - `keys`: our setting for each key. `ignored`: the keys that have none.
 //! - `default_user`: the user that `default_user` and `default_pass` describe.
 //! - `volume`: the data directory in a volume that was RabbitMQ's.
-//!
-//! Caveat: files in Erlang's syntax, `rabbitmq.config` and `advanced.config`, are not read.
 
 mod default_user;
+mod env_file;
+mod erlang;
 mod ignored;
 mod keys;
+#[cfg(test)]
+mod safety_tests;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -36,20 +39,32 @@ pub struct RabbitmqConfig {
     pub volume: Option<PathBuf>,
 }
 
-/// Variables override files, as in RabbitMQ. `is_image`: the server stands in for RabbitMQ's image.
+/// What kind of server the settings are for.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ConfSurroundings {
+    /// It stands in for RabbitMQ's image.
+    pub is_image: bool,
+    /// It was started as `rabbitmq-server`, so RabbitMQ's variables are meant for it.
+    pub is_node: bool,
+    /// It has a port for other nodes.
+    pub has_links: bool,
+}
+
+/// Variables override files, as in RabbitMQ.
 pub(crate) fn translate(
     path: Option<&Path>,
     environment: &[(String, String)],
-    is_image: bool,
+    around: ConfSurroundings,
 ) -> Result<TranslatedSettings, ConfigError> {
     let mut variables = RabbitmqVariables::new(environment);
     let mut lines = match path {
         Some(path) => sources::read(path, &mut variables)?,
+        None if around.is_node => sources::read_named(&mut variables)?,
         None => Vec::new(),
     };
     lines.extend(variables.take_settings());
-    let mut translation = keys::translate(&lines, is_image);
-    translation.keys.extend(variables.unread(is_image));
+    let mut translation = keys::translate(&lines, around);
+    translation.keys.extend(variables.unread(around.is_image));
     Ok(translation)
 }
 
@@ -60,6 +75,6 @@ pub(crate) fn translate_text(
 ) -> Result<TranslatedSettings, ConfigError> {
     Ok(keys::translate(
         &sources::parse(path, text, variable)?,
-        false,
+        ConfSurroundings::default(),
     ))
 }

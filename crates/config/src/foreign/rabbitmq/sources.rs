@@ -3,11 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::erlang;
 use super::variables::RabbitmqVariables;
 use crate::{ConfigError, text_file};
-
-/// Stands for a file in Erlang's syntax.
-pub(super) const ERLANG_FILE: &str = "this file";
 
 /// A key of `rabbitmq.conf` with its value.
 pub(super) struct ConfLine {
@@ -15,6 +13,18 @@ pub(super) struct ConfLine {
     pub place: String,
     pub key: String,
     pub value: String,
+    pub syntax: LineSyntax,
+}
+
+#[derive(PartialEq, Eq)]
+pub(super) enum LineSyntax {
+    Conf,
+    Erlang {
+        /// At the first line of a setting: the key below which earlier lines do not count.
+        replaces: Option<String>,
+        /// A `rabbitmq.conf` could have such a value. Otherwise the value is empty.
+        is_plain: bool,
+    },
 }
 
 impl ConfLine {
@@ -23,6 +33,7 @@ impl ConfLine {
             place: place.to_string(),
             key: key.to_owned(),
             value: value.to_owned(),
+            syntax: LineSyntax::Conf,
         }
     }
 }
@@ -33,31 +44,57 @@ pub(crate) fn is_conf(path: &Path, text: &str) -> bool {
         let has_section = text.lines().any(|line| line.trim_start().starts_with('['));
         has_section || toml::from_str(text).is_ok_and(|table| crate::keys::has_ours(&table))
     };
-    path.extension().is_some_and(|ending| ending == "conf") && !is_ours()
+    match erlang::is_erlang(path) {
+        true => erlang::is_list(text),
+        false => path.extension().is_some_and(|ending| ending == "conf") && !is_ours(),
+    }
 }
 
-/// Reads a file, or those of a folder: `rabbitmq.conf`, then `conf.d/*.conf` by their names.
+/// Reads a file, or those of a folder: `rabbitmq.conf`, `conf.d/*.conf` by their names, then those in Erlang's syntax.
 pub(super) fn read(
     path: &Path,
-    variables: &mut RabbitmqVariables<'_>,
+    variables: &mut RabbitmqVariables,
 ) -> Result<Vec<ConfLine>, ConfigError> {
     let mut lines = match path.is_dir() {
         true => read_folder(path, variables)?,
-        false => read_file(path)?,
+        false => read_files(with_neighbours(path))?,
     };
     // As in RabbitMQ, a listener in a file comes first.
     if !lines
         .iter()
         .any(|line| line.key.starts_with("listeners.tcp"))
     {
-        lines.extend(variables.take_line("RABBITMQ_NODE_PORT", "listeners.tcp.default"));
+        lines.extend(variables.take_listener());
     }
     Ok(lines)
 }
 
+/// For a node without a folder of settings: the files that variables name. As in RabbitMQ, they need not exist.
+pub(super) fn read_named(variables: &mut RabbitmqVariables) -> Result<Vec<ConfLine>, ConfigError> {
+    read_env_file(None, variables)?;
+    read_files(
+        files(None, variables)
+            .into_iter()
+            .filter(|file| file.exists()),
+    )
+}
+
+/// A `rabbitmq.conf` has the files beside it that RabbitMQ would read, too. Other programs also have a `conf.d`.
+fn with_neighbours(file: &Path) -> Vec<PathBuf> {
+    let mut files = vec![file.to_owned()];
+    if file.ends_with("rabbitmq/rabbitmq.conf") {
+        files.extend(conf_files(&file.with_file_name("conf.d")));
+    }
+    let advanced = file.with_file_name("advanced.config");
+    if file.ends_with("rabbitmq.conf") && advanced.exists() {
+        files.push(advanced);
+    }
+    files
+}
+
 fn read_folder(
     path: &Path,
-    variables: &mut RabbitmqVariables<'_>,
+    variables: &mut RabbitmqVariables,
 ) -> Result<Vec<ConfLine>, ConfigError> {
     let mut lines = Vec::new();
     // RabbitMQ's image has loaded this file by itself.
@@ -66,24 +103,58 @@ fn read_folder(
         let name = definitions.to_string_lossy();
         lines.push(ConfLine::new(&name, "management.load_definitions", &name));
     }
-    let main = match variables.take("RABBITMQ_CONFIG_FILE").map(PathBuf::from) {
-        Some(file) if file.extension().is_none() => Some(file.with_extension("conf")),
-        Some(file) => Some(file),
-        None => Some(path.join("rabbitmq.conf")).filter(|file| file.exists()),
+    read_env_file(Some(path), variables)?;
+    lines.extend(read_files(files(Some(path), variables))?);
+    Ok(lines)
+}
+
+fn read_env_file(
+    folder: Option<&Path>,
+    variables: &mut RabbitmqVariables,
+) -> Result<(), ConfigError> {
+    let named = variables.take("RABBITMQ_CONF_ENV_FILE").map(PathBuf::from);
+    let file = named.or_else(|| Some(folder?.join("rabbitmq-env.conf")));
+    if let Some(file) = file.filter(|file| file.is_file()) {
+        variables.add_file(&file, &read_text(&file)?);
+    }
+    Ok(())
+}
+
+/// The files that variables name, or else those of the folder that exist.
+fn files(folder: Option<&Path>, variables: &mut RabbitmqVariables) -> Vec<PathBuf> {
+    let existing = |file: PathBuf| file.exists().then_some(file);
+    let usual = |name: &str| existing(folder?.join(name));
+    let (main, old) = match variables.take("RABBITMQ_CONFIG_FILE").map(PathBuf::from) {
+        Some(file) if file.extension().is_some() => (Some(file), None),
+        Some(file) => match existing(file.with_extension("config")) {
+            None => (Some(file.with_extension("conf")), None),
+            old => (existing(file.with_extension("conf")), old),
+        },
+        None => (usual("rabbitmq.conf"), usual("rabbitmq.config")),
     };
     let others = match variables.take("RABBITMQ_CONFIG_FILES") {
-        None => conf_files(&path.join("conf.d")),
-        Some(named) => match Path::new(named.strip_suffix("*.conf").unwrap_or(named)) {
+        None => folder.map_or(Vec::new(), |folder| conf_files(&folder.join("conf.d"))),
+        Some(named) => match Path::new(named.strip_suffix("*.conf").unwrap_or(&named)) {
             folder if folder.is_dir() => conf_files(folder),
-            _ => vec![named.into()],
+            _ => vec![PathBuf::from(&named)],
         },
     };
-    for file in main.into_iter().chain(others) {
+    let advanced = match variables.take("RABBITMQ_ADVANCED_CONFIG_FILE") {
+        Some(named) => existing(Path::new(&named).with_extension("config")),
+        None => usual("advanced.config"),
+    };
+    main.into_iter()
+        .chain(others)
+        .chain(old)
+        .chain(advanced)
+        .collect()
+}
+
+fn read_files(files: impl IntoIterator<Item = PathBuf>) -> Result<Vec<ConfLine>, ConfigError> {
+    let mut lines = Vec::new();
+    for file in files {
         lines.extend(read_file(&file)?);
     }
-    let erlang = ["rabbitmq.config", "advanced.config"].map(|name| path.join(name));
-    let erlang = erlang.iter().filter(|file| file.exists());
-    lines.extend(erlang.map(|file| ConfLine::new(file.display(), ERLANG_FILE, "")));
     Ok(lines)
 }
 
@@ -97,11 +168,14 @@ fn conf_files(folder: &Path) -> Vec<PathBuf> {
 }
 
 fn read_file(path: &Path) -> Result<Vec<ConfLine>, ConfigError> {
-    let text = text_file::read(path).map_err(|source| ConfigError::Unreadable {
+    parse(path, &read_text(path)?, |name| std::env::var(name).ok())
+}
+
+fn read_text(path: &Path) -> Result<String, ConfigError> {
+    text_file::read(path).map_err(|source| ConfigError::Unreadable {
         path: path.into(),
         source,
-    })?;
-    parse(path, &text, |name| std::env::var(name).ok())
+    })
 }
 
 /// `variable` returns the value for a `$(NAME)`. Errors do not quote the line, which may have a
@@ -111,6 +185,9 @@ pub(super) fn parse(
     text: &str,
     variable: fn(&str) -> Option<String>,
 ) -> Result<Vec<ConfLine>, ConfigError> {
+    if erlang::is_erlang(path) {
+        return erlang::parse(path, text);
+    }
     let mut lines = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         let line = line.trim();
@@ -126,7 +203,7 @@ pub(super) fn parse(
         let Some((key, value)) = pair.filter(|(key, _)| is_key(key.trim_end())) else {
             return Err(wrong(match line.starts_with(['[', '{', '%']) {
                 true => {
-                    "this is Erlang's syntax; write the file as rabbitmq.conf, key = value".into()
+                    "this is Erlang's syntax, which needs a file name that ends in .config".into()
                 }
                 false => "a line must be key = value, or a comment after #".into(),
             }));

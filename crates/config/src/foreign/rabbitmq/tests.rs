@@ -1,7 +1,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::{keys, sources};
+use super::{ConfSurroundings, keys, sources};
 use crate::foreign::{KeyOutcome, TranslatedSettings};
 use crate::{DefaultQueueType, PasswordConfig, ServerConfig};
 
@@ -30,15 +30,15 @@ log.console.level = warning
 hipe_compile = false
 ";
 
-fn translate(text: &str) -> TranslatedSettings {
+pub(super) fn translate(text: &str) -> TranslatedSettings {
     let variable = |name: &str| (name == "HEARTBEAT").then(|| "30".to_owned());
     keys::translate(
         &sources::parse(Path::new("rabbitmq.conf"), text, variable).unwrap(),
-        false,
+        ConfSurroundings::default(),
     )
 }
 
-fn load(file: &Path, environment: &[(&str, &str)]) -> Result<ServerConfig, String> {
+pub(super) fn load(file: &Path, environment: &[(&str, &str)]) -> Result<ServerConfig, String> {
     let environment = environment
         .iter()
         .map(|(name, value)| (name.to_string(), value.to_string()));
@@ -105,7 +105,7 @@ fn each_key_is_taken_without_effect_or_refused() {
         ("frame_max = 100", "refused: it must be at least 4096"),
         (
             "anonymous_login_user = none\nauth_mechanisms.1 = ANONYMOUS",
-            "without effect",
+            "taken as it is",
         ),
         (
             "default_user = app",
@@ -114,15 +114,18 @@ fn each_key_is_taken_without_effect_or_refused() {
         ("chanel_max = 100", "refused: Troika does not know"),
         ("version = 1", "refused: Troika does not know"),
         ("mqtt.listeners.tcp.default = 1883", "without effect"),
-        ("cluster_partition_handling = autoheal", "without effect"),
+        ("cluster_partition_handling = autoheal", "taken as it is"),
         (
             "cluster_formation.classic_config.nodes.1 = rabbit@a",
             "refused",
         ),
-        ("auth_backends.1 = internal", "without effect"),
+        ("auth_backends.1 = internal", "taken as it is"),
         ("auth_backends.1 = ldap", "refused"),
-        ("management.tcp.ip = 0.0.0.0", "without effect"),
-        ("management.tcp.ip = 127.0.0.1", "refused"),
+        ("management.tcp.ip = 0.0.0.0", "taken as it is"),
+        (
+            "management.tcp.ip = 127.0.0.1",
+            "taken as listeners.bind_of",
+        ),
         (
             "listeners.tcp.1 = ::1:5672",
             "taken as listeners.amqp, and listeners.bind",
@@ -131,9 +134,9 @@ fn each_key_is_taken_without_effect_or_refused() {
             "listeners.tcp.1 = 1\nlisteners.tcp.2 = 2",
             "refused: Troika has one port",
         ),
-        ("ssl_options.password = x", "refused"),
+        ("ssl_options.password = x", "taken as tls.key_password"),
         ("ssl_options.verify = verify_peer", "refused: it needs"),
-        ("default_user = a\ndefault_permissions.read = ^a", "refused"),
+        ("default_user = a\ndefault_permissions.read = (a", "refused"),
         (
             "vm_memory_high_watermark.absolute = 2 apples",
             "refused: it must be a size",
@@ -184,7 +187,10 @@ fn a_folder_and_the_variables_of_a_container_are_read() {
 }
 
 /// Loads a `rabbitmq.conf` with the variables of our container image.
-fn load_in_image(conf: &str, variables: &[(&str, &str)]) -> Result<ServerConfig, String> {
+pub(super) fn load_in_image(
+    conf: &str,
+    variables: &[(&str, &str)],
+) -> Result<ServerConfig, String> {
     let dir = tempfile::tempdir().unwrap();
     let own = dir.path().join("troika.toml");
     fs::write(&own, "").unwrap();
@@ -291,7 +297,7 @@ fn a_key_that_our_own_setting_overrides_is_reported() {
     for (conf, expected) in [
         (
             "listeners.tcp.local = 127.0.0.1:5672",
-            "with a change: Troika's own setting listeners.bind = \"0.0.0.0\" overrides",
+            "taken as listeners.amqp, and listeners.bind_of",
         ),
         (
             "listeners.tcp.all = 0.0.0.0:5672",
@@ -380,7 +386,10 @@ fn no_file_causes_a_panic() {
             .map(|_| pieces[next() % pieces.len()])
             .collect();
         if let Ok(lines) = sources::parse(Path::new("a"), &format!("{start}{text}"), |_| None) {
-            toml::from_str::<toml::Table>(&keys::translate(&lines, false).to_toml()).unwrap();
+            toml::from_str::<toml::Table>(
+                &keys::translate(&lines, ConfSurroundings::default()).to_toml(),
+            )
+            .unwrap();
         }
     }
 }

@@ -1,13 +1,28 @@
-//! RabbitMQ's environment variables. Each one is read, or reported.
+//! RabbitMQ's variables, from the environment and from `rabbitmq-env.conf`. Each one is read, or reported.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::sources::ConfLine;
+use super::{env_file, erlang};
 use crate::foreign::{KeyOutcome, TranslatedKey};
 
 pub(crate) const VARIABLE_PREFIX: &str = "RABBITMQ_";
 pub(super) const DEFAULT_USER: &str = "RABBITMQ_DEFAULT_USER";
-const ERLANG_ARGUMENTS: &str = "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS";
+/// In the order in which Erlang gets them.
+const ERLANG_ARGUMENTS: [&str; 3] = [
+    "RABBITMQ_SERVER_ERL_ARGS",
+    "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
+    "RABBITMQ_SERVER_START_ARGS",
+];
+/// They say where messages are stored.
+const DATA_FOLDERS: [&str; 4] = [
+    "RABBITMQ_MNESIA_BASE",
+    "RABBITMQ_MNESIA_DIR",
+    "RABBITMQ_QUORUM_DIR",
+    "RABBITMQ_STREAM_DIR",
+];
+const ENVIRONMENT: &str = "environment";
 
 /// Variables that stand for a key of `rabbitmq.conf`.
 const KEYS: [(&str, &str); 3] = [
@@ -37,31 +52,73 @@ const TLS_OPTIONS: [&str; 6] = [
     "VERIFY",
 ];
 
-/// Those that are not read yet.
-pub(super) struct RabbitmqVariables<'a>(BTreeMap<&'a str, &'a str>);
+/// Those that are not read yet, each with its value and its place.
+pub(super) struct RabbitmqVariables(BTreeMap<String, (String, String)>);
 
-impl<'a> RabbitmqVariables<'a> {
+impl RabbitmqVariables {
     /// An empty variable is not set: Compose passes unknown ones on like that.
-    pub fn new(environment: &'a [(String, String)]) -> RabbitmqVariables<'a> {
-        let all = environment.iter().map(|(name, value)| (&**name, &**value));
+    pub fn new(environment: &[(String, String)]) -> RabbitmqVariables {
+        let all = environment.iter();
         let set =
             all.filter(|(name, value)| name.starts_with(VARIABLE_PREFIX) && !value.is_empty());
-        RabbitmqVariables(set.collect())
+        let placed =
+            set.map(|(name, value)| (name.clone(), (value.clone(), ENVIRONMENT.to_owned())));
+        RabbitmqVariables(placed.collect())
     }
 
-    pub fn take(&mut self, name: &str) -> Option<&'a str> {
-        self.0.remove(name)
+    /// Adds those of a `rabbitmq-env.conf` that the environment does not have.
+    pub fn add_file(&mut self, path: &Path, text: &str) {
+        for (line, short, value) in env_file::assignments(text) {
+            let short = short.trim_start_matches(VARIABLE_PREFIX);
+            let name = format!("{VARIABLE_PREFIX}{short}");
+            match self.0.get_mut(&name) {
+                Some((_, place)) if place == ENVIRONMENT => {}
+                // As in `ARGS="$ARGS -more"`.
+                Some((earlier, _)) if name.ends_with("_ARGS") && value.contains(short) => {
+                    earlier.push(' ');
+                    earlier.push_str(&value.replace('$', "-"));
+                }
+                Some(_) | None if value.is_empty() => drop(self.0.remove(&name)),
+                Some(_) | None => drop(
+                    self.0
+                        .insert(name, (value, format!("{}:{line}", path.display()))),
+                ),
+            }
+        }
     }
 
-    pub fn take_line(&mut self, name: &str, key: &str) -> Option<ConfLine> {
-        Some(ConfLine::new(name, key, self.take(name)?))
+    pub fn take(&mut self, name: &str) -> Option<String> {
+        self.0.remove(name).map(|(value, _)| value)
+    }
+
+    fn take_line(&mut self, name: &str, key: &str) -> Option<ConfLine> {
+        Some(ConfLine::new(name, key, &self.take(name)?))
+    }
+
+    /// The address and the port of AMQP.
+    pub fn take_listener(&mut self) -> Option<ConfLine> {
+        const KEY: &str = "listeners.tcp.default";
+        let port = self.take_line("RABBITMQ_NODE_PORT", KEY);
+        let Some(mut line) = self.take_line("RABBITMQ_NODE_IP_ADDRESS", KEY) else {
+            return port;
+        };
+        line.value = format!(
+            "{}:{}",
+            line.value,
+            port.map_or("5672".into(), |port| port.value)
+        );
+        Some(line)
     }
 
     /// The settings that apply with or without a file.
     pub fn take_settings(&mut self) -> Vec<ConfLine> {
-        let mut lines = self
-            .take(ERLANG_ARGUMENTS)
-            .map_or(Vec::new(), of_erlang_arguments);
+        let mut lines = Vec::new();
+        for name in ERLANG_ARGUMENTS {
+            lines.extend(erlang::of_arguments(
+                name,
+                &self.take(name).unwrap_or_default(),
+            ));
+        }
         lines.extend(
             KEYS.iter()
                 .filter_map(|(name, key)| self.take_line(name, key)),
@@ -71,7 +128,7 @@ impl<'a> RabbitmqVariables<'a> {
 
     /// Outside the image none is refused: it may be meant for another program.
     pub fn unread(self, is_image: bool) -> impl Iterator<Item = TranslatedKey> {
-        self.0.into_keys().map(move |name| {
+        self.0.into_iter().map(move |(name, (_, place))| {
             let replacement = REMOVED.iter().find_map(|(start, key)| {
                 let rest = name.strip_prefix(start)?;
                 (rest.is_empty() || TLS_OPTIONS.contains(&rest)).then_some(key)
@@ -82,33 +139,17 @@ impl<'a> RabbitmqVariables<'a> {
             let outcome = match replacement.map(advice) {
                 Some(advice) if is_image => KeyOutcome::Refused(advice),
                 Some(advice) => KeyOutcome::WithoutEffect(advice),
+                None if DATA_FOLDERS.contains(&&*name) => KeyOutcome::Omitted(
+                    "all messages are in Troika's data_dir, which must be on storage that lasts"
+                        .into(),
+                ),
                 None => KeyOutcome::WithoutEffect("Troika does not read this variable here".into()),
             };
             TranslatedKey {
-                place: "environment".into(),
-                key: name.into(),
+                place,
+                key: name,
                 outcome,
             }
         })
     }
-}
-
-/// Reads `-rabbit KEY VALUE`. The other arguments are for Erlang's runtime.
-fn of_erlang_arguments(text: &str) -> Vec<ConfLine> {
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let line = |words: &[&str]| {
-        let [application, key, value] = *words else {
-            return None;
-        };
-        let value = value.trim_matches(['"', '\'', '\\']);
-        let (key, value) = match (application, key, value) {
-            ("-rabbit", "load_definitions", _) => (key.into(), value),
-            ("-rabbitmq_management", "load_definitions", _) => (format!("management.{key}"), value),
-            ("-rabbit", "loopback_users", "[]") => (key.into(), "none"),
-            _ if application.starts_with("-rabbit") => (format!("{application} {key}"), ""),
-            _ => return None,
-        };
-        Some(ConfLine::new(ERLANG_ARGUMENTS, &key, value))
-    };
-    words.windows(3).filter_map(line).collect()
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use api::bridge::BridgeKind;
 use api::definitions::{DefinitionNote, DefinitionOutcome, ImportTotals};
 use broker::topology::Topology;
+use config::PasswordRule;
 use serde_json::{Map, Value};
 use server::apply_changes::ApplyChanges;
 use server::mailbox::session::WORDS;
@@ -24,6 +25,7 @@ pub struct Definitions<'a> {
     /// The only virtual host that the import changes.
     vhost: Option<&'a str>,
     rocketmq: RocketmqPlace,
+    password_rule: PasswordRule,
 }
 
 #[derive(Debug, Default)]
@@ -73,12 +75,21 @@ impl<'a> Definitions<'a> {
             categories,
             vhost,
             rocketmq: RocketmqPlace::default(),
+            password_rule: PasswordRule::default(),
         })
     }
 
     /// For a server whose RocketMQ clients work at this place.
     pub fn with_rocketmq(self, rocketmq: RocketmqPlace) -> Definitions<'a> {
         Definitions { rocketmq, ..self }
+    }
+
+    /// For a server that has this rule for new passwords.
+    pub fn with_password_rule(self, password_rule: PasswordRule) -> Definitions<'a> {
+        Definitions {
+            password_rule,
+            ..self
+        }
     }
 
     /// Whether there are objects of this category.
@@ -150,6 +161,7 @@ impl<'a> Definitions<'a> {
                     vhost: self.vhost,
                     has_only_default_users: self.has_only_default_users(&topology),
                     rocketmq: &self.rocketmq,
+                    password_rule: &self.password_rule,
                 };
                 let planned = slice.iter().map(|&object| PlannedObject {
                     object,

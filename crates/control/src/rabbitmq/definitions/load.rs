@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use api::definitions::{DefinitionNote, DefinitionOutcome, repeated_key};
-use broker::topology::Topology;
-use config::{ServerConfig, text_file};
+use broker::topology::{NamespaceAccess, Topology};
+use config::{PasswordRule, ServerConfig, text_file};
 use serde_json::{Map, Value};
 use server::apply_changes::ApplyChanges;
 use server::error::ServerError;
@@ -50,8 +50,7 @@ pub fn load(
         tracing::info!("{} was imported before", path.display());
         return Ok(Vec::new());
     }
-    let definitions = Definitions::new(&document, None).map_err(unusable)?;
-    let definitions = definitions.with_rocketmq(RocketmqPlace::of(config));
+    let definitions = as_configured(&document, config).map_err(unusable)?;
     let before = target.take_topology()?;
     let report = definitions.import(target)?;
     report.log(&path.display().to_string());
@@ -59,6 +58,9 @@ pub fn load(
         tracing::warn!("definitions from {warning}");
     }
     let after = target.take_topology()?;
+    if let Some(reason) = lost_restriction(&report.notes, &after) {
+        return Err(unusable(reason));
+    }
     if after.queue_count() + after.binding_count() <= COMPARED_MAX {
         log_changes(
             &preview::changes(&before, &after, &definitions),
@@ -70,6 +72,33 @@ pub fn load(
         tracing::warn!("cannot write {}: {error}", hash_path.display());
     }
     Ok(definitions.traced())
+}
+
+fn as_configured<'a>(
+    document: &'a Value,
+    config: &ServerConfig,
+) -> Result<Definitions<'a>, String> {
+    let definitions = Definitions::new(document, None)?.with_rocketmq(RocketmqPlace::of(config));
+    Ok(definitions.with_password_rule(PasswordRule::of(&config.access)))
+}
+
+/// Describes a refused permission whose user may enter the virtual host all the same, and so may do more than the file
+/// allows.
+fn lost_restriction(notes: &[DefinitionNote], topology: &Topology) -> Option<String> {
+    notes.iter().find_map(|note| {
+        let DefinitionNote {
+            category,
+            name,
+            reason,
+            ..
+        } = note;
+        let vhost = note.vhost.as_deref()?;
+        let access = topology.scope(topology.namespace(vhost)?.id).access(name);
+        let is_lost = note.outcome == DefinitionOutcome::Refused
+            && ["permissions", "topic_permissions"].contains(&&**category)
+            && !matches!(access, NamespaceAccess::Refused);
+        is_lost.then(|| format!("correct the {category} of user {name:?} in {vhost:?}: {reason}"))
+    })
 }
 
 /// Fails if [`load`] would, and changes no file. `users` gets the users that it would import.
@@ -89,7 +118,7 @@ pub fn check(config: &ServerConfig, users: Option<&mut Topology>) -> Result<(), 
     Definitions::new(&document, None).map_err(unusable)?;
     if let (Some(topology), Some(categories)) = (users, document.as_object_mut()) {
         categories.retain(|name, _| name == "users");
-        let Ok(_) = Definitions::new(&document, None)
+        let Ok(_) = as_configured(&document, config)
             .map_err(unusable)?
             .import(topology);
     }
@@ -109,11 +138,9 @@ pub fn read(
         reason,
     };
     let (document, sha256) = read_document(path, config, &mut Vec::new()).map_err(unusable)?;
-    let definitions = Definitions::new(&document, None).map_err(unusable)?;
+    let definitions = as_configured(&document, config).map_err(unusable)?;
     if let Some(topology) = objects {
-        let Ok(_) = definitions
-            .with_rocketmq(RocketmqPlace::of(config))
-            .import(topology);
+        let Ok(_) = definitions.import(topology);
     }
     Ok(Some(DefinitionsFile {
         was_imported: is_stored(&config.data_dir.0.join(HASH_FILE), &sha256),

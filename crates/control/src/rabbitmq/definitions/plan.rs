@@ -8,6 +8,7 @@ use broker::topology::{
     ComponentChange, NamespaceSpec, PermissionSpec, PolicyLayer, QueueType, TopicPermissionSpec,
     Topology, TopologyChange, TopologyScope, UserOrigin, UserSpec, compile_pattern,
 };
+use config::PasswordRule;
 use declarations::rocketmq::acl_entry::entry_of_line;
 use gateway::access::stored_topic_pattern;
 use serde::Deserialize;
@@ -93,6 +94,7 @@ pub(super) struct PlanContext<'a> {
     /// because then clients on this machine need credentials.
     pub has_only_default_users: bool,
     pub rocketmq: &'a RocketmqPlace,
+    pub password_rule: &'a PasswordRule,
 }
 
 pub(super) struct PlannedObject<'a> {
@@ -162,7 +164,7 @@ fn user(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
         .topology
         .user(&definition.name)
         .map(|known| &**known);
-    let spec = definition.to_spec(known)?;
+    let spec = definition.to_spec(known, context.password_rule)?;
     if context.has_only_default_users && users::has_default_password(&spec) {
         return Ok(Plan::default());
     }

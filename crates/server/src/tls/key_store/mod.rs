@@ -1,4 +1,5 @@
-//! Java's key stores, in the formats JKS and PKCS#12, in place of PEM files.
+//! Java's key stores, in the formats JKS and PKCS#12, in place of PEM files; and encrypted keys in PEM, which have
+//! the ciphers of PKCS#12.
 //!
 //! Caveats: of several keys, the first is used. PKCS#12 must be in DER, as `keytool` and OpenSSL write it.
 
@@ -9,7 +10,9 @@ mod tests;
 
 use std::path::Path;
 
-use config::{StorePassword, TlsConfig};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use config::{StorePassword, TlsConfig, text_file};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_cert::Certificate;
 use x509_cert::der::{Decode, Encode};
@@ -81,6 +84,27 @@ pub(super) fn identity(config: &TlsConfig, path: &Path) -> Option<Result<StoredI
     let store = clear(config.key_store_password.as_ref());
     let key = clear(config.key_password.as_ref()).or(store).or(Some(""));
     Some(open(path, KeyStorePasswords { store, key })?.and_then(KeyStoreContent::identity))
+}
+
+/// The key in a PEM file. It may be encrypted, in the format PKCS#8.
+pub(super) fn pem_key(config: &TlsConfig, path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    let text = text_file::read_pem(path).map_err(|error| error.to_string())?;
+    let encrypted = text.split_once("-----BEGIN ENCRYPTED PRIVATE KEY-----");
+    let Some(((_, rest), password)) = encrypted.zip(clear(config.key_password.as_ref())) else {
+        return Ok(pem::read(path, "private key")?.swap_remove(0));
+    };
+    let encoded = String::from_iter(
+        rest.split('-')
+            .next()
+            .unwrap_or_default()
+            .split_whitespace(),
+    );
+    let der = BASE64
+        .decode(encoded)
+        .map_err(|_| "its PEM format is damaged; copy the file again")?;
+    Ok(PrivateKeyDer::Pkcs8(
+        pkcs12::read_key(&der, password)?.into(),
+    ))
 }
 
 /// The certificates in `tls.certificate`, in any format.

@@ -29,6 +29,7 @@ const CERTIFICATE_BAG: &str = "1.2.840.113549.1.12.10.1.3";
 const TRUSTED: &str = "2.16.840.1.113894.746875.1.1";
 const PBES2: &str = "1.2.840.113549.1.5.13";
 const PBKDF2: &str = "1.2.840.113549.1.5.12";
+const DES3_CBC: &str = "1.2.840.113549.3.7";
 const SHA1_3DES: &str = "1.2.840.113549.1.12.1.3";
 const SHA1_RC2_40: &str = "1.2.840.113549.1.12.1.6";
 
@@ -61,10 +62,7 @@ pub(super) fn read(
             match (&*kind, passwords.key.filter(|_| content.key.is_none())) {
                 (KEY_BAG, Some(_)) => content.key = value.to_der().ok(),
                 (ENCRYPTED_KEY_BAG, Some(password)) => {
-                    let (algorithm, data) = (field(value, 0)?, field(value, 1)?.value());
-                    let key = reader.decrypt(algorithm, data, password)?;
-                    let key = key.filter(|key| sequence(key).is_ok());
-                    content.key = Some(key.ok_or(WRONG_KEY_PASSWORD)?);
+                    content.key = Some(reader.decrypt_key(value, password)?);
                 }
                 (CERTIFICATE_BAG, _) if is_trusted(bag) => {
                     content.trusted.push(certificate(value)?)
@@ -79,6 +77,14 @@ pub(super) fn read(
         content.trusted.append(&mut content.chains);
     }
     Ok(content)
+}
+
+/// Decrypts a key in the format PKCS#8.
+pub(super) fn read_key(bytes: &[u8], password: &str) -> Result<Vec<u8>, String> {
+    let reader = Pkcs12Reader {
+        iterations: Cell::new(0),
+    };
+    reader.decrypt_key(AnyRef::from_der(bytes).map_err(|_| DAMAGED)?, password)
 }
 
 fn certificate(bag_value: AnyRef<'_>) -> Result<Vec<u8>, String> {
@@ -187,6 +193,12 @@ impl Pkcs12Reader {
         }
     }
 
+    fn decrypt_key(&self, key: AnyRef<'_>, password: &str) -> Result<Vec<u8>, String> {
+        let key = self.decrypt(field(key, 0)?, field(key, 1)?.value(), password)?;
+        let key = key.filter(|key| sequence(key).is_ok());
+        Ok(key.ok_or(WRONG_KEY_PASSWORD)?)
+    }
+
     /// `None` if the padding shows that the password is wrong.
     fn decrypt(
         &self,
@@ -201,7 +213,7 @@ impl Pkcs12Reader {
             Ok((key, derive(hash, password, salt, FOR_IV, 8)))
         };
         match &*kind_of(algorithm)? {
-            PBES2 => self.decrypt_aes(parameters, data, password),
+            PBES2 => self.decrypt_pbes2(parameters, data, password),
             SHA1_3DES => {
                 let (key, iv) = derived(24)?;
                 let cipher = des::TdesEde3::new_from_slice(&key).map_err(|_| DAMAGED)?;
@@ -219,7 +231,7 @@ impl Pkcs12Reader {
         }
     }
 
-    fn decrypt_aes(
+    fn decrypt_pbes2(
         &self,
         parameters: AnyRef<'_>,
         data: &[u8],
@@ -227,8 +239,9 @@ impl Pkcs12Reader {
     ) -> Result<Option<Vec<u8>>, String> {
         let (derivation, encryption) = (field(parameters, 0)?, field(parameters, 1)?);
         let (algorithm, key_bytes) = match &*kind_of(encryption)? {
-            "2.16.840.1.101.3.4.1.2" => (&cipher::AES_128, 16),
-            "2.16.840.1.101.3.4.1.42" => (&cipher::AES_256, 32),
+            "2.16.840.1.101.3.4.1.2" => (Some(&cipher::AES_128), 16),
+            "2.16.840.1.101.3.4.1.42" => (Some(&cipher::AES_256), 32),
+            DES3_CBC => (None, 24),
             other => return Err(unknown(other)),
         };
         if kind_of(derivation)? != PBKDF2 {
@@ -249,6 +262,10 @@ impl Pkcs12Reader {
         let (salt, iterations) = self.salt(settings, 0)?;
         let mut key = vec![0; key_bytes];
         pbkdf2::derive(hash, iterations, salt, password.as_bytes(), &mut key);
+        let Some(algorithm) = algorithm else {
+            let cipher = des::TdesEde3::new_from_slice(&key).map_err(|_| DAMAGED)?;
+            return Ok(decrypt_legacy(cipher, field(encryption, 1)?.value(), data));
+        };
         let iv: [u8; 16] = field(encryption, 1)?
             .value()
             .try_into()

@@ -98,7 +98,7 @@ impl ConfTranslator<'_> {
 
     fn uses_web_certificate(&self) -> bool {
         let has = |key| self.value(key).is_some();
-        !self.has_certificate() && has("web_stomp.ssl.certfile") && !has("web_stomp.ssl.password")
+        !self.has_certificate() && has("web_stomp.ssl.certfile")
     }
 }
 
@@ -142,14 +142,14 @@ mod tests {
             ),
             (
                 "web_stomp.ssl.port = 7\nweb_stomp.ssl.certfile = a.pem\nweb_stomp.ssl.password = x",
-                "",
+                "web_stomp_tls = 7",
             ),
             (
                 "stomp.proxy_protocol = true",
                 "proxy_protocol = [\"stomp\",\"stomps\"]",
             ),
             (
-                "stomp.default_user = guest\nstomp.implicit_connect = true\nstomp.other = 1",
+                "stomp.default_user = guest\nstomp.implicit_connect = true",
                 "",
             ),
         ] {

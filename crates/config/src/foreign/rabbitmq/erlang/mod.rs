@@ -1,0 +1,309 @@
+//! `advanced.config`, `rabbitmq.config` and Erlang's arguments, as the lines of a `rabbitmq.conf` that say the same.
+//!
+//! Most names are those of that file, with the names of nested lists joined by dots. As in RabbitMQ, a setting replaces
+//! all that earlier sources have for it.
+
+mod terms;
+
+use std::net::Ipv6Addr;
+use std::path::Path;
+
+use super::sources::{ConfLine, LineSyntax};
+use crate::ConfigError;
+use terms::{ErlangTerm, ErlangValue};
+
+/// Each line repeats its key, so a longer one is cut.
+const KEY_BYTES_MAX: usize = 255;
+
+/// The applications whose settings become lines, each with the beginning of its keys.
+const APPLICATIONS: [(&str, &str); 8] = [
+    ("rabbit", ""),
+    ("rabbitmq_management", "management."),
+    ("rabbitmq_prometheus", "prometheus."),
+    ("rabbitmq_stomp", "stomp."),
+    ("rabbitmq_web_stomp", "web_stomp."),
+    ("rabbitmq_web_dispatch", "http_dispatch."),
+    ("amqp_client", "amqp_client."),
+    ("kernel", "kernel."),
+];
+
+/// Keys that `rabbitmq.conf` spells differently.
+#[rustfmt::skip]
+const RENAMED: [(&str, &str); 29] = [
+    ("tcp_listeners", "listeners.tcp"),
+    ("ssl_listeners", "listeners.ssl"),
+    ("disk_free_limit.mem_relative", "disk_free_limit.relative"),
+    ("definitions.local_path", "definitions.local.path"),
+    ("cluster_nodes", "cluster_formation"),
+    ("management.tcp_config", "management.tcp"),
+    ("management.ssl_config", "management.ssl"),
+    ("management.ssl.ssl_opts", "management.ssl"),
+    ("management.ssl.cowboy_opts", "management.ssl"),
+    ("management.listener.cowboy_opts", "management.listener.server"),
+    ("management.cors_allow_origins", "management.cors.allow_origins"),
+    ("management.content_security_policy", "management.csp.policy"),
+    ("management.strict_transport_security", "management.hsts.policy"),
+    ("management.max_http_body_size", "management.http.max_body_size"),
+    ("prometheus.tcp_config", "prometheus.tcp"),
+    ("prometheus.ssl_config", "prometheus.ssl"),
+    ("prometheus.ssl.ssl_opts", "prometheus.ssl"),
+    ("prometheus.ssl.cowboy_opts", "prometheus.ssl"),
+    ("stomp.tcp_listeners", "stomp.listeners.tcp"),
+    ("stomp.ssl_listeners", "stomp.listeners.ssl"),
+    ("stomp.default_user.login", "stomp.default_user"),
+    ("stomp.default_user.passcode", "stomp.default_pass"),
+    ("web_stomp.tcp_config", "web_stomp.tcp"),
+    ("web_stomp.ssl_config", "web_stomp.ssl"),
+    ("num_tcp_acceptors", "num_acceptors.tcp"),
+    ("num_ssl_acceptors", "num_acceptors.ssl"),
+    ("stomp.num_ssl_acceptors", "stomp.num_acceptors.ssl"),
+    ("kernel.inet_dist_use_interface", "distribution.listener.interface"),
+    ("kernel.net_ticktime", "net_ticktime"),
+];
+
+/// Whether a file is in Erlang's syntax.
+pub(super) fn is_erlang(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == "config")
+}
+
+/// Whether a text is one list of terms.
+pub(super) fn is_list(text: &str) -> bool {
+    let items = |term: ErlangTerm| {
+        term.items()
+            .is_some_and(|items| items.iter().all(|it| it.pair().is_some()))
+    };
+    terms::parse(text).is_ok_and(|term| term.is_some_and(items))
+}
+
+pub(super) fn parse(path: &Path, text: &str) -> Result<Vec<ConfLine>, ConfigError> {
+    let wrong = |(line, expected): terms::TermError| ConfigError::Syntax {
+        path: path.into(),
+        message: format!("line {line}: expected {expected}"),
+    };
+    let mut lines = Vec::new();
+    let Some(file) = terms::parse(text).map_err(wrong)? else {
+        return Ok(lines);
+    };
+    for application in pairs(&file).map_err(wrong)? {
+        for (name, term) in pairs(application.1).map_err(wrong)? {
+            let place = &|line: usize| format!("{}:{line}", path.display());
+            add_setting(application.0, name, term, place, &mut lines);
+        }
+    }
+    Ok(lines)
+}
+
+/// Reads `-APPLICATION KEY VALUE …`. The other arguments are for Erlang's runtime.
+pub(super) fn of_arguments(variable: &str, text: &str) -> Vec<ConfLine> {
+    let (mut lines, mut application) = (Vec::new(), None);
+    let mut words = text.split_whitespace();
+    while let Some(word) = words.next() {
+        if word == "-config" {
+            lines.push(ConfLine::new(variable, word, ""));
+        }
+        if word.starts_with(['-', '+']) {
+            application = word
+                .strip_prefix('-')
+                .filter(|name| name.starts_with("rabbit") || *name == "kernel");
+        } else if let Some(application) = application {
+            add_setting(
+                application,
+                word,
+                &argument(&mut words),
+                &|_| variable.to_owned(),
+                &mut lines,
+            );
+        }
+    }
+    lines
+}
+
+/// Takes words until all brackets are closed. What is no term is a text, such as a path whose quotes a shell has taken.
+fn argument<'t>(words: &mut impl Iterator<Item = &'t str>) -> ErlangTerm {
+    let (mut text, mut open) = (String::new(), 0);
+    for word in words {
+        text = text + word + " ";
+        open +=
+            word.matches(['[', '{']).count() as isize - word.matches([']', '}']).count() as isize;
+        if open <= 0 {
+            break;
+        }
+    }
+    let text = text.replace("\\\"", "\"");
+    let bare = text.trim().trim_matches(['"', '\'', '\\']);
+    let term = terms::parse(bare).ok().flatten();
+    term.unwrap_or_else(|| ErlangTerm {
+        line: 1,
+        value: match bare.starts_with(['[', '{']) {
+            true => ErlangValue::Other,
+            false => ErlangValue::Text(bare.to_owned()),
+        },
+    })
+}
+
+fn pairs(term: &ErlangTerm) -> Result<Vec<(&str, &ErlangTerm)>, terms::TermError> {
+    let items = term.items().ok_or((term.line, "a list"))?.iter();
+    items
+        .map(|item| item.pair().ok_or((item.line, "{name, value}")))
+        .collect()
+}
+
+fn renamed(mut key: String) -> String {
+    key.truncate(key.floor_char_boundary(KEY_BYTES_MAX));
+    let found = RENAMED.iter().find(|(theirs, _)| *theirs == key);
+    found.map_or(key, |(_, ours)| (*ours).to_owned())
+}
+
+fn add_setting(
+    application: &str,
+    name: &str,
+    term: &ErlangTerm,
+    place: &dyn Fn(usize) -> String,
+    lines: &mut Vec<ConfLine>,
+) {
+    let application = &application[..application.floor_char_boundary(KEY_BYTES_MAX)];
+    let known = APPLICATIONS.iter().find(|(known, _)| *known == application);
+    let plugin = application
+        .trim_start_matches("rabbitmq_")
+        .replace("auth_backend_", "auth_");
+    let key = renamed(known.map_or(format!("{plugin}.{name}"), |(_, start)| {
+        format!("{start}{name}")
+    }));
+    let mut found = Vec::new();
+    match known {
+        Some(_) if key != "cluster_formation" => flatten(&key, term, &mut found),
+        Some(_) | None => found.push((key.clone(), term.line, term.scalar())),
+    }
+    let mut replaces = Some(key);
+    lines.extend(found.into_iter().map(|(key, line, value)| ConfLine {
+        place: place(line),
+        key,
+        syntax: LineSyntax::Erlang {
+            replaces: replaces.take(),
+            is_plain: value.is_some(),
+        },
+        value: value.unwrap_or_default(),
+    }));
+}
+
+/// A key, its line, and its value if a `rabbitmq.conf` could have that.
+type FlatSetting = (String, usize, Option<String>);
+
+fn flatten(key: &str, term: &ErlangTerm, found: &mut Vec<FlatSetting>) {
+    let mut add =
+        |rest: &str, value: Option<String>| found.push((format!("{key}{rest}"), term.line, value));
+    let text = |text: &str| Some(text.to_owned());
+    let Some(items) = term.items() else {
+        return match (key, term.pair()) {
+            (_, Some((name, inner))) if key != "cluster_partition_handling" => {
+                flatten(&renamed(format!("{key}.{name}")), inner, found);
+            }
+            ("vm_memory_high_watermark", _) => add(".relative", term.scalar()),
+            ("disk_free_limit", _) => add(".absolute", term.scalar()),
+            _ => add("", term.scalar()),
+        };
+    };
+    let numbered = (1..).map(|number| format!(".{number}")).zip(items);
+    match key {
+        "default_user_tags" if items.is_empty() => add(".administrator", text("false")),
+        "prometheus.tcp" if items.is_empty() => add(".listener", text("none")),
+        "management.tcp" | "management.ssl" | "prometheus.ssl" | "web_stomp.ssl"
+            if items.is_empty() => {}
+        _ if items.is_empty() => add("", text("none")),
+        "loopback_users" | "default_user_tags" => {
+            for item in items {
+                match item.scalar() {
+                    Some(name) => add(&format!(".{name}"), text("true")),
+                    None => add("", None),
+                }
+            }
+        }
+        "default_permissions" if items.len() == 3 => {
+            for (name, item) in [".configure", ".write", ".read"].into_iter().zip(items) {
+                add(name, item.scalar());
+            }
+        }
+        "auth_backends" => {
+            for (number, item) in numbered {
+                match item.pair() {
+                    Some((login, rights)) => {
+                        add(&format!("{number}.authn"), text(login));
+                        add(&format!("{number}.authz"), rights.scalar());
+                    }
+                    None => add(&number, item.scalar()),
+                }
+            }
+        }
+        _ if key.contains("listeners.") => {
+            numbered.for_each(|(number, item)| add(&number, item.address()))
+        }
+        _ => {
+            for (number, item) in numbered {
+                match item.pair() {
+                    Some((name, inner)) => flatten(&renamed(format!("{key}.{name}")), inner, found),
+                    None => found.push((format!("{key}{number}"), item.line, item.scalar())),
+                }
+            }
+        }
+    }
+}
+
+impl ErlangTerm {
+    fn items(&self) -> Option<&[ErlangTerm]> {
+        match &self.value {
+            ErlangValue::List(items) => Some(items),
+            ErlangValue::Atom(_)
+            | ErlangValue::Text(_)
+            | ErlangValue::Tuple(_)
+            | ErlangValue::Other => None,
+        }
+    }
+
+    fn fields(&self) -> &[ErlangTerm] {
+        match &self.value {
+            ErlangValue::Tuple(fields) => fields,
+            ErlangValue::Atom(_)
+            | ErlangValue::Text(_)
+            | ErlangValue::List(_)
+            | ErlangValue::Other => &[],
+        }
+    }
+
+    /// `{name, value}`
+    fn pair(&self) -> Option<(&str, &ErlangTerm)> {
+        match self.fields() {
+            [
+                ErlangTerm {
+                    value: ErlangValue::Atom(name),
+                    ..
+                },
+                value,
+            ] => Some((name, value)),
+            _ => None,
+        }
+    }
+
+    /// An atom, a text, or an IP address as a tuple.
+    fn scalar(&self) -> Option<String> {
+        if let ErlangValue::Atom(text) | ErlangValue::Text(text) = &self.value {
+            return Some(text.clone());
+        }
+        let numbers = self
+            .fields()
+            .iter()
+            .map(|field| field.scalar()?.parse::<u16>().ok());
+        let numbers: Vec<u16> = numbers.collect::<Option<_>>()?;
+        match numbers[..] {
+            [a, b, c, d] => Some(format!("{a}.{b}.{c}.{d}")),
+            _ => Some(Ipv6Addr::from(<[u16; 8]>::try_from(numbers).ok()?).to_string()),
+        }
+    }
+
+    /// A port, or `{HOST, PORT}`.
+    fn address(&self) -> Option<String> {
+        match self.fields() {
+            [host, port] => Some(format!("{}:{}", host.scalar()?, port.scalar()?)),
+            _ => self.scalar(),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Who may log in, and with which passwords.
+
+use super::{
+    ConfLine, ConfTranslator, GUEST, KeyOutcome, KeyResult, as_it_is, ignored, is_on, number,
+};
+use crate::password_rule::check_pattern;
+
+const BY_LENGTH: &str = "rabbit_credential_validator_min_password_length";
+const BY_PATTERN: &str = "rabbit_credential_validator_password_regexp";
+/// RabbitMQ's default.
+const LENGTH_MIN: i64 = 5;
+
+const INTERNAL: [&str; 2] = ["internal", "rabbit_auth_backend_internal"];
+const CACHE: [&str; 2] = ["cache", "rabbit_auth_backend_cache"];
+
+impl ConfTranslator<'_> {
+    pub(super) fn take_loopback_users(&mut self, user: Option<&str>, line: &ConfLine) -> KeyResult {
+        match user {
+            None if line.value == "none" => self.add("access.remote_users", GUEST, line),
+            None => Err("write loopback_users.NAME = true, or none".into()),
+            Some(user) if is_on(&line.value)? => self.add("access.loopback_users", user, line),
+            Some(user) => self.add("access.remote_users", user, line),
+        }
+    }
+
+    /// A cache has the internal backend behind it, unless a line names another one, which is refused.
+    pub(super) fn take_backend(line: &ConfLine) -> KeyResult {
+        match INTERNAL.contains(&&*line.value) || CACHE.contains(&&*line.value) {
+            true => as_it_is("Troika checks its own users"),
+            false => Ok(ignored::outcome(&line.key)),
+        }
+    }
+
+    pub(super) fn take_password_rule(&mut self, name: &str, line: &ConfLine) -> KeyResult {
+        let backend = self.value("credential_validator.validation_backend");
+        match (name, backend) {
+            ("validation_backend" | "min_length", Some(BY_LENGTH)) => {
+                let length = self.value("credential_validator.min_length");
+                self.set("access.password_min_length", length.map_or(Ok(LENGTH_MIN), number)?, line)
+            }
+            ("validation_backend" | "regexp", Some(BY_PATTERN)) => {
+                let pattern = self.value("credential_validator.regexp");
+                let pattern = pattern.ok_or("it needs credential_validator.regexp")?;
+                check_pattern(pattern).map_err(|why| format!("credential_validator.regexp {why}"))?;
+                self.set("access.password_pattern", pattern, line)
+            }
+            ("validation_backend", Some("rabbit_credential_validator_accept_everything")) => {
+                as_it_is("there is no rule for passwords")
+            }
+            ("validation_backend", _) => Err(
+                "Troika runs no module of Erlang; remove the key, and set access.password_min_length or \
+                 access.password_pattern"
+                    .into(),
+            ),
+            ("min_length" | "regexp", _) => Ok(KeyOutcome::Changed(
+                "as in RabbitMQ, it applies only with its credential_validator.validation_backend".into(),
+            )),
+            _ => Ok(ignored::outcome(&line.key)),
+        }
+    }
+
+    /// RabbitMQ logs such clients in with a name and a password. Only that of the default user is known here.
+    pub(super) fn admits_anonymous(&self) -> bool {
+        let or_guest = |key| self.value(key).unwrap_or(GUEST);
+        let user = or_guest("anonymous_login_user");
+        let is_known = user == or_guest("default_user") && !self.loads_users();
+        user != "none"
+            && (!is_known || or_guest("anonymous_login_pass") == or_guest("default_pass"))
+    }
+
+    pub(super) fn take_anonymous_password(&self) -> KeyResult {
+        match self.values("auth_mechanisms.").any(|name| name == "ANONYMOUS") && self.admits_anonymous() {
+            true => Ok(KeyOutcome::Changed(
+                "the anonymous user needs no password; remove ANONYMOUS from auth_mechanisms to keep such clients out"
+                    .into(),
+            )),
+            false => as_it_is("no client logs in with ANONYMOUS"),
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! The ports of AMQP.
+//!
+//! Invariant: what the file denies to AMQP clients is no easier at the ports that RabbitMQ does not have. They need
+//! TLS, have the same addresses, or stay closed.
+
+use std::net::{IpAddr, SocketAddr};
+
+use super::{ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, ignored, is_on, number};
+use crate::keys::plain_value;
+
+/// The plain listeners of clients that are always open.
+const PLAIN: [&str; 5] = ["amqp", "openwire", "nameserver", "remoting", "remoting_vip"];
+/// The listeners that take passwords, but not those of AMQP and of RabbitMQ's plugins.
+const OF_ACTIVEMQ: [&str; 3] = [
+    "listeners.openwire",
+    "listeners.openwires",
+    "listeners.stomp_ws",
+];
+const OF_STOMP: [&str; 3] = ["listeners.stomp", "listeners.stomps", "listeners.web_stomp"];
+
+/// The addresses that the file names for one kind of listener, and its first line with one.
+#[derive(Default)]
+pub(super) struct NamedAddresses<'a> {
+    hosts: Vec<String>,
+    line: Option<&'a ConfLine>,
+}
+
+pub(super) fn is_everywhere(host: &str) -> bool {
+    host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+}
+
+impl<'a> ConfTranslator<'a> {
+    /// `rest` is `tcp.NAME` or `ssl.NAME`, with a port or an address.
+    pub(super) fn take_listener(&mut self, rest: &str, line: &'a ConfLine) -> KeyResult {
+        let (ours, value) = match (rest.split('.').next(), &*line.value) {
+            (Some("tcp"), "none") => {
+                for name in PLAIN {
+                    self.add("listeners.tls_required", name, line)?;
+                }
+                return Ok(KeyOutcome::Taken("listeners.tls_required".into()));
+            }
+            (Some("ssl"), "none") => return self.set("listeners.amqps", false, line),
+            (Some("tcp"), value) => ("listeners.amqp", value),
+            (Some("ssl"), value) => ("listeners.amqps", value),
+            _ => return Ok(ignored::outcome(&line.key)),
+        };
+        let (address, port) = match (value.parse::<SocketAddr>(), value.rsplit_once(':')) {
+            (Ok(address), _) => (Some(address.ip().to_string()), address.port().to_string()),
+            (Err(_), Some((host, port))) => (Some(host.to_owned()), port.to_owned()),
+            (Err(_), None) => (None, value.to_owned()),
+        };
+        let port = plain_value(ours, &port);
+        if self
+            .translation
+            .get(ours)
+            .is_some_and(|known| *known != port)
+        {
+            return Err("Troika has one port for AMQP, and one for AMQP over TLS".into());
+        }
+        let taken = self.set(ours, port, line)?;
+        let Some(address) = address else {
+            return Ok(taken);
+        };
+        let named = match ours {
+            "listeners.amqp" => &mut self.plain,
+            _ => &mut self.secure,
+        };
+        named.line.get_or_insert(line);
+        if self.listed.insert((ours, address.clone())) {
+            named.hosts.push(address.clone());
+        }
+        Ok(KeyOutcome::Taken(
+            match self.around.is_image && !is_everywhere(&address) {
+                true => format!("{ours}, and listeners.bind_of for the ports of clients"),
+                false => format!("{ours}, and listeners.bind for all ports"),
+            },
+        ))
+    }
+
+    /// Must be called after all lines.
+    pub(super) fn add_addresses(&mut self) {
+        let (plain, secure) = (
+            std::mem::take(&mut self.plain),
+            std::mem::take(&mut self.secure),
+        );
+        let first = if plain.line.is_some() {
+            &plain
+        } else {
+            &secure
+        };
+        let Some(line) = first.line else {
+            return;
+        };
+        self.translation
+            .set("listeners.bind", first.hosts.clone().into(), &line.place);
+        if secure.line.is_some() && secure.hosts != first.hosts {
+            self.bind(&["amqps"], &secure);
+        }
+        if !self.around.is_image {
+            return;
+        }
+        // The image has set `listeners.bind`, and not its operator.
+        let has_stomp = self.has_stomp_keys();
+        let is_limited =
+            |named: &NamedAddresses<'_>| !named.hosts.iter().any(|host| is_everywhere(host));
+        if is_limited(first)
+            && (plain.line.is_some() || self.value("listeners.tcp") == Some("none"))
+        {
+            self.bind(&PLAIN, first);
+            self.bind(&["stomp_ws"], first);
+            self.bind(
+                if has_stomp {
+                    &[]
+                } else {
+                    &["stomp", "web_stomp"]
+                },
+                first,
+            );
+        }
+        let encrypted = if self.has_keys("listeners.ssl.") {
+            &secure
+        } else {
+            &plain
+        };
+        if is_limited(encrypted) {
+            self.bind(&["amqps", "openwires"], encrypted);
+            self.bind(if has_stomp { &[] } else { &["stomps"] }, encrypted);
+        }
+    }
+
+    fn bind(&mut self, listeners: &[&str], named: &NamedAddresses<'_>) {
+        let Some(line) = named.line else {
+            return;
+        };
+        for name in listeners {
+            self.put_entry(
+                "listeners.bind_of",
+                &[name],
+                named.hosts.clone().into(),
+                line,
+            );
+        }
+    }
+
+    fn has_stomp_keys(&self) -> bool {
+        self.has_keys("stomp.") || self.has_keys("web_stomp.")
+    }
+
+    pub(super) fn take_mechanism(&mut self, line: &ConfLine) -> KeyResult {
+        const OURS: &str = "amqp.auth_mechanisms";
+        if line.value == "ANONYMOUS" && !self.admits_anonymous() {
+            self.translation.append(OURS, [].into_iter(), &line.place);
+            return as_it_is("anonymous_login_user and anonymous_login_pass let no client in");
+        }
+        let is_first = self.translation.get(OURS).is_none();
+        let taken = self.add(OURS, &line.value, line)?;
+        if !is_first
+            || self
+                .values("auth_mechanisms.")
+                .any(|name| name != "EXTERNAL")
+        {
+            return Ok(taken);
+        }
+        let of_stomp = OF_STOMP.into_iter().filter(|_| !self.has_stomp_keys());
+        let closed = Vec::from_iter(OF_ACTIVEMQ.into_iter().chain(of_stomp));
+        for key in &closed {
+            self.set(key, false, line)?;
+        }
+        Ok(KeyOutcome::Changed(format!(
+            "clients need a certificate, so the ports that take passwords stay closed unless you set them: {}",
+            closed.join(", ")
+        )))
+    }
+
+    pub(super) fn take_proxy_protocol(&mut self, line: &ConfLine) -> KeyResult {
+        if !is_on(&line.value)? {
+            return as_it_is("no PROXY header is trusted");
+        }
+        self.add("listeners.proxy_protocol", "amqp", line)?;
+        self.add("listeners.proxy_protocol", "amqps", line)?;
+        let ours =
+            "listeners.proxy_protocol; name the networks of the proxies in listeners.proxies";
+        Ok(KeyOutcome::Taken(ours.into()))
+    }
+
+    pub(super) fn take_connections_max(
+        &mut self,
+        listeners: &[&str],
+        line: &ConfLine,
+    ) -> KeyResult {
+        if line.value == "infinity" {
+            return as_it_is("only Troika's own limits apply");
+        }
+        let max = number(&line.value)?;
+        if max == 0 {
+            return Err("it must be at least 1".into());
+        }
+        for name in listeners {
+            self.put_entry("listeners.connections_of", &[name], max.into(), line);
+        }
+        Ok(KeyOutcome::Taken("listeners.connections_of".into()))
+    }
+
+    /// The address at which other nodes connect.
+    pub(super) fn take_links_address(&mut self, line: &ConfLine) -> KeyResult {
+        match self.around.has_links {
+            true => self.copy("cluster.listen", line),
+            false => as_it_is("this server has no port for other nodes"),
+        }
+    }
+}

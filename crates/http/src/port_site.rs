@@ -1,0 +1,115 @@
+//! What one HTTP port serves: routes below a configured path, and the configured headers.
+//!
+//! Routes and other members see every request without the prefix, so the nodes of a cluster may have different ones.
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::header::{CONTENT_SECURITY_POLICY, LOCATION};
+use axum::http::{HeaderName, HeaderValue, Response, StatusCode, Uri};
+use config::HttpConfig;
+use hyper::service::Service;
+use hyper_util::service::TowerToHyperService;
+
+use super::probes;
+use super::reply::ApiError;
+
+pub(super) struct PortSite {
+    router: Router,
+    /// How the paths of clients begin.
+    outer: String,
+    /// What the routes have in its place.
+    inner: &'static str,
+    headers: Vec<(HeaderName, HeaderValue)>,
+}
+
+impl PortSite {
+    pub fn plain(router: Router) -> PortSite {
+        PortSite {
+            router,
+            outer: String::new(),
+            inner: "",
+            headers: Vec::new(),
+        }
+    }
+
+    pub fn management(router: Router, config: &HttpConfig) -> PortSite {
+        const CHECKED: &str = "the configuration has checked it";
+        let headers = config.headers.iter();
+        let headers = headers
+            .map(|(name, value)| (name.parse().expect(CHECKED), value.parse().expect(CHECKED)));
+        PortSite {
+            outer: config.path_prefix.as_str().into(),
+            headers: headers.collect(),
+            ..PortSite::plain(router)
+        }
+    }
+
+    pub fn metrics(router: Router, config: &HttpConfig) -> PortSite {
+        PortSite {
+            outer: config.metrics_path.as_str().into(),
+            inner: "/metrics",
+            ..PortSite::plain(router)
+        }
+    }
+
+    pub async fn answer(&self, mut request: Request) -> Response<Body> {
+        let path = request.uri().path();
+        // The links of the console are relative to its directory.
+        let is_beside_console =
+            self.inner.is_empty() && !self.outer.is_empty() && (path == "/" || path == self.outer);
+        let mut response = match self.uri_for_routes(request.uri()) {
+            _ if is_beside_console => redirect("/"),
+            None => ApiError::no_object().into_reply().into_response(),
+            Some(uri) => {
+                *request.uri_mut() = uri;
+                let routes = TowerToHyperService::new(self.router.clone());
+                let response = routes.call(request);
+                let Ok(response) = response.await;
+                response
+            }
+        };
+        let headers = response.headers_mut();
+        let location = headers.get(LOCATION).and_then(|it| it.to_str().ok());
+        let location = location.filter(|it| it.starts_with('/'));
+        if let Some(Ok(location)) =
+            location.map(|it| format!("{}{it}", self.outer).parse::<HeaderValue>())
+        {
+            headers.insert(LOCATION, location);
+        }
+        for (name, value) in &self.headers {
+            // A browser enforces all policies, so that of the console cannot become weaker.
+            if *name != CONTENT_SECURITY_POLICY {
+                headers.remove(name);
+            }
+            headers.append(name, value.clone());
+        }
+        response
+    }
+
+    /// `None` for a path outside the prefix. Probes are also at the root. `/api/queues/` is `/api/queues`.
+    fn uri_for_routes(&self, uri: &Uri) -> Option<Uri> {
+        let path = uri.path().strip_suffix('/').unwrap_or(uri.path());
+        let rest = path.strip_prefix(&self.outer);
+        let path = match rest.filter(|rest| rest.is_empty() || rest.starts_with('/')) {
+            _ if probes::PATHS.contains(&path) => path.to_owned(),
+            Some("") if self.inner.is_empty() => "/".to_owned(),
+            Some(rest) => format!("{}{rest}", self.inner),
+            None => return None,
+        };
+        match uri.query() {
+            Some(query) => format!("{path}?{query}").parse().ok(),
+            None => path.parse().ok(),
+        }
+    }
+}
+
+/// `path` does not have the prefix.
+pub(super) fn redirect(path: &'static str) -> Response<Body> {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::FOUND;
+    response
+        .headers_mut()
+        .insert(LOCATION, HeaderValue::from_static(path));
+    response
+}
