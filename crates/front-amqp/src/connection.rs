@@ -379,7 +379,7 @@ impl AmqpConnection {
 
     /// The output buffer; the caller appends whole frames.
     pub fn out<'s>(&mut self, scope: &'s mut AmqpScope<'_, '_>) -> &'s mut Vec<u8> {
-        self.heartbeats.count_output();
+        self.heartbeats.count_output(scope.cx.now);
         scope.cx.connections.out(self.session)
     }
 

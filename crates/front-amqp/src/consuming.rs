@@ -297,7 +297,7 @@ impl AmqpConnection {
         if let Some(consumer) = self.channels.consumer(id)
             && !nowait
         {
-            self.heartbeats.count_output();
+            self.heartbeats.count_output(scope.cx.now);
             let answer = Method::BasicConsumeOk {
                 consumer_tag: &consumer.tag,
             };

@@ -46,7 +46,7 @@ impl AmqpConnection {
             channel.unsettled.next_tag()
         };
         let number = consumer.channel;
-        self.heartbeats.count_output();
+        self.heartbeats.count_output(scope.cx.now);
         let record = stored(delivery, scope);
         let out = scope.cx.connections.out(self.session);
         let added = AddedHeaders::of(delivery, consumer.queue_type);

@@ -11,8 +11,7 @@ pub(crate) struct AmqpHeartbeats {
     /// Half the heartbeat interval; 0 without heartbeats.
     half_interval_ms: u64,
     last_received: Millis,
-    /// Something was sent since the last timer.
-    has_sent: bool,
+    last_sent: Millis,
 }
 
 /// What to do when the timer has expired.
@@ -34,7 +33,7 @@ impl AmqpHeartbeats {
             timer: Some(now.plus(handshake_limit_ms)),
             half_interval_ms: 0,
             last_received: now,
-            has_sent: false,
+            last_sent: now,
         }
     }
 
@@ -45,6 +44,7 @@ impl AmqpHeartbeats {
     /// Starts the heartbeats; without them if the interval is 0.
     pub fn start(&mut self, now: Millis, interval_s: u16) {
         self.half_interval_ms = u64::from(interval_s) * 500;
+        self.last_sent = now;
         self.timer = (self.half_interval_ms > 0).then(|| now.plus(self.half_interval_ms));
     }
 
@@ -62,26 +62,30 @@ impl AmqpHeartbeats {
         self.last_received = self.last_received.plus(ms);
     }
 
-    pub fn count_output(&mut self) {
-        self.has_sent = true;
+    pub fn count_output(&mut self, now: Millis) {
+        self.last_sent = now;
     }
 
-    /// Handles the expired timer and starts it again.
+    /// Handles the expired timer and starts it again. A heartbeat follows the last output after half the interval:
+    /// some clients give up after one interval of silence.
     pub fn check(&mut self, now: Millis) -> HeartbeatCheck {
         let half = self.half_interval_ms;
         if half == 0 {
             self.timer = None;
             return HeartbeatCheck::Idle;
         }
-        self.timer = Some(now.plus(half));
-        let has_sent = std::mem::take(&mut self.has_sent);
+        let is_due = now.since(self.last_sent) >= half;
+        if is_due {
+            self.last_sent = now;
+        }
+        self.timer = Some(self.last_sent.plus(half));
         if now.since(self.last_received) > 4 * half {
             let seconds = 2 * half / 1000;
             return HeartbeatCheck::Silent { seconds };
         }
-        match has_sent {
-            true => HeartbeatCheck::Idle,
-            false => HeartbeatCheck::Send,
+        match is_due {
+            true => HeartbeatCheck::Send,
+            false => HeartbeatCheck::Idle,
         }
     }
 }

@@ -18,6 +18,8 @@ pub(crate) struct KeepAlive {
     interval_ms: u64,
     last_received: Millis,
     last_sent: Millis,
+    /// A silent peer is not closed before this time.
+    patient_until: Millis,
     /// When to close a refused connection.
     close_at: Option<Millis>,
 }
@@ -65,7 +67,9 @@ impl KeepAlive {
         self.interval_ms = (self.silence_ms_max / 3).max(1);
         if self.silence_ms_max > 0 {
             let delay_ms = u64::try_from(agreed.inactivity_initial_delay_millis).unwrap_or(0);
-            self.check_at(now.plus(delay_ms.max(1)));
+            // The delay does not hold back our own keep-alives: it may exceed the peer's limit.
+            self.patient_until = now.plus(delay_ms);
+            self.check_at(now.plus(self.interval_ms));
         }
     }
 
@@ -89,6 +93,7 @@ impl KeepAlive {
     pub fn time_skipped(&mut self, ms: u64) {
         self.timer = self.timer.map(|at| at.plus(ms));
         self.last_received = self.last_received.plus(ms);
+        self.patient_until = self.patient_until.plus(ms);
         self.close_at = self.close_at.map(|at| at.plus(ms));
     }
 
@@ -114,7 +119,9 @@ impl KeepAlive {
             true => self.silence_ms_max,
             false => self.silence_ms_max.saturating_mul(UNREAD_FACTOR),
         };
-        if now.since(self.last_received) > silence_ms_max {
+        let too_late = self.last_received.plus(silence_ms_max.saturating_add(1));
+        let too_late = too_late.max(self.patient_until);
+        if now >= too_late {
             let seconds = silence_ms_max / 1000;
             return KeepAliveCheck::Silent { seconds };
         }
@@ -123,8 +130,7 @@ impl KeepAlive {
         if is_idle {
             self.last_sent = now;
         }
-        let next_silence = self.last_received.plus(silence_ms_max.saturating_add(1));
-        let next = self.last_sent.plus(interval_ms).min(next_silence);
+        let next = self.last_sent.plus(interval_ms).min(too_late);
         self.check_at(next.max(now.plus(1)));
         match is_idle {
             true => KeepAliveCheck::Send,
@@ -159,5 +165,28 @@ mod tests {
             assert_eq!(keep_alive.check(Millis(at), is_reading), expected);
         }
         assert_eq!(keep_alive.timer(), None);
+    }
+
+    #[test]
+    fn the_initial_delay_postpones_the_close_but_no_keep_alive() {
+        let mut keep_alive = KeepAlive::new(Millis(0));
+        let agreed = Negotiated {
+            inactivity_millis_max: 3000,
+            inactivity_initial_delay_millis: 10_000,
+            ..Negotiated::CANONICAL
+        };
+        keep_alive.start(&agreed, Millis(0));
+        let mut sent = Vec::new();
+        while let Some(at) = keep_alive.timer() {
+            keep_alive.expire(at);
+            match keep_alive.check(at, true) {
+                KeepAliveCheck::Send => sent.push(at.0),
+                other => assert_eq!(
+                    (at.0, other),
+                    (10_000, KeepAliveCheck::Silent { seconds: 3 })
+                ),
+            }
+        }
+        assert_eq!(sent, Vec::from_iter((1..10).map(|second| second * 1000)));
     }
 }
