@@ -166,6 +166,7 @@ impl OpenwireTranscriptClient {
         let last = seen.or(words.numbered("last")).unwrap_or(-1);
         match words.word() {
             "consumer" => self.0.remove(self.0.consumer_id(words.number()), last),
+            "producer" => self.0.remove(self.0.producer_id(), last),
             "session" => self.0.remove(self.0.consumer_id(1).session(), last),
             "connection" => {
                 let value = self.0.id.as_str().into();

@@ -10,6 +10,7 @@ use openwire::{
 
 use super::OpenwireConnection;
 use super::client::OpenwireClientInfo;
+use super::removal::remove_unregistered;
 use crate::consume::open::subscribing_error;
 use crate::consume::requeue::LastDelivered;
 use crate::consume::subscription::remove_subscription;
@@ -92,6 +93,14 @@ impl OpenwireConnection {
             {
                 accept_peer(&info, scope.wire).map_err(alone)?;
                 return scope.complete(base).map_err(alone);
+            }
+            OpenwireCommand::RemoveInfo(info)
+                if matches!(
+                    scope.wire.lifecycle.phase(),
+                    OpenwirePhase::Connecting | OpenwirePhase::Removed
+                ) =>
+            {
+                return remove_unregistered(&info, scope).map_err(alone);
             }
             // Allowed, but without effect, as in ActiveMQ. A ControlCommand could stop old ActiveMQ
             // brokers; here it never does.

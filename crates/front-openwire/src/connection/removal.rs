@@ -1,5 +1,7 @@
 //! Removes what a client has opened: on its request, or when its connection ends.
 
+use std::fmt::Display;
+
 use declarations::activemq::error::OpenwireError;
 use gateway::frontend::CloseMode;
 use gateway::guard::SessionCommand;
@@ -21,27 +23,28 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> CommandResult {
         let last_delivered = info.last_delivered_sequence_id;
-        let unknown = |what: &str, id: String| {
-            OpenwireError::illegal_state(format!(
-                "Cannot remove {what} that had not been registered: {id}"
-            ))
-        };
         match &info.object_id {
             Some(OpenwireIdentity::Consumer(id)) => {
                 let key = (id.session_id, id.value);
+                if !self.sessions.is_open(&id.session()) {
+                    return Err(unknown("a consumer from a session", id.session()));
+                }
                 if !self.consumers.contains(key) {
-                    return Err(unknown("a consumer", id.to_string()));
+                    return Err(unknown("a consumer", id));
                 }
                 self.close_consumer(key, LastDelivered::of_consumer(last_delivered), scope);
             }
             Some(OpenwireIdentity::Producer(id)) => {
+                if !self.sessions.is_open(&id.session()) {
+                    return Err(unknown("a producer from a session", id.session()));
+                }
                 let removed = self.sessions.remove_producer(id);
-                let removed = removed.ok_or_else(|| unknown("a producer", id.to_string()))?;
+                let removed = removed.ok_or_else(|| unknown("a producer", id))?;
                 self.consumers.advise_producer(&removed.info, -1, scope);
             }
             Some(OpenwireIdentity::Session(id)) => {
                 let producers = self.sessions.close(id);
-                let producers = producers.ok_or_else(|| unknown("a session", id.to_string()))?;
+                let producers = producers.ok_or_else(|| unknown("session", id))?;
                 for key in self.consumers.of_session(id.value) {
                     self.close_consumer(key, LastDelivered::of_several(last_delivered), scope);
                 }
@@ -127,4 +130,37 @@ impl OpenwireConnection {
         }
         self.consumers.close(key, seen, scope);
     }
+}
+
+/// A RemoveInfo while the connection is not registered. As in ActiveMQ, only that of the connection itself succeeds.
+pub(super) fn remove_unregistered(
+    info: &RemoveInfo,
+    scope: &mut OpenwireScope<'_, '_>,
+) -> CommandResult {
+    let (what, connection) = match &info.object_id {
+        // Its response must not overtake that of the first removal.
+        Some(OpenwireIdentity::Connection(_))
+            if scope.wire.lifecycle.phase() == OpenwirePhase::Removed =>
+        {
+            scope.settle_then_respond(info.base);
+            return Ok(CommandProgress::Done);
+        }
+        Some(OpenwireIdentity::Connection(_)) => return scope.complete(info.base),
+        Some(OpenwireIdentity::Consumer(id)) => ("a consumer from a connection", &id.connection_id),
+        Some(OpenwireIdentity::Producer(id)) => ("a producer from a connection", &id.connection_id),
+        Some(OpenwireIdentity::Session(id)) => ("session from connection", &id.connection_id),
+        Some(
+            OpenwireIdentity::Destination(_)
+            | OpenwireIdentity::Transaction(_)
+            | OpenwireIdentity::Broker(_),
+        )
+        | None => return Err(OpenwireError::jms("Unknown object to remove")),
+    };
+    Err(unknown(what, connection))
+}
+
+fn unknown(what: &str, id: impl Display) -> OpenwireError {
+    OpenwireError::illegal_state(format!(
+        "Cannot remove {what} that had not been registered: {id}"
+    ))
 }

@@ -48,12 +48,16 @@ impl OpenwireSessions {
         Ok(())
     }
 
+    pub fn is_open(&self, id: &SessionId) -> bool {
+        self.sessions.contains(&id.value)
+    }
+
     /// `what` is added to the session.
     ///
     /// # Errors
     /// The session is not open.
     pub fn check_open(&self, id: &SessionId, what: &str) -> Result<(), OpenwireError> {
-        if self.sessions.contains(&id.value) {
+        if self.is_open(id) {
             return Ok(());
         }
         Err(OpenwireError::illegal_state(format!(
