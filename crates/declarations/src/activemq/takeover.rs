@@ -74,3 +74,12 @@ pub fn binding_arguments(
     words.extend_from_slice(selector.unwrap_or_default());
     words.into()
 }
+
+/// The selector in the [`binding_arguments`] of so many topics.
+pub fn selector_in(arguments: &[u8], topics: usize) -> Option<String> {
+    let mut parts = arguments
+        .get(1..)?
+        .splitn(topics + 1, |byte| *byte == b'\n');
+    let selector = parts.nth(topics).filter(|text| !text.is_empty())?;
+    Some(String::from_utf8_lossy(selector).into_owned())
+}

@@ -1,6 +1,7 @@
 //! Jolokia's requests as its clients write them, their limits, and the operations of the broker.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -12,7 +13,9 @@ use crate::control::done;
 use crate::holding_consumer::HoldingConsumer;
 use crate::http::{send, start_at};
 use crate::jms_producer::send_scheduled;
+use crate::server::OperatorServer;
 use crate::users::done_with_password;
+use crate::waiting::dial;
 
 const BROKER: &str = "org.apache.activemq:type=Broker,brokerName=localhost";
 const ADMIN: &str = "admin:admin";
@@ -233,4 +236,87 @@ fn the_scheduler_shows_and_removes_only_jobs() {
     assert_eq!(read(&name)["AllJobs"], json!({}));
     assert!(done(dir, "scheduled list").contains("later"));
     assert!(done(dir, "changes").contains("cancel scheduled messages"));
+}
+
+#[test]
+fn temporary_topics_absent_subscribers_and_dead_letter_queues_have_their_values() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = OperatorServer::start(dir.path(), "log", &["--stomp-port", "0"]);
+    let ready = server.line();
+    let [stomp, api] = ["stomp=", "activemq_api="].map(|name| {
+        let address = ready
+            .split_whitespace()
+            .find_map(|it| it.strip_prefix(name));
+        address.unwrap().parse::<SocketAddr>().unwrap()
+    });
+    let mut client = BufReader::new(dial(stomp));
+    for frame in [
+        "CONNECT\naccept-version:1.1\nclient-id:c\n\n",
+        "SUBSCRIBE\ndestination:/temp-topic/mine\nid:1\nreceipt:1\n\n",
+        "SUBSCRIBE\ndestination:/topic/t\nid:2\nactivemq.subscriptionName:d\nselector:n = '1'\nreceipt:2\n\n",
+        "UNSUBSCRIBE\nid:2\nreceipt:3\n\n",
+        "SEND\ndestination:/topic/t\npersistent:true\nn:1\nreceipt:4\n\nx",
+        "SEND\ndestination:/temp-topic/mine\n\nx",
+    ] {
+        write!(client.get_mut(), "{frame}\0").unwrap();
+        let mut answer = Vec::new();
+        client.read_until(0, &mut answer).unwrap();
+        assert!(
+            !String::from_utf8_lossy(&answer).contains("ERROR"),
+            "{frame}"
+        );
+    }
+    let read = |mbean: &str, attributes: &[&str]| {
+        let request = json!({ "type": "read", "mbean": mbean, "attribute": attributes });
+        let values = post(api, ADMIN, "", &request)["value"].take();
+        Value::from_iter(attributes.iter().map(|name| values[name].clone()))
+    };
+    let only = |list: &str| {
+        let names = read(BROKER, &[list])[0].take();
+        assert_eq!(names.as_array().map(Vec::len), Some(1), "{list}: {names}");
+        names[0]["objectName"].as_str().unwrap().to_owned()
+    };
+    let (topic, subscriber) = (only("TemporaryTopics"), only("TemporaryTopicSubscribers"));
+    assert_eq!(
+        read(&topic, &["EnqueueCount", "Subscriptions"]),
+        json!([1, [{ "objectName": subscriber }]])
+    );
+    assert_eq!(
+        read(
+            &subscriber,
+            &[
+                "DestinationTopic",
+                "DestinationQueue",
+                "DestinationTemporary"
+            ]
+        ),
+        json!([true, false, true])
+    );
+    assert_eq!(
+        read(BROKER, &["TopicSubscribers", "TotalEnqueueCount"]),
+        json!([[], 2])
+    );
+    assert_eq!(
+        read(
+            &only("InactiveDurableTopicSubscribers"),
+            &["Selector", "EnqueueCounter", "DispatchedCounter"]
+        ),
+        json!(["convert_string_expressions:n = '1'", 1, 0])
+    );
+
+    let arguments = json!({ "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "failed" });
+    let queues = json!([
+        { "vhost": "/", "name": "failed" },
+        { "vhost": "/", "name": "work", "arguments": arguments },
+    ]);
+    fs::write(
+        dir.path().join("file"),
+        json!({ "queues": queues }).to_string(),
+    )
+    .unwrap();
+    done(dir.path(), "definitions import file");
+    assert_eq!(
+        ["failed", "work"].map(|name| read(&queue(name), &["DLQ"])),
+        [json!([true]), json!([false])]
+    );
 }

@@ -32,7 +32,7 @@ fn sum(server: &MbeanServer<'_>, count: fn(&QueueReport) -> u64) -> Result<u64, 
 }
 
 fn published(server: &MbeanServer<'_>) -> Result<u64, JmxFailure> {
-    let topics = server.topics()?.iter();
+    let topics = server.topics()?.iter().chain(server.temporary_topics()?);
     Ok(topics
         .map(|topic| match topic.state {
             DestinationState::Topic { published } => published,
@@ -415,14 +415,14 @@ pub(super) static BROKER: [BrokerAttribute; 38] = [
     attribute(
         "TemporaryTopics",
         JavaType::Names,
-        "Always empty: only its connection knows a temporary topic",
-        |_, _| Ok(json!([])),
+        "Topics that belong to a connection",
+        |_, server| Ok(names(server, server.temporary_topics()?.iter())),
     ),
     attribute(
         "TemporaryTopicSubscribers",
         JavaType::Names,
-        "Always empty, as TemporaryTopics",
-        |_, _| Ok(json!([])),
+        "Consumers of topics that belong to a connection",
+        |_, server| subscriber_names(server, |one| one.kind == JmsDestinationType::TempTopic),
     ),
 ];
 

@@ -12,9 +12,6 @@ use super::{DestinationMbean, DestinationState, MbeanServer};
 
 type DestinationAttribute = Attribute<DestinationMbean>;
 
-/// The queue to which ActiveMQ sends dead letters by default.
-const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
-
 pub(super) fn of(mbean: &DestinationMbean) -> &'static [DestinationAttribute] {
     match mbean.state {
         DestinationState::Queue(_) => &QUEUE,
@@ -148,8 +145,8 @@ static QUEUE: [DestinationAttribute; 14] = [
     attribute(
         "DLQ",
         JavaType::Boolean,
-        "Whether it is the queue for dead letters",
-        |mbean, _| Ok((*mbean.name == *DEAD_LETTERS).into()),
+        "Whether it is a queue for dead letters",
+        |mbean, server| Ok(server.takes_dead_letters(&mbean.name).into()),
     ),
     attribute(
         "Paused",

@@ -22,7 +22,7 @@ mod subscriptions;
 mod taking;
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use broker::counters::QueueReport;
@@ -30,9 +30,9 @@ use broker::id::{NamespaceId, QueueId};
 use broker::topology::{BindingTarget, Queue, Topology, TopologyScope};
 use control::lists::jms_topics;
 use control::queries::{
-    FindNamespace, Overview, ReportActivemq, ReportQueues, SLICE_MAX, TakeOverview,
+    CountAddresses, FindNamespace, Overview, ReportActivemq, ReportQueues, SLICE_MAX, TakeOverview,
 };
-use declarations::activemq::names::SubscriptionQueue;
+use declarations::activemq::names::{DEAD_LETTERS, SubscriptionQueue};
 use gateway::frontend::Protocol;
 use gateway::guard::{AuthorizationEntry, StoredRights};
 use gateway::report::ActivemqReport;
@@ -87,14 +87,30 @@ pub(super) enum JmsDestinationType {
     Queue,
     TempQueue,
     Topic,
+    TempTopic,
 }
 
 impl JmsDestinationType {
+    pub fn is_topic(self) -> bool {
+        matches!(
+            self,
+            JmsDestinationType::Topic | JmsDestinationType::TempTopic
+        )
+    }
+
+    pub fn is_temporary(self) -> bool {
+        matches!(
+            self,
+            JmsDestinationType::TempQueue | JmsDestinationType::TempTopic
+        )
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             JmsDestinationType::Queue => "Queue",
             JmsDestinationType::TempQueue => "TempQueue",
             JmsDestinationType::Topic => "Topic",
+            JmsDestinationType::TempTopic => "TempTopic",
         }
     }
 }
@@ -115,6 +131,7 @@ impl DestinationMbean {
             JmsDestinationType::Queue => DestinationKind::Queue,
             JmsDestinationType::TempQueue => DestinationKind::TempQueue,
             JmsDestinationType::Topic => DestinationKind::Topic,
+            JmsDestinationType::TempTopic => DestinationKind::TempTopic,
         };
         Destination::new(kind, &*self.name)
     }
@@ -153,7 +170,7 @@ impl Mbean {
             Mbean::Scheduler(_) => "JobSchedulerView",
             Mbean::Destination(mbean) => match mbean.kind {
                 JmsDestinationType::Queue | JmsDestinationType::TempQueue => "QueueView",
-                JmsDestinationType::Topic => "TopicView",
+                JmsDestinationType::Topic | JmsDestinationType::TempTopic => "TopicView",
             },
             Mbean::Subscription(mbean) => match &mbean.durable {
                 Some(_) => "DurableSubscriptionView",
@@ -238,6 +255,8 @@ pub(super) struct MbeanServer<'r> {
     budget: &'r JmxBudget,
     overview: OnceCell<Overview>,
     topics: OnceCell<Vec<DestinationMbean>>,
+    temporary_topics: OnceCell<Vec<DestinationMbean>>,
+    dead_letter_queues: OnceCell<BTreeSet<Arc<str>>>,
     subscriptions: OnceCell<Vec<SubscriptionMbean>>,
     jobs: OnceCell<Option<JobsById>>,
     /// `None` for queues that were deleted meanwhile.
@@ -286,6 +305,8 @@ impl<'r> MbeanServer<'r> {
             budget,
             overview: OnceCell::new(),
             topics: OnceCell::new(),
+            temporary_topics: OnceCell::new(),
+            dead_letter_queues: OnceCell::new(),
             subscriptions: OnceCell::new(),
             jobs: OnceCell::new(),
             reports: RefCell::default(),
@@ -346,6 +367,47 @@ impl<'r> MbeanServer<'r> {
         Ok(topics)
     }
 
+    /// Each is an address that belongs to a connection.
+    pub fn temporary_topics(&self) -> Result<&[DestinationMbean], JmxFailure> {
+        let load = || -> Result<_, JmxFailure> {
+            self.budget
+                .spend(self.topology.address_count() * LOOK_STEPS)?;
+            let owned = self
+                .scope()
+                .addresses()
+                .filter(|it| it.spec.owner.is_some());
+            let mut topics = Vec::new();
+            for slice in Vec::from_iter(owned).chunks(SLICE_MAX) {
+                let count = CountAddresses(slice.iter().map(|it| it.id).collect());
+                let counted = slice.iter().zip(self.user.node.control.handle.ask(count)?);
+                topics.extend(counted.map(|(address, counters)| DestinationMbean {
+                    kind: JmsDestinationType::TempTopic,
+                    name: Arc::clone(&address.spec.name),
+                    state: DestinationState::Topic {
+                        published: counters.published,
+                    },
+                }));
+            }
+            Ok(topics)
+        };
+        let topics = once(&self.temporary_topics, load)?;
+        self.budget.spend(topics.len() * LOOK_STEPS)?;
+        Ok(topics)
+    }
+
+    /// Whether the dead letters of a queue or subscription go to the queue with this name.
+    pub fn takes_dead_letters(&self, name: &str) -> bool {
+        let targets = self.dead_letter_queues.get_or_init(|| {
+            self.budget.note(self.topology.queue_count() * LOOK_STEPS);
+            let target = |queue: &Arc<Queue>| {
+                let dead_letter = queue.spec.effective_options().dead_letter.clone()?;
+                dead_letter.key.filter(|_| dead_letter.address.is_empty())
+            };
+            self.scope().queues().filter_map(target).collect()
+        });
+        name == DEAD_LETTERS || targets.contains(name)
+    }
+
     /// The topics of a subscription, in ActiveMQ's form.
     pub fn topics_of(&self, queue: QueueId) -> Vec<String> {
         let topics = self.scope().address(TOPICS).map(|address| address.id);
@@ -401,6 +463,8 @@ impl<'r> MbeanServer<'r> {
         let mut all = single_mbeans();
         all.extend(self.queues().map(Mbean::Destination));
         all.extend(self.topics()?.iter().cloned().map(Mbean::Destination));
+        let temporary = self.temporary_topics()?.iter().cloned();
+        all.extend(temporary.map(Mbean::Destination));
         let subscriptions = self.subscriptions()?.iter().cloned();
         all.extend(subscriptions.map(Mbean::Subscription));
         self.budget.spend(all.len() * NAME_STEPS)?;
@@ -424,7 +488,11 @@ impl<'r> MbeanServer<'r> {
         if wanted.property("destinationType") == Some("Queue") && !name.contains(['_', '&']) {
             return Ok(Vec::new());
         }
-        let all = self.queues().chain(self.topics()?.iter().cloned());
+        let topics = match wanted.property("destinationType") {
+            Some("TempTopic") => self.temporary_topics()?,
+            Some(_) | None => self.topics()?,
+        };
+        let all = self.queues().chain(topics.iter().cloned());
         let named = all.filter(|one| encode_value(&one.name) == name);
         Ok(named.map(Mbean::Destination).collect())
     }

@@ -68,7 +68,7 @@ pub(in crate::activemq) fn of(mbean: &Mbean) -> &'static [MbeanOperation] {
         Mbean::Scheduler(_) => &job_scheduler::OPERATIONS,
         Mbean::Destination(mbean) => match mbean.kind {
             JmsDestinationType::Queue | JmsDestinationType::TempQueue => &QUEUE,
-            JmsDestinationType::Topic => &TOPIC,
+            JmsDestinationType::Topic | JmsDestinationType::TempTopic => &TOPIC,
         },
         Mbean::Subscription(_) => &[],
     }

@@ -1,12 +1,15 @@
 //! Attributes of consumers and durable subscriptions.
 
+use broker::counters::DeliveryCounters;
+use broker::topology::BindingTarget;
+use declarations::activemq::takeover::selector_in;
 use gateway::report::ConsumerReport;
 use serde_json::Value;
 
+use super::MbeanServer;
 use super::attribute::{Attribute, JavaType, attribute};
 use super::failure::JmxFailure;
 use super::subscriptions::SubscriptionMbean;
-use super::{JmsDestinationType, MbeanServer};
 
 /// A number of a connected consumer; 0 while it is away.
 fn number(mbean: &SubscriptionMbean, value: fn(&ConsumerReport) -> u64) -> Value {
@@ -19,6 +22,43 @@ fn pending(mbean: &SubscriptionMbean, server: &MbeanServer<'_>) -> Result<Value,
         .transpose()?
         .map_or(0, |report| report.status.ready)
         .into())
+}
+
+/// A durable subscription keeps its counts while its consumer is away.
+fn deliveries(
+    mbean: &SubscriptionMbean,
+    server: &MbeanServer<'_>,
+) -> Result<DeliveryCounters, JmxFailure> {
+    Ok(match (mbean.own_queue, &mbean.consumer) {
+        (Some(queue), _) if mbean.durable.is_some() => server.report(queue)?.counters.deliveries,
+        (_, consumer) => consumer
+            .as_ref()
+            .map(|one| one.counters)
+            .unwrap_or_default(),
+    })
+}
+
+fn enqueued(mbean: &SubscriptionMbean, server: &MbeanServer<'_>) -> Result<Value, JmxFailure> {
+    Ok(match mbean.own_queue {
+        Some(queue) => server.report(queue)?.counters.stored.messages.into(),
+        None => deliveries(mbean, server)?.delivered.into(),
+    })
+}
+
+fn selector(mbean: &SubscriptionMbean, server: &MbeanServer<'_>) -> Option<String> {
+    if let Some(consumer) = &mbean.consumer {
+        return consumer.selector.as_deref().map(str::to_owned);
+    }
+    let bindings = server
+        .topology
+        .bindings_to(BindingTarget::Queue(mbean.own_queue?));
+    let arguments = Vec::from_iter(
+        bindings
+            .iter()
+            .map(|it| &it.spec.arguments)
+            .filter(|it| !it.is_empty()),
+    );
+    selector_in(arguments.first()?, arguments.len())
 }
 
 pub(super) static ALL: [Attribute<SubscriptionMbean>; 19] = [
@@ -38,31 +78,25 @@ pub(super) static ALL: [Attribute<SubscriptionMbean>; 19] = [
         "DestinationQueue",
         JavaType::Boolean,
         "Whether it consumes a queue",
-        |mbean, _| Ok((mbean.kind != JmsDestinationType::Topic).into()),
+        |mbean, _| Ok((!mbean.kind.is_topic()).into()),
     ),
     attribute(
         "DestinationTopic",
         JavaType::Boolean,
         "Whether it consumes a topic",
-        |mbean, _| Ok((mbean.kind == JmsDestinationType::Topic).into()),
+        |mbean, _| Ok(mbean.kind.is_topic().into()),
     ),
     attribute(
         "DestinationTemporary",
         JavaType::Boolean,
-        "Whether the queue belongs to a connection",
-        |mbean, _| Ok((mbean.kind == JmsDestinationType::TempQueue).into()),
+        "Whether the destination belongs to a connection",
+        |mbean, _| Ok(mbean.kind.is_temporary().into()),
     ),
     attribute(
         "Selector",
         JavaType::Text,
-        "The selector of a connected consumer",
-        |mbean, _| {
-            let selector = mbean
-                .consumer
-                .as_ref()
-                .and_then(|one| one.selector.as_deref());
-            Ok(selector.into())
-        },
+        "The selector of the subscription",
+        |mbean, server| Ok(selector(mbean, server).into()),
     ),
     attribute(
         "SubscriptionName",
@@ -119,19 +153,19 @@ pub(super) static ALL: [Attribute<SubscriptionMbean>; 19] = [
         "DispatchedCounter",
         JavaType::Long,
         "Deliveries to the consumer",
-        |mbean, _| Ok(number(mbean, |one| one.counters.delivered)),
+        |mbean, server| Ok(deliveries(mbean, server)?.delivered.into()),
     ),
     attribute(
         "EnqueueCounter",
         JavaType::Long,
-        "As DispatchedCounter",
-        |mbean, _| Ok(number(mbean, |one| one.counters.delivered)),
+        "Messages for this subscription to a topic; with a queue, as DispatchedCounter",
+        enqueued,
     ),
     attribute(
         "DequeueCounter",
         JavaType::Long,
         "Messages that the consumer has acknowledged",
-        |mbean, _| Ok(number(mbean, |one| one.counters.acknowledged)),
+        |mbean, server| Ok(deliveries(mbean, server)?.acknowledged.into()),
     ),
     attribute(
         "Network",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api::request::{ListRequest, ListedObjects};
 use broker::id::QueueId;
-use broker::topology::Queue;
+use broker::topology::{BindingTarget, Queue};
 use control::lists::{attached_consumers, connections};
 use declarations::activemq::names::SubscriptionQueue;
 use gateway::report::ConsumerReport;
@@ -74,22 +74,22 @@ pub(super) fn all(server: &MbeanServer<'_>) -> Result<Vec<SubscriptionMbean>, Jm
             Some(SubscriptionQueue::Durable { .. }) => {
                 active.insert(first.id, (consumer, user));
             }
-            of_topic => all.push(SubscriptionMbean {
-                kind: match (&of_topic, first.spec.owner) {
-                    (Some(_), _) => JmsDestinationType::Topic,
-                    (None, Some(_)) => JmsDestinationType::TempQueue,
-                    (None, None) => JmsDestinationType::Queue,
-                },
-                destination: match of_topic {
-                    Some(_) => server.topics_of(first.id).join(","),
-                    None => queue_names(&queues),
-                },
-                client,
-                durable: None,
-                own_queue: of_topic.map(|_| first.id),
-                consumer: Some(consumer),
-                user,
-            }),
+            of_topic => {
+                let (kind, destination) = match (&of_topic, first.spec.owner) {
+                    (Some(_), _) => subscribed_topics(first.id, server),
+                    (None, Some(_)) => (JmsDestinationType::TempQueue, queue_names(&queues)),
+                    (None, None) => (JmsDestinationType::Queue, queue_names(&queues)),
+                };
+                all.push(SubscriptionMbean {
+                    kind,
+                    destination,
+                    client,
+                    durable: None,
+                    own_queue: of_topic.map(|_| first.id),
+                    consumer: Some(consumer),
+                    user,
+                });
+            }
         }
     }
     let durable = server.scope().queues().filter_map(|queue| {
@@ -110,6 +110,20 @@ pub(super) fn all(server: &MbeanServer<'_>) -> Result<Vec<SubscriptionMbean>, Jm
     });
     all.extend(durable);
     Ok(all)
+}
+
+/// The kind and the names of the topics that a subscription's queue is bound to.
+fn subscribed_topics(queue: QueueId, server: &MbeanServer<'_>) -> (JmsDestinationType, String) {
+    let bindings = server.topology.bindings_to(BindingTarget::Queue(queue));
+    let sources = (bindings.iter()).filter_map(|it| server.topology.address_by_id(it.spec.source));
+    let temporary = sources.filter(|it| it.spec.owner.is_some());
+    let mut names = server.topics_of(queue);
+    let lasting = names.len();
+    names.extend(temporary.map(|it| it.spec.name.to_string()));
+    match lasting == 0 && !names.is_empty() {
+        true => (JmsDestinationType::TempTopic, names.join(",")),
+        false => (JmsDestinationType::Topic, names.join(",")),
+    }
 }
 
 /// The connection in the id of a JMS consumer, which ends with its session and its number.
