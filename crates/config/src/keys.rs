@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 153] = [
+pub(super) const KEYS: [&str; 154] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -106,6 +106,7 @@ pub(super) const KEYS: [&str; 153] = [
     "openwire.update_cluster_clients",
     "openwire.update_cluster_clients_on_remove",
     "openwire.rebalance_cluster_clients",
+    "openwire.update_cluster_filter",
     "activemq.broker_name",
     "activemq.memory_usage",
     "activemq.store_usage",
@@ -362,6 +363,7 @@ impl ConfigValueKind {
             | "http.metrics_login"
             | "tls.session_resumption"
             | "tls.require_client_certificate" => ConfigValueKind::Choice,
+            "openwire.update_cluster_filter" => ConfigValueKind::Text,
             _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
             "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
             "activemq.statistics_plugin" => ConfigValueKind::Choice,

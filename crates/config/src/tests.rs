@@ -121,6 +121,7 @@ fn every_listed_key_is_read() {
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
             "broker.groups" => Value::String("broker-a,broker-b".into()),
             "access.default_users" | "openwire.update_cluster_clients" => Value::Boolean(false),
+            "openwire.update_cluster_filter" => Value::String("east.*".into()),
             _ if key.starts_with("openwire.") => Value::Boolean(true),
             "amqp.frame_max" | "amqp.frame_max_min" => Value::Integer(8192),
             "standby" | "definitions.skip_if_unchanged" | "tls.require_client_certificate" => {

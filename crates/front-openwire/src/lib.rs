@@ -121,8 +121,17 @@ impl OpenwireFrontend {
 
     /// Does nothing unless the session belongs to a bridge.
     fn link_ended(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.shared.cluster_clients.remove_peer(session);
         if let Some(line) = self.shared.networks.ended(session, cx) {
             self.jms.state().log(line);
+        }
+    }
+
+    fn update_cluster_clients(&mut self, cx: &mut Context<'_>) {
+        if self.shared.cluster_clients.take_change() {
+            for session in self.connections.sessions() {
+                self.with(session, cx, |_, scope| send_changed_nodes(scope));
+            }
         }
     }
 
@@ -198,11 +207,8 @@ impl Frontend for OpenwireFrontend {
     }
 
     fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
-        if self.shared.cluster_clients.set_nodes(nodes) {
-            for session in self.connections.sessions() {
-                self.with(session, cx, |_, scope| send_changed_nodes(scope));
-            }
-        }
+        self.shared.cluster_clients.set_nodes(nodes);
+        self.update_cluster_clients(cx);
     }
 
     fn login_finished(
@@ -347,6 +353,7 @@ impl Frontend for OpenwireFrontend {
         }
         // Kept to reuse its memory.
         self.touched = touched;
+        self.update_cluster_clients(cx);
         self.jms.state().finish(cx);
     }
 

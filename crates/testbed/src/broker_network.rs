@@ -73,8 +73,19 @@ fn frontends(settings: &OpenwireSettings) -> Vec<(Protocol, Box<dyn Frontend>)> 
 impl BrokerNetwork {
     /// The brokers `a`, `b` and `c`, each with the connectors that have its number.
     pub fn new(connectors: &[(usize, NetworkConnector)]) -> BrokerNetwork {
+        BrokerNetwork::with_settings(connectors, &openwire_client::settings())
+    }
+
+    /// The same, with these settings for each. If they advertise an address, the brokers have 10.0.0.1 and so on.
+    pub fn with_settings(
+        connectors: &[(usize, NetworkConnector)],
+        common: &OpenwireSettings,
+    ) -> BrokerNetwork {
         let of_broker = |(number, name): (usize, &str)| {
-            let mut settings = openwire_client::settings();
+            let mut settings = common.clone();
+            settings.advertised_ip = common
+                .advertised_ip
+                .map(|_| [10, 0, 0, number as u8 + 1].into());
             (settings.broker_name, settings.broker_id) = (name.into(), format!("ID:troika-{name}"));
             let own = connectors.iter().filter(|(at, _)| *at == number);
             settings.networks.connectors = own.map(|(_, it)| it.clone()).collect();

@@ -164,6 +164,7 @@ fn openwire_settings(
             update: config.openwire.update_cluster_clients,
             update_on_remove: config.openwire.update_cluster_clients_on_remove,
             rebalance: config.openwire.rebalance_cluster_clients,
+            peer_patterns: config.openwire.peer_patterns(),
         },
         networks: networks(&config.activemq),
     }

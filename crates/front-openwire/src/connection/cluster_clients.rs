@@ -1,17 +1,24 @@
-//! Tells clients the addresses of all nodes, in a ConnectionControl. Their `failover:` transport tries these
-//! before those of its own URL; other transports ignore them.
+//! Tells clients the addresses of all nodes, and of the peers in a network of brokers, in a ConnectionControl. Their
+//! `failover:` transport tries these before those of its own URL; other transports ignore them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use broker::id::SessionId;
+use broker::topology::{NamePattern, compile_pattern};
 use gateway::frontend::{Peer, TlsIdentity};
 use gateway::serving::{ServingNode, ServingNodes};
 use openwire::{ConnectionControl, OpenwireCommand};
 
+use crate::network::PeerUrl;
 use crate::wire::lifecycle::OpenwirePhase;
 use crate::wire::scope::OpenwireScope;
 
+/// Further peers are not listed.
+const LISTED_PEERS_MAX: usize = 64;
+
 /// ActiveMQ's options of a transport connector.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClusterClientOptions {
     /// `updateClusterClients`; the others need it.
     pub update: bool,
@@ -19,12 +26,21 @@ pub struct ClusterClientOptions {
     pub update_on_remove: bool,
     /// `rebalanceClusterClients`.
     pub rebalance: bool,
+    /// `updateClusterFilter`: unless it is empty, the name of a listed peer matches one of these patterns.
+    pub peer_patterns: Vec<String>,
 }
 
 #[derive(Default)]
 pub(crate) struct ClusterClients {
     options: ClusterClientOptions,
+    peer_patterns: Vec<NamePattern>,
     nodes: ServingNodes,
+    /// By the session of the bridge.
+    peers: BTreeMap<SessionId, PeerUrl>,
+    /// Clients ignore an empty list, so one without peers must still have this broker.
+    had_peers: bool,
+    /// Connected clients must get a new list.
+    is_changed: bool,
     /// A client that rebalances moves to the first address, so each list begins with another one.
     lists_sent: usize,
 }
@@ -39,23 +55,86 @@ enum ListOccasion {
 }
 
 impl ClusterClients {
-    pub fn new(options: ClusterClientOptions) -> ClusterClients {
+    pub fn new(options: &ClusterClientOptions) -> ClusterClients {
+        let patterns = options.peer_patterns.iter();
         ClusterClients {
-            options,
+            options: options.clone(),
+            // The configuration has checked them.
+            peer_patterns: patterns.flat_map(|it| compile_pattern(it)).collect(),
             ..ClusterClients::default()
         }
     }
 
-    /// Returns whether connected clients must get a new list.
-    pub fn set_nodes(&mut self, nodes: &ServingNodes) -> bool {
-        if !self.options.update {
-            return false;
-        }
+    pub fn set_nodes(&mut self, nodes: &ServingNodes) {
         let before = std::mem::replace(&mut self.nodes, nodes.clone());
         let has_more = |one: &ServingNodes, other: &ServingNodes| {
             reachable(one).any(|node| reachable(other).all(|it| it.addresses != node.addresses))
         };
-        has_more(nodes, &before) || (self.options.update_on_remove && has_more(&before, nodes))
+        self.is_changed |=
+            has_more(nodes, &before) || (self.options.update_on_remove && has_more(&before, nodes));
+    }
+
+    /// A bridge on which this broker sends messages has started.
+    pub fn add_peer(&mut self, session: SessionId, name: &str, url: &PeerUrl) {
+        let is_wanted = self.options.peer_patterns.is_empty()
+            || (self.peer_patterns.iter()).any(|it| it.matches(name) == Ok(true));
+        if self.options.update && is_wanted {
+            self.is_changed |= !self.has_peer(url);
+            self.peers.insert(session, url.clone());
+            self.had_peers = true;
+        }
+    }
+
+    pub fn remove_peer(&mut self, session: SessionId) {
+        if let Some(url) = self.peers.remove(&session) {
+            self.is_changed |= self.options.update_on_remove && !self.has_peer(&url);
+        }
+    }
+
+    fn has_peer(&self, url: &PeerUrl) -> bool {
+        self.peers.values().any(|known| known == url)
+    }
+
+    /// Whether connected clients must get a new list.
+    #[inline]
+    pub fn take_change(&mut self) -> bool {
+        std::mem::take(&mut self.is_changed) && self.options.update
+    }
+
+    /// Where the clients of a dialled peer reach this broker. The local port of that connection takes no clients.
+    pub fn url_for_peer(&self, peer: &Peer) -> Option<String> {
+        let node = &self.nodes.nodes[self.nodes.leader()?];
+        let ip = node.ip_for(peer).unwrap_or_else(|| peer.reached_ip());
+        let plain = node.addresses.openwire_port.map(|port| ("tcp", port));
+        let (scheme, port) =
+            plain.or(node.addresses.openwire_tls_port.map(|port| ("ssl", port)))?;
+        Some(format!("{scheme}://{}", SocketAddr::new(ip, port)))
+    }
+
+    /// The nodes first. A client with TLS is never sent to a port without it.
+    fn urls_for(&self, peer: &Peer, tls: &TlsIdentity) -> Vec<String> {
+        let is_encrypted = *tls != TlsIdentity::Plain;
+        let mut nodes = Vec::new();
+        if self.options.update && self.nodes.are_shown_to(peer) {
+            nodes.extend(reachable(&self.nodes).filter_map(|node| url(node, peer, tls)));
+        }
+        if nodes.is_empty() && self.had_peers {
+            let scheme = if is_encrypted { "ssl" } else { "tcp" };
+            let dialled = SocketAddr::new(peer.reached_ip(), peer.local.port());
+            nodes.push(format!("{scheme}://{dialled}"));
+        }
+        let peers = self
+            .peers
+            .values()
+            .filter(|it| it.is_encrypted == is_encrypted);
+        let peers = BTreeSet::from_iter(peers.take(LISTED_PEERS_MAX).map(|it| it.shown_to(peer)));
+        let mut urls = Vec::new();
+        for url in nodes.into_iter().chain(peers) {
+            if !urls.contains(&url) {
+                urls.push(url);
+            }
+        }
+        urls
     }
 
     fn control_for(
@@ -64,14 +143,7 @@ impl ClusterClients {
         tls: &TlsIdentity,
         occasion: ListOccasion,
     ) -> ConnectionControl {
-        let mut urls: Vec<String> = Vec::new();
-        if self.nodes.are_shown_to(peer) {
-            for url in reachable(&self.nodes).filter_map(|node| url(node, peer, tls)) {
-                if !urls.contains(&url) {
-                    urls.push(url);
-                }
-            }
-        }
+        let mut urls = self.urls_for(peer, tls);
         let rebalances =
             self.options.rebalance && urls.len() > 1 && occasion != ListOccasion::Reconnected;
         if rebalances {
@@ -92,7 +164,6 @@ fn reachable(nodes: &ServingNodes) -> impl Iterator<Item = &ServingNode> {
     nodes.nodes.iter().filter(|node| node.is_reachable)
 }
 
-/// A client with TLS is never sent to a port without it.
 fn url(node: &ServingNode, peer: &Peer, tls: &TlsIdentity) -> Option<String> {
     let (addresses, ip) = (&node.addresses, node.ip_for(peer)?);
     if *tls == TlsIdentity::Plain {

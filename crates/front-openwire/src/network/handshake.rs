@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use declarations::activemq::error::OpenwireError;
-use gateway::access::User;
+use declarations::activemq::object::JmsObject;
+use gateway::access::{Action, User};
+
 use openwire::{BrokerInfo, ExceptionClass, OpenwireCommand, Throwable};
 
 use super::forwarding::Forwarder;
 use super::local_demand::send_subscriptions;
 use super::options::BridgeOptions;
-use super::{NetworkPeer, quoted};
+use super::{NetworkPeer, PeerUrl, quoted};
 use crate::connection::OpenwireConnection;
 use crate::connection::connect::replace;
 use crate::wire::ClientWire;
@@ -26,6 +28,8 @@ impl NetworkPeer {
         match (&info.broker_id, &info.broker_name) {
             (Some(id), Some(name)) if fits(id.value.as_bytes()) && fits(name.as_bytes()) => {
                 (self.id, self.name) = (id.clone(), quoted(&name.to_str()));
+                let told = || PeerUrl::parse(&info.broker_url.as_ref()?.to_str());
+                self.url = self.url.take().or_else(told);
                 Ok(())
             }
             _ => Err("A broker needs an id and a name of 1 to 255 bytes"),
@@ -78,7 +82,11 @@ impl OpenwireConnection {
                 peer.name
             ));
         }
-        let url = ours.url_for(scope.client.peer());
+        let url = scope
+            .shared
+            .cluster_clients
+            .url_for_peer(scope.client.peer());
+        let url = url.unwrap_or_default();
         let greeting = BrokerInfo {
             network_connection: true,
             duplex_connection: peer.is_duplex,
@@ -112,6 +120,18 @@ impl OpenwireConnection {
             ));
         }
         scope.shared.networks.started(scope.session, scope.cx.now);
+        // Clients give their passwords to a listed broker, so a user with limited rights cannot list one.
+        let everything = JmsObject::Queue(">");
+        let is_trusted =
+            || (scope.client.rights()).permits_jms(Action::Configure, &everything, scope.cx);
+        if let Some(url) = &peer.url
+            && (peer.is_dialled || peer.is_duplex && is_trusted())
+        {
+            scope
+                .shared
+                .cluster_clients
+                .add_peer(scope.session, &peer.name, url);
+        }
         let lists_subscriptions =
             peer.options.sync_durable_subs && (peer.is_duplex || !peer.is_dialled);
         let receives = !peer.is_dialled || peer.is_duplex;

@@ -13,12 +13,12 @@ use gateway::dial::{Backoff, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{CloseMode, Context, Protocol};
 use openwire::ConsumerInfo;
 
-use super::NetworkPeer;
 use super::local_demand::LocalDemand;
 use super::options::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
 use super::receiving::SENDERS_MAX;
 use super::recent_keys::RecentKeys;
 use super::topic_routes::TopicRoutes;
+use super::{NetworkPeer, PeerUrl};
 use crate::limits::HANDSHAKE_MS;
 
 /// What the bridges of a lead share.
@@ -257,8 +257,10 @@ impl Networks {
 
     /// The peer of a new connection, if this broker has dialled it.
     pub fn dialled_peer(&mut self, session: SessionId) -> Option<Box<NetworkPeer>> {
-        let options = Arc::clone(&self.link(session)?.dialling.as_ref()?.options);
+        let dialling = self.link(session)?.dialling.as_ref()?;
+        let options = Arc::clone(&dialling.options);
         Some(Box::new(NetworkPeer {
+            url: PeerUrl::of_encrypted(&dialling.endpoints[dialling.current]),
             is_dialled: true,
             is_duplex: options.duplex,
             options,

@@ -5,7 +5,7 @@
 //! [`Forwarder`]: it turns the peer's advisories into *demand*, consumes for it, and sends the messages on.
 //!
 //! - `options`: the attributes of a bridge. `links`: dialling and retries. `handshake`: both roles.
-//!   `reports`: status.
+//!   `reports`: status. `peer_url`: what clients are told of a peer.
 //! - The sending side: `peer_advisories` and `relayed_subscriptions` become `demand`; `provision` and `attaching`
 //!   let it consume; `forwarding` sends. `returning` and `topic_routes` decide between bridges.
 //! - The receiving side: `advisory::replay` and `local_demand` tell the peer of consumers; `receiving` drops repeats.
@@ -28,6 +28,7 @@ mod links;
 mod local_demand;
 mod options;
 mod peer_advisories;
+mod peer_url;
 mod provision;
 mod receiving;
 mod recent_keys;
@@ -48,6 +49,7 @@ use crate::advisory::replay::AdvisoryReplay;
 pub(super) use forwarding::Forwarder;
 pub(super) use links::Networks;
 pub use options::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
+pub(crate) use peer_url::PeerUrl;
 
 /// Characters of a peer's text that a status or a log line quotes.
 const QUOTED_MAX: usize = 300;
@@ -57,6 +59,7 @@ const QUOTED_MAX: usize = 300;
 pub(super) struct NetworkPeer {
     id: BrokerId,
     name: String,
+    url: Option<PeerUrl>,
     pub is_dialled: bool,
     pub is_duplex: bool,
     /// What an accepted peer has sent before its login.

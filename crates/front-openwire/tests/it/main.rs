@@ -3,6 +3,7 @@
 mod network_simulation;
 mod openwire_ack_ranges;
 mod openwire_captures;
+mod openwire_cluster_clients;
 mod openwire_consuming;
 mod openwire_groups;
 mod openwire_network_faults;

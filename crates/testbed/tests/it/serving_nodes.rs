@@ -188,6 +188,7 @@ fn jms_harness(update: bool, update_on_remove: bool, rebalance: bool) -> Gateway
             update,
             update_on_remove,
             rebalance,
+            peer_patterns: Vec::new(),
         },
         ..openwire_client::settings()
     };

@@ -16,11 +16,12 @@ use crate::peers::brokers::troika_binary;
 const SET: &str = "openwire-5.18";
 
 const VERSIONS: [&str; 2] = ["5.18.3", "6.3.1"];
-const SHAPES: [&str; 11] = [
+const SHAPES: [&str; 12] = [
     "one-way",
     "duplex",
     "guide",
     "multicast",
+    "failover",
     "attributes",
     "encrypted",
     "election",

@@ -179,7 +179,7 @@ impl XmlTranslator<'_> {
             "repeats of a bridge are always dropped",
         );
         connector.omit_attributes(
-            "updateClusterFilter maximumConsumersAllowedPerConnection maximumProducersAllowedPerConnection",
+            "maximumConsumersAllowedPerConnection maximumProducersAllowedPerConnection",
             MISSING,
         );
         self.expect(
@@ -193,18 +193,25 @@ impl XmlTranslator<'_> {
         if updates {
             self.set(update, true, connector);
         }
-        for (name, key) in [
+        for (name, kind, key) in [
+            (
+                "updateClusterFilter",
+                Text,
+                "openwire.update_cluster_filter",
+            ),
             (
                 "rebalanceClusterClients",
+                Flag,
                 "openwire.rebalance_cluster_clients",
             ),
             (
                 "updateClusterClientsOnRemove",
+                Flag,
                 "openwire.update_cluster_clients_on_remove",
             ),
         ] {
             match updates {
-                true => self.copy(connector, name, Flag, key),
+                true => self.copy(connector, name, kind, key),
                 false => connector.ignore_attributes(name, "it needs updateClusterClients"),
             }
         }

@@ -33,6 +33,7 @@ final class Member {
   private final String connectors;
   private Path data;
   private String sslContext = "";
+  private String listenerAttributes = "";
   private String moreListeners = "";
   private String moreSettings = "";
 
@@ -59,6 +60,11 @@ final class Member {
         """.formatted(certificates.file("server.p12"), certificates.file("trust.p12"), Certificates.STORE_PASSWORD);
     moreListeners = "<transportConnector name='tls' uri='ssl://" + HOST + ":" + tlsPort + "'/>";
     moreSettings = "bridges.tls.ca = '" + certificates.file("ca.pem") + "'";
+  }
+
+  /** Adds attributes to its transport connector. */
+  void listenWith(String attributes) {
+    listenerAttributes = attributes;
   }
 
   /** Makes this Troika a node of a cluster, with data of its own. */
@@ -97,10 +103,10 @@ final class Member {
               <authenticationUser username='bridge' password='%s' groups='all'/>
             </users></simpleAuthenticationPlugin></plugins>
             %s
-            <transportConnectors><transportConnector uri='%s' %s/>%s</transportConnectors>
+            <transportConnectors><transportConnector uri='%s' %s %s/>%s</transportConnectors>
           </broker>
         </beans>
-        """.formatted(store, connectors, data, PASSWORD, sslContext, url(port),
+        """.formatted(store, connectors, data, PASSWORD, sslContext, url(port), listenerAttributes,
             connectors.contains("multicast:") ? "discoveryUri='multicast://default'" : "", moreListeners));
     // A standby creates no data directory.
     boolean standsBy = Files.exists(data) && !data.startsWith(process.dir);

@@ -48,13 +48,14 @@ public final class Networks {
 
   private void run() throws Exception {
     s.equal("10.77.0.1", s.host(), "the other end of the harness's private network");
-    for (String shape : s.arg("shapes", "one-way,duplex,guide,multicast").split(",")) {
+    for (String shape : s.arg("shapes", "one-way,duplex,guide,multicast,failover").split(",")) {
       try {
         switch (shape) {
           case "one-way" -> oneWay();
           case "duplex" -> duplex();
           case "guide" -> guide();
           case "multicast" -> multicast();
+          case "failover" -> failover();
           case "attributes" -> attributes();
           case "encrypted" -> encrypted();
           case "election" -> election();
@@ -349,6 +350,35 @@ public final class Networks {
     b.start();
     traffic.awaitBridge(a, b);
     s.ok("a broker that announces itself is found again after a crash");
+  }
+
+  /** Each client knows only one broker, which dies. */
+  private void failover() throws Exception {
+    Member b = member(1, "listed-b", ++lastPort, "");
+    Member a = member(0, "listed-a", ++lastPort, connector(to("static", b.port), "duplex='true'", ""));
+    for (Member member : List.of(b, a)) {
+      member.listenWith("updateClusterClients='true' updateClusterClientsOnRemove='true' "
+          + "updateClusterFilter='other,listed-.'");
+    }
+    for (Member victim : List.of(b, a)) {
+      Member survivor = victim == a ? b : a;
+      b.start();
+      if (victim == b) {
+        a.start();
+      }
+      traffic.awaitBridge(a, b);
+      traffic.awaitBridge(b, a);
+      try (Client client = new Client("failover:(" + Member.url(victim.port) + ")", null)) {
+        Destination queue = new ActiveMQQueue(traffic.name());
+        MessageConsumer consumer = client.session.createConsumer(queue);
+        victim.process.kill();
+        try (Client sender = survivor.client()) {
+          send(sender, queue, "after");
+        }
+        s.equal("after", traffic.take(consumer), "the message at the other broker");
+      }
+      s.ok("a failover client of " + victim.process.name + " moves to its peer");
+    }
   }
 
   private void queueAndTopic(Member from, Member to, int hops) throws Exception {
