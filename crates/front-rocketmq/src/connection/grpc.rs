@@ -117,7 +117,9 @@ pub fn choose_queue(
     let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
     let sent: &str = &placement.message_type;
     if let Some(wanted) = only_type(partitions).filter(|wanted| *wanted != sent) {
-        let remark = format!("topic[{name}] takes {wanted} messages, and this one is {sent}");
+        let remark = format!(
+            "TopicMessageType validate failed, the expected type is {wanted}, but actual type is {sent}: topic[{name}]"
+        );
         return Err(RocketmqError::new(ResponseCode::IllegalOperation, remark));
     }
     let writable = || {
@@ -137,7 +139,7 @@ pub fn choose_queue(
         }
         number -= queues;
     }
-    let remark = format!("topic[{name}] has no queue to write to: sending is forbidden");
+    let remark = format!("no writable queue: sending to topic[{name}] is forbidden");
     Err(RocketmqError::new(ResponseCode::NoPermission, remark))
 }
 
@@ -149,7 +151,7 @@ fn find_topic<'t>(
 ) -> Result<(&'t Address, &'t PartitionsSpec), RocketmqError> {
     match topic::find(cx.names, name) {
         TopicLookup::Topic(_, partitions) if partitions.system => {
-            let remark = format!("topic[{name}] belongs to the broker");
+            let remark = format!("cannot access system topic: topic[{name}] belongs to the broker");
             Err(RocketmqError::new(ResponseCode::InvalidParameter, remark))
         }
         TopicLookup::Topic(address, partitions) => Ok((address.as_ref(), partitions)),

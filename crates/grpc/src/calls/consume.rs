@@ -17,7 +17,7 @@ use crate::session::{GrpcSession, now_ms};
 use crate::translate::metadata::CallMetadata;
 use crate::translate::names;
 use crate::translate::receipt::PopReceipt;
-use crate::translate::receive::{self, PopPlan, PoppedMessage};
+use crate::translate::receive::{self, PopPlan, PoppedMessage, ReceiveDeadline};
 use crate::translate::refusal::{self, internal};
 
 /// The front end's answers to a receipt that is not valid.
@@ -159,7 +159,11 @@ impl GrpcCall {
         let broker_group = session.broker_group(caller, &broker).await?;
         let config = session.group(caller, &holder.group).await?;
         let topic = queue.topic.unwrap_or_default();
-        let plan = PopPlan::new(request, topic, broker_group, &config, caller.timeout_ms)?;
+        let deadline = caller.timeout_ms.map(|ms| ReceiveDeadline {
+            left_ms: ms - self.began.elapsed().as_millis() as i64,
+            request_timeout_ms: session.clients.borrow_mut().request_timeout_ms(caller),
+        });
+        let plan = PopPlan::new(request, topic, broker_group, &config, deadline)?;
         self.check_backlog()?;
         session.leases.borrow().check_room()?;
         let renews = plan.renews;

@@ -7,6 +7,7 @@ mod telemetry;
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use hyper::body::Incoming;
@@ -45,6 +46,8 @@ enum GrpcMethod {
 pub struct GrpcCall {
     session: Rc<GrpcSession>,
     caller: Rc<CallMetadata>,
+    /// The client's timeout counts from here.
+    began: Instant,
     /// What a receive has taken.
     unsent: Cell<Option<consume::UnsentLeases>>,
 }
@@ -72,6 +75,7 @@ pub async fn answer(
     session: Rc<GrpcSession>,
     request: Request<Incoming>,
 ) -> Response<ResponseBody> {
+    let began = Instant::now();
     let (head, body) = request.into_parts();
     let name = head.uri.path().strip_prefix(SERVICE).unwrap_or_default();
     let method = GrpcMethod::named(name);
@@ -98,6 +102,7 @@ pub async fn answer(
     let call = admitted.map(|caller| GrpcCall {
         session,
         caller,
+        began,
         unsent: Cell::new(None),
     });
     let (replies, unsent) = match (call, method) {
@@ -126,14 +131,23 @@ impl GrpcCall {
         method: GrpcMethod,
         body: Incoming,
     ) -> Result<Vec<GrpcReply>, Status> {
-        let (bytes_max, too_large) = match method == GrpcMethod::SendMessage {
-            true => (decode::SEND_BYTES_MAX, code::MESSAGE_BODY_TOO_LARGE),
-            false => (decode::REQUEST_BYTES_MAX, code::PAYLOAD_TOO_LARGE),
+        let (what, bytes_max, too_large) = match method == GrpcMethod::SendMessage {
+            true => (
+                "message body",
+                decode::SEND_BYTES_MAX,
+                code::MESSAGE_BODY_TOO_LARGE,
+            ),
+            false => (
+                "a request",
+                decode::REQUEST_BYTES_MAX,
+                code::PAYLOAD_TOO_LARGE,
+            ),
         };
         let unreadable = |error: CallStatus| match error.code() {
-            CallCode::OutOfRange => {
-                Status::new(too_large, format!("the request exceeds {bytes_max} bytes"))
-            }
+            CallCode::OutOfRange => Status::new(
+                too_large,
+                format!("{what} cannot exceed the max {bytes_max}"),
+            ),
             CallCode::ResourceExhausted => Status::new(code::TOO_MANY_REQUESTS, error.message()),
             _ => Status::new(code::BAD_REQUEST, error.message()),
         };

@@ -44,6 +44,7 @@ struct TelemetryClient {
     /// What the front end gets with each heartbeat.
     registration: HeartbeatData,
     held: HeldShare,
+    request_timeout_ms: Option<i64>,
     /// The stream ends with the task that reads it.
     stream: WeakUnboundedSender<Result<GrpcReply, CallStatus>>,
     /// The requests of the front end that it has not answered.
@@ -55,6 +56,10 @@ impl TelemetryClients {
     fn of(&mut self, caller: &CallMetadata) -> Option<&mut TelemetryClient> {
         let client = self.by_id.get_mut(&caller.client_id);
         client.filter(|client| client.user == caller.user)
+    }
+
+    pub fn request_timeout_ms(&mut self, caller: &CallMetadata) -> Option<i64> {
+        self.of(caller)?.request_timeout_ms
     }
 
     /// A producer that has not named the topic of a transaction is checked all the same, from its next heartbeat on.
@@ -193,6 +198,7 @@ impl GrpcCall {
             user: caller.user.clone(),
             registration,
             held,
+            request_timeout_ms: wanted.request_timeout.as_ref().map(proto::Duration::millis),
             stream: stream.downgrade(),
             questions: before.map(|it| it.questions).unwrap_or_default(),
             heard: Instant::now(),
@@ -297,7 +303,8 @@ impl GrpcCall {
 }
 
 fn no_settings() -> Status {
-    let message = "this client has sent no settings on this connection";
+    let message =
+        "cannot find client settings for this client: it has sent none on this connection";
     Status::new(code::UNRECOGNIZED_CLIENT_TYPE, message)
 }
 

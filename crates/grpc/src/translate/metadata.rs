@@ -42,7 +42,9 @@ impl CallMetadata {
         };
         let client_id = text("x-mq-client-id").filter(|id| !id.trim().is_empty());
         let client_id = client_id.ok_or_else(|| {
-            let message = format!("x-mq-client-id must have 1 to {HEADER_BYTES_MAX} bytes");
+            let message = format!(
+                "client id cannot be empty: x-mq-client-id must have 1 to {HEADER_BYTES_MAX} bytes"
+            );
             Status::new(code::CLIENT_ID_REQUIRED, message)
         })?;
         let signature = match headers

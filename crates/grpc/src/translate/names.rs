@@ -23,7 +23,7 @@ pub fn group(resource: &Option<Resource>) -> Result<&str, Status> {
     if name.starts_with("CID_RMQ_SYS_") {
         return Err(Status::new(
             code::ILLEGAL_CONSUMER_GROUP,
-            "this group belongs to the broker",
+            "cannot use system consumer group",
         ));
     }
     checked(name, "group", GROUP_BYTES_MAX, code::ILLEGAL_CONSUMER_GROUP)
@@ -31,10 +31,21 @@ pub fn group(resource: &Option<Resource>) -> Result<&str, Status> {
 
 fn checked<'n>(name: &'n str, kind: &str, bytes_max: usize, code: i32) -> Result<&'n str, Status> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"%|_-".contains(&byte);
-    if (1..=bytes_max).contains(&name.len()) && name.bytes().all(is_allowed) {
+    let fault = if name.trim().is_empty() {
+        " is blank".to_owned()
+    } else if name.len() > bytes_max {
+        format!(" is longer than {kind} max length {bytes_max}.")
+    } else if !name.bytes().all(is_allowed) {
+        let name = name.escape_debug();
+        format!("[{name}] contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$")
+    } else {
         return Ok(name);
-    }
-    let message =
-        format!("the name of a {kind} has 1 to {bytes_max} letters, digits and any of % | - _");
+    };
+    let article = if code == code::ILLEGAL_TOPIC {
+        "The"
+    } else {
+        "the"
+    };
+    let message = format!("{article} specified {kind}{fault}");
     Err(Status::new(code, message))
 }

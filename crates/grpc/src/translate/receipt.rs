@@ -25,7 +25,7 @@ impl PopReceipt {
             receipt.ok_or_else(|| invalid("the broker has not given this receipt handle"))?;
         match receipt.pop_time.saturating_add(receipt.invisible_ms) > now_ms {
             true => Ok(receipt),
-            false => Err(invalid("the receipt handle has expired")),
+            false => Err(invalid("receipt handle is expired")),
         }
     }
 

@@ -21,8 +21,10 @@ const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
 pub const RENEWED_MS: i64 = 60_000;
 pub const RENEWED_TOTAL_MS: i64 = 3 * 3_600_000;
 
-/// A poll ends this long before the client's deadline, so that no answer with messages comes too late.
+/// A poll ends at least this long before the client's deadline, so that no answer with messages comes too late.
 const DEADLINE_MARGIN_MS: i64 = 500;
+/// That of the clients, for one without settings.
+const REQUEST_TIMEOUT_MS: i64 = 3000;
 /// The front end starts a group without offsets at the end of a queue, unless that is short and has all its messages.
 const FROM_THE_END: i32 = 1;
 
@@ -51,12 +53,36 @@ pub enum PoppedMessage {
 
 pub fn invisible_ms(duration: &Option<proto::Duration>, ms_min: i64) -> Result<i64, Status> {
     let ms = duration.as_ref().map_or(0, proto::Duration::millis);
-    if !(ms_min..=INVISIBLE_MS_MAX).contains(&ms) {
-        let message =
-            format!("the invisible duration must be from {ms_min} to {INVISIBLE_MS_MAX} ms");
-        return Err(Status::new(code::ILLEGAL_INVISIBLE_TIME, message));
+    let message = if ms < ms_min {
+        format!("the invisibleTime is too small. min is {ms_min}")
+    } else if ms > INVISIBLE_MS_MAX {
+        format!("the invisibleTime is too large. max is {INVISIBLE_MS_MAX}")
+    } else {
+        return Ok(ms);
+    };
+    Err(Status::new(code::ILLEGAL_INVISIBLE_TIME, message))
+}
+
+/// When a client gives up.
+#[derive(Clone, Copy, Debug)]
+pub struct ReceiveDeadline {
+    pub left_ms: i64,
+    /// From its settings. The deadline has this much beyond the wait that the client wants.
+    pub request_timeout_ms: Option<i64>,
+}
+
+impl ReceiveDeadline {
+    /// Without a wait that fits, a poll ends half a request timeout before the deadline, as with Apache.
+    fn poll_ms(self, wanted_ms: Option<i64>) -> i64 {
+        let left_ms = self.left_ms;
+        let margin_ms = self
+            .request_timeout_ms
+            .unwrap_or(REQUEST_TIMEOUT_MS)
+            .min(left_ms)
+            / 2;
+        let fitting = wanted_ms.filter(|ms| *ms <= left_ms - DEADLINE_MARGIN_MS);
+        fitting.unwrap_or(left_ms - margin_ms.max(DEADLINE_MARGIN_MS))
     }
-    Ok(ms)
 }
 
 impl PopPlan {
@@ -65,7 +91,7 @@ impl PopPlan {
         topic: Resource,
         broker_group: u8,
         group: &SubscriptionGroupConfig,
-        timeout_ms: Option<i64>,
+        deadline: Option<ReceiveDeadline>,
     ) -> Result<PopPlan, Status> {
         if request.batch_size < 1 {
             return Err(Status::new(
@@ -76,8 +102,8 @@ impl PopPlan {
         let wanted_ms = request
             .long_polling_timeout
             .as_ref()
-            .map_or(POLL_MS_MAX, proto::Duration::millis);
-        let left_ms = timeout_ms.map_or(POLL_MS_MAX, |ms| ms - DEADLINE_MARGIN_MS);
+            .map(proto::Duration::millis);
+        let poll_ms = deadline.map(|it| it.poll_ms(wanted_ms)).or(wanted_ms);
         Ok(PopPlan {
             broker_group,
             renews: request.auto_renew,
@@ -88,7 +114,7 @@ impl PopPlan {
                 true => RENEWED_MS,
                 false => invisible_ms(&request.invisible_duration, INVISIBLE_MS_MIN)?,
             },
-            poll_ms: wanted_ms.min(left_ms).clamp(0, POLL_MS_MAX),
+            poll_ms: poll_ms.unwrap_or(POLL_MS_MAX).clamp(0, POLL_MS_MAX),
             is_ordered: group.consume_message_orderly,
             attempts_max: settings::attempts_max(group),
             attempt_id: request.attempt_id,

@@ -15,7 +15,12 @@ pub fn check(answer: &CommandRef<'_>, special: &[(ResponseCode, i32)]) -> Result
         (Some(ResponseCode::SystemBusy | ResponseCode::PollingFull), _) => code::TOO_MANY_REQUESTS,
         (Some(ResponseCode::RequestCodeNotSupported), _) => code::NOT_IMPLEMENTED,
         // The topic or the group is closed for everyone.
-        (Some(ResponseCode::NoPermission), _) if remark.contains(" forbidden") => code::FORBIDDEN,
+        (Some(ResponseCode::NoPermission), _)
+            if remark.contains(" forbidden")
+                || remark.starts_with("subscription group no permission") =>
+        {
+            code::FORBIDDEN
+        }
         (Some(ResponseCode::NoPermission), _) => code::UNAUTHORIZED,
         (Some(ResponseCode::TopicNotExist), _) => code::TOPIC_NOT_FOUND,
         (Some(ResponseCode::SubscriptionGroupNotExist), _) => code::CONSUMER_GROUP_NOT_FOUND,
@@ -25,15 +30,29 @@ pub fn check(answer: &CommandRef<'_>, special: &[(ResponseCode, i32)]) -> Result
         }
         _ => code::INTERNAL_SERVER_ERROR,
     };
-    Err(Status::new(code, remark))
+    // Programs look for the words of Apache's proxy.
+    let words = match code {
+        code::TOPIC_NOT_FOUND => "No topic route info in name server for the topic: ",
+        code::MESSAGE_BODY_TOO_LARGE => "message body cannot exceed the max size: ",
+        code::ILLEGAL_DELIVERY_TIME => "the max delay time of message is too large: ",
+        _ => "",
+    };
+    Err(Status::new(code, format!("{words}{remark}")))
 }
 
-/// The status of a response with these entries.
+/// The status of a response with these entries. That of Apache's proxy has the name of its code.
 pub fn common<'s>(mut entries: impl Iterator<Item = &'s Status>) -> Option<Status> {
     let first = entries.next()?;
     Some(match entries.all(|other| other.code == first.code) {
+        true if first.code == code::INVALID_RECEIPT_HANDLE => Status::new(
+            first.code,
+            format!("INVALID_RECEIPT_HANDLE: {}", first.message),
+        ),
         true => first.clone(),
-        false => Status::new(code::MULTIPLE_RESULTS, "the entries have different results"),
+        false => Status::new(
+            code::MULTIPLE_RESULTS,
+            "MULTIPLE_RESULTS: the entries have different results",
+        ),
     })
 }
 

@@ -43,10 +43,7 @@ pub fn checked(
     now_ms: i64,
 ) -> Result<Vec<OutgoingMessage<'_>>, Status> {
     let Some(first) = request.messages.first() else {
-        return Err(Status::new(
-            code::MESSAGE_CORRUPTED,
-            "the request has no message",
-        ));
+        return Err(Status::new(code::MESSAGE_CORRUPTED, "no message to send"));
     };
     if request
         .messages
@@ -55,7 +52,7 @@ pub fn checked(
     {
         return Err(Status::new(
             code::MESSAGE_CORRUPTED,
-            "the messages have different topics",
+            "topic in message is not same",
         ));
     }
     let messages = request.messages.iter();
@@ -70,7 +67,7 @@ impl<'a> OutgoingMessage<'a> {
         let no_id = || {
             Status::new(
                 code::ILLEGAL_MESSAGE_ID,
-                "the message id is blank or has control characters",
+                "message id cannot be empty, nor have control characters",
             )
         };
         let system = message.system_properties.as_ref().ok_or_else(no_id)?;
@@ -78,7 +75,10 @@ impl<'a> OutgoingMessage<'a> {
             return Err(no_id());
         }
         if message.body.is_empty() {
-            return Err(Status::new(code::MESSAGE_BODY_EMPTY, "the body is empty"));
+            return Err(Status::new(
+                code::MESSAGE_BODY_EMPTY,
+                "message body cannot be empty",
+            ));
         }
         if system.lite_topic.as_ref().is_some_and(|it| !it.is_empty())
             || system.priority.is_some()
@@ -116,7 +116,7 @@ impl<'a> OutgoingMessage<'a> {
         };
         outgoing.add_kind(message_group(message, system), system)?;
         if outgoing.properties.len() > remoting::message::PROPERTIES_BYTES_MAX {
-            return Err(too_many_properties());
+            return Err(too_large_properties());
         }
         Ok(outgoing)
     }
@@ -125,9 +125,10 @@ impl<'a> OutgoingMessage<'a> {
     fn add_kind(&mut self, group: Option<&str>, system: &SystemProperties) -> Result<(), Status> {
         let properties = &mut self.properties;
         if let Some(group) = group {
-            if !is_word(group) || group.len() > MESSAGE_GROUP_BYTES_MAX {
+            check_word("message group", group, code::ILLEGAL_MESSAGE_GROUP)?;
+            if group.len() > MESSAGE_GROUP_BYTES_MAX {
                 let message =
-                    format!("a message group has 1 to {MESSAGE_GROUP_BYTES_MAX} visible bytes");
+                    format!("message group exceed the max size {MESSAGE_GROUP_BYTES_MAX}");
                 return Err(Status::new(code::ILLEGAL_MESSAGE_GROUP, message));
             }
             append(properties, name::SHARDING_KEY, group);
@@ -144,8 +145,9 @@ impl<'a> OutgoingMessage<'a> {
         if system.message_type == message_type::TRANSACTION {
             if let Some(recovery) = &system.orphaned_transaction_recovery_duration {
                 if !(0..=RECOVERY_SECONDS_MAX).contains(&recovery.seconds) {
-                    let message =
-                        format!("a transaction is checked after at most {RECOVERY_SECONDS_MAX} s");
+                    let message = format!(
+                        "the max transaction recovery time of message is too large, max is {RECOVERY_SECONDS_MAX} s"
+                    );
                     return Err(Status::new(code::BAD_REQUEST, message));
                 }
                 append(
@@ -245,15 +247,15 @@ fn append_users(
             .map(|pair| pair.key.len() + pair.value.len())
             .sum::<usize>()
         + system.keys.iter().map(String::len).sum::<usize>();
-    if message.user_properties.len() > USER_PROPERTIES_MAX || bytes > USER_BYTES_MAX {
-        return Err(too_many_properties());
+    if message.user_properties.len() > USER_PROPERTIES_MAX {
+        let message = format!("too many user properties, max is {USER_PROPERTIES_MAX}");
+        return Err(Status::new(code::MESSAGE_PROPERTIES_TOO_LARGE, message));
+    }
+    if bytes > USER_BYTES_MAX {
+        return Err(too_large_properties());
     }
     for proto::UserPropertiesEntry { key, value } in &message.user_properties {
-        if is_reserved(key) || key.contains(char::is_control) || value.contains(char::is_control) {
-            let message =
-                format!("the property {key:?} is the broker's, or has control characters");
-            return Err(Status::new(code::ILLEGAL_MESSAGE_PROPERTY_KEY, message));
-        }
+        check_property(key, value)?;
         // Apache does not reserve these, and consumers get them as properties. The system's value wins.
         let is_replaced = match key.as_str() {
             name::SHARDING_KEY => true,
@@ -271,20 +273,16 @@ fn append_users(
             append(text, key, value);
         }
     }
-    if !tag.is_empty() && (!is_word(tag) || tag.contains('|')) {
-        let message = "the tag is blank, or has | or control characters";
-        return Err(Status::new(code::ILLEGAL_MESSAGE_TAG, message));
-    }
-    append(text, name::TAGS, tag);
-    if system
-        .keys
-        .iter()
-        .any(|key| !key.is_empty() && !is_word(key))
-    {
+    if tag.contains('|') {
         return Err(Status::new(
-            code::ILLEGAL_MESSAGE_KEY,
-            "a key is blank or has control characters",
+            code::ILLEGAL_MESSAGE_TAG,
+            "tag cannot contain '|'",
         ));
+    }
+    check_word("tag", tag, code::ILLEGAL_MESSAGE_TAG)?;
+    append(text, name::TAGS, tag);
+    for key in &system.keys {
+        check_word("key", key, code::ILLEGAL_MESSAGE_KEY)?;
     }
     append(text, name::KEYS, &system.keys.join(" "));
     Ok(())
@@ -294,10 +292,31 @@ fn is_word(text: &str) -> bool {
     !text.trim().is_empty() && !text.contains(char::is_control)
 }
 
-fn too_many_properties() -> Status {
-    let message = format!(
-        "a message has at most {USER_PROPERTIES_MAX} properties, and {USER_BYTES_MAX} bytes in them"
-    );
+/// An empty text stands for none.
+fn check_word(what: &str, text: &str, code: i32) -> Result<(), Status> {
+    let fault = match text.trim() {
+        _ if text.is_empty() || is_word(text) => return Ok(()),
+        "" => "be the char sequence of whitespace",
+        _ => "contain control character",
+    };
+    Err(Status::new(code, format!("{what} cannot {fault}")))
+}
+
+fn check_property(key: &str, value: &str) -> Result<(), Status> {
+    let message = if is_reserved(key) {
+        format!("property is used by system: {key}")
+    } else if key.contains(char::is_control) {
+        format!("the key of property cannot contain control character: {key:?}")
+    } else if value.contains(char::is_control) {
+        format!("the value of property cannot contain control character: {key:?}")
+    } else {
+        return Ok(());
+    };
+    Err(Status::new(code::ILLEGAL_MESSAGE_PROPERTY_KEY, message))
+}
+
+fn too_large_properties() -> Status {
+    let message = format!("the total size of user property is too large, max is {USER_BYTES_MAX}");
     Status::new(code::MESSAGE_PROPERTIES_TOO_LARGE, message)
 }
 
@@ -314,7 +333,7 @@ pub fn decision(request: &proto::EndTransactionRequest) -> Result<EndTransaction
     let (position, physical_offset) = place.ok_or_else(|| {
         Status::new(
             code::INVALID_TRANSACTION_ID,
-            "the broker has not given this transaction id",
+            "transaction id cannot be empty, and must be one that the broker has given",
         )
     })?;
     Ok(EndTransaction {

@@ -135,7 +135,9 @@ pub fn subscription(
         !data.tags_set.is_empty()
     };
     if !is_valid || text.len() > EXPRESSION_BYTES_MAX {
-        let message = format!("the filter is empty, or exceeds {EXPRESSION_BYTES_MAX} bytes");
+        let message = format!(
+            "expression format is not correct: the filter is empty, or exceeds {EXPRESSION_BYTES_MAX} bytes"
+        );
         return Err(Status::new(code::ILLEGAL_FILTER_EXPRESSION, message));
     }
     Ok(data)

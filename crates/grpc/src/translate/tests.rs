@@ -15,7 +15,7 @@ use remoting::{
 
 use super::metadata::CallMetadata;
 use super::receipt::PopReceipt;
-use super::receive::{PopPlan, PoppedMessage};
+use super::receive::{PopPlan, PoppedMessage, ReceiveDeadline};
 use super::{decode, message, route, send};
 use crate::proto::*;
 
@@ -230,9 +230,9 @@ fn popped_messages_are_delivered_skipped_or_given_up() {
         ..ReceiveMessageRequest::default()
     };
     let group = SubscriptionGroupConfig::default();
-    let plan = PopPlan::new(request, Resource::named("orders"), 1, &group, Some(3000)).unwrap();
+    let plan = PopPlan::new(request, Resource::named("orders"), 1, &group, None).unwrap();
     let header = plan.header("readers");
-    assert_eq!((header.max_msg_nums, header.poll_time), (32, 2500));
+    assert_eq!((header.max_msg_nums, header.poll_time), (32, 20_000));
 
     let (mut body, mut frame) = (Vec::new(), Vec::new());
     // "BB" has the hash of "Aa".
@@ -299,6 +299,112 @@ fn popped_messages_are_delivered_skipped_or_given_up() {
         assert_eq!(
             PopReceipt::parse(handle, now).unwrap_err().code,
             code::INVALID_RECEIPT_HANDLE
+        );
+    }
+}
+
+#[test]
+fn a_poll_ends_well_before_the_deadline() {
+    for (wanted_ms, left_ms, request_timeout_ms, expected) in [
+        (None, 20_000, Some(10_000), 15_000),
+        (None, 60_000, Some(10_000), 20_000),
+        (None, 4000, Some(60_000), 2000),
+        (None, 8000, None, 6500),
+        (None, 3000, Some(i64::MIN), 2500),
+        (None, 100, None, 0),
+        (Some(5000), 6000, Some(10_000), 5000),
+        (Some(20_000), 20_000, Some(3000), 18_500),
+        (Some(-1), 3000, None, 0),
+    ] {
+        let request = ReceiveMessageRequest {
+            batch_size: 1,
+            auto_renew: true,
+            long_polling_timeout: wanted_ms.map(Duration::of_millis),
+            ..ReceiveMessageRequest::default()
+        };
+        let deadline = ReceiveDeadline {
+            left_ms,
+            request_timeout_ms,
+        };
+        let plan = PopPlan::new(
+            request,
+            Resource::named("t"),
+            0,
+            &Default::default(),
+            Some(deadline),
+        );
+        assert_eq!(
+            plan.unwrap().header("g").poll_time,
+            expected,
+            "{wanted_ms:?} {deadline:?}"
+        );
+    }
+}
+
+#[test]
+fn refusals_have_the_words_of_apache() {
+    let of_send = |request| super::send::checked(&request, 0).unwrap_err();
+    let of_invisible =
+        |ms| super::receive::invisible_ms(&Some(Duration::of_millis(ms)), 10_000).unwrap_err();
+    let of_topic = |name: &str| super::names::topic_named(name).unwrap_err();
+    let expired = PopReceipt::parse("5 1 1 0 0 1 3 5", 2).unwrap_err();
+    let property = |key: &str, value: &str| {
+        let (key, value) = (key.to_owned(), value.to_owned());
+        vec![crate::proto::UserPropertiesEntry { key, value }]
+    };
+    for (refusal, words) in [
+        (
+            of_invisible(9999),
+            "the invisibleTime is too small. min is 10000",
+        ),
+        (
+            of_invisible(43_200_001),
+            "the invisibleTime is too large. max is 43200000",
+        ),
+        (
+            super::refusal::common([&expired].into_iter()).unwrap(),
+            "INVALID_RECEIPT_HANDLE: receipt handle is expired",
+        ),
+        (of_topic(""), "The specified topic is blank"),
+        (
+            of_topic(&"t".repeat(128)),
+            "is longer than topic max length 127",
+        ),
+        (of_topic("a.b"), "topic[a.b] contains illegal characters"),
+        (
+            of_send(sent(|it, _| it.body.clear())),
+            "message body cannot be empty",
+        ),
+        (
+            of_send(sent(|_, it| it.tag = Some("a|b".into()))),
+            "tag cannot contain '|'",
+        ),
+        (
+            of_send(sent(|_, it| it.tag = Some(" ".into()))),
+            "tag cannot be the char sequence of whitespace",
+        ),
+        (
+            of_send(sent(|_, it| it.keys = vec!["a\u{1}".into()])),
+            "key cannot contain control character",
+        ),
+        (
+            of_send(sent(|_, it| it.message_group = Some("g".repeat(64)))),
+            "message group exceed the max size",
+        ),
+        (
+            of_send(sent(|it, _| it.user_properties = property("TAGS", "a"))),
+            "property is used by system: TAGS",
+        ),
+        (
+            of_send(sent(|it, _| {
+                it.user_properties = property("a", &"b".repeat(20_000))
+            })),
+            "the total size of user property is too large, max is 16384",
+        ),
+    ] {
+        assert!(
+            refusal.message.contains(words),
+            "{refusal:?} lacks {words:?}"
         );
     }
 }
