@@ -281,6 +281,7 @@ impl Frontend for RocketmqFrontend {
 
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
         self.shared.update_tool_state(fact, cx);
+        self.shared.consumer_changes.note(fact);
         match fact {
             TopologyFact::GroupSet { id, .. } | TopologyFact::GroupRemoved { id } => {
                 self.shared.configs.forget(*id);
@@ -387,6 +388,7 @@ impl Frontend for RocketmqFrontend {
     }
 
     fn finish(&mut self, cx: &mut Context<'_>) {
+        self.check_waiting_pops(cx);
         self.continue_surveys(cx);
         self.keep_registered(cx);
         self.shared.notify_changed_groups(cx);

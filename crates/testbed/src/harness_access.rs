@@ -86,7 +86,7 @@ impl Access for &HarnessAccess {
 
     fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
         match names.topology().user(&user.name) {
-            Some(_) => names.access(&user.name),
+            Some(_) => user.access(names),
             None if self.permits_everything => NamespaceAccess::Full,
             None => NamespaceAccess::Limited(&NOT_FORBIDDEN),
         }

@@ -3,7 +3,7 @@
 //! Each prints `ok STEP`, or `ok STEP => OUTCOME` for what it has seen without judging it.
 
 use super::access::OPERATOR;
-use crate::case::ProgramLanguage::{self, Java};
+use crate::case::ProgramLanguage::{self, Java, Python};
 
 /// Programs that share one new broker, in this order.
 pub struct RocketmqGroup {
@@ -129,6 +129,13 @@ pub const GROUPS: &[RocketmqGroup] = &[
         apache_settings: "transactionTimeOut=3000\ntransactionCheckInterval=2000",
         troika_settings: super::rocketmq_clients::QUICK_CHECKS,
         programs: &[(Java, "rocketmq5.GrpcClient", "rocketmq-grpc", &[])],
+        ..RocketmqGroup::PLAIN
+    },
+    RocketmqGroup {
+        name: "leases",
+        apache: "5.3.3",
+        has_proxy: true,
+        programs: &[(Python, "rocketmq_leases", "", UNJUDGED)],
         ..RocketmqGroup::PLAIN
     },
     RocketmqGroup {

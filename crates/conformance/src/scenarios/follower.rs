@@ -26,6 +26,10 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("migration from ActiveMQ", OWN_SERVERS),
     ("shovels with OpenWire", OWN_SERVERS),
     ("amqp_migration", OWN_SERVERS),
+    (
+        "rocketmq_leases",
+        "send each request once, also after a kill",
+    ),
     ("differential http objects", ONE_NODE),
     ("differential http access", ONE_NODE),
     ("differential http node", ONE_NODE),

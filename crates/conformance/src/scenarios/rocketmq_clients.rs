@@ -61,8 +61,9 @@ pub fn cases() -> Vec<Case> {
     old.into_iter().chain(others).chain(grpc()).collect()
 }
 
-fn grpc() -> [Case; 3] {
+fn grpc() -> [Case; 4] {
     [
+        plain(ProgramLanguage::Python, "rocketmq_leases"),
         Case {
             settings: QUICK_CHECKS,
             ..java("rocketmq5.GrpcClient", "rocketmq-grpc")

@@ -139,6 +139,7 @@ fn every_program_on_disk_is_run() {
         "boot.Queues".into(),
         "boot.Listeners".into(),
         "hog".into(),
+        "rocketmq_lease_clients".into(),
         "stomp_load".into(),
         "stomp_peer".into(),
         "cluster.Load".into(),

@@ -145,10 +145,15 @@ impl RocketmqCaller {
             scope.shared.pending.set_user(self.session, &user.name);
             self.has_entered = true;
         }
-        if self.identity.has_refused_signer(scope.cx) {
-            return Err(entry_error(EntryRefusal::NoPermission));
+        self.check_admission(scope)
+    }
+
+    /// Checks that the current request's user may still enter the namespace.
+    pub fn check_admission(&self, scope: &RocketmqScope<'_, '_>) -> Result<(), RocketmqError> {
+        match self.identity.has_refused_signer(scope.cx) {
+            true => Err(entry_error(EntryRefusal::NoPermission)),
+            false => Ok(()),
         }
-        Ok(())
     }
 
     /// Checks a permission of the current request's user.

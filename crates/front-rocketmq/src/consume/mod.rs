@@ -1,13 +1,15 @@
 //! The requests of consumers.
 //!
 //! A [`pull`] is a partition read, and a [`pop`] leases messages to its group. [`delivery`] fills in the broker's
-//! fields while it copies a message. Readers of a backlog yield to the others ([`catch_up`]).
+//! fields while it copies a message. Readers of a backlog yield to the others ([`catch_up`]). Requests that
+//! wait are checked again after [`changes`].
 //!
 //! Offsets ([`offset`]) are a group's cursors, which tools can move ([`reset`]). [`locks`] are in memory. Clients that
 //! cannot balance get their queues assigned ([`assignment`]).
 
 pub(crate) mod assignment;
 pub(crate) mod catch_up;
+pub(crate) mod changes;
 pub(crate) mod delivery;
 pub(crate) mod locks;
 pub(crate) mod offset;

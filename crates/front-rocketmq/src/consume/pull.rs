@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::{Command, PartitionRead};
+use broker::command_batch::{Command, LeaseSource, PartitionRead};
 use broker::event::{ReadOutcome, ReadResult};
 use broker::id::{ConsumerGroupId, Millis, PartitionId, Position, Token};
 use declarations::resource::Resource;
@@ -53,11 +53,28 @@ pub struct PullRequest {
     /// The end of the waiting time.
     hold_until: Option<Millis>,
     is_held: bool,
+    /// The count of [changes](super::changes) at its last check.
+    changes_seen: u64,
     topic_sys_flag: i32,
     group_sys_flag: i32,
 }
 
 impl PullRequest {
+    /// A pull needs what a pop of its queue needs.
+    fn check_again(
+        &self,
+        caller: &RocketmqCaller,
+        responder: Responder,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RocketmqError> {
+        let source = LeaseSource {
+            group: self.group,
+            first: self.partition,
+            any_of: None,
+        };
+        pop::current_source(caller, responder, source, scope).map(drop)
+    }
+
     /// Whether the group's subscription has changed since the pull began.
     fn is_outdated(&self, clients: &RocketmqClients) -> bool {
         self.subscriber.as_ref().is_some_and(|(group, version)| {
@@ -77,6 +94,13 @@ impl RocketmqConsumer {
         result: &ReadResult,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        let changes = scope.shared.consumer_changes.count;
+        if std::mem::replace(&mut pull.changes_seen, changes) != changes
+            && pull.is_held
+            && let Err(refused) = pull.check_again(caller, responder, scope)
+        {
+            return refuse(responder, &refused, scope.cx);
+        }
         if pull.is_held && result.messages.is_empty() && pull.is_outdated(&scope.shared.clients) {
             // Messages skipped so far may match the new subscription.
             let again = ReadResult {
@@ -293,6 +317,7 @@ fn start_pull(
         subscriber: version.map(|version| (Arc::clone(&group.spec.name), version)),
         hold_until: may_wait.then(|| scope.cx.now.plus(hold_ms)),
         is_held: false,
+        changes_seen: scope.shared.consumer_changes.count,
         topic_sys_flag: topic::TopicExtras::of(partitions).sys_flag,
         group_sys_flag: config.group_sys_flag,
     };

@@ -28,6 +28,7 @@ use crate::broker_groups::BrokerGroups;
 use crate::clients::RocketmqClients;
 use crate::clients::calls::ClientCalls;
 use crate::consume::catch_up::CatchUpPace;
+use crate::consume::changes::ConsumerChanges;
 use crate::consume::locks::QueueLocks;
 use crate::consume::queue_readers::QueueReaders;
 use crate::consume::reset::OffsetResets;
@@ -53,6 +54,7 @@ pub(crate) struct RocketmqCoordinator {
     pub pending: PendingRequests,
     pub held_pulls: RequestShares,
     pub catch_up: CatchUpPace,
+    pub consumer_changes: ConsumerChanges,
     /// Searches of the log, by key or by id.
     pub lookups: RequestShares,
     pub surveys: Surveys,
@@ -104,6 +106,7 @@ impl RocketmqCoordinator {
             pending: PendingRequests::default(),
             held_pulls: RequestShares::default(),
             catch_up: CatchUpPace::default(),
+            consumer_changes: ConsumerChanges::default(),
             lookups: RequestShares::default(),
             surveys: Surveys::default(),
             changes: PendingChanges::default(),

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use broker::command_batch::LeaseSource;
 use broker::event::CommandAnswer;
 use broker::id::{MessageRef, Millis, PartitionId, Position, SessionId, Token};
 use broker::map::IdMap;
@@ -223,6 +224,18 @@ impl PendingRequests {
 
     pub fn count(&self) -> usize {
         self.requests.count()
+    }
+
+    /// The pops and notifications that may wait for messages.
+    pub fn pops(&self) -> impl Iterator<Item = (Token, Responder, LeaseSource)> {
+        self.requests
+            .iter()
+            .filter_map(|(token, request)| match &request.continuation {
+                RocketmqContinuation::Request(RequestContinuation::Pop(pop)) => {
+                    Some((token, request.responder, pop.waiting_take()?.source))
+                }
+                RocketmqContinuation::Request(_) | RocketmqContinuation::Shared(_) => None,
+            })
     }
 
     pub fn take(&mut self, token: Token) -> Option<PendingRequest> {

@@ -34,6 +34,10 @@ impl<T> Default for TokenMap<T> {
     }
 }
 
+fn token_of(slot_index: usize, generation: u32) -> Token {
+    Token(u64::from(generation) << (PART_BITS + SLOT_BITS) | (slot_index as u64) << PART_BITS)
+}
+
 fn slot_index(token: Token) -> usize {
     (token.0 >> PART_BITS) as usize & (SLOTS_MAX - 1)
 }
@@ -72,8 +76,12 @@ impl<T> TokenMap<T> {
         };
         let slot = &mut self.slots[at];
         slot.value = Some(value);
-        let generation = u64::from(slot.generation) << (PART_BITS + SLOT_BITS);
-        Some(Token(generation | (at as u64) << PART_BITS))
+        Some(token_of(at, slot.generation))
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (Token, &T)> {
+        let slots = self.slots.iter().enumerate();
+        slots.filter_map(|(at, slot)| Some((token_of(at, slot.generation), slot.value.as_ref()?)))
     }
 
     pub fn count(&self) -> usize {

@@ -23,4 +23,5 @@ mod rocketmq_shares;
 mod rocketmq_tool_settings;
 mod rocketmq_tools;
 mod rocketmq_transactions;
+mod rocketmq_waiting;
 mod transcripts;

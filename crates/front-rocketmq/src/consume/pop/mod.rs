@@ -12,7 +12,7 @@ mod receipts;
 mod response;
 mod take;
 
-use broker::command_batch::LeaseAnswer;
+use broker::command_batch::{LeaseAnswer, LeaseSource, LeaseTake};
 use broker::event::CommandAnswer;
 use broker::refusal::Refusal;
 use remoting::RequestCode;
@@ -24,7 +24,7 @@ use crate::coordinator::creation::RequestError;
 use receipts::ReceiptRequest;
 use response::PopRequest;
 
-pub use take::illegal_queue;
+pub use take::{current_source, illegal_queue};
 
 /// The revive queue in the handles of ordered messages. All others get 0.
 const ORDERED_REVIVE_QUEUE: i32 = 999;
@@ -33,9 +33,31 @@ const ORDERED_REVIVE_QUEUE: i32 = 999;
 #[derive(Debug)]
 pub enum PopContinuation {
     Take(Box<PopRequest>),
-    Notification,
+    Notification(Box<LeaseTake>),
     PollingInfo,
     Receipt(ReceiptRequest),
+}
+
+impl PopContinuation {
+    /// `None` for a request that never waits for messages.
+    pub fn waiting_take(&self) -> Option<&LeaseTake> {
+        let take = match self {
+            PopContinuation::Take(pop) => &pop.take,
+            PopContinuation::Notification(take) => take,
+            PopContinuation::PollingInfo | PopContinuation::Receipt(_) => return None,
+        };
+        take.wait_until.map(|_| take)
+    }
+
+    /// The same request for other queues.
+    fn with_source(mut self, source: LeaseSource) -> PopContinuation {
+        match &mut self {
+            PopContinuation::Take(pop) => pop.take.source = source,
+            PopContinuation::Notification(take) => take.source = source,
+            PopContinuation::PollingInfo | PopContinuation::Receipt(_) => {}
+        }
+        self
+    }
 }
 
 impl RocketmqConsumer {
@@ -84,11 +106,38 @@ impl RocketmqConsumer {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        self.cancellable_pops.remove(&responder.opaque.0);
+        let cancellable = self.cancellable_pops.remove(&responder.opaque.0);
+        let is_awaited = cancellable.is_some() || !caller.identity.is_grpc;
         let result = result.map(|answer| match answer {
             CommandAnswer::Lease(answer) => answer,
             other => unreachable!("{other:?} answers no command about leases"),
         });
+        // A take that ends before its time was cancelled: by its client, or after a change.
+        if let Ok(LeaseAnswer::Taken(taken)) = &result
+            && taken.messages.is_empty()
+            && !taken.is_available
+            && is_awaited
+            && let Some(take) = continuation.waiting_take()
+            && take.wait_until > Some(scope.cx.now)
+        {
+            match current_source(caller, responder, take.source, scope) {
+                Ok(source) if source == take.source => {}
+                Ok(source) => {
+                    let take = LeaseTake {
+                        source,
+                        ..take.clone()
+                    };
+                    let continuation = continuation.with_source(source);
+                    if let Err(refused) =
+                        self.start_take(caller, responder, continuation, take, scope)
+                    {
+                        response::refuse(responder, &refused, scope.cx);
+                    }
+                    return;
+                }
+                Err(refused) => return response::refuse(responder, &refused, scope.cx),
+            }
+        }
         let notified = |has_msg, is_full| NotificationResponse {
             has_msg,
             polling_full: Some(is_full),
@@ -97,10 +146,10 @@ impl RocketmqConsumer {
             (PopContinuation::Take(pop), Ok(LeaseAnswer::Taken(taken))) => {
                 self.popped(caller, responder, &pop, &taken, scope);
             }
-            (PopContinuation::Notification, Ok(LeaseAnswer::Taken(taken))) => {
+            (PopContinuation::Notification(_), Ok(LeaseAnswer::Taken(taken))) => {
                 responder.fields(&notified(taken.is_available, false), scope.cx);
             }
-            (PopContinuation::Notification, Err(Refusal::LimitReached { .. })) => {
+            (PopContinuation::Notification(_), Err(Refusal::LimitReached { .. })) => {
                 responder.fields(&notified(false, true), scope.cx);
             }
             (PopContinuation::PollingInfo, Ok(LeaseAnswer::Waiting(count))) => {

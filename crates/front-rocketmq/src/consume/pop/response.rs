@@ -7,7 +7,6 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use broker::command_batch::{LeaseTake, TakeMode, TakeOrder, TakeResult, TakenMessage};
-use broker::id::{ConsumerGroupId, PartitionId};
 use broker::refusal::Refusal;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
@@ -25,26 +24,26 @@ use crate::consume::{RocketmqConsumer, delivery};
 /// A pop or a peek in progress.
 #[derive(Debug)]
 pub struct PopRequest {
-    group: ConsumerGroupId,
-    first: PartitionId,
+    pub(super) take: LeaseTake,
     topic: Arc<str>,
-    /// `None` for a peek.
-    invisible_ms: Option<u64>,
-    is_ordered: bool,
 }
 
 impl PopRequest {
     pub(super) fn new(take: &LeaseTake, topic: Arc<str>) -> PopRequest {
-        PopRequest {
-            group: take.source.group,
-            first: take.source.first,
-            topic,
-            invisible_ms: match take.mode {
-                TakeMode::Lease { duration_ms, .. } => Some(duration_ms),
-                TakeMode::Peek | TakeMode::Watch => None,
-            },
-            is_ordered: take.order != TakeOrder::Free,
+        let take = take.clone();
+        PopRequest { take, topic }
+    }
+
+    /// `None` for a peek.
+    fn invisible_ms(&self) -> Option<u64> {
+        match self.take.mode {
+            TakeMode::Lease { duration_ms, .. } => Some(duration_ms),
+            TakeMode::Peek | TakeMode::Watch => None,
         }
+    }
+
+    fn is_ordered(&self) -> bool {
+        self.take.order != TakeOrder::Free
     }
 
     /// Clients look the offsets of a retry topic up under another mark.
@@ -57,7 +56,7 @@ impl PopRequest {
             rest_num: taken.rest as i64,
             ..PopMessageResponse::default()
         };
-        let Some(invisible_ms) = self.invisible_ms else {
+        let Some(invisible_ms) = self.invisible_ms() else {
             return header;
         };
         let (mut starts, mut offsets, mut counts) = (String::new(), String::new(), String::new());
@@ -95,7 +94,7 @@ impl PopRequest {
         PopMessageResponse {
             pop_time: taken.stamp.0 as i64,
             invisible_time: invisible_ms as i64,
-            revive_qid: if self.is_ordered {
+            revive_qid: if self.is_ordered() {
                 ORDERED_REVIVE_QUEUE
             } else {
                 0
@@ -117,12 +116,12 @@ impl RocketmqConsumer {
         taken: &TakeResult,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        let header = pop.header(taken, pop.is_ordered || caller.identity.is_grpc);
-        if pop.invisible_ms.is_some() {
+        let header = pop.header(taken, pop.is_ordered() || caller.identity.is_grpc);
+        if pop.invisible_ms().is_some() {
             self.count_pull(caller, taken.messages.len(), scope);
         }
         if taken.messages.is_empty() {
-            let code = match pop.invisible_ms {
+            let code = match pop.invisible_ms() {
                 Some(_) => ResponseCode::PollingTimeout,
                 None => ResponseCode::PullNotFound,
             };
@@ -133,7 +132,8 @@ impl RocketmqConsumer {
             let busy = RocketmqError::busy("unsent bytes on this connection");
             return refuse(responder, &busy, scope.cx);
         }
-        let (settings, broker_group) = (&scope.shared.settings, pop.first.broker_group());
+        let (settings, broker_group) =
+            (&scope.shared.settings, pop.take.source.first.broker_group());
         let (host, own_host) = (caller.host, settings.own_host());
         let (mut bytes, mut redelivered) = (0, 0);
         responder.fields_and_body(Some("FOUND"), &header, scope.cx, |out, _| {
@@ -166,14 +166,14 @@ impl RocketmqConsumer {
             }
             bytes = out.len() - body_start;
         });
-        if pop.invisible_ms.is_some() {
+        if pop.invisible_ms().is_some() {
             self.count_receipts(caller, redelivered, 0, scope);
             let (shared, now) = (&mut *scope.shared, scope.cx.now);
             let user = || shared.connections.user(responder.session);
             let topics = &mut shared.traffic.of_mut(broker_group).topics;
             topics.add_pulled(
-                pop.first.address,
-                pop.group,
+                pop.take.source.first.address,
+                pop.take.source.group,
                 taken.messages.len(),
                 bytes,
                 now,
@@ -207,12 +207,13 @@ pub(super) fn error(refusal: &Refusal) -> RocketmqError {
         Refusal::LimitReached { .. } => {
             RocketmqError::new(ResponseCode::PollingFull, refusal.to_string())
         }
-        Refusal::NotFound { .. } => {
-            let code = RocketmqError::from(refusal).code;
-            RocketmqError::new(code, "the topic or the group has been deleted")
-        }
+        Refusal::NotFound { .. } => deleted(RocketmqError::from(refusal).code),
         other => other.into(),
     }
+}
+
+pub(super) fn deleted(code: ResponseCode) -> RocketmqError {
+    RocketmqError::new(code, "the topic or the group has been deleted")
 }
 
 /// Refuses a request, with the header fields that clients decode before they check the code.

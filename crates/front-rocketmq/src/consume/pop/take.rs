@@ -19,7 +19,7 @@ use remoting::header::pop::{Notification, PeekMessage, PollingInfo, PopMessage};
 
 use super::PopContinuation;
 use super::receipts::invisible_ms;
-use super::response::PopRequest;
+use super::response::{PopRequest, deleted};
 use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::consume::RocketmqConsumer;
 use crate::consume::offset::NEAR_MESSAGES_MAX;
@@ -32,6 +32,8 @@ use crate::coordinator::pending::RequestContinuation;
 const FROM_FIRST: i32 = 0;
 /// A pop that arrives this long after the end of its poll time gets no messages: its client has given up.
 const LATE_MS: i64 = 500;
+/// As in Apache, a poll ends this much before its time, which may be the client's deadline.
+const EARLY_MS: u64 = 50;
 
 impl RocketmqConsumer {
     pub fn pop(
@@ -131,13 +133,12 @@ impl RocketmqConsumer {
         Ok(self.start_take(
             caller,
             request.responder,
-            PopContinuation::Notification,
+            PopContinuation::Notification(Box::new(take.clone())),
             take,
             scope,
         )?)
     }
 
-    /// Waiting pops count for their user like waiting pulls.
     /// [`remoting::grpc::CANCEL_POP`].
     pub fn cancel_pop(
         &mut self,
@@ -154,7 +155,8 @@ impl RocketmqConsumer {
         Ok(())
     }
 
-    fn start_take(
+    /// Waiting pops count for their user like waiting pulls.
+    pub(super) fn start_take(
         &mut self,
         caller: &RocketmqCaller,
         responder: Responder,
@@ -231,6 +233,34 @@ fn pop_source(
     Ok((source, Arc::clone(&address.spec.name)))
 }
 
+/// What a request that waits for `source` would get if it arrived now.
+pub fn current_source(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    source: LeaseSource,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<LeaseSource, RocketmqError> {
+    let no_group = || deleted(ResponseCode::SubscriptionGroupNotExist);
+    let topology = scope.cx.names.topology();
+    let group = topology.group_by_id(source.group).ok_or_else(no_group)?;
+    let topic = topology.address_by_id(source.first.address);
+    let topic = topic.ok_or_else(|| deleted(ResponseCode::TopicNotExist))?;
+    let queue = source
+        .any_of
+        .map_or(source.first.within_group() as i32, |_| -1);
+    caller.check_admission(scope)?;
+    match pop_source(
+        caller,
+        responder,
+        (&group.spec.name, &topic.spec.name, queue),
+        scope,
+    ) {
+        Ok((source, _)) => Ok(source),
+        Err(RequestError::Refused(refused)) => Err(refused),
+        Err(RequestError::Missing(_)) => Err(no_group()),
+    }
+}
+
 pub fn polling_info(
     caller: &RocketmqCaller,
     request: &Request<'_>,
@@ -282,7 +312,7 @@ fn broker_time(born_time: i64, scope: &RocketmqScope<'_, '_>) -> i64 {
 
 /// The poll time counts from `born_time`, if the client gives one that is not in the future.
 fn poll_end(born_time: i64, poll_time: i64, now: Millis) -> Option<Millis> {
-    let poll_ms = u64::try_from(poll_time).ok().filter(|ms| *ms > 0)?;
+    let poll_ms = u64::try_from(poll_time).ok()?.checked_sub(EARLY_MS)?;
     let born = u64::try_from(born_time).ok().filter(|born| *born > 0);
     let end = born.map_or(now, Millis).min(now).plus(poll_ms);
     Some(end.min(now.plus(HOLD_MS_MAX)))
