@@ -44,6 +44,15 @@ impl Bookmark {
     /// The oldest keys leave first.
     pub const KEYS_MAX: usize = 16_384;
 
+    /// The sequence whose offset counts the messages that the owner has stored in its intake.
+    pub fn moved_key() -> DeduplicationKey {
+        DeduplicationKey::of_bytes(b"moved")
+    }
+
+    pub fn moved(&self) -> u64 {
+        self.offsets.get(&Self::moved_key()).copied().unwrap_or(0)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.offsets.is_empty() && self.keys.is_empty()
     }
@@ -86,6 +95,14 @@ impl BookmarkOwner {
         out.put_str(&self.component);
         out.put_str(&self.name);
     }
+
+    pub(crate) fn decode(reader: &mut ByteReader<'_>) -> Result<BookmarkOwner, Undecodable> {
+        Ok(BookmarkOwner {
+            namespace: NamespaceId(reader.number()?),
+            component: reader.str()?.into(),
+            name: reader.str()?.into(),
+        })
+    }
 }
 
 impl BookmarkChange {
@@ -101,11 +118,7 @@ impl BookmarkChange {
     }
 
     pub(crate) fn decode(reader: &mut ByteReader<'_>) -> Result<BookmarkChange, Undecodable> {
-        let owner = BookmarkOwner {
-            namespace: NamespaceId(reader.number()?),
-            component: reader.str()?.into(),
-            name: reader.str()?.into(),
-        };
+        let owner = BookmarkOwner::decode(reader)?;
         let mut offsets = Vec::new();
         for _ in 0..reader.count()? {
             let sequence = DeduplicationKey::decode(reader)?;

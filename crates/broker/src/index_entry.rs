@@ -143,6 +143,16 @@ impl IndexEntry {
         (flags, (expires.0 / Self::EXPIRY_UNIT_MS) as u32)
     }
 
+    /// The entry of the same message, if it expires at this time at the latest.
+    pub fn expiring_by(self, expires: Millis, now: Millis) -> IndexEntry {
+        if self.expires(now).is_some_and(|own| own <= expires) {
+            return self;
+        }
+        let flags = EntryFlags(self.flags().0 & !EntryFlags::LONG_LIFE.0);
+        let (flags, aux) = IndexEntry::expiring(flags, expires, now);
+        IndexEntry::new(self.index(), self.slot(), flags, (self.0 >> 64) as u32, aux)
+    }
+
     /// When the message expires. A short life is correct within 198 days before or after `now`.
     pub fn expires(self, now: Millis) -> Option<Millis> {
         if !self.flags().has(EntryFlags::EXPIRES) {

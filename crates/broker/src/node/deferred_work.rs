@@ -166,7 +166,7 @@ impl Node {
     ) {
         let goes = |queue: &QueueId| {
             let queue = self.planned.queue_by_id(*queue);
-            queue.is_some_and(|queue| queue.spec.auto_delete)
+            queue.is_some_and(|queue| queue.spec.ends_with_consumers())
         };
         match idle {
             Some(queue) if goes(&queue) => {
@@ -456,7 +456,9 @@ impl Node {
     /// A queue has lost its last consumer. If it is auto-delete, deletes it after its dead letters.
     fn delete_unused(&mut self, id: QueueId, session: SessionId, context: &mut BatchContext<'_>) {
         let queue = self.planned.queue_by_id(id);
-        if queue.is_some_and(|queue| queue.spec.auto_delete) && self.is_forwarding_from(id) {
+        if queue.is_some_and(|queue| queue.spec.ends_with_consumers())
+            && self.is_forwarding_from(id)
+        {
             let next = AfterRemovals::DeleteUnused(id);
             return self.run_after_removals(session, Token(0), next, context);
         }
@@ -475,7 +477,7 @@ impl Node {
         };
         let shard = self.shard(id);
         let status = shard.dispatch.status(id, &shard.state);
-        if !queue.spec.auto_delete {
+        if !queue.spec.ends_with_consumers() {
             self.watch_idle(id, context.now);
         } else if status.is_none_or(|status| status.consumers == 0) {
             self.deferred_work.spent += DELETE_COST;

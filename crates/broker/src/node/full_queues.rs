@@ -204,8 +204,7 @@ impl Node {
             return None;
         }
         let spec = self.planned.queue_by_id(id).map(|queue| &queue.spec);
-        let expires_at_once =
-            |spec: &&QueueSpec| spec.effective_options().message_ttl_ms == Some(0);
+        let expires_at_once = |spec: &&QueueSpec| spec.enforced_options().message_ttl_ms == Some(0);
         Some(match spec.filter(expires_at_once) {
             Some(spec) => Refusal::KeepsNothing {
                 name: (*spec.name).into(),

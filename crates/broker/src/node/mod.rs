@@ -48,6 +48,7 @@ mod full_queues;
 mod handle;
 mod history;
 mod incoming_keys;
+mod intake;
 mod job_index;
 mod job_shares;
 mod jobs;
@@ -109,6 +110,7 @@ pub use digest::{MACHINE_VERSION, MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD,
 pub use entry_size::ENTRY_BYTES_MAX;
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
+pub use intake::IntakeReport;
 pub use lead::LeadRemains;
 use page_cache::PageCache;
 use pending_barriers::PendingBarriers;
@@ -403,6 +405,9 @@ impl Node {
                     for shard in self.shards.values_mut() {
                         // The shard of a log entry applies the change with the entry.
                         if shard.id != source || pending.index.is_none() {
+                            if shard.id == ShardId::VOLATILE {
+                                shard.state.advance_time(pending.time);
+                            }
                             shard.apply_topology(change, effects);
                         }
                     }

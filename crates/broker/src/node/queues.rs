@@ -41,7 +41,49 @@ impl Node {
                 .check(user, &plan.facts, &self.planned)?;
         }
         let start = context.log_draft().facts.len();
-        for fact in plan.facts {
+        self.log_facts(plan.facts, creator, context);
+        let sequel = self.sequel_of(namespace, change, context);
+        self.log_facts(sequel.unwrap_or_default(), None, context);
+        let draft = context.log_draft();
+        if draft.facts.len() > start + 1 {
+            draft.facts_size.changes.push(start..draft.facts.len());
+        }
+        Ok(plan.answer)
+    }
+
+    /// What follows a decided change if a queue is vacant, which the topology does not know.
+    fn sequel_of(
+        &mut self,
+        namespace: NamespaceId,
+        change: &TopologyChange,
+        context: &mut BatchContext<'_>,
+    ) -> Option<Vec<TopologyFact>> {
+        let names = self.planned.scope(namespace);
+        if let Some(id) = names.replaced_subqueue(change) {
+            return (self.is_vacant(id, context)).then(|| vec![TopologyFact::QueueRemoved { id }]);
+        }
+        let queue = Arc::clone(names.volatile_intake(change)?);
+        (self.is_vacant(queue.id, context)).then(|| self.planned.plan_logging(&queue).ok())?
+    }
+
+    /// Whether a queue has neither consumers nor messages, and none is on its way.
+    fn is_vacant(&mut self, id: QueueId, context: &mut BatchContext<'_>) -> bool {
+        let status = self.status_for_deletion(id);
+        status.consumers == 0
+            && status.lost_with_queue() == 0
+            && !self.has_incoming(id, context)
+            && !self.has_prepared(id)
+            && !self.is_removing_from(id)
+            && !self.republisher.has_message_for(id)
+    }
+
+    fn log_facts(
+        &mut self,
+        facts: Vec<TopologyFact>,
+        creator: Option<&Arc<str>>,
+        context: &mut BatchContext<'_>,
+    ) {
+        for fact in facts {
             let trims = self.trims_of_removed_groups(&fact);
             self.void_retired_leases(&fact, context);
             if let Some(user) = creator {
@@ -53,11 +95,6 @@ impl Node {
             draft.must_sync |= fact.durability() == Durability::Durable;
             draft.fact(Fact::Topology(fact));
         }
-        let draft = context.log_draft();
-        if draft.facts.len() > start + 1 {
-            draft.facts_size.changes.push(start..draft.facts.len());
-        }
-        Ok(plan.answer)
     }
 
     fn decide(&mut self, fact: &TopologyFact) {
@@ -183,7 +220,7 @@ impl Node {
         let Some(queue) = self.visible.queue_by_id(id) else {
             return;
         };
-        let idle_ms = queue.spec.effective_options().idle_ms;
+        let idle_ms = queue.spec.enforced_options().idle_ms;
         if let Some(before) = self.idle_at.remove(&id) {
             self.idle.remove(&(before, id));
         }
@@ -202,7 +239,9 @@ impl Node {
             };
             self.idle.pop_first();
             self.idle_at.remove(&id);
-            let Some(queue) = self.planned.queue_by_id(id) else {
+            // The end of an intake starts the idle time anew.
+            let Some(queue) = (self.planned.queue_by_id(id)).filter(|it| it.spec.intake.is_none())
+            else {
                 continue;
             };
             let (namespace, name) = (queue.spec.namespace, queue.spec.name.clone());

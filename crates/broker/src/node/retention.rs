@@ -91,6 +91,9 @@ impl Node {
             last = Some(partition);
             // A longer age holds as soon as it is decided. Its log entry precedes the trim of a shorter one.
             let address = self.planned.address_by_id(partition.address);
+            if address.is_some_and(|it| self.planned.is_in_intake(&it.spec)) {
+                continue;
+            }
             let spec = address.and_then(|it| it.spec.partitions_in(partition.broker_group()));
             let age_ms = spec.and_then(self.partition_age_ms);
             let retention = Retention {

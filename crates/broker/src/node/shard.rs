@@ -375,12 +375,14 @@ impl Shard {
             || self.dispatch.has_pending_release(queue)
     }
 
-    /// Whether the publisher of a message is answered only after a sync.
+    /// Whether the publisher of a message is answered only after a sync. That of an intake gives up the only other copy.
     pub fn must_sync(&self, head: &MessageHead) -> bool {
         let mut destinations = head.destinations.as_slice().iter();
         head.summary.flags.has(EntryFlags::PERSISTENT)
             || destinations.any(|destination| match destination {
-                Destination::Queue(queue) => self.state.is_stream(*queue),
+                Destination::Queue(queue) => {
+                    self.state.is_stream(*queue) || self.state.is_in_intake(*queue)
+                }
                 Destination::Partition(_) | Destination::Timer(_) => true,
             })
     }

@@ -11,7 +11,7 @@ use crate::id::{
     ConsumerGroupId, Durability, Index, Millis, PartitionId, Position, QueueId, ShardId,
 };
 use crate::index_entry::{EntryFlags, IndexEntry};
-use crate::topology::TopologyFact;
+use crate::topology::{BindingTargetName, TopologyFact};
 
 /// The queues and partitions that a log entry changed.
 #[derive(Debug, Default)]
@@ -208,7 +208,9 @@ impl ShardState {
                     applied.trimmed += count;
                 }
                 self.keys.settled(*queue, range.clone());
+                self.ledgers.settled(*queue, *reason, count);
                 if state.message_count() == 0 && !self.expiring.is_empty() {
+                    state.backlog_expiry = None;
                     self.expiring.remove(queue);
                 }
                 let (queue, range, reason) = (*queue, range.clone(), *reason);
@@ -346,8 +348,8 @@ impl ShardState {
                     if queue.is_stream() {
                         self.streams.insert(*id);
                     }
-                    let deduplication = spec.effective_options().deduplication.as_ref();
-                    self.keys.configure(*id, deduplication);
+                    (self.keys).configure(*id, spec.enforced_options().deduplication.as_ref());
+                    self.follow_intake(*id, spec);
                     applied.configured.push(*id);
                 }
             }
@@ -359,6 +361,9 @@ impl ShardState {
                     let pages = queue.pages.iter().flat_map(|(_, pages)| pages.slots());
                     self.freed.extend(pages);
                     applied.removed.push((*id, queue.stored()));
+                    if let Some(ledger) = self.ledgers.release(*id) {
+                        ledger.deleted += queue.message_count();
+                    }
                     if !queue.is_history() {
                         applied.deleted += queue.message_count();
                     }
@@ -406,13 +411,26 @@ impl ShardState {
                 component,
                 name,
             } => {
-                self.bookmarks.remove(&BookmarkOwner {
+                let owner = BookmarkOwner {
                     namespace: *namespace,
                     component: component.clone(),
                     name: name.clone(),
-                });
+                };
+                self.bookmarks.remove(&owner);
+                self.ledgers.remove(&owner);
             }
-            TopologyFact::NamespaceClosed { id } => self.bookmarks.remove_namespace(*id),
+            TopologyFact::ComponentParameterSet {
+                namespace,
+                parameter,
+            } => {
+                if matches!(parameter.intake, Some(BindingTargetName::Queue(_))) {
+                    self.open_ledger(&parameter.as_owner(*namespace));
+                }
+            }
+            TopologyFact::NamespaceClosed { id } => {
+                self.bookmarks.remove_namespace(*id);
+                self.ledgers.remove_namespace(*id);
+            }
             TopologyFact::AddressSet { .. }
             | TopologyFact::Bound { .. }
             | TopologyFact::Unbound { .. }
@@ -428,7 +446,6 @@ impl ShardState {
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
             | TopologyFact::SharedSettingsSet(_)
-            | TopologyFact::ComponentParameterSet { .. }
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }

@@ -4,6 +4,7 @@ use super::bookmark::BookmarkTable;
 use super::branches::StoredBranches;
 use super::held::HeldMessages;
 use super::key_windows::KeyWindows;
+use super::ledger::LedgerTable;
 use super::{
     IndexPages, PageOwner, PartitionState, ProducerSequences, QueueState, RecallMarks, ShardState,
     Timers, TransactionDecision, fact,
@@ -18,6 +19,9 @@ const BRANCHES: u8 = 1;
 const LEASES: u8 = 2;
 const RECALLS: u8 = 8;
 const BOOKMARK: u8 = 9;
+/// From machine version 4 on.
+const LEDGERS: u8 = 10;
+const BACKLOG_EXPIRIES: u8 = 11;
 
 impl ShardState {
     /// Encodes the shard state as of the last applied log entry. Call [`ShardState::spill`] first.
@@ -112,7 +116,7 @@ impl ShardState {
         out.append(&mut sections);
     }
 
-    /// The parts of machine version 3, each behind its tag.
+    /// The parts of machine versions 3 and 4, each behind its tag.
     pub(super) fn encode_sections(&self, out: &mut Vec<u8>) {
         if !self.branches.is_empty() {
             out.put_u8(BRANCHES);
@@ -129,6 +133,19 @@ impl ShardState {
         if !self.bookmarks.is_empty() {
             out.put_u8(BOOKMARK);
             self.bookmarks.encode(out);
+        }
+        if !self.ledgers.is_empty() {
+            out.put_u8(LEDGERS);
+            self.ledgers.encode(out);
+        }
+        let expiries = self.backlog_expiries();
+        if !expiries.is_empty() {
+            out.put_u8(BACKLOG_EXPIRIES);
+            out.put_number(expiries.len() as u64);
+            for (queue, expiry) in expiries {
+                out.put_number(queue.0);
+                expiry.encode(out);
+            }
         }
     }
 
@@ -281,6 +298,8 @@ impl ShardState {
                 LEASES => state.decode_leases(reader)?,
                 RECALLS => state.recalls = RecallMarks::decode(reader)?,
                 BOOKMARK => state.bookmarks = BookmarkTable::decode(reader)?,
+                LEDGERS => state.ledgers = LedgerTable::decode(reader)?,
+                BACKLOG_EXPIRIES => state.decode_backlog_expiries(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }
         }

@@ -9,6 +9,7 @@
 //! one, and the only participant of a transaction is the shard that decides it.
 
 mod apply;
+mod backlog_expiry;
 mod bookmark;
 mod branches;
 mod canonical;
@@ -18,6 +19,7 @@ mod group_leases;
 mod held;
 mod key_windows;
 mod leases;
+mod ledger;
 mod live_messages;
 mod options;
 mod pages;
@@ -41,6 +43,7 @@ pub(crate) use group_leases::lease_keys_of;
 pub use held::HolderKey;
 pub use key_windows::KnownKey;
 pub use leases::{LeaseChange, LeaseTerms, PartitionLeases};
+pub use ledger::IntakeLedger;
 pub use live_messages::{LiveWalk, LiveWalkStep, SpanWalk};
 pub use options::{LengthLimits, Retention, ReturnRules};
 pub use pages::{
@@ -70,6 +73,7 @@ use bookmark::BookmarkTable;
 use branches::StoredBranches;
 use held::HeldMessages;
 use key_windows::KeyWindows;
+use ledger::LedgerTable;
 use producers::ProducerSequences;
 
 pub struct ShardState {
@@ -84,6 +88,7 @@ pub struct ShardState {
     forwarded: BTreeMap<(ShardId, ShardId), u64>,
     producers: ProducerSequences,
     bookmarks: BookmarkTable,
+    ledgers: LedgerTable,
     keys: KeyWindows,
     held: HeldMessages,
     /// Messages of open transactions, by transaction.
@@ -136,6 +141,7 @@ impl ShardState {
             forwarded: BTreeMap::new(),
             producers: ProducerSequences::default(),
             bookmarks: BookmarkTable::default(),
+            ledgers: LedgerTable::default(),
             keys: KeyWindows::default(),
             held: HeldMessages::default(),
             prepared: BTreeMap::new(),
@@ -198,6 +204,11 @@ impl ShardState {
 
     pub fn time(&self) -> Millis {
         self.time
+    }
+
+    /// For a shard without a log, before it applies a fact of another shard's entry.
+    pub(crate) fn advance_time(&mut self, time: Millis) {
+        self.time = self.time.max(time);
     }
 
     pub fn queue(&self, queue: QueueId) -> Option<&QueueState> {

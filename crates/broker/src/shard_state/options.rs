@@ -124,7 +124,7 @@ pub(super) struct EnforcedOptions {
 
 impl EnforcedOptions {
     pub fn of(spec: &QueueSpec) -> EnforcedOptions {
-        let options = spec.effective_options();
+        let options = &*spec.enforced_options();
         if spec.queue_type == QueueType::Stream {
             return EnforcedOptions {
                 retention: Some(Box::new(Retention {
@@ -207,8 +207,8 @@ impl ShardState {
         for (id, queue) in &mut self.queues {
             if let Some(known) = topology.queue_by_id(*id) {
                 queue.options = EnforcedOptions::of(&known.spec);
-                let deduplication = known.spec.effective_options().deduplication.as_ref();
-                self.keys.configure(*id, deduplication);
+                let options = known.spec.enforced_options();
+                self.keys.configure(*id, options.deduplication.as_ref());
             }
         }
         self.streams = self

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use super::backlog_expiry::BacklogExpiry;
 use super::options::EnforcedOptions;
 use super::{EntryLookup, IndexMeasurement, IndexPages, ReleaseCounts};
 use crate::band::{Band, PerBand};
@@ -27,6 +28,8 @@ pub struct QueueState {
     release_counts: BTreeMap<Position, ReleaseCounts>,
     /// Positions that may have been delivered.
     marked: PositionSet,
+    /// Only while the queue has messages of an intake that has ended.
+    pub(super) backlog_expiry: Option<Box<BacklogExpiry>>,
     /// Not part of the encoded state, like the following: the topology has it.
     pub(super) options: EnforcedOptions,
     /// The positions that were marked when this process started.
@@ -67,7 +70,13 @@ impl QueueState {
     /// The index entry of the message at a position.
     pub fn entry(&self, position: Position) -> EntryLookup {
         let pages = self.pages_at(position);
-        pages.map_or(EntryLookup::Absent, |pages| pages.get(position))
+        let found = pages.map_or(EntryLookup::Absent, |pages| pages.get(position));
+        if let Some(backlog) = &self.backlog_expiry
+            && let EntryLookup::Entry(entry) = found
+        {
+            return EntryLookup::Entry(backlog.applied_to(position, entry));
+        }
+        found
     }
 
     pub fn is_live(&self, position: Position) -> bool {
@@ -113,6 +122,7 @@ impl QueueState {
     pub fn may_have_expired(&self, position: Position, now: Millis) -> bool {
         let pages = self.pages_at(position);
         pages.is_some_and(|pages| pages.may_have_expired(position, now))
+            || (self.backlog_expiry.as_ref()).is_some_and(|it| it.has_expired(position, now))
     }
 
     /// The total body size of the live messages of a band from a position on.

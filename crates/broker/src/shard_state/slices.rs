@@ -17,6 +17,9 @@ impl ShardState {
     pub(crate) fn encode_singles(&self, out: &mut Vec<u8>) {
         out.put_number(self.queues.len() as u64);
         self.encode_forwards(out);
+        if !self.ledgers.is_empty() {
+            self.ledgers.encode(out);
+        }
     }
 
     /// `ids` descend from the key on. They come from the topology, since the queues here have no order.
@@ -134,6 +137,9 @@ fn encode_queue(queue: &QueueState, out: &mut Vec<u8>) {
         pages.encode_summary(out);
     }
     queue.marked().encode(out);
+    if let Some(expiry) = &queue.backlog_expiry {
+        expiry.encode(out);
+    }
 }
 
 /// The live positions, then the counted releases.

@@ -12,10 +12,11 @@ use std::sync::Arc;
 use rpds::RedBlackTreeMapSync;
 
 use super::plan::{TopologyAnswer, TopologyPlan, check_room};
-use super::spec::TopologyFact;
+use super::spec::{BindingTargetName, TopologyFact};
 use super::{Topology, TopologyScope};
+use crate::bookmark::BookmarkOwner;
 use crate::id::NamespaceId;
-use crate::node::MACHINE_VERSION_THIRD;
+use crate::node::{MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD};
 use crate::refusal::Refusal;
 
 /// In all namespaces together, without the reserved ones.
@@ -53,6 +54,10 @@ pub struct ComponentParameter {
     pub creator: Option<Arc<str>>,
     /// The component keeps it, but does not act on it.
     pub paused: bool,
+    /// The queue or partitioned address that it fills with the messages of another broker. The broker removes none of
+    /// them by a rule of its own until the parameter is deleted. A target has one intake: a second one is left out.
+    /// Needs machine version 4.
+    pub intake: Option<BindingTargetName>,
 }
 
 impl ComponentParameter {
@@ -64,6 +69,15 @@ impl ComponentParameter {
             value: ParameterText::new(value),
             creator: None,
             paused: false,
+            intake: None,
+        }
+    }
+
+    pub fn as_owner(&self, namespace: NamespaceId) -> BookmarkOwner {
+        BookmarkOwner {
+            namespace,
+            component: Arc::clone(&self.component),
+            name: Arc::clone(&self.name),
         }
     }
 
@@ -79,7 +93,7 @@ pub fn progress_component(component: &str) -> String {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ComponentChange {
-    /// Creates or replaces a parameter.
+    /// Creates or replaces a parameter. Without an intake, it keeps the one that it has.
     Set(ComponentParameter),
     /// Keeps value, creator and progress. A missing parameter is answered as in `Delete`.
     SetPaused {
@@ -87,10 +101,27 @@ pub enum ComponentChange {
         name: Arc<str>,
         paused: bool,
     },
+    /// The same for [`ComponentParameter::intake`].
+    SetIntake {
+        component: Arc<str>,
+        name: Arc<str>,
+        target: BindingTargetName,
+    },
     Delete {
         component: Arc<str>,
         name: Arc<str>,
     },
+}
+
+impl ComponentChange {
+    /// The target of the intake that it asks for.
+    pub fn intake(&self) -> Option<&BindingTargetName> {
+        match self {
+            ComponentChange::Set(parameter) => parameter.intake.as_ref(),
+            ComponentChange::SetIntake { target, .. } => Some(target),
+            ComponentChange::SetPaused { .. } | ComponentChange::Delete { .. } => None,
+        }
+    }
 }
 
 /// By component, then by name.
@@ -100,6 +131,7 @@ type ParameterKey = (Arc<str>, Arc<str>);
 #[derive(Clone, Default)]
 pub(super) struct ComponentParameters {
     by_key: RedBlackTreeMapSync<ParameterKey, Arc<ComponentParameter>>,
+    intakes: RedBlackTreeMapSync<BindingTargetName, Arc<BookmarkOwner>>,
     counts: ParameterCounts,
 }
 
@@ -126,6 +158,11 @@ impl<'t> TopologyScope<'t> {
     ) -> Option<&'t Arc<ComponentParameter>> {
         let key = (Arc::from(component), Arc::from(name));
         self.names()?.parameters.by_key.get(&key)
+    }
+
+    /// The parameter whose [intake](ComponentParameter::intake) has this target.
+    pub fn intake_owner(self, target: &BindingTargetName) -> Option<&'t Arc<BookmarkOwner>> {
+        self.names()?.parameters.intakes.get(target)
     }
 
     /// Sorted by name.
@@ -165,6 +202,10 @@ impl Topology {
         let parameters = &mut self.names_of(namespace).parameters;
         let key = (Arc::clone(component), Arc::clone(name));
         (parameters.by_key).insert_mut(key, Arc::new(parameter.clone()));
+        if let Some(target) = &parameter.intake {
+            let owner = Arc::new(parameter.as_owner(namespace));
+            parameters.intakes.insert_mut(target.clone(), owner);
+        }
         *parameters.counts.of(component) += 1;
         *self.component_counts.of(component) += 1;
     }
@@ -177,6 +218,9 @@ impl Topology {
     ) {
         let parameters = &mut self.names_of(namespace).parameters;
         let key = (Arc::clone(component), Arc::clone(name));
+        if let Some(target) = (parameters.by_key.get(&key)).and_then(|it| it.intake.as_ref()) {
+            parameters.intakes.remove_mut(target);
+        }
         if parameters.by_key.remove_mut(&key) {
             *parameters.counts.of(component) -= 1;
             *self.component_counts.of(component) -= 1;
@@ -203,26 +247,39 @@ impl TopologyScope<'_> {
                 component,
                 name,
                 paused,
-            } => {
-                let Some(known) = self.component_parameter(component, name) else {
-                    let answer = TopologyAnswer::Deleted { existed: false };
-                    return Ok(TopologyPlan::nothing(answer));
-                };
-                self.plan_set_component_parameter(&ComponentParameter {
-                    paused: *paused,
-                    ..ComponentParameter::clone(known)
-                })
-            }
+            } => self.plan_edit(component, name, |it| it.paused = *paused),
+            ComponentChange::SetIntake {
+                component,
+                name,
+                target,
+            } => self.plan_edit(component, name, |it| it.intake = Some(target.clone())),
             ComponentChange::Delete { component, name } => {
+                let known = self.component_parameter(component, name);
+                let released = self.intake_fact(known.and_then(|it| it.intake.as_ref()), None);
                 let own = self.removal(component, name);
                 let existed = own.is_some();
                 let progress = self.removal(&progress_component(component), name);
                 Ok(TopologyPlan {
-                    facts: own.into_iter().chain(progress).collect(),
+                    facts: released.into_iter().chain(own).chain(progress).collect(),
                     answer: TopologyAnswer::Deleted { existed },
                 })
             }
         }
+    }
+
+    fn plan_edit(
+        self,
+        component: &str,
+        name: &str,
+        edit: impl FnOnce(&mut ComponentParameter),
+    ) -> Result<TopologyPlan, Refusal> {
+        let Some(known) = self.component_parameter(component, name) else {
+            let answer = TopologyAnswer::Deleted { existed: false };
+            return Ok(TopologyPlan::nothing(answer));
+        };
+        let mut edited = ComponentParameter::clone(known);
+        edit(&mut edited);
+        self.plan_set_component_parameter(&edited)
     }
 
     fn plan_set_component_parameter(
@@ -250,12 +307,24 @@ impl TopologyScope<'_> {
             let progress = progress_component(&parameter.component);
             plan.facts.extend(self.removal(&progress, &parameter.name));
         }
-        if known.is_none_or(|known| **known != *parameter) {
+        let earlier = known.and_then(|known| known.intake.as_ref());
+        let begun = (parameter.intake.as_ref()).filter(|it| self.intake_owner(it).is_none());
+        if begun.is_some() {
+            topology.require_version(MACHINE_VERSION_FOURTH, "an intake")?;
+            plan.facts.extend(self.intake_fact(earlier, None));
+        }
+        let parameter = ComponentParameter {
+            intake: begun.or(earlier).cloned(),
+            ..parameter.clone()
+        };
+        let owner = Arc::new(parameter.as_owner(self.namespace()));
+        if known.is_none_or(|known| **known != parameter) {
             plan.facts.push(TopologyFact::ComponentParameterSet {
                 namespace: self.namespace(),
-                parameter: parameter.clone(),
+                parameter,
             });
         }
+        plan.facts.extend(self.intake_fact(begun, Some(owner)));
         Ok(plan)
     }
 

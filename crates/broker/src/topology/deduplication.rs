@@ -46,8 +46,8 @@ impl DeduplicationSpec {
 impl Queue {
     /// Whether the queue accepts a message again as soon as the original is settled.
     pub fn forgets_settled(&self) -> bool {
-        let deduplication = &self.spec.effective_options().deduplication;
-        deduplication
+        let options = self.spec.enforced_options();
+        (options.deduplication)
             .as_ref()
             .is_some_and(|spec| spec.retention == KeyRetention::WhileQueued)
     }

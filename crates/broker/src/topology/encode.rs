@@ -165,7 +165,7 @@ impl TopologyFact {
                 namespace,
                 parameter,
             } => {
-                out.put_u8(42);
+                out.put_u8(if parameter.intake.is_some() { 44 } else { 42 });
                 out.put_number(namespace.0);
                 out.put_str(&parameter.component);
                 out.put_str(&parameter.name);
@@ -174,6 +174,12 @@ impl TopologyFact {
                 out.put_flag(parameter.creator.is_some());
                 if let Some(creator) = &parameter.creator {
                     out.put_str(creator);
+                }
+                if let Some(target) = &parameter.intake {
+                    let (BindingTargetName::Queue(name) | BindingTargetName::Address(name)) =
+                        target;
+                    out.put_flag(matches!(target, BindingTargetName::Queue(_)));
+                    out.put_str(name);
                 }
             }
             TopologyFact::ComponentParameterRemoved {
@@ -295,7 +301,7 @@ fn fact(reader: &mut ByteReader<'_>) -> Result<TopologyFact, Undecodable> {
         41 => TopologyFact::ParameterRemoved {
             name: text(reader)?,
         },
-        42 => TopologyFact::ComponentParameterSet {
+        tag @ (42 | 44) => TopologyFact::ComponentParameterSet {
             namespace: NamespaceId(reader.number()?),
             parameter: ComponentParameter {
                 component: text(reader)?,
@@ -303,6 +309,11 @@ fn fact(reader: &mut ByteReader<'_>) -> Result<TopologyFact, Undecodable> {
                 value: ParameterText::new(text(reader)?),
                 paused: reader.flag()?,
                 creator: reader.flag()?.then(|| text(reader)).transpose()?,
+                intake: match tag {
+                    42 => None,
+                    _ if reader.flag()? => Some(BindingTargetName::Queue(text(reader)?)),
+                    _ => Some(BindingTargetName::Address(text(reader)?)),
+                },
             },
         },
         43 => TopologyFact::ComponentParameterRemoved {

@@ -42,6 +42,7 @@ pub(super) fn redeclare_queue(
         let spec = QueueSpec {
             durability: known.id.durability(),
             policies: scope.queue_policies(&requested),
+            intake: known.spec.intake.clone(),
             ..requested
         };
         return Ok(TopologyPlan {

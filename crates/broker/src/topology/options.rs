@@ -20,6 +20,7 @@ use super::queue_options::{
 use super::spec::*;
 use super::subqueues::SubqueueSpec;
 use super::user::{SigningSecret, UserOrigin, UserSpec};
+use crate::bookmark::BookmarkOwner;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable, put_sized};
 use crate::filter::{FilterLimits, Predicate};
 use crate::id::{Durability, NamespaceId, QueueId, SessionId};
@@ -107,6 +108,8 @@ stored_options! {
         71 => declared_by,
         73 => granted_durable,
         82 => options.removal,
+        86 => intake,
+        88 => ends_with_lead,
     }
     PolicySpec {
         2 => targets,
@@ -410,6 +413,16 @@ impl OptionValue for Arc<SubqueueSpec> {
             prefix: text(reader)?,
             infix: text(reader)?,
         }))
+    }
+}
+
+impl OptionValue for Arc<BookmarkOwner> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.encode(out);
+    }
+
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
+        BookmarkOwner::decode(reader).map(Arc::new)
     }
 }
 

@@ -100,7 +100,7 @@ impl TopologyScope<'_> {
     /// Validates a change of this namespace without applying it. The facts are valid only for this version of the
     /// topology. A replay accepts them.
     pub fn plan(&self, change: &TopologyChange) -> Result<TopologyPlan, Refusal> {
-        let plan = self.plan_facts(change)?;
+        let plan = (self.plan_bind_replaced(change)).unwrap_or_else(|| self.plan_facts(change))?;
         match self.topology.would_read_all(&plan.facts) {
             Ok(()) => Ok(plan),
             Err(Undecodable(part)) => Err(Refusal::NotStorable { part }),
@@ -230,7 +230,7 @@ impl TopologyScope<'_> {
         self.topology.check_queue_version(&spec)?;
         let spec = QueueSpec {
             policies: self.queue_policies(&spec),
-            ..spec
+            ..self.with_intake(spec)
         };
         check_room(
             "queues",

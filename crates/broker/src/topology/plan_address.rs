@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::TopologyScope;
+use super::draft::TopologyDraft;
 use super::equivalence::compare_addresses;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, refuse_default};
 use super::queue_options::QueueOptions;
 use super::removal_plan::{RemovalPlan, removal_of};
 use super::spec::*;
-use super::subqueues::SubqueuePlan;
 use super::text_limits::check_attributes;
 use crate::id::{AddressId, Durability, QueueId, ShardId};
 use crate::node::MACHINE_VERSION_THIRD;
@@ -126,8 +126,8 @@ impl TopologyScope<'_> {
         let with_subqueues = spec.subqueues.is_some().then(|| spec.clone());
         facts.push(TopologyFact::AddressSet { id, spec });
         if let Some(spec) = with_subqueues {
-            let mut plan = SubqueuePlan::after(self.topology, facts);
-            plan.create(&spec)?;
+            let mut plan = TopologyDraft::after(self.topology, facts);
+            plan.create_subqueues(&spec)?;
             facts = plan.facts;
         }
         let answer = TopologyAnswer::AddressDeclared { id, created: true };

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
 
+use super::draft::TopologyDraft;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room};
 use super::policy::{PolicyLayer, PolicySpec};
 use super::policy_index::Policy;
 use super::spec::*;
-use super::subqueues::{SubqueuePlan, SubqueueSpec};
+use super::subqueues::SubqueueSpec;
 use super::{Topology, TopologyScope};
 use crate::id::{AddressId, NamespaceId, QueueId};
 use crate::refusal::Refusal;
@@ -109,13 +110,13 @@ impl TopologyScope<'_> {
             }
         }
         if !with_subqueues.is_empty() {
-            let mut plan = SubqueuePlan::after(self.topology, facts);
+            let mut plan = TopologyDraft::after(self.topology, facts);
             for (spec, earlier) in with_subqueues {
                 if let Some(earlier) = earlier {
-                    plan.unbind(&spec, &earlier);
+                    plan.unbind_subqueues(&spec, &earlier);
                 }
                 // A limit must not keep the policies from the other objects.
-                _ = plan.create(&spec);
+                _ = plan.create_subqueues(&spec);
             }
             facts = plan.facts;
         }

@@ -11,6 +11,7 @@ use super::policy::{AddressPolicies, PolicyLayer, PolicySpec, QueuePolicies};
 use super::queue_options::{QueueOptions, QueueType};
 use super::subqueues::SubqueueSpec;
 use super::user::UserSpec;
+use crate::bookmark::BookmarkOwner;
 use crate::filter::Predicate;
 use crate::id::{
     AddressId, BindingId, BrokerGroup, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
@@ -216,6 +217,10 @@ pub struct QueueSpec {
     /// Only takes the replies to its owner, who has not declared a queue. It has no policies, and does not
     /// count for the limit of its namespace. Such a queue is volatile, so this is not stored.
     pub for_replies: bool,
+    /// The parameter whose [intake](ComponentParameter::intake) it is. Set when a change is planned.
+    pub intake: Option<Arc<BookmarkOwner>>,
+    /// Logged only for an intake: the first lead after that deletes it. Set when a change is planned.
+    pub ends_with_lead: bool,
     /// The user whose client created it.
     pub declared_by: Option<Arc<str>>,
     /// The options as declared. Only declarations are compared with them; everything else reads
@@ -241,6 +246,8 @@ impl QueueSpec {
             owner: None,
             implicit: false,
             for_replies: false,
+            intake: None,
+            ends_with_lead: false,
             declared_by: None,
             options: QueueOptions::default(),
             policies: None,
@@ -256,7 +263,8 @@ impl QueueSpec {
         self.auto_delete || self.owner.is_some()
     }
 
-    /// The options that apply to the queue: the declared ones, merged with those of policies.
+    /// The declared options, merged with those of policies. What removes messages or the queue reads
+    /// [`QueueSpec::enforced_options`].
     pub fn effective_options(&self) -> &QueueOptions {
         match &self.policies {
             Some(policies) => &policies.options,
@@ -471,7 +479,7 @@ impl UnusedCondition {
 }
 
 /// The target of a binding by name.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum BindingTargetName {
     Queue(Arc<str>),
     Address(Arc<str>),

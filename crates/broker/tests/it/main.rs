@@ -11,6 +11,7 @@ mod entry_size;
 mod filtering;
 mod fuzz_corpus;
 mod golden;
+mod intake;
 mod invalid_commands;
 mod jobs;
 mod large_messages;

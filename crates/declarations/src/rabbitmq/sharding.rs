@@ -28,10 +28,7 @@ fn sharding<'t>(names: TopologyScope<'t>, name: &str) -> Option<&'t SubqueueSpec
 
 /// The queue that a declaration of this name means.
 pub fn declared(names: TopologyScope<'_>, name: String) -> String {
-    match sharding(names, &name) {
-        Some(spec) => spec.name(&name, 0),
-        None => name,
-    }
+    (names.first_subqueue(&name)).map_or(name, |first| first.to_string())
 }
 
 /// Refuses a method that needs one queue. `verb` names it.
