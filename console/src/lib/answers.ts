@@ -65,6 +65,8 @@ export interface BridgeRow {
   definition: unknown;
   /** The sum of its links. */
   forwarded: number;
+  /** Only for a shovel with which `troika migrate` fills a queue. */
+  intake?: IntakeCounts;
   kind: BridgeKind;
   links: LinkRow[];
   name: string;
@@ -718,6 +720,30 @@ export interface ImportPreview {
   kept: Record<string, number>;
   /** Those that need attention come first. */
   objects: DefinitionNote[];
+}
+
+/** The messages of a queue since its migration began. They are counted in the log, so they survive a restart. */
+export interface IntakeCounts {
+  consumed: number;
+  /** In the queue when it was deleted. */
+  deleted: number;
+  /** Removed one by one, or damaged. */
+  discarded: number;
+  expired: number;
+  /** Whether the queue survives a restart. `null` if it does not exist. */
+  is_logged: boolean | null;
+  /** As the shovel has counted them. */
+  moved: number;
+  /** Moved by an earlier release, which kept no other count. */
+  moved_before: number;
+  purged: number;
+  rejected: number;
+  /** Sent elsewhere by a consumer or an operator. */
+  transferred: number;
+  /** Ready or unacknowledged. */
+  waiting: number;
+  /** In the queue when the counts began. */
+  waiting_before: number;
 }
 
 export interface JmsField {

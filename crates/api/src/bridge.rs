@@ -133,6 +133,35 @@ pub struct BridgeRow {
     /// With `****` for each password. `null` for a network.
     pub definition: Option<Value>,
     pub links: Vec<LinkRow>,
+    /// Only for a shovel with which `troika migrate` fills a queue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub intake: Option<IntakeCounts>,
+}
+
+/// The messages of a queue since its migration began. They are counted in the log, so they survive a restart.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct IntakeCounts {
+    /// As the shovel has counted them.
+    pub moved: u64,
+    /// Moved by an earlier release, which kept no other count.
+    pub moved_before: u64,
+    /// In the queue when the counts began.
+    pub waiting_before: u64,
+    /// Ready or unacknowledged.
+    pub waiting: u64,
+    pub consumed: u64,
+    pub rejected: u64,
+    pub expired: u64,
+    /// Sent elsewhere by a consumer or an operator.
+    pub transferred: u64,
+    pub purged: u64,
+    /// Removed one by one, or damaged.
+    pub discarded: u64,
+    /// In the queue when it was deleted.
+    pub deleted: u64,
+    /// Whether the queue survives a restart. `null` if it does not exist.
+    pub is_logged: Option<bool>,
 }
 
 impl ListedRow for BridgeRow {

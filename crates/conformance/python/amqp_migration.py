@@ -243,13 +243,12 @@ def missing(s, here, peer):
     refused(here, '"lossy-new" in /', *cutover(peer))
     here.publish("lossy", numbers(4))
     migrate(here, "start", url(peer), "--only", "^lossy", "--from", f"amqp://127.0.0.1:{peer.amqp}")
-    here.await_link("migrate:lossy", "blocked")
-    refused(here, "blocked", *cutover(peer, "--timeout", "0"))
-    here.take("lossy", 4)
+    here.expect("lossy", 7)
     refused(here, "did not arrive", *cutover(peer))
     lossy = by_name(migrate(here, *cutover(peer, "--force", "--json")))["lossy"]
     s.equal((3, "missing", 2), (lossy["moved"], lossy["check"], lossy["difference"]), "the check")
-    s.ok("a cutover notices new queues, a full queue and missing messages")
+    s.equal((7, 4), (lossy["here"]["waiting"], lossy["here"]["added"]), "the messages here")
+    s.ok("a length limit holds no message back, and a cutover notices new queues and missing messages")
 
 
 def other_consumers(s, here, peer):

@@ -5,9 +5,8 @@
 //! is settled. After a crash it may include messages that the queue was about to refuse, unless
 //! they were in a transaction.
 
-use broker::bookmark::{BookmarkChange, BookmarkOwner};
+use broker::bookmark::{Bookmark, BookmarkChange, BookmarkOwner};
 use broker::command_batch::Command;
-use broker::deduplication_key::DeduplicationKey;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{SessionId, Token};
 use broker::record::Record;
@@ -34,10 +33,6 @@ pub(crate) struct MigrationTarget {
     committed: u64,
 }
 
-fn count_key() -> DeduplicationKey {
-    DeduplicationKey::of_bytes(b"moved")
-}
-
 impl MigrationTarget {
     /// `route` names a queue.
     pub fn new(vhost: &str, route: TargetRoute, owner: BookmarkOwner) -> MigrationTarget {
@@ -58,7 +53,7 @@ impl MigrationTarget {
             self.logged = Some(self.count);
             let change = Box::new(BookmarkChange {
                 owner: self.owner.clone(),
-                offsets: vec![(count_key(), self.logged)],
+                offsets: vec![(Bookmark::moved_key(), self.logged)],
                 keys: Vec::new(),
             });
             (cx.cx.commands).push(
@@ -94,7 +89,7 @@ impl LinkEnd for MigrationTarget {
             let Ok(CommandAnswer::Bookmark(bookmark)) = result else {
                 return Err(LinkFault::new("the count of moved messages cannot be read"));
             };
-            self.count = bookmark.offsets.get(&count_key()).copied().unwrap_or(0);
+            self.count = bookmark.moved();
             self.logged = Some(self.count);
             cx.counters().forwarded = self.count;
             return Ok(());

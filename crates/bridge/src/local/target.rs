@@ -41,7 +41,7 @@ pub struct LocalTarget {
     has_lost_queue: bool,
     /// The destinations of the current message; kept to reuse their memory.
     destinations: Vec<Destination>,
-    /// The route only chooses the queue. A message keeps its exchange and key, and its `CC` header adds no queue.
+    /// The route only chooses the queue. A message keeps its exchange and key, and enters no other queue.
     pub(super) keeps_origin: bool,
 }
 
@@ -103,7 +103,16 @@ impl LocalTarget {
             false => cx.link.rights.permit_publish(address, &envelope, cx.cx)?,
         };
         let record = Record { envelope, native };
-        let others = find_destinations(&record, (address, partition), &mut self.destinations, cx);
+        let others = match self.route.queue().filter(|_| self.keeps_origin) {
+            // The source has applied its virtual destinations, which may be those of this broker.
+            Some(name) => {
+                let queue = cx.cx.names.queue(name);
+                self.destinations.clear();
+                (self.destinations).extend(queue.map(|queue| Destination::Queue(queue.id)));
+                OtherTargets::default()
+            }
+            None => find_destinations(&record, (address, partition), &mut self.destinations, cx),
+        };
         let is_routed = self.destinations.len() > others.histories().len();
         let is_routed = is_routed || !others.holds().is_empty();
         if self.destinations.is_empty() && !is_routed {

@@ -27,6 +27,10 @@ impl ShovelPlan {
         attempt: usize,
         cx: &Context<'_>,
     ) -> EndResult<Box<dyn Source>> {
+        if (self.definition).awaits_cutover(&self.parameter.name, cx.topology) {
+            let reason = "its queue is being migrated, so it waits for `troika migrate cutover`";
+            return Err(LinkFault::new(reason));
+        }
         let (end, identity) = (&self.definition.source, self.identity(cx)?);
         let (uri, name) = (end.uri(attempt), self.definition.consumer_tag.clone());
         if self.definition.is_migration

@@ -5,6 +5,7 @@
 
 pub(crate) mod definition;
 mod ends;
+mod intakes;
 mod jms_migration;
 pub(crate) mod keys;
 mod mirror;
@@ -30,6 +31,8 @@ use gateway::guard::Exception;
 use crate::links::BridgeLinks;
 use crate::plan::LinkOptions;
 use definition::{DeleteAfter, ShovelDefinition};
+pub use intakes::intake_of;
+use intakes::{INTAKE_TOKEN, ShovelIntakes};
 pub use needs::check;
 use plan::ShovelPlan;
 use progress::ShovelProgress;
@@ -53,6 +56,7 @@ pub(crate) struct Shovels {
     unlogged: VecDeque<LinkId>,
     logging: Option<LinkId>,
     retry_at: Option<Millis>,
+    intakes: ShovelIntakes,
 }
 
 fn link_id(namespace: NamespaceId, name: &Arc<str>) -> LinkId {
@@ -73,6 +77,7 @@ impl Shovels {
             unlogged: VecDeque::new(),
             logging: None,
             retry_at: None,
+            intakes: ShovelIntakes::default(),
         }
     }
 
@@ -116,6 +121,8 @@ impl Shovels {
             && **component == *SHOVEL
         {
             self.remove(&link_id(*namespace, name), links, cx.now);
+        } else if let TopologyFact::QueueSet { spec, .. } = fact {
+            self.intakes.queue_set(spec, links, cx);
         } else if let TopologyFact::NamespaceClosed { id: namespace } = fact {
             let ids = self.running.keys().filter(|id| id.namespace == *namespace);
             for id in Vec::from_iter(ids.cloned()) {
@@ -157,6 +164,7 @@ impl Shovels {
                 return links.shared.log_lines.push(line);
             }
         };
+        self.intakes.add(&id, &definition, &parameter, cx.topology);
         let logged = ShovelProgress::logged(&parameter, cx.topology.scope(id.namespace));
         let progress = logged.unwrap_or(ShovelProgress {
             remaining: match definition.delete_after {
@@ -195,6 +203,7 @@ impl Shovels {
             return;
         };
         links.remove(id, now);
+        self.intakes.remove(id);
         if let Some(until) = shovel.progress.until {
             self.ends.remove(&(until, id.clone()));
         }
@@ -224,7 +233,8 @@ impl Shovels {
     }
 
     pub fn event(&mut self, event: &Event, links: &mut BridgeLinks, cx: &Context<'_>) {
-        if let Event::Done { result, .. } = event
+        if let Event::Done { result, token, .. } = event
+            && *token != INTAKE_TOKEN
             && let Some(id) = self.logging.take()
             && let Err(refusal) = result
             && self.running.contains_key(&id)
@@ -237,6 +247,7 @@ impl Shovels {
     }
 
     pub fn finish(&mut self, links: &mut BridgeLinks, cx: &mut Context<'_>) {
+        self.intakes.finish(self.session, cx);
         for (id, remaining) in links.take_progress() {
             if let Some(shovel) = self.running.get_mut(&id) {
                 shovel.progress.remaining = Some(remaining);

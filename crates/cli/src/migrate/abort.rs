@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use terminal::say::{complain, say};
 
 use super::moves::{self, Migration, QueueMove};
-use super::{Brokers, POLL, mirror, refuse_if_any};
+use super::{Brokers, POLL, mirror, refuse_if_any, suspended};
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::{count, print_json, shown_text};
@@ -45,7 +45,10 @@ pub(super) fn abort(options: &AbortOptions) -> Result<(), CommandFailure> {
     }
     match options.back {
         true => move_back(&migration, server)?,
-        false => migration.change_all(&BridgeAction::ForceDelete, server)?,
+        false => {
+            suspended::warn(&migration, server)?;
+            migration.change_all(&BridgeAction::ForceDelete, server)?;
+        }
     }
     let (queues, moved) = (migration.moves.len() as u64, migration.moved());
     if server.is_json() {
@@ -85,7 +88,8 @@ fn way_back(it: &QueueMove) -> Option<Value> {
     Some(back)
 }
 
-/// Turns each shovel into an ordinary one in the other direction, which deletes itself.
+/// Turns each shovel into an ordinary one in the other direction, which deletes itself. Its intake lasts
+/// until then.
 fn move_back(migration: &Migration, server: &ServerOptions) -> Result<(), CommandFailure> {
     for (queue, it) in &migration.moves {
         let Some(definition) = way_back(it) else {

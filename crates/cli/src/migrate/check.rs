@@ -14,14 +14,21 @@ use crate::output::count;
 pub(super) fn obstacle(it: &QueueMove, source: Option<&SourceGauge>) -> Option<String> {
     // A link that has not started has not read its count.
     let is_counted = matches!(it.state, BridgeState::Running | BridgeState::Retrying);
-    if it.state != BridgeState::Running && (source.is_some() || !is_counted) {
+    // Nothing has to arrive in a queue that was deleted here, and the check will name that.
+    let is_deleted = it.intake.is_some_and(|counts| counts.is_logged.is_none());
+    let is_needed = source.is_some_and(|gauge| !is_deleted || gauge.backlog != Some(0));
+    if it.state != BridgeState::Running && (is_needed || !is_counted) {
         return Some(it.state_with_reason());
     }
     let Some(backlog) = source?.backlog else {
         return Some("the source does not report its length".to_owned());
     };
     let left = backlog.max(it.unconfirmed);
-    (left > 0).then(|| format!("the source has {}", count(left, "message")))
+    let held = match source?.unacknowledged {
+        0 => String::new(),
+        held => format!(", {held} unacknowledged"),
+    };
+    (left > 0).then(|| format!("the source has {}{held}", count(left, "message")))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
@@ -62,6 +69,15 @@ impl CountCheck {
             (_, Some(lost @ 1..)) => CountCheck::Missing(lost),
             (CountCheck::Shared(fewer), Some(0)) => CountCheck::Consumed(fewer),
             (check, Some(0) | None) => check,
+        }
+    }
+
+    /// `lost` have arrived, and were removed here.
+    pub fn with_lost_here(self, lost: u64) -> CountCheck {
+        match (self, lost) {
+            (check, 0) => check,
+            (CountCheck::Missing(fewer), _) => CountCheck::Missing(fewer + lost),
+            (_, _) => CountCheck::Missing(lost),
         }
     }
 

@@ -1,21 +1,20 @@
 //! `troika migrate cutover`: waits for the source to drain, compares the counts, and deletes the shovels.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use api::bridge::BridgeAction;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use serde::Serialize;
 use serde_json::json;
 use terminal::say::{complain, say};
-use terminal::table::{row, table};
 
-use super::check::{CountCheck, obstacle};
+use super::check::obstacle;
 use super::moves::Migration;
-use super::source::{MigrationSource, MoveName, SourceGauge};
-use super::{Brokers, POLL, QueueSelection, mirror, refuse_if_any};
+use super::report::CutoverReport;
+use super::source::{MigrationSource, MoveName, SourceGauge, SourceMeasure};
+use super::{Brokers, POLL, QueueSelections, mirror, refuse_if_any, suspended};
 use crate::failure::CommandFailure;
 use crate::output::{count, print_json};
 
@@ -47,23 +46,6 @@ pub struct CutoverOptions {
     brokers: Brokers,
 }
 
-#[derive(Serialize)]
-struct CheckedQueue<'a> {
-    #[serde(flatten)]
-    queue: &'a MoveName,
-    moved: u64,
-    #[serde(flatten)]
-    check: CountCheck,
-}
-
-/// A queue that is no part of the migration, and has messages.
-#[derive(Serialize)]
-struct LeftQueue<'a> {
-    #[serde(flatten)]
-    queue: &'a MoveName,
-    messages: u64,
-}
-
 pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
     let server = &options.brokers.server;
     let source = options.brokers.source_of(&Migration::read(server)?)?;
@@ -73,35 +55,18 @@ pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
     let mut verified = None;
     let drained = await_drained(options, &*source, &bar, &mut verified);
     bar.finish_and_clear();
-    let (migration, queues) = drained?;
-    let checked = migration.moves.iter().map(|(queue, it)| CheckedQueue {
-        queue,
-        moved: it.moved,
-        check: source.check(it, queues.get(queue)),
-    });
-    let checked = Vec::from_iter(checked);
-    let left = queues.iter().filter_map(|(queue, it)| {
-        let messages = it.backlog.filter(|messages| *messages > 0)?;
-        Some(LeftQueue { queue, messages })
-    });
-    let left = Vec::from_iter(left);
-    if server.is_json() {
-        print_json(&json!({ "queues": checked, "left": left, "verified": verified }));
-    } else {
-        print_counts(&checked, &left);
-        if let Some(messages) = verified {
-            say!(
-                "verified: {} with equal ids and bodies",
-                count(messages, "message")
-            );
-        }
+    let (migration, measure) = drained?;
+    let report = CutoverReport::of(&*source, &migration, &measure, verified)?;
+    match server.is_json() {
+        true => print_json(&json!(report)),
+        false => report.print(),
     }
-    let mut checks = checked.iter().map(|it| it.check);
-    if !options.force && checks.any(|it| matches!(it, CountCheck::Missing(_))) {
-        let text = "the source has counted messages that did not arrive: they may have expired, or were \
-                    purged, rejected or consumed there. The migration goes on; --force ends it";
-        return Err(text.to_owned().into());
+    let losses = report.losses();
+    if !options.force && !losses.is_empty() {
+        let losses = losses.join("\n");
+        return Err(format!("{losses} The migration goes on; --force ends it").into());
     }
+    suspended::warn(&migration, server)?;
     let paused = migration.pause(server)?;
     if let Err(failure) = source.hand_over(&paused, server) {
         paused.change_all(&BridgeAction::Resume, server)?;
@@ -122,7 +87,7 @@ fn await_drained(
     source: &dyn MigrationSource,
     bar: &ProgressBar,
     verified: &mut Option<u64>,
-) -> Result<(Migration, BTreeMap<MoveName, SourceGauge>), CommandFailure> {
+) -> Result<(Migration, SourceMeasure), CommandFailure> {
     let (started, server) = (Instant::now(), &options.brokers.server);
     let idle_s = options.idle.unwrap_or(source.lag_s());
     let mut migration = Migration::read(server)?;
@@ -134,16 +99,13 @@ fn await_drained(
             *verified = Some(source.verify(&migration, server, &progress)?);
         }
         let measure = source.measure(&migration, server)?;
-        let (queues, mut obstacles) = (measure.gauges, measure.obstacles);
-        obstacles.extend(
-            measure
-                .delayed
-                .into_iter()
-                .filter(|_| !options.leave_delayed),
-        );
+        let (queues, mut obstacles) = (&measure.gauges, measure.obstacles.clone());
+        if !options.leave_delayed {
+            obstacles.extend_from_slice(&measure.delayed);
+        }
         migration = Migration::read(server)?;
         if !options.partial {
-            check_complete(&migration, &queues)?;
+            check_complete(&migration, queues)?;
         }
         let (mut backlog, mut latest) = (0, Vec::new());
         for (name, it) in &migration.moves {
@@ -156,7 +118,7 @@ fn await_drained(
         if !obstacles.is_empty() || counts != latest {
             (changed, counts) = (Instant::now(), latest);
         } else if changed.elapsed().as_secs() >= idle_s {
-            return Ok((migration, queues));
+            return Ok((migration, measure));
         }
         if obstacles.is_empty() {
             let idle = changed.elapsed().as_secs();
@@ -184,37 +146,13 @@ fn check_complete(
     migration: &Migration,
     queues: &BTreeMap<MoveName, SourceGauge>,
 ) -> Result<(), CommandFailure> {
-    let patterns = migration.moves.values().map(|it| it.record.only.as_deref());
-    let selections = BTreeSet::from_iter(patterns)
-        .into_iter()
-        .map(QueueSelection::new);
-    let selections = selections.collect::<Result<Vec<_>, _>>()?;
-    let mut unmoved = Vec::new();
+    let (selections, mut unmoved) = (QueueSelections::of(migration)?, Vec::new());
     for (name, queue) in queues {
-        if migration.moves.contains_key(name) || !queue.is_movable {
-            continue;
-        }
-        let selected = selections.iter().map(|it| it.contains(name));
-        if selected.collect::<Result<Vec<_>, _>>()?.contains(&true) {
+        if queue.is_movable && !migration.moves.contains_key(name) && selections.contain(name)? {
             unmoved.push(name.to_string());
         }
     }
     let headline =
         "these queues are not being moved; repeat `troika migrate start`, or give --partial";
     refuse_if_any(headline, &unmoved)
-}
-
-fn print_counts(checked: &[CheckedQueue<'_>], left: &[LeftQueue<'_>]) {
-    let mut lines = vec![row(&["vhost", "queue", "moved", "check"])];
-    lines.extend(checked.iter().map(|it| {
-        let (moved, check) = (it.moved.to_string(), it.check.text());
-        row(&[&it.queue.vhost, &it.queue.name, &moved, &check])
-    }));
-    table(&lines);
-    for LeftQueue { queue, messages } in left {
-        say!(
-            "left at the source: {} in {queue}",
-            count(*messages, "message")
-        );
-    }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use api::bridge::BridgeAction;
 
 use super::moves::{Migration, prefixed_name, short_hash};
-use super::source::{MigrationSource, MoveName, SourceGauge, SurveyRequest};
+use super::source::{MigrationSource, MoveName, SourceGauge, SourceMeasure, SurveyRequest};
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::shown_text;
@@ -52,22 +52,30 @@ pub(super) fn begin(
 
 /// Of all gauges, a mirror has only those of its moves, where what it has added stands for the copied queue or topic.
 /// `listed_as` gives the name of the gauge for an added name.
-pub(super) fn gauges(
+pub(super) fn measure(
     migration: &Migration,
-    all: BTreeMap<MoveName, SourceGauge>,
+    mut all: BTreeMap<MoveName, SourceGauge>,
     listed_as: impl Fn(&str) -> String,
-) -> BTreeMap<MoveName, SourceGauge> {
+) -> SourceMeasure {
     if !migration.is_mirror() {
-        return all;
+        return SourceMeasure {
+            gauges: all,
+            ..SourceMeasure::default()
+        };
     }
     let own = migration.moves.iter().filter_map(|(copied, it)| {
         let listed = MoveName {
             vhost: copied.vhost.clone(),
             name: it.added().map_or_else(|| copied.name.clone(), &listed_as),
         };
-        Some((copied.clone(), *all.get(&listed)?))
+        Some((copied.clone(), all.remove(&listed)?))
     });
-    own.collect()
+    let gauges = own.collect();
+    SourceMeasure {
+        gauges,
+        originals: all,
+        ..SourceMeasure::default()
+    }
 }
 
 /// Removes what a paused migration has added to the source, if it is a mirror.

@@ -6,6 +6,7 @@
 //!
 //! - `source`: what the verbs need from a product; each product has a folder. `url`: how it is reached.
 //! - `moves`: the shovels. `check`: whether a queue is done, and whether the counts agree.
+//! - `arrivals`: what has become of the moved messages. `suspended`: what begins at the end. `report`: of a cutover.
 //! - `mirror`: what `--mirror` adds to the source.
 //! - `start`, `status`, `cutover`, `abort`: the verbs.
 //!
@@ -14,17 +15,21 @@
 mod abort;
 mod activemq;
 mod answer;
+mod arrivals;
 mod check;
 mod cutover;
 mod mirror;
 mod moves;
 mod rabbitmq;
+mod report;
 mod rocketmq;
 mod source;
 mod start;
 mod status;
+mod suspended;
 mod url;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -94,6 +99,24 @@ impl QueueSelection {
             .as_ref()
             .map_or(Ok(true), |it| it.matches(&queue.name));
         found.map_err(|error| usage(format!("--only fails for {queue}: {error}")))
+    }
+}
+
+/// Those of all starts of a migration.
+struct QueueSelections(Vec<QueueSelection>);
+
+impl QueueSelections {
+    fn of(migration: &Migration) -> Result<QueueSelections, CommandFailure> {
+        let patterns = migration.moves.values().map(|it| it.record.only.as_deref());
+        let selections = BTreeSet::from_iter(patterns)
+            .into_iter()
+            .map(QueueSelection::new);
+        selections.collect::<Result<_, _>>().map(QueueSelections)
+    }
+
+    fn contain(&self, queue: &MoveName) -> Result<bool, CommandFailure> {
+        let selected = self.0.iter().map(|it| it.contains(queue));
+        Ok(selected.collect::<Result<Vec<_>, _>>()?.contains(&true))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::thread::sleep;
 
-use api::bridge::{BridgeAction, BridgeKind, BridgeRow, BridgeState};
+use api::bridge::{BridgeAction, BridgeKind, BridgeRow, BridgeState, IntakeCounts};
 use api::question;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -103,6 +103,8 @@ pub(super) struct QueueMove {
     pub reason: Option<String>,
     pub moved: u64,
     pub unconfirmed: u64,
+    /// `None` for a topic, and until all nodes are upgraded.
+    pub intake: Option<IntakeCounts>,
 }
 
 impl QueueMove {
@@ -119,7 +121,8 @@ impl QueueMove {
             definition,
             state: row.state,
             reason: row.reason,
-            moved: row.forwarded,
+            moved: row.intake.map_or(row.forwarded, |it| it.moved),
+            intake: row.intake,
             unconfirmed: row.unconfirmed,
         };
         Some((queue, found))

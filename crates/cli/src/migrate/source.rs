@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use api::answer::ServerStatus;
-use api::bridge::BridgeRow;
+use api::bridge::{BridgeKind, BridgeRow};
 use api::definitions::DefinitionNote;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -17,7 +17,7 @@ use super::rocketmq::RocketmqMigration;
 use super::url::SourceAccess;
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
-use crate::output::shown_text;
+use crate::output::{count, shown_text};
 use crate::remote::usage;
 
 pub(super) const URL_FORM: &str = "the source is http://USER@HOST:15672 for RabbitMQ, \
@@ -80,6 +80,9 @@ pub(super) trait MigrationSource {
         CountCheck::of(it.moved, it.record.baseline, gauge)
     }
 
+    /// Called next: all that stays at the source outside the queues of the measure. A count may be 0.
+    fn leftovers(&self, migration: &Migration) -> Result<Vec<Leftover>, CommandFailure>;
+
     /// The last step of a cutover whose check has passed. The shovels are paused, and are deleted afterwards.
     fn hand_over(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
         Ok(())
@@ -135,6 +138,8 @@ pub(super) struct SourceSurvey {
     pub moves: BTreeMap<MoveName, SurveyedMove>,
     /// Lines for the operator, such as what is not carried over.
     pub remarks: Vec<String>,
+    /// Bridges that run both here and at the source. The start pauses them here.
+    pub rivals: Vec<(BridgeKind, MoveName)>,
 }
 
 pub(super) struct SurveyedMove {
@@ -153,6 +158,8 @@ pub(super) struct SurveyedMove {
 pub(super) struct SourceMeasure {
     /// The gauges of all queues, also those that are not moved.
     pub gauges: BTreeMap<MoveName, SourceGauge>,
+    /// For a mirror, whose gauges are those of what it has added: the source's own queues.
+    pub originals: BTreeMap<MoveName, SourceGauge>,
     /// Further reasons for a cutover to wait, such as delayed messages.
     pub obstacles: Vec<String>,
     /// The same for messages that `--leave-delayed` gives up.
@@ -165,6 +172,8 @@ pub(super) struct SourceGauge {
     /// Messages that are still to be moved, also unacknowledged ones. `None` if the source does not tell.
     pub backlog: Option<u64>,
     pub backlog_bytes: u64,
+    /// The part of the backlog that consumers hold.
+    pub unacknowledged: u64,
     pub consumers: u64,
     /// This counter and the next may begin anew when the source restarts.
     pub published: u64,
@@ -175,6 +184,8 @@ pub(super) struct SourceGauge {
     pub dequeues: Option<DequeueCounters>,
     /// Whether a `start` would move it. A cutover insists on such a queue.
     pub is_movable: bool,
+    /// Why no `start` would move it.
+    pub reason_to_leave: Option<&'static str>,
 }
 
 impl SourceGauge {
@@ -183,6 +194,34 @@ impl SourceGauge {
         SourceGauge {
             backlog: Some(0),
             ..SourceGauge::default()
+        }
+    }
+}
+
+/// Messages or transactions of one kind that stay at the source.
+#[derive(Serialize)]
+pub(super) struct Leftover {
+    pub kind: &'static str,
+    /// `None` if the source does not tell.
+    pub count: Option<u64>,
+    pub text: String,
+}
+
+impl Leftover {
+    /// The text is the number, the noun and `rest`.
+    pub fn new(kind: &'static str, number: u64, noun: &str, rest: &str) -> Leftover {
+        Leftover {
+            kind,
+            count: Some(number),
+            text: format!("{}{rest}", count(number, noun)),
+        }
+    }
+
+    pub fn unknown(kind: &'static str, what: &str) -> Leftover {
+        Leftover {
+            kind,
+            count: None,
+            text: format!("{what}, which it does not report"),
         }
     }
 }

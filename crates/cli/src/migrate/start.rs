@@ -1,11 +1,11 @@
-//! `troika migrate start`: checks all that can be checked, then imports the definitions and defines the shovels.
+//! `troika migrate start`: checks all that can be checked, then defines the shovels and imports the definitions.
 
 use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use api::answer::ServerStatus;
-use api::bridge::BridgeState;
+use api::bridge::{BridgeAction, BridgeState};
 use api::definitions::{self, DefinitionNote, DefinitionOutcome};
 use api::json::to_json;
 use api::question;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use terminal::say::{complain, say};
 use terminal::table::{row, table_below};
 
-use super::moves::{self, Migration, MoveBaseline, MoveRecord};
+use super::moves::{self, Migration, MoveBaseline, MoveRecord, QueueMove};
 use super::source::{self, MoveName, SourceSurvey, SurveyRequest, SurveyedMove};
 use super::url::{SourceAccess, SourceUrl};
 use super::{Brokers, POLL, QueueSelection, mirror, refuse_if_any};
@@ -44,7 +44,7 @@ pub struct StartOptions {
     /// Only print what would be created, moved and left
     #[arg(long)]
     dry_run: bool,
-    /// Start although objects are refused, or the backlog exceeds the free disk space
+    /// Start although objects are refused, the backlog exceeds the free disk space, or a queue here is not durable
     #[arg(long)]
     force: bool,
     /// Copy new messages, and leave all at the source
@@ -110,7 +110,18 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
     import.rows.extend(survey.notes.iter().cloned());
     let planned = planned_queues(&survey, &selection, earlier.as_ref(), &import.rows)?;
     let checked = check_plan(options, &planned, &import.rows, &own);
+    let shovels = planned
+        .iter()
+        .filter_map(|it| shovel(it, &url, earlier.as_ref(), options, source.lag_s()));
+    let shovels = Vec::from_iter(shovels);
+    let moving = shovels.len() as u64;
     if checked.is_ok() && !options.dry_run {
+        if moving > 0 {
+            define_shovels(shovels, &survey, earlier.as_ref(), options)?;
+        }
+        for (kind, rival) in &survey.rivals {
+            server.result_of(BridgeAction::Pause.of(*kind, &rival.vhost, &rival.name))?;
+        }
         import = server.ask(&definitions::import(None, survey.definitions.clone()))?;
         import.rows.extend(survey.notes.iter().cloned());
     }
@@ -136,18 +147,20 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
         complain(format_args!("warning: {refused}"));
     }
     source.prepare(&survey, server)?;
-    let shovels = planned
-        .iter()
-        .filter_map(|it| shovel(it, &url, earlier.as_ref(), options, source.lag_s()));
-    let shovels = Vec::from_iter(shovels);
-    let moving = shovels.len() as u64;
     if moving > 0 {
-        let shovels = definitions::import(None, json!({ "parameters": shovels }));
-        check_refused(&server.ask(&shovels)?.rows)?;
+        // The reason of an earlier attempt may be gone, such as a missing queue.
+        let mut failed = Migration::read(server)?;
+        (failed.moves).retain(|_, it| it.state == BridgeState::Retrying);
+        failed.change_all(&BridgeAction::Restart(None), server)?;
+        let mut resumed = Migration::read(server)?;
         if options.mirror {
             mirror::begin(&*source, server)?;
+        } else {
+            // One that an operator has paused stays so. An interrupted start leaves those that have moved nothing.
+            (resumed.moves).retain(|_, it| it.state == BridgeState::Paused && it.moved == 0);
+            resumed.change_all(&BridgeAction::Resume, server)?;
         }
-        await_links(server, &survey)?;
+        await_links(server, &survey, &resumed)?;
     }
     match (server.is_json(), moving) {
         (true, _) => {}
@@ -158,6 +171,45 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
         ),
     }
     Ok(())
+}
+
+/// New shovels are paused. They precede their queues, which so are protected and logged from their declaration on.
+fn define_shovels(
+    shovels: Vec<Value>,
+    survey: &SourceSurvey,
+    earlier: Option<&Migration>,
+    options: &StartOptions,
+) -> Result<(), CommandFailure> {
+    let server = &options.brokers.server;
+    if let Some(vhosts) = survey.definitions.get("vhosts") {
+        server.ask(&definitions::import(None, json!({ "vhosts": vhosts })))?;
+    }
+    let shovels = definitions::import(None, json!({ "parameters": shovels }));
+    check_refused(&server.ask(&shovels)?.rows)?;
+    let mut new = Migration::read(server)?;
+    let is_unprotected =
+        |it: &QueueMove| it.intake.is_none() && it.definition["dest-queue"].is_string();
+    if new.moves.values().any(is_unprotected) {
+        complain(format_args!(
+            "warning: until all nodes are upgraded, limits and expiry apply to moved messages, and are not checked"
+        ));
+    }
+    (new.moves).retain(|name, _| earlier.is_none_or(|it| !it.moves.contains_key(name)));
+    let volatile = new.moves.iter();
+    let volatile =
+        volatile.filter(|(_, it)| it.intake.is_some_and(|it| it.is_logged == Some(false)));
+    let volatile = Vec::from_iter(volatile.map(|(name, _)| name.to_string()));
+    let headline = "these queues are in use here and not durable, so a restart would lose what is moved into them";
+    let Err(failure) = refuse_if_any(headline, &volatile) else {
+        return Ok(());
+    };
+    if options.force || options.mirror {
+        complain(format_args!("warning: {}", failure.text));
+        return Ok(());
+    }
+    new.change_all(&BridgeAction::ForceDelete, server)?;
+    let advice = "empty them and stop their consumers here for the start; --force starts anyway";
+    Err(format!("{}\n{advice}", failure.text).into())
 }
 
 /// A queue that an earlier start has selected stays selected.
@@ -239,7 +291,8 @@ fn shovel(
     } = *planned;
     let definition = (surveyed.shovel.as_ref().ok()).filter(|_| planned.left.is_none())?;
     let source = url.to_string();
-    let (name, record) = match earlier.and_then(|it| it.moves.get(queue)) {
+    let known = earlier.and_then(|it| it.moves.get(queue));
+    let (name, record) = match known {
         Some(it) => (
             it.shovel.clone(),
             MoveRecord {
@@ -262,7 +315,7 @@ fn shovel(
     let value = moves::completed(definition.clone(), &record);
     let mut parameter =
         json!({ "vhost": queue.vhost, "component": "shovel", "name": name, "value": value });
-    if options.mirror {
+    if options.mirror || known.is_none() {
         parameter["paused"] = true.into();
     }
     Some(parameter)
@@ -283,14 +336,18 @@ fn print_plan(queues: &[PlannedQueue<'_>], verb: &str, remarks: &[String]) {
 }
 
 /// Fails if a link cannot connect. The server goes on trying.
-fn await_links(server: &ServerOptions, survey: &SourceSurvey) -> Result<(), CommandFailure> {
+fn await_links(
+    server: &ServerOptions,
+    survey: &SourceSurvey,
+    resumed: &Migration,
+) -> Result<(), CommandFailure> {
     let started = Instant::now();
     loop {
         let mut moves = Migration::read(server)?.moves;
         moves.retain(|name, it| {
             let is_down = matches!(it.state, BridgeState::Retrying | BridgeState::Stopped);
             let is_new = matches!(it.state, BridgeState::Idle | BridgeState::Starting);
-            let is_resuming = it.record.is_mirror && it.state == BridgeState::Paused;
+            let is_resuming = resumed.moves.contains_key(name) && it.state == BridgeState::Paused;
             survey.moves.contains_key(name) && (is_down || is_new || is_resuming)
         });
         let is_decided = moves.values().all(|it| it.reason.is_some());

@@ -11,12 +11,13 @@ use serde_json::json;
 use terminal::say::{complain, say};
 use terminal::table::{row, table_below};
 
+use super::arrivals::ArrivalBalance;
 use super::moves::Migration;
 use super::source::{MigrationSource, MoveName};
-use super::{Brokers, POLL};
+use super::{Brokers, POLL, suspended};
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
-use crate::output::{WatchOption, print_json, shown};
+use crate::output::{WatchOption, count, print_json, shown};
 
 #[derive(Args)]
 pub struct MigrationStatusOptions {
@@ -39,6 +40,8 @@ struct QueueProgress<'a> {
     rate: u64,
     /// `None` if the backlog does not shrink.
     seconds_left: Option<u64>,
+    /// `None` for a topic, and if the server keeps no ledger.
+    here: Option<ArrivalBalance>,
 }
 
 pub(super) fn status(options: &MigrationStatusOptions) -> Result<(), CommandFailure> {
@@ -77,6 +80,13 @@ fn show(source: &dyn MigrationSource, server: &ServerOptions) -> Result<(), Comm
             0 => Some(0),
             _ => (gain > 0.0).then(|| (backlog as f64 / gain).ceil() as u64),
         });
+        let here = it.intake.as_ref().map(ArrivalBalance::of);
+        if let Some(lost @ 1..) = here.map(|here| here.lost(it.moved)) {
+            let lost = count(lost, "moved message");
+            complain(format_args!(
+                "warning: {name} has lost {lost} here, by a purge, a deletion or a restart"
+            ));
+        }
         let time_left = seconds_left.map(|it| format_duration(Duration::from_secs(it)).to_string());
         lines.push(vec![
             name.vhost.clone(),
@@ -95,6 +105,7 @@ fn show(source: &dyn MigrationSource, server: &ServerOptions) -> Result<(), Comm
             backlog,
             rate: rate as u64,
             seconds_left,
+            here,
         });
     }
     if server.is_json() {
@@ -103,5 +114,5 @@ fn show(source: &dyn MigrationSource, server: &ServerOptions) -> Result<(), Comm
         say!("source: {}", migration.source);
         table_below(&lines);
     }
-    Ok(())
+    suspended::warn(&migration, server)
 }

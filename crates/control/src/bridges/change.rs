@@ -191,11 +191,18 @@ impl<'a> NamedBridge<'a> {
             kind: wanted, name, ..
         } = self.change;
         let mut links = Vec::new();
-        status::each_status(self.handle, &mut |link| {
-            if link.id.namespace == self.scope.namespace() && *link.id.bridge == **name {
-                links.push(link);
-            }
-        })?;
+        // A migration changes each of its shovels, so that must not look at all links.
+        let is_order = matches!(
+            self.change.action,
+            BridgeAction::Restart(_) | BridgeAction::Skip
+        );
+        if is_order || *wanted != Some(BridgeKind::Shovel) {
+            status::each_status(self.handle, &mut |link| {
+                if link.id.namespace == self.scope.namespace() && *link.id.bridge == **name {
+                    links.push(link);
+                }
+            })?;
+        }
         let kinds = BridgeKind::COMPONENTS
             .into_iter()
             .chain([BridgeKind::Network]);

@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::bridge::{BridgeKind, BridgeRow, BridgeState, LinkEndReport, LinkRow};
+use api::bridge::{BridgeKind, BridgeRow, BridgeState, IntakeCounts, LinkEndReport, LinkRow};
 use api::request::ListRequest;
+use broker::bookmark::BookmarkOwner;
+use broker::id::Durability;
+use broker::node::IntakeReport;
 use broker::topology::{ComponentParameter, Topology, TopologyScope};
 use gateway::bridges::{BridgeUri, EndStatus, LinkId, LinkKind, LinkState, LinkStatus};
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
@@ -32,6 +35,35 @@ impl LoopQuery for ReportLinks {
         links.sort_by(|one, other| one.id.cmp(&other.id));
         links.truncate(LINKS_PER_QUERY);
         links
+    }
+}
+
+struct ReportIntakes(Vec<BookmarkOwner>);
+
+impl LoopQuery for ReportIntakes {
+    type Answer = Vec<Option<IntakeReport>>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
+        let node = view.event_loop.engine.node();
+        self.0.iter().map(|it| node.intake_report(it)).collect()
+    }
+}
+
+fn intake_counts(report: IntakeReport) -> IntakeCounts {
+    let ledger = report.ledger;
+    IntakeCounts {
+        moved: report.moved,
+        moved_before: ledger.moved_before,
+        waiting_before: ledger.waiting_before,
+        waiting: report.waiting,
+        consumed: ledger.consumed,
+        rejected: ledger.rejected,
+        expired: ledger.expired,
+        transferred: ledger.transferred,
+        purged: ledger.purged,
+        discarded: ledger.discarded,
+        deleted: ledger.deleted,
+        is_logged: (ledger.queue).map(|id| id.durability() == Durability::Durable),
     }
 }
 
@@ -109,7 +141,7 @@ pub fn rows(
     topology: &Topology,
     scopes: Vec<TopologyScope<'_>>,
 ) -> Result<Vec<BridgeRow>, LoopEnded> {
-    let (mut rows, mut vhosts) = (BTreeMap::new(), BTreeSet::new());
+    let (mut rows, mut vhosts, mut intakes) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
     for scope in scopes {
         let vhost = topology.namespace_name(scope.namespace());
         vhosts.insert(vhost);
@@ -117,7 +149,19 @@ pub fn rows(
             for parameter in scope.parameters_of(kind.name()) {
                 let (name, row) = (parameter.name.clone(), defined_row(vhost, kind, parameter));
                 rows.insert(BridgeName { vhost, name, kind }, row);
+                if parameter.intake.is_some() {
+                    intakes.push((vhost, kind, parameter.as_owner(scope.namespace())));
+                }
             }
+        }
+    }
+    for some in intakes.chunks(LINKS_PER_QUERY) {
+        let owners = some.iter().map(|(.., owner)| owner.clone());
+        let reports = handle.ask(ReportIntakes(owners.collect()))?;
+        for (&(vhost, kind, ref owner), report) in some.iter().zip(reports) {
+            let name = owner.name.clone();
+            (rows.entry(BridgeName { vhost, name, kind }))
+                .and_modify(|row| row.intake = report.map(intake_counts));
         }
     }
     each_link(handle, topology, &mut |bridge, link| {
@@ -147,6 +191,7 @@ fn idle_row(vhost: &str, kind: BridgeKind, name: &str) -> BridgeRow {
         creator: None,
         definition: None,
         links: Vec::new(),
+        intake: None,
     }
 }
 

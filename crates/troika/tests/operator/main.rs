@@ -40,6 +40,7 @@ mod member_list;
 mod memory;
 mod messages;
 mod metrics;
+mod migration;
 mod mq_scripts;
 mod name_servers;
 mod panic_alarm;

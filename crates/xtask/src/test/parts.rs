@@ -152,20 +152,17 @@ fn simulate() -> Result<(), String> {
 }
 
 /// The tests of each property, and its seeds after those of an ordinary run.
-const PROPERTY_SEEDS: [(&str, &str); 2] = [("rights::", "3..200"), ("cost::", "1..20")];
+const PROPERTY_SEEDS: [(&str, &str, &str); 3] = [
+    ("properties", "rights::", "3..200"),
+    ("properties", "cost::", "1..20"),
+    ("troika", "migration::random", "2..60"),
+];
 
 fn check_properties() -> Result<(), String> {
-    for (tests, seeds) in PROPERTY_SEEDS {
+    for (package, tests, seeds) in PROPERTY_SEEDS {
         println!("properties, {tests} with seeds {seeds}:");
         let status = Command::new("cargo")
-            .args([
-                "test",
-                "--quiet",
-                "--release",
-                "--package",
-                "properties",
-                tests,
-            ])
+            .args(["test", "--quiet", "--release", "--package", package, tests])
             .env("TROIKA_SIMULATION", seeds)
             .current_dir(root())
             .status();

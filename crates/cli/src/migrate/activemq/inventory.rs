@@ -28,6 +28,10 @@ pub(super) struct BrokerInventory {
     topics: Vec<MbeanReference>,
     durable_topic_subscribers: Vec<MbeanReference>,
     inactive_durable_topic_subscribers: Vec<MbeanReference>,
+    pub temporary_queues: Vec<MbeanReference>,
+    /// Those that are not durable.
+    pub topic_subscribers: Vec<MbeanReference>,
+    pub temporary_topic_subscribers: Vec<MbeanReference>,
     #[serde(rename = "JMSJobScheduler")]
     scheduler: Option<MbeanReference>,
 }
@@ -95,6 +99,9 @@ impl BrokerInventory {
             "Topics",
             "DurableTopicSubscribers",
             "InactiveDurableTopicSubscribers",
+            "TemporaryQueues",
+            "TopicSubscribers",
+            "TemporaryTopicSubscribers",
             "JMSJobScheduler",
         ];
         let found = match &*api.search(BROKERS)? {
@@ -150,6 +157,7 @@ impl BrokerInventory {
             if name.len() > NAME_BYTES_MAX {
                 it.reason_to_leave = Some("its name here would exceed 255 bytes");
             }
+            it.gauge.reason_to_leave = it.reason_to_leave;
             it.gauge.is_movable = it.reason_to_leave.is_none();
             (name, it)
         });
@@ -178,6 +186,7 @@ impl BrokerInventory {
         let held = HeldDestination {
             gauge: SourceGauge {
                 backlog: Some(positive(it.pending_queue_size) + positive(it.dispatched_queue_size)),
+                unacknowledged: positive(it.dispatched_queue_size),
                 consumers: it.active.into(),
                 acknowledged: positive(it.dequeue_counter),
                 ..SourceGauge::default()
@@ -201,11 +210,11 @@ impl BrokerInventory {
     }
 }
 
-fn names(references: &[MbeanReference]) -> Vec<&str> {
+pub(super) fn names(references: &[MbeanReference]) -> Vec<&str> {
     references.iter().map(|it| &*it.name).collect()
 }
 
-fn positive(count: i64) -> u64 {
+pub(super) fn positive(count: i64) -> u64 {
     count.max(0).unsigned_abs()
 }
 
@@ -227,6 +236,7 @@ fn queue(it: QueueAttributes, epoch: u32) -> (String, HeldDestination) {
         gauge: SourceGauge {
             backlog: Some(positive(it.queue_size)),
             backlog_bytes: it.store_message_size.as_u64().unwrap_or(0),
+            unacknowledged: in_flight,
             consumers: positive(it.consumer_count),
             published: positive(it.enqueue_count),
             acknowledged: positive(it.dequeue_count),

@@ -5,11 +5,13 @@
 //!
 //! - `jolokia`: the HTTP API. `inventory`: what the broker holds. `place`: the OpenWire port.
 //! - `topics`: what a mirror copies. `losses`: what the counters say about messages that no consumer has got.
+//! - `leftovers`: what stays.
 //!
 //! Caveat: a queue or subscription without an MBean is not seen.
 
 mod inventory;
 mod jolokia;
+mod leftovers;
 mod losses;
 mod place;
 mod topics;
@@ -19,12 +21,11 @@ use std::thread::sleep;
 use api::answer::SettingRow;
 use api::question;
 use serde_json::{Value, json};
-use terminal::say::complain;
 
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove, local_uri};
 use super::source::{
-    MigrationSource, MoveName, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest,
+    Leftover, MigrationSource, MoveName, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest,
     SurveyedMove,
 };
 use super::url::SourceAccess;
@@ -168,9 +169,8 @@ impl MigrationSource for ActivemqSource {
             (MoveName { vhost, name }, it.gauge)
         });
         Ok(SourceMeasure {
-            gauges: mirror::gauges(migration, gauges.collect(), of_added),
-            obstacles: Vec::new(),
             delayed,
+            ..mirror::measure(migration, gauges.collect(), of_added)
         })
     }
 
@@ -188,12 +188,8 @@ impl MigrationSource for ActivemqSource {
         CountCheck::of(it.moved, baseline, gauge).with_losses(losses)
     }
 
-    fn hand_over(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
-        let scheduled = BrokerInventory::read(&self.api)?.scheduled(&self.api)?;
-        if let Some(line) = left_schedules(scheduled.repeating) {
-            complain(format_args!("warning: {line}"));
-        }
-        Ok(())
+    fn leftovers(&self, _: &Migration) -> Result<Vec<Leftover>, CommandFailure> {
+        leftovers::read(&self.api)
     }
 
     fn remove_mirror(

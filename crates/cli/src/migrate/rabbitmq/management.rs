@@ -32,6 +32,7 @@ pub(super) struct SampledQueue {
     pub arguments: Value,
     /// Ready or unacknowledged.
     pub messages: Option<u64>,
+    pub messages_unacknowledged: Option<u64>,
     /// Dead letters that wait for their target.
     pub messages_dlx: Option<u64>,
     pub messages_delayed: Option<u64>,
@@ -156,6 +157,10 @@ impl SourceManagement {
             status => format!("/api/{path} has answered with status {status}"),
         };
         Err(format!("{url}: {}", shown_text(&reason)).into())
+    }
+
+    pub fn exchanges(&self) -> Result<Vec<SampledExchange>, CommandFailure> {
+        self.get("exchanges?columns=vhost,name,messages_delayed")
     }
 
     pub fn queues(&self) -> Result<SampledQueues, CommandFailure> {

@@ -2,8 +2,9 @@
 //!
 //! - `management`: the HTTP API. `plan`: what is imported, moved and left. `place`: the AMQP port.
 //! - `streams`: they are copied, not emptied. `twins`: the queues that a mirror adds.
-//! - `losses`: what the counters say about messages that no consumer has got.
+//! - `losses`: what the counters say about messages that no consumer has got. `leftovers`: what stays.
 
+mod leftovers;
 mod losses;
 mod management;
 mod place;
@@ -23,8 +24,8 @@ use terminal::say::complain;
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove, local_uri};
 use super::source::{
-    MigrationSource, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest, SurveyedMove,
-    URL_FORM,
+    Leftover, MigrationSource, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest,
+    SurveyedMove, URL_FORM,
 };
 use super::url::SourceAccess;
 use super::{POLL, mirror};
@@ -32,7 +33,7 @@ use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::{count, shown_text};
 use crate::remote::usage;
-use management::{SampledExchange, SampledQueue, SampledQueues, SourceManagement, SourceOverview};
+use management::{SampledQueue, SampledQueues, SourceManagement, SourceOverview};
 use place::AmqpPlace;
 use plan::SourceRights;
 use streams::StreamCopies;
@@ -139,7 +140,15 @@ impl MigrationSource for RabbitmqSource {
         // In this order, the export has each listed queue that still exists.
         let queues = self.sampled_queues()?;
         let mut definitions: Value = self.api.get("definitions")?;
-        let paused = plan::adapt(&mut definitions, &queues, request.bridges);
+        // An operator may have resumed one since an earlier start.
+        let mut rivals = plan::running_here(&definitions, request.bridges);
+        rivals.retain(|_| request.earlier.is_none());
+        let mut paused = plan::adapt(&mut definitions, &queues, request.bridges);
+        paused.extend(
+            rivals
+                .iter()
+                .map(|(kind, it)| format!("{} {it}", kind.name())),
+        );
         let paused = paused
             .iter()
             .map(|it| format!("paused until `troika bridge resume`: {it}"));
@@ -187,6 +196,7 @@ impl MigrationSource for RabbitmqSource {
             moves,
             definitions,
             notes: Vec::new(),
+            rivals,
             remarks: remarks.map(str::to_owned).chain(paused).collect(),
         })
     }
@@ -209,9 +219,7 @@ impl MigrationSource for RabbitmqSource {
         _: &ServerOptions,
     ) -> Result<SourceMeasure, CommandFailure> {
         let queues = self.api.queues()?;
-        let exchanges: Vec<SampledExchange> = self
-            .api
-            .get("exchanges?columns=vhost,name,messages_delayed")?;
+        let exchanges = self.api.exchanges()?;
         // Their messages reach the queues when they are due.
         let vhosts = BTreeSet::from_iter(migration.moves.keys().map(|it| &it.vhost));
         let holding = exchanges.iter().filter(|it| it.messages_delayed > 0);
@@ -232,10 +240,13 @@ impl MigrationSource for RabbitmqSource {
             (name.clone(), gauge)
         });
         Ok(SourceMeasure {
-            gauges: mirror::gauges(migration, gauges.collect(), str::to_owned),
-            obstacles: Vec::new(),
             delayed: delayed.collect(),
+            ..mirror::measure(migration, gauges.collect(), str::to_owned)
         })
+    }
+
+    fn leftovers(&self, migration: &Migration) -> Result<Vec<Leftover>, CommandFailure> {
+        leftovers::read(&self.api, migration)
     }
 
     fn check(&self, it: &QueueMove, gauge: Option<&SourceGauge>) -> CountCheck {
@@ -280,6 +291,8 @@ fn gauge(queue: &SampledQueue) -> SourceGauge {
         published_per_s: counters.publish_details.rate,
         acknowledged_per_s: (counters.ack_details.rate).max(counters.deliver_get_details.rate),
         dequeues: None,
+        unacknowledged: queue.messages_unacknowledged.unwrap_or(0),
+        reason_to_leave: plan::reason_to_omit(queue),
         is_movable: plan::reason_to_omit(queue).is_none(),
     };
     match queue.is_stream() {

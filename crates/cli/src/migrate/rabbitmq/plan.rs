@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::bridge::{BridgeKind, BridgeRow};
+use api::bridge::{BridgeKind, BridgeRow, BridgeState};
 use patterns::budget::StepBudget;
 use patterns::{NamePattern, compile_pattern};
 use serde_json::Value;
@@ -41,6 +41,24 @@ fn queue_of(object: &Value, key: &str) -> MoveName {
         vhost: text("vhost"),
         name: text(key),
     }
+}
+
+/// The source's shovels and upstreams that run here, too, as after the import for a trial. Both brokers would get
+/// the messages of an exchange that they read.
+pub(super) fn running_here(
+    definitions: &Value,
+    bridges: &[BridgeRow],
+) -> Vec<(BridgeKind, MoveName)> {
+    let running = bridges.iter().filter(|it| {
+        it.state != BridgeState::Paused && it.kind != BridgeKind::FederationUpstreamSet
+    });
+    let running: BTreeSet<_> = running.map(|it| (it.kind, &*it.vhost, &*it.name)).collect();
+    let parameters = definitions["parameters"].as_array().into_iter().flatten();
+    let defined = parameters.filter_map(|it| {
+        let kind = BridgeKind::of_component(it["component"].as_str()?)?;
+        Some((kind, queue_of(it, "name")))
+    });
+    Vec::from_iter(defined.filter(|(kind, it)| running.contains(&(*kind, &*it.vhost, &*it.name))))
 }
 
 /// Turns the source's export into the document to import. Returns the names of the bridges that arrive paused.

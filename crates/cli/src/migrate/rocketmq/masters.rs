@@ -16,7 +16,8 @@ use remoting::outgoing::AccessKeys;
 
 use super::client::{RemotingPeer, no_fields};
 use crate::migrate::POLL;
-use crate::output::{count, shown_text};
+use crate::migrate::source::Leftover;
+use crate::output::shown_text;
 
 pub(super) const RETRY_PREFIX: &str = "%RETRY%";
 const READ: i32 = 4;
@@ -74,8 +75,8 @@ pub(super) struct MasterState {
     pub topics: BTreeMap<String, MasterTopic>,
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
     pub has_forbidden_topics: bool,
-    /// The messages that are not in their topic yet, in words.
-    pub delayed: Vec<String>,
+    /// The messages that are not in their topic yet. No count is 0.
+    pub delayed: Vec<Leftover>,
 }
 
 impl MasterState {
@@ -166,11 +167,19 @@ fn read_master(peer: &mut RemotingPeer, own: &BTreeSet<String>) -> Result<Master
     // In this order, a message that is due meanwhile is counted at least once.
     let timers = number("timerCongestNum").saturating_add(number("timerOffsetBehind"));
     let delayed = [
-        (at_delay_levels(peer)?, "delayed or retried message"),
-        (timers, "timed message"),
-        (unchecked_halves(peer, &offsets)?, "unchecked transaction"),
+        (
+            "delayed",
+            at_delay_levels(peer)?,
+            "delayed or retried message",
+        ),
+        ("timed", timers, "timed message"),
+        (
+            "transactions",
+            unchecked_halves(peer, &offsets)?,
+            "unchecked transaction",
+        ),
     ];
-    let delayed = delayed.into_iter().filter(|(number, _)| *number > 0);
+    let delayed = delayed.into_iter().filter(|(_, number, _)| *number > 0);
     let mut topics = read_topics(peer, own)?;
     for (key, queues) in offsets.offset_table {
         if let Some((topic, group)) = key.split_once('@')
@@ -190,7 +199,9 @@ fn read_master(peer: &mut RemotingPeer, own: &BTreeSet<String>) -> Result<Master
         topics,
         groups,
         has_forbidden_topics,
-        delayed: delayed.map(|(number, noun)| count(number, noun)).collect(),
+        delayed: delayed
+            .map(|(kind, number, noun)| Leftover::new(kind, number, noun, ""))
+            .collect(),
     })
 }
 

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove, local_uri};
 use super::source::{
-    MigrationSource, MoveName, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest,
+    Leftover, MigrationSource, MoveName, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest,
     SurveyedMove,
 };
 use super::url::{SourceAccess, SourceUrl};
@@ -85,6 +85,7 @@ fn gauge(name: &str, topic: &SourceTopic<'_>, masters: &Masters) -> SourceGauge 
         published,
         acknowledged,
         is_movable: reason_to_leave(name, topic, masters).is_none(),
+        reason_to_leave: reason_to_leave(name, topic, masters),
         ..SourceGauge::default()
     }
 }
@@ -105,7 +106,7 @@ fn check_brokers(masters: &Masters, own: &OwnTopics<'_>) -> Result<(), String> {
 /// What the masters have not put into topics yet.
 fn delayed(masters: &Masters) -> Vec<String> {
     let lines = masters.iter().flat_map(|(name, master)| {
-        let line = move |what| shown_text(&format!("broker \"{name}\" has {what}"));
+        let line = move |it: &Leftover| shown_text(&format!("broker \"{name}\" has {}", it.text));
         master.delayed.iter().map(line)
     });
     lines.collect()
@@ -366,6 +367,24 @@ impl MigrationSource for RocketmqMigration {
             }
         }
         Ok(verification.equal)
+    }
+
+    fn leftovers(&self, _: &Migration) -> Result<Vec<Leftover>, CommandFailure> {
+        let mut found = Vec::new();
+        for (name, master) in self.masters()? {
+            found.extend(master.delayed.into_iter().map(|it| Leftover {
+                text: format!("{} at broker \"{name}\"", it.text),
+                ..it
+            }));
+            let statics = master.topics.iter().filter(|(_, it)| it.is_static);
+            found.extend(statics.map(|(topic, _)| {
+                Leftover::unknown(
+                    "queue",
+                    &format!("the messages of static topic \"{topic}\" at broker \"{name}\""),
+                )
+            }));
+        }
+        Ok(found)
     }
 
     fn lag_s(&self) -> u64 {

@@ -1,0 +1,54 @@
+//! Counts what RabbitMQ has besides the messages of queues that are not moved.
+
+use serde::Deserialize;
+
+use super::management::SourceManagement;
+use crate::failure::CommandFailure;
+use crate::migrate::moves::Migration;
+use crate::migrate::source::{Leftover, MoveName};
+
+#[derive(Deserialize)]
+struct SampledChannel {
+    #[serde(default)]
+    messages_uncommitted: u64,
+}
+
+pub(super) fn read(
+    api: &SourceManagement,
+    migration: &Migration,
+) -> Result<Vec<Leftover>, CommandFailure> {
+    let mut found = Vec::new();
+    for it in api.exchanges()? {
+        let (vhost, name) = (it.vhost, it.name);
+        let place = format!(" in exchange {}", MoveName { vhost, name });
+        found.push(Leftover::new(
+            "delayed",
+            it.messages_delayed,
+            "delayed message",
+            &place,
+        ));
+    }
+    for (name, it) in api.queues()? {
+        if it.is_stream() && migration.moves.contains_key(&name) {
+            let rest =
+                format!(" in stream {name}, which is copied without the offsets of its readers");
+            found.push(Leftover::new(
+                "stream",
+                it.messages.unwrap_or(0),
+                "message",
+                &rest,
+            ));
+        }
+    }
+    // A source that collects no statistics refuses the list.
+    let channels = api.get::<Vec<SampledChannel>>("channels?columns=name,messages_uncommitted");
+    found.push(match channels {
+        Ok(channels) => {
+            let sent = channels.iter().map(|it| it.messages_uncommitted);
+            let sent = sent.fold(0, u64::saturating_add);
+            Leftover::new("transactions", sent, "message", " in open transactions")
+        }
+        Err(_) => Leftover::unknown("transactions", "open transactions"),
+    });
+    Ok(found)
+}

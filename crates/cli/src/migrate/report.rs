@@ -1,0 +1,179 @@
+//! What a cutover prints: the check of each queue, and all that stays at the source.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use terminal::say::say;
+use terminal::table::{row, table};
+
+use super::QueueSelections;
+use super::arrivals::ArrivalBalance;
+use super::check::CountCheck;
+use super::moves::Migration;
+use super::source::{Leftover, MigrationSource, MoveName, SourceGauge, SourceMeasure};
+use crate::failure::CommandFailure;
+use crate::output::{count, shown_text};
+
+#[derive(Serialize)]
+struct CheckedQueue<'a> {
+    #[serde(flatten)]
+    queue: &'a MoveName,
+    moved: u64,
+    #[serde(flatten)]
+    check: CountCheck,
+    /// `None` for a topic, and if the server keeps no ledger.
+    here: Option<ArrivalBalance>,
+    #[serde(skip)]
+    lost_here: u64,
+    #[serde(skip)]
+    is_lost_at_source: bool,
+}
+
+/// A queue whose messages stay at the source.
+#[derive(Serialize)]
+struct LeftQueue<'a> {
+    #[serde(flatten)]
+    queue: &'a MoveName,
+    messages: u64,
+    /// Of those messages.
+    unacknowledged: u64,
+    reason: &'static str,
+}
+
+#[derive(Serialize)]
+pub(super) struct CutoverReport<'a> {
+    queues: Vec<CheckedQueue<'a>>,
+    left: Vec<LeftQueue<'a>>,
+    /// What stays at the source outside those queues.
+    also_left: Vec<Leftover>,
+    verified: Option<u64>,
+}
+
+impl<'a> CutoverReport<'a> {
+    /// For a source that has drained.
+    pub fn of(
+        source: &dyn MigrationSource,
+        migration: &'a Migration,
+        measure: &'a SourceMeasure,
+        verified: Option<u64>,
+    ) -> Result<CutoverReport<'a>, CommandFailure> {
+        let queues = migration.moves.iter().map(|(queue, it)| {
+            let check = source.check(it, measure.gauges.get(queue));
+            let here = it.intake.as_ref().map(ArrivalBalance::of);
+            // The source of a mirror has kept its messages.
+            let lost_here = here.filter(|_| !it.record.is_mirror);
+            let lost_here = lost_here.map_or(0, |here| here.lost(it.moved));
+            CheckedQueue {
+                queue,
+                moved: it.moved,
+                check: check.with_lost_here(lost_here),
+                here,
+                lost_here,
+                is_lost_at_source: matches!(check, CountCheck::Missing(_)),
+            }
+        });
+        let mut also_left = source.leftovers(migration)?;
+        let mut left = left_queues(&measure.gauges, migration, &mut also_left)?;
+        left.extend(left_queues(&measure.originals, migration, &mut also_left)?);
+        also_left.retain(|it| it.count != Some(0));
+        Ok(CutoverReport {
+            queues: queues.collect(),
+            left,
+            also_left,
+            verified,
+        })
+    }
+
+    /// Why the cutover fails, unless it is forced.
+    pub fn losses(&self) -> Vec<&'static str> {
+        let at_source = "the source has counted messages that did not arrive: they may have expired, or were \
+                         purged, rejected or consumed there.";
+        let here = "moved messages were purged, deleted or lost here.";
+        let losses = [
+            (self.queues.iter().any(|it| it.is_lost_at_source)).then_some(at_source),
+            (self.queues.iter().any(|it| it.lost_here > 0)).then_some(here),
+        ];
+        losses.into_iter().flatten().collect()
+    }
+
+    pub fn print(&self) {
+        let has_ledgers = self.queues.iter().any(|it| it.here.is_some());
+        let here = ["waiting", "consumed", "dropped"].into_iter();
+        let here = Vec::from_iter(here.filter(|_| has_ledgers));
+        let mut lines = vec![row(
+            &[&["vhost", "queue", "moved"], &*here, &["check"]].concat()
+        )];
+        for it in &self.queues {
+            let mut line = row(&[&it.queue.vhost, &it.queue.name, &it.moved.to_string()]);
+            match it.here {
+                Some(it) => line.extend([
+                    it.waiting.to_string(),
+                    it.consumed.to_string(),
+                    it.dropped.text(),
+                ]),
+                None => line.extend(here.iter().map(|_| "-".to_owned())),
+            }
+            line.push(match it.here.and_then(|it| it.remarks()) {
+                Some(remarks) => format!("{}; {remarks}", it.check.text()),
+                None => it.check.text(),
+            });
+            lines.push(line);
+        }
+        table(&lines);
+        if let Some(messages) = self.verified {
+            let messages = count(messages, "message");
+            say!("verified: {messages} with equal ids and bodies");
+        }
+        say!("");
+        for it in &self.left {
+            let (messages, queue, reason) = (count(it.messages, "message"), it.queue, it.reason);
+            let held = match it.unacknowledged {
+                0 => String::new(),
+                held => format!(", {held} unacknowledged"),
+            };
+            say!("left at the source: {messages} in {queue}{held}: {reason}");
+        }
+        for it in &self.also_left {
+            let heading = if it.count.is_some() {
+                "left"
+            } else {
+                "not counted"
+            };
+            say!("{heading} at the source: {}", shown_text(&it.text));
+        }
+        if self.left.is_empty() && self.also_left.is_empty() {
+            say!("nothing is left at the source");
+        }
+    }
+}
+
+/// Those whose length the source does not tell are added to `unknown`.
+fn left_queues<'a>(
+    gauges: &'a BTreeMap<MoveName, SourceGauge>,
+    migration: &Migration,
+    unknown: &mut Vec<Leftover>,
+) -> Result<Vec<LeftQueue<'a>>, CommandFailure> {
+    let (selections, mut left) = (QueueSelections::of(migration)?, Vec::new());
+    for (queue, it) in gauges.iter().filter(|(_, it)| it.backlog != Some(0)) {
+        let Some(messages) = it.backlog else {
+            unknown.push(Leftover::unknown(
+                "queue",
+                &format!("the messages in {queue}"),
+            ));
+            continue;
+        };
+        let reason = match it.reason_to_leave {
+            Some(reason) => reason,
+            None if !selections.contain(queue)? => "--only excludes it",
+            None if migration.is_mirror() => "a mirror takes no message away",
+            None => "`start` has not taken it",
+        };
+        left.push(LeftQueue {
+            queue,
+            messages,
+            unacknowledged: it.unacknowledged,
+            reason,
+        });
+    }
+    Ok(left)
+}

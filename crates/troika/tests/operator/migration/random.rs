@@ -1,0 +1,157 @@
+//! The property: whatever the definitions, and whichever side is killed, each queue here ends with the messages that
+//! its namesake at the source has received. Only RabbitMQ's way may repeat some, once for each kill.
+//!
+//! `TROIKA_SIMULATION=17..18 cargo test -p troika migration::random` repeats a seed.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::random_definitions::{HARSH_MS, MigrationDice, RandomMigration};
+use super::{MigrationSide, checked};
+use crate::control::done;
+use crate::waiting::until;
+
+const ROUNDS: u64 = 3;
+
+fn seeds() -> std::ops::Range<u64> {
+    let seeds = std::env::var("TROIKA_SIMULATION").unwrap_or_else(|_| "0..2".to_owned());
+    let (first, end) = seeds.split_once("..").expect("seeds such as 0..100");
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
+/// The sorted bodies of each queue.
+fn contents(side: &MigrationSide) -> BTreeMap<String, Vec<String>> {
+    let bodies = |queue: &str| {
+        let mut peek = Command::new(env!("CARGO_BIN_EXE_troika"));
+        peek.current_dir(side.dir()).args(["queue", "peek", queue]);
+        let output = peek
+            .args(["--limit", "1000", "--json", "--data-dir", "data"])
+            .output();
+        let messages: Vec<Value> = serde_json::from_slice(&output.unwrap().stdout).unwrap();
+        let mut bodies = Vec::from_iter(
+            messages
+                .iter()
+                .map(|it| it["payload"].as_str().unwrap().to_owned()),
+        );
+        bodies.sort();
+        bodies
+    };
+    let queues = side.lengths().into_iter();
+    let filled = queues.filter(|(_, length)| *length > 0);
+    filled
+        .map(|(name, _)| (name.clone(), bodies(&name)))
+        .collect()
+}
+
+fn send_round(old: &MigrationSide, definitions: &RandomMigration, round: u64) {
+    for (number, (exchange, key)) in definitions.routes.iter().enumerate() {
+        let headers = json!({"x-deduplication-header": "same"});
+        let properties = json!({"delivery_mode": 2, "priority": number % 5, "headers": headers});
+        old.publish(exchange, key, &format!("{round}-{number}"), properties);
+    }
+}
+
+/// Waits until the source has given up or, for a stream, passed on all messages of these queues.
+fn await_moved(old: &MigrationSide, queues: &[(&String, u64)], here: &MigrationSide) {
+    until("the moves", || {
+        let [old, here] = [old, here].map(|it| BTreeMap::from_iter(it.lengths()));
+        let streams = |name: &String, sent: u64| old[name] == sent && here.get(name) == Some(&sent);
+        (queues.iter()).all(|(name, sent)| old[*name] == 0 || (*sent > 0 && streams(name, *sent)))
+    });
+}
+
+fn migrate(seed: u64, is_activemq: bool) {
+    let mut dice = MigrationDice(seed);
+    let definitions = match is_activemq {
+        true => RandomMigration::of_activemq(&mut dice),
+        false => RandomMigration::of_rabbitmq(&mut dice),
+    };
+    let [mut old, mut here] = [0, 1].map(|side| MigrationSide::start(&definitions.settings[side]));
+    old.import(&definitions.definitions[0]);
+    here.import(&definitions.definitions[1]);
+    // The first round shows where the source routes each message.
+    send_round(&old, &definitions, 0);
+    let first = contents(&old);
+    assert!(first.len() > 2, "seed {seed}: {first:?}");
+    let defined = definitions.definitions[0]["queues"].as_array().unwrap();
+    let is_defined = |name: &str, path: &str, value: Value| {
+        (defined.iter()).any(|it| it["name"] == name && it.pointer(path) == Some(&value))
+    };
+    let is_stream = |name: &str| is_defined(name, "/arguments/x-queue-type", "stream".into());
+    let awaited = |rounds: u64| {
+        let lengths = first
+            .iter()
+            .map(|(name, it)| (name, rounds * it.len() as u64 * u64::from(is_stream(name))));
+        Vec::from_iter(lengths)
+    };
+    let (url, password) = match is_activemq {
+        true => (old.as_activemq(), "admin"),
+        false => (old.as_rabbitmq(), "guest"),
+    };
+    let start = format!("migrate start {url}");
+    done(here.dir(), &start);
+    if dice.one_in(2) {
+        done(here.dir(), &start);
+    }
+    let (source_kill, own_kill) = (1 + dice.below(ROUNDS), 1 + dice.below(ROUNDS));
+    for round in 1..=ROUNDS {
+        await_moved(&old, &awaited(round), &here);
+        send_round(&old, &definitions, round);
+        if round == own_kill {
+            here.crash();
+        }
+        if round == source_kill {
+            // What the source itself loses in a crash is no fault of the migration.
+            let mut transient = awaited(round + 1);
+            transient.retain(|(name, _)| is_defined(name, "/durable", false.into()));
+            await_moved(&old, &transient, &here);
+            old.crash();
+            old.import(&definitions.definitions[0]);
+        }
+    }
+    await_moved(&old, &awaited(ROUNDS + 1), &here);
+    here.outlast(2 * HARSH_MS);
+
+    let mut arrived = contents(&here);
+    let (has_ended, report) = here.cut_over(password, "--json");
+    assert!(has_ended, "seed {seed}: {report}");
+    let report: Value = serde_json::from_str(&report).unwrap();
+    for (queue, bodies) in &mut arrived {
+        let (found, length) = (checked(&report, queue), json!(bodies.len()));
+        let counts = (&found["moved"], &found["here"]["waiting"]);
+        assert_eq!(counts, (&length, &length), "seed {seed}: {found}");
+        let copies_max = if is_activemq || is_stream(queue) {
+            1
+        } else {
+            3
+        };
+        let is_within = bodies
+            .chunk_by(|one, other| one == other)
+            .all(|it| it.len() <= copies_max);
+        assert!(is_within, "seed {seed}: {queue} has {bodies:?}");
+        bodies.dedup();
+    }
+    let sent = first.iter().map(|(queue, bodies)| {
+        let rounds = (0..=ROUNDS)
+            .flat_map(|round| bodies.iter().map(move |it| format!("{round}{}", &it[1..])));
+        (queue.clone(), Vec::from_iter(rounds))
+    });
+    assert_eq!(arrived, sent.collect(), "seed {seed}");
+    let shards = |side: &MigrationSide| {
+        let names = side.lengths().into_iter().map(|(name, _)| name);
+        Vec::from_iter(names.filter(|name| name.starts_with("sharding")))
+    };
+    assert_eq!(shards(&here), shards(&old), "seed {seed}");
+}
+
+#[test]
+fn each_body_of_rabbitmq_arrives() {
+    seeds().for_each(|seed| migrate(seed, false));
+}
+
+#[test]
+fn each_body_of_activemq_arrives_once() {
+    seeds().for_each(|seed| migrate(seed, true));
+}

@@ -1,0 +1,257 @@
+//! Random definitions for both sides of a migration.
+//!
+//! The source must keep what a test sends, so its rules are mild. Harsh ones are set only at the new broker, where an
+//! import does not replace them.
+
+use serde_json::{Map, Value, json};
+
+/// What a harsh time to live or idle limit allows.
+pub const HARSH_MS: u64 = 100;
+const MILD_MS: u64 = 3_600_000;
+
+/// A linear congruential generator.
+pub struct MigrationDice(pub u64);
+
+impl MigrationDice {
+    pub fn below(&mut self, bound: u64) -> u64 {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005);
+        self.0 = self.0.wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) % bound
+    }
+
+    pub fn one_in(&mut self, chances: u64) -> bool {
+        self.below(chances) == 0
+    }
+
+    fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
+        choices[self.below(choices.len() as u64) as usize]
+    }
+
+    /// Each key with a chance of one in three.
+    fn some_of(&mut self, prefix: &str, all: Value) -> Map<String, Value> {
+        let all = all.as_object().unwrap().iter();
+        let chosen = all.filter(|_| self.one_in(3));
+        chosen
+            .map(|(key, value)| (format!("{prefix}{key}"), value.clone()))
+            .collect()
+    }
+}
+
+#[derive(Default)]
+pub struct RandomMigration {
+    /// The `troika.toml` of the source, and that of the new broker.
+    pub settings: [String; 2],
+    /// Their definitions.
+    pub definitions: [Value; 2],
+    /// Exchanges and routing keys to which each round sends a message.
+    pub routes: Vec<(String, String)>,
+}
+
+/// Those that operator policies can have, too.
+fn limits(is_harsh: bool) -> Value {
+    let (ms, length, bytes) = match is_harsh {
+        true => (HARSH_MS, 1, 8),
+        // A round fits, and all rounds together do not.
+        false => (MILD_MS, 2, 4096),
+    };
+    json!({"message-ttl": ms, "expires": ms, "max-length": length, "max-length-bytes": bytes})
+}
+
+fn rules(dice: &mut MigrationDice, prefix: &str, is_harsh: bool) -> Map<String, Value> {
+    let mut rules = dice.some_of(prefix, limits(is_harsh));
+    let overflow = dice.pick(&["drop-head", "reject-publish"]);
+    rules.extend(dice.some_of(prefix, json!({"overflow": overflow})));
+    if dice.one_in(2) {
+        rules.insert(format!("{prefix}dead-letter-exchange"), "".into());
+        rules.insert(format!("{prefix}dead-letter-routing-key"), "dead".into());
+    }
+    rules
+}
+
+fn queue(dice: &mut MigrationDice, name: &str, kind: &str, is_harsh: bool) -> Value {
+    let own = match kind {
+        "stream" => json!({
+            "max-age": "1h", "max-length-bytes": 1 << 20, "stream-max-segment-size-bytes": 1 << 16,
+            "initial-cluster-size": 1, "queue-leader-locator": "balanced",
+        }),
+        "quorum" => json!({
+            "delivery-limit": 0, "single-active-consumer": true, "quorum-initial-group-size": 1,
+            "consumer-timeout": MILD_MS, "delayed-retry-type": "all", "delayed-retry-min": 10,
+            "delayed-retry-max": 20, "max-in-memory-length": 1, "max-in-memory-bytes": 1,
+        }),
+        _ => json!({
+            "max-priority": 5, "single-active-consumer": true, "queue-mode": "lazy", "queue-version": 2,
+            "queue-master-locator": "client-local", "message-deduplication": is_harsh,
+        }),
+    };
+    let mut arguments = dice.some_of("x-", own);
+    if kind != "stream" {
+        arguments.extend(rules(dice, "x-", is_harsh));
+    }
+    if kind == "quorum" && arguments.contains_key("x-dead-letter-exchange") && dice.one_in(2) {
+        arguments.insert("x-dead-letter-strategy".into(), "at-least-once".into());
+    }
+    if kind == "classic" && dice.one_in(4) {
+        arguments.insert("x-overflow".into(), "reject-publish-dlx".into());
+    }
+    arguments.insert("x-queue-type".into(), kind.into());
+    let is_classic = kind == "classic";
+    json!({
+        "name": name, "arguments": arguments, "durable": !(is_classic && dice.one_in(2)),
+        "auto_delete": is_classic && is_harsh && dice.one_in(3),
+    })
+}
+
+fn policy(name: &str, pattern: &str, targets: &str, definition: Value) -> Value {
+    json!({"name": name, "pattern": pattern, "apply-to": targets, "definition": definition, "priority": 0})
+}
+
+fn binding(source: &str, queue: &str, key: &str) -> Value {
+    json!({"source": source, "destination": queue, "destination_type": "queue", "routing_key": key})
+}
+
+impl RandomMigration {
+    fn add(&mut self, side: usize, category: &str, object: Value) {
+        let list = &mut self.definitions[side][category];
+        match list.as_array_mut() {
+            Some(list) => list.push(object),
+            None => *list = json!([object]),
+        }
+    }
+
+    /// Policies of both layers at the new broker.
+    fn add_harsh_policies(&mut self, dice: &mut MigrationDice, name: &str) {
+        let pattern = format!("^{name}$");
+        let definition = rules(dice, "", true);
+        if !definition.is_empty() && dice.one_in(2) {
+            let mut harsh = policy(
+                &format!("harsh-{name}"),
+                &pattern,
+                "queues",
+                definition.into(),
+            );
+            harsh["priority"] = 9.into();
+            self.add(1, "policies", harsh);
+        }
+        let definition = dice.some_of("", limits(true));
+        if !definition.is_empty() && dice.one_in(2) {
+            let value = json!({"pattern": pattern, "apply-to": "queues", "definition": definition});
+            self.add(
+                1,
+                "parameters",
+                json!({"component": "operator_policy", "name": name, "value": value}),
+            );
+        }
+    }
+
+    pub fn of_rabbitmq(dice: &mut MigrationDice) -> RandomMigration {
+        let mut it = RandomMigration::default();
+        it.add(0, "queues", json!({"name": "dead"}));
+        it.add(1, "queues", json!({"name": "shovelled"}));
+        it.add(0, "exchanges", json!({"name": "all", "type": "fanout"}));
+        it.routes.push(("all".into(), String::new()));
+        for number in 0..10 {
+            let name = format!("q{number}");
+            let kind = dice.pick(&[
+                "classic", "classic", "classic", "quorum", "quorum", "stream",
+            ]);
+            it.add(0, "queues", queue(dice, &name, kind, false));
+            it.add(0, "bindings", binding("all", &name, ""));
+            it.routes.push(("amq.default".into(), name.clone()));
+            if kind == "stream" {
+                continue;
+            }
+            let mut definition = rules(dice, "", false);
+            definition.insert("federation-upstream-set".into(), "all".into());
+            it.add(
+                0,
+                "policies",
+                policy(&name, &format!("^{name}$"), "queues", definition.into()),
+            );
+            it.add_harsh_policies(dice, &name);
+            if dice.one_in(2) {
+                it.add(1, "queues", queue(dice, &name, kind, true));
+            } else if dice.one_in(3) {
+                let value = json!({
+                    "src-uri": "amqp://", "src-queue": name, "src-predeclared": true,
+                    "dest-uri": "amqp://", "dest-queue": "shovelled",
+                });
+                it.add(
+                    1,
+                    "parameters",
+                    json!({"component": "shovel", "name": name, "value": value}),
+                );
+            }
+        }
+        it.add(
+            0,
+            "exchanges",
+            json!({"name": "images", "type": "x-modulus-hash"}),
+        );
+        let sharding = json!({"shards-per-node": 2, "routing-key": "1"});
+        it.add(
+            0,
+            "policies",
+            policy("shards", "^images$", "exchanges", sharding),
+        );
+        for node in 0..=dice.below(2) {
+            for number in 0..2 {
+                let name = format!("sharding: images - rabbit@n{node} - {number}");
+                it.add(0, "queues", json!({"name": name}));
+                it.add(0, "bindings", binding("images", &name, "1"));
+                it.routes.push(("images".into(), format!("{node}{number}")));
+            }
+        }
+        it
+    }
+
+    pub fn of_activemq(dice: &mut MigrationDice) -> RandomMigration {
+        let mut it = RandomMigration::default();
+        let queues = [
+            "a",
+            "b",
+            "c",
+            "d",
+            "Consumer.x.VirtualTopic.t",
+            "VTC.y.t",
+            "Consumer.z.VirtualTopic.Mirror.a",
+        ];
+        let mut rules = format!("[activemq]\nqueues = {}\n", json!(queues));
+        if dice.one_in(2) {
+            rules += "mirrored_queues = {}\n";
+        }
+        for (name, prefix) in [("VirtualTopic.>", "Consumer.*."), ("t", "VTC.*.")] {
+            rules +=
+                &format!("[[activemq.virtual_topics]]\nname = \"{name}\"\nprefix = \"{prefix}\"\n");
+        }
+        // They must form no cycle.
+        let order = ["a", "b", "t", "c", "d"];
+        for (at, name) in order[..4].iter().copied().enumerate() {
+            let later = Vec::from_iter(order[at + 1..].iter().copied().filter(|it| *it != "t"));
+            let topics = ["VirtualTopic.t", "nobody", "t"];
+            let (queue, topic) = (
+                dice.pick(&later),
+                dice.pick(&topics[..if at < 2 { 3 } else { 2 }]),
+            );
+            let kind = if name == "t" { "topic" } else { "queue" };
+            rules += &format!(
+                "[[activemq.composite_destinations]]\n{kind} = \"{name}\"\nforward_only = {}\n\
+                 forward_to = [{{ queue = \"{queue}\" }}, {{ topic = \"{topic}\" }}]\n",
+                name != "a" && dice.one_in(3)
+            );
+        }
+        let collected = format!(
+            "[[activemq.policies]]\nqueue = \">\"\ngc_inactive_destinations = true\n\
+             inactive_timeout_before_gc = {HARSH_MS}\nprioritized_messages = {}\n",
+            dice.one_in(2)
+        );
+        it.settings = [rules.clone(), rules + &collected];
+        it.definitions = [json!({"queues": []}), json!({"queues": []})];
+        for name in ["a", "b", "c", "d"] {
+            it.add_harsh_policies(dice, name);
+            it.routes.push(("amq.default".into(), name.into()));
+        }
+        (it.routes).extend(["t", "VirtualTopic.t"].map(|topic| ("amq.topic".into(), topic.into())));
+        it
+    }
+}
