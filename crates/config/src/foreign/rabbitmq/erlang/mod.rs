@@ -10,7 +10,7 @@ use std::path::Path;
 
 use super::sources::{ConfLine, LineSyntax};
 use crate::ConfigError;
-use terms::{ErlangTerm, ErlangValue};
+use terms::{ConfigTerm, ErlangValue};
 
 /// Each line repeats its key, so a longer one is cut.
 const KEY_BYTES_MAX: usize = 255;
@@ -68,7 +68,7 @@ pub(super) fn is_erlang(path: &Path) -> bool {
 
 /// Whether a text is one list of terms.
 pub(super) fn is_list(text: &str) -> bool {
-    let items = |term: ErlangTerm| {
+    let items = |term: ConfigTerm| {
         term.items()
             .is_some_and(|items| items.iter().all(|it| it.pair().is_some()))
     };
@@ -119,7 +119,7 @@ pub(super) fn of_arguments(variable: &str, text: &str) -> Vec<ConfLine> {
 }
 
 /// Takes words until all brackets are closed. What is no term is a text, such as a path whose quotes a shell has taken.
-fn argument<'t>(words: &mut impl Iterator<Item = &'t str>) -> ErlangTerm {
+fn argument<'t>(words: &mut impl Iterator<Item = &'t str>) -> ConfigTerm {
     let (mut text, mut open) = (String::new(), 0);
     for word in words {
         text = text + word + " ";
@@ -132,7 +132,7 @@ fn argument<'t>(words: &mut impl Iterator<Item = &'t str>) -> ErlangTerm {
     let text = text.replace("\\\"", "\"");
     let bare = text.trim().trim_matches(['"', '\'', '\\']);
     let term = terms::parse(bare).ok().flatten();
-    term.unwrap_or_else(|| ErlangTerm {
+    term.unwrap_or_else(|| ConfigTerm {
         line: 1,
         value: match bare.starts_with(['[', '{']) {
             true => ErlangValue::Other,
@@ -141,7 +141,7 @@ fn argument<'t>(words: &mut impl Iterator<Item = &'t str>) -> ErlangTerm {
     })
 }
 
-fn pairs(term: &ErlangTerm) -> Result<Vec<(&str, &ErlangTerm)>, terms::TermError> {
+fn pairs(term: &ConfigTerm) -> Result<Vec<(&str, &ConfigTerm)>, terms::TermError> {
     let items = term.items().ok_or((term.line, "a list"))?.iter();
     items
         .map(|item| item.pair().ok_or((item.line, "{name, value}")))
@@ -157,7 +157,7 @@ fn renamed(mut key: String) -> String {
 fn add_setting(
     application: &str,
     name: &str,
-    term: &ErlangTerm,
+    term: &ConfigTerm,
     place: &dyn Fn(usize) -> String,
     lines: &mut Vec<ConfLine>,
 ) {
@@ -189,7 +189,7 @@ fn add_setting(
 /// A key, its line, and its value if a `rabbitmq.conf` could have that.
 type FlatSetting = (String, usize, Option<String>);
 
-fn flatten(key: &str, term: &ErlangTerm, found: &mut Vec<FlatSetting>) {
+fn flatten(key: &str, term: &ConfigTerm, found: &mut Vec<FlatSetting>) {
     let mut add =
         |rest: &str, value: Option<String>| found.push((format!("{key}{rest}"), term.line, value));
     let text = |text: &str| Some(text.to_owned());
@@ -248,8 +248,8 @@ fn flatten(key: &str, term: &ErlangTerm, found: &mut Vec<FlatSetting>) {
     }
 }
 
-impl ErlangTerm {
-    fn items(&self) -> Option<&[ErlangTerm]> {
+impl ConfigTerm {
+    fn items(&self) -> Option<&[ConfigTerm]> {
         match &self.value {
             ErlangValue::List(items) => Some(items),
             ErlangValue::Atom(_)
@@ -259,7 +259,7 @@ impl ErlangTerm {
         }
     }
 
-    fn fields(&self) -> &[ErlangTerm] {
+    fn fields(&self) -> &[ConfigTerm] {
         match &self.value {
             ErlangValue::Tuple(fields) => fields,
             ErlangValue::Atom(_)
@@ -270,10 +270,10 @@ impl ErlangTerm {
     }
 
     /// `{name, value}`
-    fn pair(&self) -> Option<(&str, &ErlangTerm)> {
+    fn pair(&self) -> Option<(&str, &ConfigTerm)> {
         match self.fields() {
             [
-                ErlangTerm {
+                ConfigTerm {
                     value: ErlangValue::Atom(name),
                     ..
                 },

@@ -4,7 +4,7 @@
 const DEPTH_MAX: usize = 32;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct ErlangTerm {
+pub(super) struct ConfigTerm {
     /// Where it begins, from 1.
     pub line: usize,
     pub value: ErlangValue,
@@ -16,8 +16,8 @@ pub(super) enum ErlangValue {
     /// A string, a binary or a number.
     Text(String),
     /// A map is a list of pairs.
-    List(Vec<ErlangTerm>),
-    Tuple(Vec<ErlangTerm>),
+    List(Vec<ConfigTerm>),
+    Tuple(Vec<ConfigTerm>),
     /// A function, or a binary of numbers.
     Other,
 }
@@ -31,7 +31,7 @@ struct TermReader<'t> {
 }
 
 /// Reads one term, with or without the full stop after it. `None` if the text has only comments.
-pub(super) fn parse(text: &str) -> Result<Option<ErlangTerm>, TermError> {
+pub(super) fn parse(text: &str) -> Result<Option<ConfigTerm>, TermError> {
     let mut reader = TermReader {
         rest: text,
         line: 1,
@@ -78,7 +78,7 @@ impl<'t> TermReader<'t> {
         is_there
     }
 
-    fn term(&mut self, depth: usize) -> Result<ErlangTerm, TermError> {
+    fn term(&mut self, depth: usize) -> Result<ConfigTerm, TermError> {
         self.skip_blanks();
         let line = self.line;
         if depth > DEPTH_MAX {
@@ -95,14 +95,14 @@ impl<'t> TermReader<'t> {
         } else {
             self.scalar()?
         };
-        Ok(ErlangTerm { line, value })
+        Ok(ConfigTerm { line, value })
     }
 
     fn items(
         &mut self,
         end: &str,
-        item: impl Fn(&mut Self) -> Result<ErlangTerm, TermError>,
-    ) -> Result<Vec<ErlangTerm>, TermError> {
+        item: impl Fn(&mut Self) -> Result<ConfigTerm, TermError>,
+    ) -> Result<Vec<ConfigTerm>, TermError> {
         let mut items = Vec::new();
         while !self.take(end) {
             if !items.is_empty() && !self.take(",") {
@@ -113,14 +113,14 @@ impl<'t> TermReader<'t> {
         Ok(items)
     }
 
-    fn association(&mut self, depth: usize) -> Result<ErlangTerm, TermError> {
+    fn association(&mut self, depth: usize) -> Result<ConfigTerm, TermError> {
         let key = self.term(depth)?;
         if !self.take("=>") {
             return Err((self.line, "=>"));
         }
         let line = key.line;
         let value = ErlangValue::Tuple(vec![key, self.term(depth)?]);
-        Ok(ErlangTerm { line, value })
+        Ok(ConfigTerm { line, value })
     }
 
     fn binary(&mut self, depth: usize) -> Result<ErlangValue, TermError> {
