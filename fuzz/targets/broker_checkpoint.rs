@@ -18,6 +18,7 @@ pub fn config() -> NodeConfig {
         tag_hash: |text| text.len() as u32,
         implicit_options: |_| QueueOptions::default(),
         partition_age_ms: |_| None,
+        default_age_ms: |_, configured| configured,
     }
 }
 

@@ -59,6 +59,7 @@ fn member() -> Node {
         tag_hash: |_| 0,
         implicit_options: |_| QueueOptions::default(),
         partition_age_ms: |_| None,
+        default_age_ms: |_, configured| configured,
     });
     node.set_replicated();
     node

@@ -84,7 +84,7 @@ pub use policy::{PolicyVerb, change_policy};
 pub use scheduled::{ScheduledVerb, scheduled};
 pub use send::{SendOptions, send};
 pub use snippet::{SnippetOptions, snippet};
-pub use status::{StatusOptions, status};
+pub use status::{StatusOptions, ports_line, status};
 pub use table::{TableVerb, change_table};
 pub use trace::{TraceOptions, trace};
 pub use transaction::{TransactionVerb, change_transaction};

@@ -61,9 +61,14 @@ fn print_status(status: &ServerStatus) {
     );
     if let Some(cluster) = &status.cluster {
         say!("{}", role_line(cluster));
-        if cluster.role != ClusterRole::Leader {
-            return;
-        }
+    }
+    say!("{}", ports_line(status));
+    if status
+        .cluster
+        .as_ref()
+        .is_some_and(|cluster| cluster.role != ClusterRole::Leader)
+    {
+        return;
     }
     let totals = [
         ("connections", status.connections),
@@ -80,6 +85,15 @@ fn print_status(status: &ServerStatus) {
     let mut rows = vec![row(&COLUMNS)];
     rows.extend(status.protocols.iter().map(cells));
     table_below(&rows);
+}
+
+/// Each port of a server once, as `name=port`.
+pub fn ports_line(status: &ServerStatus) -> String {
+    let listeners = status.listeners.iter();
+    let mut ports =
+        Vec::from_iter(listeners.map(|it| format!("{}={}", shown_text(&it.name), it.port)));
+    ports.dedup();
+    format!("ports: {}", ports.join(" "))
 }
 
 /// Those of the [`COLUMNS`].

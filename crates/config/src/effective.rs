@@ -43,6 +43,14 @@ impl ServerConfig {
         }
         values["access"]["password_min_length"] = json!(self.access.password_min_length);
         values["access"]["password_pattern"] = json!(self.access.password_pattern);
+        values["activemq"]["force_persistent"] = json!(self.activemq.force_persistent);
+        values["rocketmq"]["name_server_tls"] = json!(self.rocketmq.name_server_tls);
+        values["rocketmq"]["fixed_settings"] = json!(self.rocketmq.fixed_settings);
+        values["rocketmq"]["all_topic_list"] = json!(self.rocketmq.all_topic_list);
+        values["rocketmq"]["topic_list"] = json!(self.rocketmq.topic_list);
+        for (key, password) in self.bridges.tls.passwords() {
+            values["bridges"]["tls"][key] = json!(password.map(|_| "…"));
+        }
         values["access"]["activemq_anonymous"] = json!(self.access.activemq_anonymous);
         values["access"]["activemq_anonymous_group"] = json!(self.access.activemq_anonymous_group);
         values

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 154] = [
+pub(super) const KEYS: [&str; 167] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -107,6 +107,11 @@ pub(super) const KEYS: [&str; 154] = [
     "openwire.update_cluster_clients_on_remove",
     "openwire.rebalance_cluster_clients",
     "openwire.update_cluster_filter",
+    "openwire.max_frame_size",
+    "jolokia.commands",
+    "jolokia.methods",
+    "jolokia.networks",
+    "jolokia.origins",
     "activemq.broker_name",
     "activemq.memory_usage",
     "activemq.store_usage",
@@ -114,6 +119,7 @@ pub(super) const KEYS: [&str; 154] = [
     "activemq.queues",
     "activemq.topics",
     "activemq.statistics_plugin",
+    "activemq.force_persistent",
     "activemq.offline_durable_subscriber_timeout",
     "activemq.send_fail_if_no_space",
     "activemq.send_fail_if_no_space_after_timeout",
@@ -134,10 +140,17 @@ pub(super) const KEYS: [&str; 154] = [
     "rocketmq.name_servers",
     "rocketmq.allowed_brokers",
     "rocketmq.name_server_only",
+    "rocketmq.name_server_tls",
+    "rocketmq.fixed_settings",
+    "rocketmq.all_topic_list",
+    "rocketmq.topic_list",
     "bridges.allow",
     "bridges.tls.ca",
     "bridges.tls.certificate",
     "bridges.tls.key",
+    "bridges.tls.trust_store_password",
+    "bridges.tls.key_store_password",
+    "bridges.tls.key_password",
     "bridges.tls.files",
     "bridges.tls.unverified",
     "limits.connections",
@@ -364,9 +377,13 @@ impl ConfigValueKind {
             | "tls.session_resumption"
             | "tls.require_client_certificate" => ConfigValueKind::Choice,
             "openwire.update_cluster_filter" => ConfigValueKind::Text,
+            "openwire.max_frame_size" => ConfigValueKind::Number,
+            "jolokia.networks" => ConfigValueKind::Networks,
+            "jolokia.origins" => ConfigValueKind::Origins,
+            "jolokia.commands" | "jolokia.methods" => ConfigValueKind::Names,
             _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
             "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
-            "activemq.statistics_plugin" => ConfigValueKind::Choice,
+            "activemq.statistics_plugin" | "activemq.force_persistent" => ConfigValueKind::Choice,
             "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
             "activemq.offline_durable_subscriber_timeout"
             | "activemq.send_fail_if_no_space_after_timeout" => ConfigValueKind::Number,
@@ -380,6 +397,9 @@ impl ConfigValueKind {
             | "rocketmq.order_messages"
             | "rocketmq.name_server_only" => ConfigValueKind::Choice,
             "rocketmq.delay_levels" | "rocketmq.file" => ConfigValueKind::Text,
+            "rocketmq.all_topic_list" | "rocketmq.topic_list" => ConfigValueKind::Choice,
+            "rocketmq.name_server_tls" => ConfigValueKind::Text,
+            "rocketmq.fixed_settings" => ConfigValueKind::Names,
             "rocketmq.name_servers" => ConfigValueKind::Addresses,
             "rocketmq.allowed_brokers" | "access.trust" => ConfigValueKind::Networks,
             _ if key.starts_with("rocketmq.") => ConfigValueKind::Number,

@@ -17,6 +17,7 @@ mod flags;
 pub mod foreign;
 mod http;
 mod io_threads;
+mod jolokia;
 mod keys;
 mod limits;
 mod list;
@@ -54,6 +55,7 @@ pub use error::{ConfigError, ConfigOrigin};
 pub use flags::ConfigOverride;
 pub use foreign::rabbitmq::RabbitmqConfig;
 pub use http::{HttpConfig, HttpFeature, UrlPath};
+pub use jolokia::{JolokiaConfig, MbeanRuleConfig};
 pub use limits::LimitsConfig;
 pub use listeners::{
     ConfiguredDialect, ListenHost, ListenerName, ListenerSpec, ListenersConfig, OptionalPort,
@@ -63,7 +65,7 @@ pub use mistake::toml_mistake;
 pub use openwire::OpenwireConfig;
 pub use password_rule::PasswordRule;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
-pub use rocketmq::{DelayLevels, RocketmqConfig};
+pub use rocketmq::{DelayLevels, NameServerTls, RocketmqConfig};
 pub use sources::ConfigSources;
 pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsCipher, TlsConfig, TlsVersion};
 pub use user::{PasswordConfig, PermissionConfig, SecretKey, UserConfig};
@@ -118,6 +120,7 @@ pub struct ServerConfig {
     pub broker: BrokerConfig,
     pub amqp: AmqpConfig,
     pub openwire: OpenwireConfig,
+    pub jolokia: JolokiaConfig,
     pub activemq: activemq::ActivemqConfig,
     pub rocketmq: RocketmqConfig,
     pub bridges: BridgesConfig,
@@ -335,6 +338,13 @@ impl ForeignSettings {
         {
             found.yield_to_own_bind();
         }
+        if has_user || table.contains_key("users") {
+            found.yield_to_own_users();
+        }
+        if let Some(own) = table.get("tls").and_then(Value::as_table) {
+            found.yield_to_own_tls(own);
+        }
+        found.yield_to_own_bridges(table);
         self.activemq_file = Some(file);
         self.apply(found, table)
     }
@@ -551,6 +561,7 @@ impl ServerConfig {
         }
         self.broker.check(&self.listeners)?;
         self.openwire.check()?;
+        self.jolokia.check()?;
         self.activemq.check()?;
         self.rocketmq.check()?;
         self.bridges.check()?;

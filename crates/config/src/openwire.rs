@@ -1,4 +1,4 @@
-//! `[openwire]`: what JMS clients are told about the nodes of a cluster and the peers in a network. The keys have the
+//! `[openwire]`: the size of frames, and what JMS clients are told about other nodes and peers. The keys have the
 //! names of ActiveMQ's options for a transport connector.
 
 use patterns::compile_pattern;
@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::ConfigError;
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
+pub(crate) const FRAME_SIZE_MAX: u64 = 100 << 20;
+
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OpenwireConfig {
     /// Clients get the addresses of all nodes when they connect, and again when a node is added or returns.
@@ -17,6 +19,20 @@ pub struct OpenwireConfig {
     pub rebalance_cluster_clients: bool,
     /// Regular expressions, separated by commas. Only peers with such a name are listed; without any, all are.
     pub update_cluster_filter: String,
+    /// The largest frame that an OpenWire or STOMP client may send, in bytes. Stored messages are not affected.
+    pub max_frame_size: u64,
+}
+
+impl Default for OpenwireConfig {
+    fn default() -> OpenwireConfig {
+        OpenwireConfig {
+            update_cluster_clients: false,
+            update_cluster_clients_on_remove: false,
+            rebalance_cluster_clients: false,
+            update_cluster_filter: String::new(),
+            max_frame_size: FRAME_SIZE_MAX,
+        }
+    }
 }
 
 impl OpenwireConfig {
@@ -39,6 +55,11 @@ impl OpenwireConfig {
                     "openwire.update_cluster_filter: {part:?} is no regular expression: {why}"
                 )));
             }
+        }
+        if !(1..=FRAME_SIZE_MAX).contains(&self.max_frame_size) {
+            return Err(ConfigError::Value(format!(
+                "openwire.max_frame_size must be from 1 to {FRAME_SIZE_MAX}"
+            )));
         }
         let dependent = [
             (

@@ -87,6 +87,7 @@ impl ServerConfig {
         let connectors = self.activemq.network_connectors.iter();
         let mut uris = connectors.filter_map(|it| it.uri.parse::<NetworkUri>().ok());
         let has_option = uris.any(|uri| uri.has_newer_option());
+        let rocketmq = &self.rocketmq;
         let access = &self.access;
         let settings = [
             ("a list of destinations in activemq.authorization", has_list),
@@ -97,6 +98,25 @@ impl ServerConfig {
                 access.password_min_length.is_some(),
             ),
             ("access.password_pattern", access.password_pattern.is_some()),
+            ("activemq.force_persistent", self.activemq.force_persistent),
+            (
+                "rocketmq.name_server_tls",
+                rocketmq.name_server_tls.is_some(),
+            ),
+            (
+                "rocketmq.fixed_settings",
+                !rocketmq.fixed_settings.is_empty(),
+            ),
+            ("rocketmq.all_topic_list", !rocketmq.all_topic_list),
+            ("rocketmq.topic_list", !rocketmq.topic_list),
+            (
+                "a password in [bridges.tls]",
+                self.bridges
+                    .tls
+                    .passwords()
+                    .iter()
+                    .any(|(_, it)| it.is_some()),
+            ),
         ];
         settings
             .into_iter()

@@ -111,6 +111,12 @@ fn every_listed_key_is_read() {
                 env!("CARGO_MANIFEST_DIR")
             )),
             "rocketmq.auto_create_topics" | "rocketmq.auto_create_groups" => Value::Boolean(false),
+            "rocketmq.all_topic_list" | "rocketmq.topic_list" => Value::Boolean(false),
+            "rocketmq.name_server_tls" => Value::String("verified".into()),
+            "openwire.max_frame_size" => Value::Integer(1000),
+            "jolokia.commands" => Value::String("read".into()),
+            "jolokia.methods" => Value::String("post".into()),
+            "jolokia.networks" => Value::String("10.0.0.0/8".into()),
             "rocketmq.delay_levels" => Value::String("1s".into()),
             "rocketmq.transaction_check_interval_ms" => Value::Integer(100),
             "rocketmq.name_servers" => Value::String("ns1:9876".into()),

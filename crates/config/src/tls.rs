@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::list::{one_or_more, optional, optional_texts, texts};
 use super::listeners::PerListener;
-use super::{ConfigError, ListenerName, ListenersConfig};
+use super::{ConfigError, ListenerName, ListenersConfig, TlsMode};
 pub use suites::{TlsCipher, TlsVersion};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
@@ -54,7 +54,7 @@ pub struct TlsConfig {
 }
 
 /// It is neither logged nor shown among the settings.
-#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Deserialize)]
 #[serde(transparent)]
 pub struct StorePassword(pub String);
 
@@ -148,7 +148,14 @@ impl TlsConfig {
         let lacks_certificate = |name: &ListenerName| {
             self.certificate.is_none() && self.listeners.iter().all(|(own, _)| own != *name)
         };
-        if self.certificate.is_none() && !listeners.tls_required.is_empty() {
+        // For RocketMQ's ports, the server can issue one itself, as in RocketMQ's test mode.
+        let needs_one = |name: &&ListenerName| name.spec().tls != Some(TlsMode::Optional);
+        if listeners
+            .tls_required
+            .iter()
+            .filter(needs_one)
+            .any(lacks_certificate)
+        {
             return wrong("listeners.tls_required needs tls.certificate".into());
         }
         let open = listeners.open().map(|(name, _)| name);

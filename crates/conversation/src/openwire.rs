@@ -22,6 +22,7 @@ pub fn exchange_messages(count: u64) {
         broker_id: "ID:troika-1".into(),
         advertised_ip: None,
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
+        received_frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".into(),
         cluster_clients: Default::default(),
         networks: Default::default(),

@@ -71,6 +71,7 @@ impl ConversationWorld {
             tag_hash: formats::partition::tag_hash,
             implicit_options: declarations::activemq::names::queue_options,
             partition_age_ms: declarations::rocketmq::attributes::reserved_ms,
+            default_age_ms: declarations::rocketmq::changed_settings::default_age_ms,
         });
         let engine = ConversationEngine {
             node,

@@ -58,6 +58,7 @@ pub fn node_config() -> NodeConfig {
         tag_hash: formats::partition::tag_hash,
         implicit_options: declarations::activemq::names::queue_options,
         partition_age_ms: declarations::rocketmq::attributes::reserved_ms,
+        default_age_ms: declarations::rocketmq::changed_settings::default_age_ms,
         limits: TopologyLimits::default(),
     }
 }

@@ -18,6 +18,8 @@ pub struct OpenwireSettings {
     pub advertised_ip: Option<IpAddr>,
     /// Maximum frame size for authenticated peers.
     pub frame_bytes_max: usize,
+    /// A lower limit for what clients send. They are not told of it: they would apply it to stored messages, too.
+    pub received_frame_bytes_max: usize,
     /// The version of ActiveMQ reported to clients; informative.
     pub provider_version: String,
     pub cluster_clients: ClusterClientOptions,
@@ -27,6 +29,11 @@ pub struct OpenwireSettings {
 impl OpenwireSettings {
     /// 100 MB, as in ActiveMQ's default configuration.
     pub const FRAME_BYTES_MAX: usize = 104_857_600;
+
+    /// The largest frame that an authenticated client may send.
+    pub(crate) fn accepted_frame_bytes(&self) -> usize {
+        self.frame_bytes_max.min(self.received_frame_bytes_max)
+    }
 
     /// The broker's URL for a client, such as `tcp://127.0.0.1:61616`.
     pub(crate) fn url_for(&self, peer: &Peer) -> String {

@@ -34,8 +34,8 @@ impl OperatedFrontend for RocketmqFrontend {
         SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
     }
 
-    fn set_retention_hours(&mut self, hours: Option<u64>) {
-        Arc::make_mut(&mut self.shared.settings).retention_hours = hours;
+    fn set_retention_hours(&mut self, hours: Option<u64>, cx: &mut Context<'_>) {
+        self.shared.configure_retention(hours, cx);
     }
 
     fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {

@@ -1,12 +1,14 @@
 //! Settings of the RocketMQ front end.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use broker::id::BrokerGroup;
 use broker::topology::PartitionsSpec;
 use declarations::rocketmq::reserved_topics::TEMPLATE_QUEUES;
 use declarations::rocketmq::topic;
+use gateway::dial::EndpointTls;
 use gateway::frontend::Peer;
 use remoting::Version;
 use remoting::message::BODY_BYTES_MAX;
@@ -42,8 +44,17 @@ pub struct RocketmqSettings {
     pub timer_delay_ms_max: u64,
     /// The delays of `DELAY` levels 1, 2, … in milliseconds.
     pub delay_levels_ms: Vec<u64>,
-    /// How long topics keep their messages; `None` is forever. Only reported to tools.
+    /// How long topics keep their messages; `None` is forever. The node removes them.
     pub retention_hours: Option<u64>,
+    pub removal: RemovalOccasions,
+    /// The settings that tools may not change, by Apache's names.
+    pub fixed_settings: Vec<String>,
+    /// The name server answers request 206.
+    pub has_all_topic_list: bool,
+    /// It answers the other requests that list topics.
+    pub has_topic_list: bool,
+    /// For the connections to `name_servers`.
+    pub name_server_tls: Option<EndpointTls>,
     pub transactions: TransactionSettings,
     /// Routes contain the order configuration of their topic.
     pub order_messages: bool,
@@ -57,6 +68,23 @@ pub struct RocketmqSettings {
     pub remedy_for_port: Option<Box<str>>,
     /// Routes contain only the brokers that have registered.
     pub name_server_only: bool,
+}
+
+/// When tools want expired messages to be removed at the latest. Every value is met: the node removes them at any
+/// hour and any use of the disk, which the default says.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RemovalOccasions {
+    pub hours: BTreeSet<u64>,
+    pub disk_used_percent: u64,
+}
+
+impl Default for RemovalOccasions {
+    fn default() -> RemovalOccasions {
+        RemovalOccasions {
+            hours: (0..24).collect(),
+            disk_used_percent: 0,
+        }
+    }
 }
 
 /// How undecided half messages are checked.
@@ -91,6 +119,11 @@ impl Default for RocketmqSettings {
             timer_delay_ms_max: 3 * 24 * 60 * MINUTE,
             delay_levels_ms: seconds.into_iter().chain(minutes).collect(),
             retention_hours: Some(72),
+            removal: RemovalOccasions::default(),
+            fixed_settings: Vec::new(),
+            has_all_topic_list: true,
+            has_topic_list: true,
+            name_server_tls: None,
             transactions: TransactionSettings::default(),
             order_messages: false,
             name_servers: Vec::new(),

@@ -64,8 +64,8 @@ pub trait OperatedFrontend {
     /// The operator starts or stops to trace the messages of a namespace; off at first.
     fn set_tracing(&mut self, _namespace: NamespaceId, _is_on: bool) {}
 
-    /// The retention that tools are told has changed. `None`: no limit.
-    fn set_retention_hours(&mut self, _hours: Option<u64>) {}
+    /// The configured retention has changed. `None`: no limit.
+    fn set_retention_hours(&mut self, _hours: Option<u64>, _cx: &mut Context<'_>) {}
 
     /// Whether the messages of a namespace are traced.
     fn is_tracing(&self, _namespace: NamespaceId) -> bool {

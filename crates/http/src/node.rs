@@ -12,6 +12,7 @@ use server::forwarding::Forwarding;
 use server::mailbox::{ControlAuthor, LoopEnded, TakeTopology};
 use server::password_checker::PasswordChecker;
 
+use super::activemq::JolokiaPolicy;
 use super::events::ConsoleEvents;
 use super::login::Logins;
 use super::members::MemberSurvey;
@@ -33,6 +34,7 @@ pub(super) struct ApiNode {
     /// Names that RocketMQ's clients and tools see.
     pub broker: BrokerConfig,
     pub http: HttpConfig,
+    pub jolokia: JolokiaPolicy,
 }
 
 /// A listener as RabbitMQ names its protocol.
@@ -72,6 +74,7 @@ impl ApiNode {
                 .collect(),
             broker: config.broker.clone(),
             http: config.http.clone(),
+            jolokia: JolokiaPolicy::new(&config.jolokia),
         }
     }
 

@@ -25,6 +25,7 @@ pub struct ActivemqSettings {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ActivemqPlugins {
     pub statistics: bool,
+    pub forces_persistence: bool,
     pub time_stamping: Option<TimeStampingPlugin>,
     pub redelivery: Option<RedeliveryPlugin>,
 }

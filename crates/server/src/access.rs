@@ -36,7 +36,7 @@ const NAME_SHOWN_MAX: usize = 128;
 pub struct Anonymous {
     /// Clients from these networks need no credentials.
     pub networks: Vec<Network>,
-    /// The configuration has no users. Apache's brokers accept any password until they are
+    /// The configuration has no users but those of the console. Apache's brokers accept any password until they are
     /// configured, so the passwords of the default users are not checked.
     pub has_default_users: bool,
     pub activemq: ActivemqAnonymous,

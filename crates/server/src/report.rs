@@ -116,6 +116,13 @@ pub(crate) fn listening(config: &ServerConfig, addresses: &[(ListenerName, Socke
         }
     }
     tracing::info!("listening at {}", joined(&ips));
+    let mut ports = Vec::from_iter(
+        addresses
+            .iter()
+            .map(|(name, at)| format!("{name}={}", at.port())),
+    );
+    ports.dedup();
+    tracing::info!("ports: {}", ports.join(" "));
     if ips.iter().all(|ip| ip.to_canonical().is_loopback()) && is_in_container() {
         let text = "nothing outside this container reaches its ports, because they are on loopback";
         tracing::info!(

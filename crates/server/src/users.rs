@@ -13,6 +13,7 @@ use broker::id::NamespaceId;
 use broker::topology::{
     NamespaceAccess, PermissionSpec, SigningSecret, Topology, TopologyChange, UserOrigin, UserSpec,
 };
+use config::activemq::CONSOLE_TAG;
 use config::networks::Network;
 use config::trust::TrustedNetwork;
 use config::{PasswordConfig, PasswordRule, ServerConfig, UserConfig, password};
@@ -84,7 +85,8 @@ pub fn secret_after_change(known: &UserSpec, password_hash: &str) -> Option<Sign
 /// Which OpenWire and RocketMQ clients need no credentials. Users that are created at run time do
 /// not change this.
 pub fn anonymous(config: &ServerConfig) -> Anonymous {
-    let has_default_users = config.users.is_empty();
+    let is_of_console = |user: &UserConfig| user.tags.iter().any(|tag| tag == CONSOLE_TAG);
+    let has_default_users = config.users.iter().all(is_of_console);
     let networks = match &config.access.anonymous_networks {
         Some(networks) => networks.clone(),
         None if has_default_users => Network::loopback(),

@@ -63,6 +63,7 @@ pub fn plugins(words: &mut TranscriptWords<'_>) -> ActivemqPlugins {
     });
     ActivemqPlugins {
         statistics: words.has("statistics"),
+        forces_persistence: false,
         time_stamping: None,
         redelivery,
     }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use api::answer::ServerStatus;
 use api::client::{ControlClient, ControlClientError};
 use api::question;
 use clap::{Args, ValueEnum};
@@ -137,9 +138,13 @@ fn load(file: &Path, data_dir: &Path, trust: Option<&str>) -> Result<ServerConfi
 
 /// `None` if no server runs.
 fn process(data_dir: &Path) -> Result<Option<u32>, String> {
+    Ok(status(data_dir)?.map(|status| status.process))
+}
+
+fn status(data_dir: &Path) -> Result<Option<ServerStatus>, String> {
     let status = ControlClient::connect(data_dir).and_then(|mut it| it.ask(&question::status()));
     match status {
-        Ok(status) => Ok(Some(status.result.process)),
+        Ok(status) => Ok(Some(status.result)),
         Err(ControlClientError::NotRunning { .. }) => Ok(None),
         Err(error) => Err(error.to_string()),
     }
@@ -167,6 +172,10 @@ fn start(file: &Path, config: &ServerConfig, trust: Option<&str>) -> Result<(), 
         "the broker runs as process {process}; its log is {}",
         log.display()
     );
+    // A standby has no ports yet, and the other server answers.
+    if let Some(status) = status(data_dir)?.filter(|it| it.process == process) {
+        say!("{}", cli::ports_line(&status));
+    }
     say!(
         "other commands reach it with --data-dir {}",
         data_dir.display()

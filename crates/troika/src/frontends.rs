@@ -145,6 +145,13 @@ pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::Rocket
         remedy_for_port: remedy_for_port
             .filter(|_| !table.name_servers.is_empty())
             .map(Box::from),
+        fixed_settings: table.fixed_settings.clone(),
+        has_all_topic_list: table.all_topic_list,
+        has_topic_list: table.topic_list,
+        name_server_tls: table.name_server_tls.map(|tls| gateway::dial::EndpointTls {
+            skips_verification: tls == config::NameServerTls::Unverified,
+            ..Default::default()
+        }),
         ..front_rocketmq::RocketmqSettings::default()
     }
 }
@@ -159,6 +166,7 @@ fn openwire_settings(
         broker_id: format!("ID:troika-{identity:032x}"),
         advertised_ip: config.broker.advertised_host,
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
+        received_frame_bytes_max: config.openwire.max_frame_size as usize,
         provider_version: ACTIVEMQ_VERSION.into(),
         cluster_clients: front_openwire::ClusterClientOptions {
             update: config.openwire.update_cluster_clients,

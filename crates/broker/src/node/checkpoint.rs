@@ -72,6 +72,7 @@ impl Node {
             tag_hash: _,
             implicit_options: _,
             partition_age_ms: _,
+            default_age_ms: _,
         } = &config;
         node.visible =
             Topology::decode_checkpoint(reader.bytes()?, addresses, *implicit_binding, *limits)?;

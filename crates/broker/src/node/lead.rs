@@ -123,6 +123,7 @@ impl Node {
             tag_hash: self.tag_hash,
             implicit_options: self.implicit_options,
             partition_age_ms: self.partition_age_ms,
+            default_age_ms: self.default_age_ms,
         };
         let mut next = Node::of(parts);
         next.page_cache = std::mem::take(&mut self.page_cache);

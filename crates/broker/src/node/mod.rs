@@ -142,6 +142,8 @@ pub struct NodeConfig {
     pub implicit_options: fn(&str) -> QueueOptions,
     /// How long these partitions keep their messages, if their attributes say so.
     pub partition_age_ms: fn(&PartitionsSpec) -> Option<u64>,
+    /// The same for all other partitions, given the age of the retention: a parameter may replace that.
+    pub default_age_ms: fn(&Topology, Option<u64>) -> Option<u64>,
 }
 
 pub struct Node {
@@ -155,6 +157,7 @@ pub struct Node {
     tag_hash: fn(&str) -> u32,
     implicit_options: fn(&str) -> QueueOptions,
     partition_age_ms: fn(&PartitionsSpec) -> Option<u64>,
+    default_age_ms: fn(&Topology, Option<u64>) -> Option<u64>,
     /// Deletions that are decided but not applied; `visible` still has these objects.
     deleted_targets: DeletedTargets,
     created_queues: CreatedQueues,
@@ -216,6 +219,7 @@ struct NodeParts {
     tag_hash: fn(&str) -> u32,
     implicit_options: fn(&str) -> QueueOptions,
     partition_age_ms: fn(&PartitionsSpec) -> Option<u64>,
+    default_age_ms: fn(&Topology, Option<u64>) -> Option<u64>,
 }
 
 impl Node {
@@ -226,6 +230,7 @@ impl Node {
             tag_hash: config.tag_hash,
             implicit_options: config.implicit_options,
             partition_age_ms: config.partition_age_ms,
+            default_age_ms: config.default_age_ms,
         })
     }
 
@@ -240,6 +245,7 @@ impl Node {
             tag_hash: parts.tag_hash,
             implicit_options: parts.implicit_options,
             partition_age_ms: parts.partition_age_ms,
+            default_age_ms: parts.default_age_ms,
             deleted_targets: DeletedTargets::default(),
             created_queues: CreatedQueues::default(),
             shards,

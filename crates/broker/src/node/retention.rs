@@ -82,6 +82,7 @@ impl Node {
     /// Returns the number of partitions that were checked.
     fn trim_partitions(&mut self, now: Millis) -> usize {
         let retaining = &mut self.retention;
+        let default_age_ms = (self.default_age_ms)(&self.planned, retaining.retention.age_ms);
         let partitions = self.shards[ShardId::LOG]
             .state
             .partitions_after(retaining.after);
@@ -97,7 +98,7 @@ impl Node {
             let spec = address.and_then(|it| it.spec.partitions_in(partition.broker_group()));
             let age_ms = spec.and_then(self.partition_age_ms);
             let retention = Retention {
-                age_ms: age_ms.or(retaining.retention.age_ms),
+                age_ms: age_ms.or(default_age_ms),
                 ..retaining.retention
             };
             if !retaining.trimming.contains_key(&partition)

@@ -125,6 +125,7 @@ fn config() -> NodeConfig {
         tag_hash,
         implicit_options: |_| QueueOptions::default(),
         partition_age_ms: |_| None,
+        default_age_ms: |_, configured| configured,
     }
 }
 

@@ -9,6 +9,8 @@ use crate::{ConfigError, list};
 pub const GROUP_TAG_PREFIX: &str = "group:";
 /// A user with this tag cannot use AMQP or RocketMQ, where the entries do not apply.
 pub const ACTIVEMQ_ONLY_TAG: &str = "activemq-only";
+/// Users with this tag replace the default users, but clients of the message protocols are admitted as without users.
+pub const CONSOLE_TAG: &str = "console";
 
 /// Each new destination of a connection is compared with all entries.
 const ENTRIES_MAX: usize = 10_000;

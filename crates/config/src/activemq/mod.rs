@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{ConfigError, list};
-pub use authorization::{ACTIVEMQ_ONLY_TAG, AuthorizationEntryConfig, GROUP_TAG_PREFIX};
+pub use authorization::{
+    ACTIVEMQ_ONLY_TAG, AuthorizationEntryConfig, CONSOLE_TAG, GROUP_TAG_PREFIX,
+};
 pub use network_connectors::NetworkConnectorConfig;
 pub use network_uri::{BrokerAddress, BrokerTls, MulticastUri, NetworkPeers, NetworkUri};
 pub use plugins::{RedeliveryConfig, RedeliveryPolicyConfig, TimeStampingConfig};
@@ -31,6 +33,8 @@ pub(super) const TABLE_KEYS: &[&str] = &[
     "activemq.time_stamping_plugin",
     "activemq.redelivery_plugin",
     "activemq.network_connectors",
+    "jolokia.allow",
+    "jolokia.deny",
 ];
 
 /// In bytes; the limit of the broker for the name of a queue.
@@ -78,6 +82,9 @@ pub struct ActivemqConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mirrored_queues: Option<MirroredQueuesConfig>,
     pub statistics_plugin: bool,
+    /// Every message of a JMS or STOMP client is persistent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force_persistent: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_stamping_plugin: Option<TimeStampingConfig>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -109,6 +116,7 @@ impl Default for ActivemqConfig {
             composite_destinations: Vec::new(),
             mirrored_queues: None,
             statistics_plugin: false,
+            force_persistent: false,
             time_stamping_plugin: None,
             redelivery_plugin: None,
             discovery_uri: None,

@@ -4,7 +4,7 @@ mod peer_pattern;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigError, list};
+use super::{ConfigError, SecretKey, list};
 
 pub use peer_pattern::{PeerPattern, is_host_name};
 
@@ -20,7 +20,7 @@ pub struct BridgesConfig {
     pub tls: BridgesTlsConfig,
 }
 
-/// All files are in PEM format.
+/// All files are in PEM format, or are key stores of Java.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct BridgesTlsConfig {
@@ -30,12 +30,32 @@ pub struct BridgesTlsConfig {
     pub certificate: Option<String>,
     /// Its key. Default: the file of the certificate.
     pub key: Option<String>,
+    /// Opens `ca` if that is a key store. Older members cannot read this key and the next two.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust_store_password: Option<SecretKey>,
+    /// The same for `certificate`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_store_password: Option<SecretKey>,
+    /// Of the key in it. Default: that of the store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_password: Option<SecretKey>,
     /// The files that a URI may name.
     #[serde(deserialize_with = "list::one_or_more")]
     pub files: Vec<String>,
     /// The peers for which a URI may turn verification off.
     #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
     pub unverified: Vec<PeerPattern>,
+}
+
+impl BridgesTlsConfig {
+    /// Each with the name of its key.
+    pub fn passwords(&self) -> [(&'static str, Option<&SecretKey>); 3] {
+        [
+            ("trust_store_password", self.trust_store_password.as_ref()),
+            ("key_store_password", self.key_store_password.as_ref()),
+            ("key_password", self.key_password.as_ref()),
+        ]
+    }
 }
 
 /// A cluster stores an absent list as `null`.

@@ -9,8 +9,11 @@
 //! - Time and memory are proportional to the size of the files.
 
 pub mod activemq;
+mod catalog;
 #[cfg(test)]
 mod growth_tests;
+mod java_options;
+mod java_tls;
 mod properties;
 pub(crate) mod rabbitmq;
 mod regular_file;
@@ -124,6 +127,16 @@ impl TranslatedSettings {
         self.settings.push((key, value, place.to_owned()));
     }
 
+    /// Reports what has become of a key.
+    pub(crate) fn note(&mut self, place: &str, key: &str, outcome: KeyOutcome) {
+        let (place, key) = (place.into(), key.into());
+        self.keys.push(TranslatedKey {
+            place,
+            key,
+            outcome,
+        });
+    }
+
     /// Adds to a list, which is set even if `values` is empty.
     pub(crate) fn append(
         &mut self,
@@ -188,6 +201,16 @@ impl TranslatedSettings {
                 table.entry(*key).or_insert(value.clone());
                 continue;
             };
+            // `bridges.tls` is the only section within a section.
+            let nested = name.split_once('.').map(|(inner, name)| {
+                (
+                    inner,
+                    Table::from_iter([(name.to_owned(), value.clone())]).into(),
+                )
+            });
+            let (name, value) = nested
+                .as_ref()
+                .map_or((name, value), |(inner, entry)| (inner, entry));
             if let Value::Table(section) = table.entry(section).or_insert(Table::new().into()) {
                 let own = section.entry(name).or_insert(value.clone());
                 // An entry for one listener must not remove the restrictions of the others.

@@ -51,6 +51,29 @@ pub struct RocketmqConfig {
     pub allowed_brokers: Vec<Network>,
     /// Routes contain only the brokers that have registered.
     pub name_server_only: bool,
+    /// `None`: the broker registers without TLS. Older members cannot read this key and the next ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name_server_tls: Option<NameServerTls>,
+    /// The settings that tools may not change, by Apache's names.
+    #[serde(
+        deserialize_with = "list::one_or_more",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub fixed_settings: Vec<String>,
+    /// The name server lists all topics on request.
+    #[serde(skip_serializing_if = "Clone::clone")]
+    pub all_topic_list: bool,
+    /// It lists the topics of a cluster or of a unit.
+    #[serde(skip_serializing_if = "Clone::clone")]
+    pub topic_list: bool,
+}
+
+/// Whether the certificate of a name server is checked, with `[bridges.tls]`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NameServerTls {
+    Verified,
+    Unverified,
 }
 
 impl Default for RocketmqConfig {
@@ -69,6 +92,10 @@ impl Default for RocketmqConfig {
             name_servers: Vec::new(),
             allowed_brokers: Vec::new(),
             name_server_only: false,
+            name_server_tls: None,
+            fixed_settings: Vec::new(),
+            all_topic_list: true,
+            topic_list: true,
         }
     }
 }

@@ -3,6 +3,7 @@
 pub mod acl_decision;
 pub mod acl_entry;
 pub mod attributes;
+pub mod changed_settings;
 pub mod definition;
 pub mod error;
 pub mod group;

@@ -80,7 +80,7 @@ impl OpenwireConnection {
         scope.client.register(rights, info);
         scope.wire.lifecycle.enter(OpenwirePhase::Open);
         self.sessions.open_default();
-        let frame_bytes_max = scope.shared.settings.frame_bytes_max;
+        let frame_bytes_max = scope.shared.settings.accepted_frame_bytes();
         scope.wire.codec.allow_frames_of(frame_bytes_max);
         scope.respond(base);
         if manageable {

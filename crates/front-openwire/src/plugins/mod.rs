@@ -23,6 +23,7 @@ impl OpenwireSessions {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<CommandProgress>, OpenwireError> {
         let plugins = &scope.jms.settings.plugins;
+        message.persistent |= plugins.forces_persistence;
         // A message from another broker keeps its times.
         if let Some(plugin) = &plugins.time_stamping
             && message.broker_path.as_ref().is_none_or(Vec::is_empty)

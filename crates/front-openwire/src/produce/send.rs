@@ -45,7 +45,7 @@ impl OpenwireSessions {
         let is_broker = scope.wire.network.is_some();
         scope.client.correct_claims(message, is_broker, scope.cx);
         let plugins = &scope.jms.settings.plugins;
-        if (plugins.statistics || plugins.time_stamping.is_some())
+        if (plugins.statistics || plugins.forces_persistence || plugins.time_stamping.is_some())
             && let Some(progress) = self.apply_plugins(message, transactions, consumers, scope)?
         {
             return Ok(progress);

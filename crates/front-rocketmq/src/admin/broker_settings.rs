@@ -39,8 +39,6 @@ pub fn broker_properties(
     shared: &RocketmqCoordinator,
 ) -> BTreeMap<&'static str, String> {
     let settings = &shared.settings;
-    // Tools fail without this key. Apache's broker has no value for "forever".
-    let hours = settings.retention_hours.unwrap_or(i32::MAX as u64);
     let mut properties = BTreeMap::from([
         ("brokerClusterName", settings.cluster.to_string()),
         ("brokerIP1", caller.host.ip().to_string()),
@@ -48,8 +46,8 @@ pub fn broker_properties(
             tools::PERMISSION,
             shared.tools.permission(caller.broker_group).to_string(),
         ),
+        ("cleanFileForciblyEnable", "false".to_owned()),
         ("enablePropertyFilter", "true".to_owned()),
-        ("fileReservedTime", hours.to_string()),
         ("filterServerNums", "0".to_owned()),
         ("flushDiskType", "SYNC_FLUSH".to_owned()),
         ("listenPort", caller.host.port().to_string()),
@@ -59,8 +57,7 @@ pub fn broker_properties(
         ("slaveReadEnable", "false".to_owned()),
         ("traceOn", "true".to_owned()),
         ("traceTopicEnable", "true".to_owned()),
-        // The broker opens its connections to name servers without TLS.
-        ("useTLS", "false".to_owned()),
+        ("useTLS", settings.name_server_tls.is_some().to_string()),
     ]);
     properties.extend(
         tools::BROKER_KEYS

@@ -279,6 +279,17 @@ impl RocketmqConnection {
 
             Code::GetRouteInfoByTopic => route::route_of(caller, request, scope),
             Code::GetBrokerClusterInfo => route::cluster_info(caller, request, scope),
+            Code::GetAllTopicListFromNameServer if !scope.shared.settings.has_all_topic_list => {
+                Err(RocketmqError::new(ResponseCode::SystemError, "disable").into())
+            }
+            Code::GetTopicsByCluster
+            | Code::GetUnitTopicList
+            | Code::GetHasUnitSubTopicList
+            | Code::GetHasUnitSubUnunitTopicList
+                if !scope.shared.settings.has_topic_list =>
+            {
+                Err(RocketmqError::new(ResponseCode::SystemError, "disable").into())
+            }
             Code::GetAllTopicListFromNameServer | Code::GetTopicsByCluster => {
                 route::topic_list(caller, request, scope)
             }

@@ -50,7 +50,8 @@ impl Registrar {
     pub fn new(settings: &RocketmqSettings) -> Option<Registrar> {
         let names = settings.name_servers.iter().enumerate();
         let distinct = names.filter(|(at, name)| !settings.name_servers[..*at].contains(name));
-        let name_servers = Vec::from_iter(distinct.map(|(_, name)| DialledNameServer::new(name)));
+        let name_servers =
+            Vec::from_iter(distinct.map(|(_, name)| DialledNameServer::new(name, settings)));
         (!name_servers.is_empty()).then(|| Registrar {
             name_servers,
             tables: TablesJob::default(),
@@ -192,13 +193,14 @@ impl Registrar {
 }
 
 impl DialledNameServer {
-    fn new(name: &str) -> DialledNameServer {
+    fn new(name: &str, settings: &RocketmqSettings) -> DialledNameServer {
         // The configuration has checked the form. No dial reaches port 0.
         let (host, port) = name.rsplit_once(':').unwrap_or((name, ""));
         DialledNameServer {
             name: name.into(),
             endpoint: Endpoint {
                 is_internal: true,
+                tls: settings.name_server_tls.clone(),
                 ..Endpoint::new(Protocol::Rocketmq, host, port.parse().unwrap_or(0))
             },
             dialled: None,

@@ -1,13 +1,11 @@
 //! Changes of settings (25, 318) and of a broker's write permission (205, 327).
-//!
-//! One parameter has all changed settings, so that a request is applied whole or not at all. Each of its lines has
-//! a name, the configured value at the time of the change, and the new value, with tabs between them. A line counts
-//! while the configured value is the same.
 
 use std::collections::BTreeMap;
 
 use broker::id::BrokerGroup;
+use broker::node::MACHINE_VERSION_FOURTH;
 use broker::topology::{Topology, TopologyChange};
+use declarations::rocketmq::changed_settings::{ChangedSetting, PARAMETER, RESERVED_TIME, stored};
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, INHERIT, READ, WRITE};
 use gateway::guard::ChangePermit;
@@ -24,27 +22,9 @@ use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{PermittedChange, RequestError};
 
-pub const PARAMETER: &str = "\0rocketmq.settings/changed";
 /// Like [`PERMISSION`], its name in a line ends with `@` and the position of the broker group.
 pub const WIPED: &str = "writePermissionWiped";
 const BODY_BYTES_MAX: usize = 64 << 10;
-
-/// A line of the parameter, without its name.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ChangedSetting {
-    pub configured: String,
-    pub value: String,
-}
-
-pub fn stored(topology: &Topology) -> BTreeMap<String, ChangedSetting> {
-    let line = |line: &str| {
-        let mut words = line.split('\t').map(str::to_owned);
-        let (name, configured, value) = (words.next()?, words.next()?, words.next()?);
-        Some((name, ChangedSetting { configured, value }))
-    };
-    let text = topology.parameter(PARAMETER).map_or("", |text| &**text);
-    text.lines().filter_map(line).collect()
-}
 
 /// Lines to set, or with `None` to remove. The other lines are read when it is the turn of this change.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -130,9 +110,15 @@ fn name_server_properties(
 ) -> BTreeMap<&'static str, String> {
     let mut properties = BTreeMap::from([
         ("clusterTest", "false".to_owned()),
-        ("enableAllTopicList", "true".to_owned()),
+        (
+            "enableAllTopicList",
+            shared.settings.has_all_topic_list.to_string(),
+        ),
         ("enableControllerInNamesrv", "false".to_owned()),
-        ("enableTopicList", "true".to_owned()),
+        (
+            "enableTopicList",
+            shared.settings.has_topic_list.to_string(),
+        ),
         (
             "listenPort",
             caller.identity.peer().local.port().to_string(),
@@ -172,6 +158,11 @@ pub fn update_settings(
             format!("nothing was changed: {reason}"),
         )
     })?;
+    if matches!(edit.0.get(RESERVED_TIME), Some(Some(_))) {
+        // An older member that leads would remove messages by the configured time.
+        let allowed = (scope.cx.topology).require_version(MACHINE_VERSION_FOURTH, RESERVED_TIME);
+        allowed.map_err(|refusal| RocketmqError::from(&refusal))?;
+    }
     scope.request_change(edit.wanted(permit), request.responder);
     Ok(())
 }
@@ -194,7 +185,11 @@ fn settings_edit(
     let mut edit = SettingsEdit::default();
     for (name, text) in parse(request.command.body)? {
         let wrong = |expected: String| format!("{name} must be {expected}, not \"{text}\"");
-        if let Some(key) = keys.iter().find(|key| key.name == name) {
+        if configured.fixed_settings.iter().any(|fixed| fixed == name) {
+            return Err(format!(
+                "{name} is in configBlackList (rocketmq.fixed_settings)"
+            ));
+        } else if let Some(key) = keys.iter().find(|key| key.name == name) {
             (key.set)(&mut changed, text).map_err(wrong)?;
             edit.set(name.to_owned(), (key.get)(configured), (key.get)(&changed));
         } else if is_of_broker && name == PERMISSION {
@@ -207,10 +202,10 @@ fn settings_edit(
         } else if shown.get(name).is_none_or(|value| value != text) {
             let mut names: Vec<_> = keys.iter().map(|key| key.name).collect();
             names.extend(is_of_broker.then_some(PERMISSION));
-            return Err(match name {
-                "fileReservedTime" => format!("{name} is retention.hours in troika.toml"),
-                _ => format!("tools cannot change {name}, only {}", names.join(", ")),
-            });
+            return Err(format!(
+                "tools cannot change {name}, only {}",
+                names.join(", ")
+            ));
         }
     }
     Ok(edit)

@@ -22,6 +22,7 @@ mod state;
 use broker::event::{CommandAnswer, ReadResult};
 use broker::id::Millis;
 use broker::refusal::Refusal;
+use declarations::rocketmq::changed_settings::PARAMETER;
 use declarations::rocketmq::error::RocketmqError;
 use gateway::refused_change::ChangeKind;
 use remoting::RequestCode;
@@ -159,9 +160,7 @@ pub fn attempted_change(request: &Request<'_>) -> Option<(ChangeKind, String)> {
         Code::UpdateBrokerConfig
         | Code::UpdateNameServerConfig
         | Code::WipeWritePermOfBroker
-        | Code::AddWritePermOfBroker => {
-            (ChangeKind::SetParameter, shown(changed_settings::PARAMETER))
-        }
+        | Code::AddWritePermOfBroker => (ChangeKind::SetParameter, shown(PARAMETER)),
         _ => return None,
     })
 }

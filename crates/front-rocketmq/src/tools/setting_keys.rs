@@ -1,8 +1,10 @@
 //! The settings that tools may change, by their names in Apache's broker and name server. Their ranges are those
 //! of the table `[rocketmq]`.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use declarations::rocketmq::changed_settings::{RESERVED_TIME, UNLIMITED_HOURS, shown_hours};
 use declarations::rocketmq::topic::QUEUES_MAX;
 
 use crate::settings::RocketmqSettings;
@@ -43,6 +45,25 @@ pub const BROKER_KEYS: &[SettingKey] = &[
         get: |it| it.template_queues.to_string(),
         set: |it, text| {
             number(text, 1..=QUEUES_MAX as u64).map(|value| it.template_queues = value as u32)
+        },
+    },
+    SettingKey {
+        name: "deleteWhen",
+        get: |it| {
+            Vec::from_iter(it.removal.hours.iter().map(|hour| format!("{hour:02}"))).join(";")
+        },
+        set: |it, text| hours_of_day(text).map(|value| it.removal.hours = value),
+    },
+    SettingKey {
+        name: "diskMaxUsedSpaceRatio",
+        get: |it| it.removal.disk_used_percent.to_string(),
+        set: |it, text| number(text, 0..=100).map(|value| it.removal.disk_used_percent = value),
+    },
+    SettingKey {
+        name: RESERVED_TIME,
+        get: |it| shown_hours(it.retention_hours).to_string(),
+        set: |it, text| {
+            number(text, 1..=UNLIMITED_HOURS).map(|value| it.retention_hours = Some(value))
         },
     },
     SettingKey {
@@ -110,6 +131,16 @@ fn boolean(text: &str) -> Result<bool, String> {
 pub fn number(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
     let value = text.parse().ok().filter(|value| range.contains(value));
     value.ok_or_else(|| format!("a number from {} to {}", range.start(), range.end()))
+}
+
+fn hours_of_day(text: &str) -> Result<BTreeSet<u64>, String> {
+    let hours = text
+        .split_terminator(';')
+        .map(|hour| number(hour.trim(), 0..=23).ok());
+    let hours = hours
+        .collect::<Option<BTreeSet<u64>>>()
+        .filter(|hours| !hours.is_empty());
+    hours.ok_or_else(|| "hours from 00 to 23, with ; between them".to_owned())
 }
 
 fn levels(text: &str) -> Result<Vec<u64>, String> {

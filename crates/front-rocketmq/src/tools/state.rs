@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use broker::id::{BrokerGroup, ConsumerGroupId};
 use broker::topology::{TopologyChange, TopologyFact};
+use declarations::rocketmq::changed_settings;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{READ, WRITE};
 use gateway::frontend::Context;
@@ -14,7 +15,7 @@ use remoting::ResponseCode;
 
 use super::changed_settings::{SettingsEdit, WIPED};
 use super::setting_keys::PERMISSION;
-use super::{changed_settings, forbidden, setting_keys};
+use super::{forbidden, setting_keys};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{ChangeWaiter, PermittedChange};
 use crate::produce::mirrored::MirroredTopics;
@@ -96,6 +97,18 @@ impl ToolState {
 impl RocketmqCoordinator {
     pub fn configured_settings(&self) -> &RocketmqSettings {
         self.tools.configured.as_deref().unwrap_or(&self.settings)
+    }
+
+    /// A cluster has applied a file with this retention.
+    pub fn configure_retention(&mut self, hours: Option<u64>, cx: &mut Context<'_>) {
+        match &mut self.tools.configured {
+            None => Arc::make_mut(&mut self.settings).retention_hours = hours,
+            Some(configured) if configured.retention_hours == hours => {}
+            Some(configured) => {
+                Arc::make_mut(configured).retention_hours = hours;
+                self.apply_changed_settings(cx);
+            }
+        }
     }
 
     /// Does nothing after the first time.
@@ -185,10 +198,7 @@ impl RocketmqCoordinator {
                 .configured
                 .get_or_insert_with(|| Arc::clone(&self.settings)),
         );
-        let mut settings = RocketmqSettings {
-            retention_hours: self.settings.retention_hours,
-            ..(*configured).clone()
-        };
+        let mut settings = (*configured).clone();
         self.tools.permissions.clear();
         self.tools.wiped.clear();
         let mut outdated = SettingsEdit::default();

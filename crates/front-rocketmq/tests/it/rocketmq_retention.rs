@@ -1,12 +1,16 @@
 //! Tests of what RocketMQ's tools can keep: the messages of a topic for its own time, and the offsets of a deleted
 //! group.
 
+use broker::node::MACHINE_VERSION_THIRD;
 use broker::shard_state::PAGE_ENTRIES;
 use broker::topology::{AddressSpec, TopologyChange};
+use front_rocketmq::RocketmqSettings;
 use remoting::RequestCode as Code;
 
 use testbed::harness::GatewayHarness;
 use testbed::rocketmq_client::{RocketmqTestClient, frontends, harness};
+
+use crate::rocketmq_tool_settings::AdministeredBroker;
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -59,6 +63,79 @@ fn a_topic_keeps_its_messages_for_its_own_hours() {
     assert_eq!(after(120_000), [true, false, false, false]);
     assert_eq!(after(3 * HOUR_MS), [true, true, true, false]);
     assert_eq!(after(HOUR_MS), [true; 4]);
+}
+
+/// Whether a new page of messages is removed after each of these numbers of hours, which add up.
+fn trimmed_after<const N: usize>(
+    world: &mut GatewayHarness,
+    topic: &str,
+    hours: [u64; N],
+) -> [bool; N] {
+    fill(world, topic);
+    hours.map(|hours| {
+        world.advance_time(hours * HOUR_MS);
+        is_trimmed(world, topic)
+    })
+}
+
+#[test]
+fn the_hours_of_a_tool_hold_over_a_restart_until_the_configuration_changes() {
+    let mut broker = AdministeredBroker::new();
+    broker.world.retain_for(72 * HOUR_MS);
+    broker.succeed(
+        Code::UpdateBrokerConfig,
+        "",
+        "fileReservedTime=24\ndeleteWhen=4;15\ndiskMaxUsedSpaceRatio=60",
+    );
+    assert_eq!(
+        trimmed_after(&mut broker.world, "Short", [23, 2]),
+        [false, true]
+    );
+
+    broker.restart(RocketmqSettings::default());
+    broker.succeed(Code::UpdateBrokerConfig, "", "fileReservedTime=100");
+    fill(&mut broker.world, "Long");
+    broker.world.advance_time(80 * HOUR_MS);
+    broker.restart(RocketmqSettings::default());
+    let shown = ["fileReservedTime", "deleteWhen", "diskMaxUsedSpaceRatio"]
+        .map(|name| broker.setting(name));
+    assert_eq!(shown, ["100", "04;15", "60"]);
+    assert_eq!(
+        trimmed_after(&mut broker.world, "Long", [1, 20]),
+        [false, true]
+    );
+
+    broker.world.retain_for(5 * HOUR_MS);
+    broker.restart(RocketmqSettings {
+        retention_hours: Some(5),
+        ..RocketmqSettings::default()
+    });
+    assert_eq!(broker.setting("fileReservedTime"), "5");
+    assert_eq!(
+        trimmed_after(&mut broker.world, "Configured", [4, 2]),
+        [false, true]
+    );
+}
+
+#[test]
+fn the_hours_need_an_administrator_and_members_that_know_them() {
+    let mut broker = AdministeredBroker::new();
+    broker.world.set_machine_version(MACHINE_VERSION_THIRD);
+    let answer = broker.ask(Code::UpdateBrokerConfig, "", "fileReservedTime=100");
+    assert!(
+        answer.remark.contains("needs machine version 4"),
+        "{}",
+        answer.remark
+    );
+    let mut broker = AdministeredBroker::new();
+    broker.sign_as_guest();
+    assert_eq!(
+        broker
+            .ask(Code::UpdateBrokerConfig, "", "fileReservedTime=1")
+            .code,
+        16
+    );
+    assert_eq!(broker.setting("fileReservedTime"), "72");
 }
 
 #[test]

@@ -57,14 +57,14 @@ impl AdministeredBroker {
         self.client.pull(&mut self.world, topic, 0, "*").code
     }
 
-    fn restart(&mut self, settings: RocketmqSettings) {
+    pub fn restart(&mut self, settings: RocketmqSettings) {
         let frontend = Box::new(RocketmqFrontend::new(settings));
         self.world.crash(vec![(Protocol::Rocketmq, frontend)]);
         self.world.advance_time(1);
         self.client = RocketmqTestClient::new(&mut self.world);
     }
 
-    fn setting(&mut self, name: &str) -> String {
+    pub fn setting(&mut self, name: &str) -> String {
         let all = self.succeed(Code::GetBrokerConfig, "", "");
         let mut lines = all.text().lines().filter_map(|line| line.split_once('='));
         lines.find(|(key, _)| *key == name).unwrap().1.to_owned()
@@ -121,7 +121,11 @@ fn one_wrong_setting_is_named_and_nothing_is_changed() {
             "orderMessageEnable=true",
             "cannot change orderMessageEnable",
         ),
-        ("fileReservedTime=1", "retention.hours"),
+        (
+            "fileReservedTime=0",
+            "fileReservedTime must be a number from 1",
+        ),
+        ("deleteWhen=04;24", "deleteWhen must be hours"),
         (
             "brokerPermission=8",
             "brokerPermission must be a number from 0 to 7",
@@ -156,6 +160,31 @@ fn one_wrong_setting_is_named_and_nothing_is_changed() {
         29
     );
     assert_eq!(broker.parameters(), 0);
+}
+
+#[test]
+fn the_configuration_can_keep_settings_and_lists_from_tools() {
+    let mut broker = AdministeredBroker::new();
+    broker.restart(RocketmqSettings {
+        fixed_settings: vec!["fileReservedTime".into()],
+        has_all_topic_list: false,
+        ..RocketmqSettings::default()
+    });
+    let answer = broker.ask(Code::UpdateBrokerConfig, "", "fileReservedTime=1");
+    assert!(answer.remark.contains("configBlackList") && broker.parameters() == 0);
+    let lists = |broker: &mut AdministeredBroker| {
+        let codes = [
+            Code::GetAllTopicListFromNameServer,
+            Code::GetTopicsByCluster,
+        ];
+        codes.map(|code| broker.ask(code, "cluster=DefaultCluster", "").code)
+    };
+    assert_eq!(lists(&mut broker), [1, 0]);
+    broker.restart(RocketmqSettings {
+        has_topic_list: false,
+        ..RocketmqSettings::default()
+    });
+    assert_eq!(lists(&mut broker), [0, 1]);
 }
 
 #[test]

@@ -26,15 +26,15 @@ pub struct ConsolePort {
 }
 
 impl ConsolePort {
-    /// Prefers the port without TLS, as this one has none.
+    /// Prefers the usual port, which may require TLS, too.
     pub fn find(ports: &[HttpPort]) -> Option<ConsolePort> {
-        let find = |name, scheme| {
+        let find = |name| {
             let port = ports.iter().find(|port| port.name == name)?;
+            let scheme = port.tls.as_ref().map_or("http", |_| "https");
             let port = port.listener.local_addr().ok()?.port();
             Some(ConsolePort { scheme, port })
         };
-        find(ListenerName::Management, "http")
-            .or_else(|| find(ListenerName::ManagementTls, "https"))
+        find(ListenerName::Management).or_else(|| find(ListenerName::ManagementTls))
     }
 
     /// Answers what no other route does.

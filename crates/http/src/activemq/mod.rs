@@ -1,6 +1,6 @@
 //! ActiveMQ's HTTP API, at port 8161.
 //!
-//! - [`jolokia`]: attributes and operations of the [`mbeans`], for monitoring and scripts.
+//! - [`jolokia`]: attributes and operations of the [`mbeans`], for monitoring and scripts. [`policy`] restricts it.
 //! - [`messages`]: sends and receives messages. [`subscribers`] are clients that come back.
 //! - [`console_lists`]: queues, topics and subscribers as XML.
 //! - [`console_pages`]: leads browsers to Troika's console.
@@ -14,6 +14,7 @@ mod console_pages;
 mod jolokia;
 mod mbeans;
 mod messages;
+mod policy;
 mod session;
 mod subscribers;
 mod text_message;
@@ -41,6 +42,7 @@ use super::slots::FairSlots;
 use subscribers::Subscribers;
 
 pub(super) use console_pages::ConsolePort;
+pub(super) use policy::JolokiaPolicy;
 
 const REALM: HeaderValue = HeaderValue::from_static("basic realm=\"ActiveMQRealm\"");
 

@@ -32,7 +32,7 @@ impl Reactor {
             .connections
             .set_bridges_config(&values.bridges, &values.access.trust);
         let hours = retention_hours(&values.retention);
-        event_loop.for_each_frontend(|frontend, _| frontend.set_retention_hours(hours));
+        event_loop.for_each_frontend(|frontend, cx| frontend.set_retention_hours(hours, cx));
         Ok(())
     }
 

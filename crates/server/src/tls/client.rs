@@ -3,14 +3,14 @@
 //! Connections with the same files share their settings: the public authorities alone take tens of
 //! kilobytes. A new connection uses the newest files.
 //!
-//! Caveats: PEM files only; no revocation lists; no resumption.
+//! Caveats: no revocation lists; no resumption.
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use config::BridgesTlsConfig;
+use config::{BridgesTlsConfig, StorePassword, TlsConfig};
 use gateway::dial::{EndpointTls, HandshakeOptions, TlsVersionChoice};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -21,7 +21,7 @@ use rustls::{CertificateError, ClientConfig, ClientConnection};
 
 use super::files::FileVersions;
 use super::peer_verifier::{PeerVerifier, TOO_DEEP};
-use super::{has_own_key, pem, provider};
+use super::{has_own_key, key_store, pem, provider};
 use crate::error::ServerError;
 
 /// Reads from the socket in one step of a handshake, of 4 KB each.
@@ -43,6 +43,8 @@ pub(crate) struct ClientFiles {
     identity: Option<[String; 2]>,
     skips_verification: bool,
     handshake: HandshakeOptions,
+    /// Of the trust store, the key store and its key.
+    passwords: [Option<StorePassword>; 3],
 }
 
 /// The settings for each combination of files that was used.
@@ -64,8 +66,12 @@ impl ClientFiles {
             Some(own) => (Some(own), options.key_file.as_deref()),
             None => (defaults.certificate.as_deref(), defaults.key.as_deref()),
         };
+        let passwords = defaults
+            .passwords()
+            .map(|(_, it)| it.map(|it| StorePassword(it.0.clone())));
         let ca = options.ca_file.as_deref().or(defaults.ca.as_deref());
         ClientFiles {
+            passwords,
             ca: ca.filter(|_| !options.skips_verification).map(String::from),
             identity: certificate.map(|it| [it, key.unwrap_or(it)].map(String::from)),
             skips_verification: options.skips_verification,
@@ -91,7 +97,7 @@ impl ClientFiles {
             .with_custom_certificate_verifier(verifier);
         let mut config = match &self.identity {
             Some([certificate, key]) => {
-                let own = SingleCertAndKey::from(read_identity(certificate, key)?);
+                let own = SingleCertAndKey::from(read_identity(certificate, key, &self.stores())?);
                 builder.with_client_cert_resolver(Arc::new(own))
             }
             None => builder.with_no_client_auth(),
@@ -101,13 +107,25 @@ impl ClientFiles {
         Ok(config)
     }
 
+    /// The passwords, as the reader of key stores takes them.
+    fn stores(&self) -> TlsConfig {
+        let [trust_store_password, key_store_password, key_password] = self.passwords.clone();
+        TlsConfig {
+            trust_store_password,
+            key_store_password,
+            key_password,
+            ..TlsConfig::default()
+        }
+    }
+
     fn verifier(&self) -> Result<PeerVerifier, String> {
         let file = match &self.ca {
             _ if self.skips_verification => return Ok(PeerVerifier::AnyCertificate),
             None => return Ok(PeerVerifier::of_public_authorities()),
             Some(file) => file,
         };
-        let certificates = pem::read(Path::new(file), "certificate").map_err(in_file(file))?;
+        let certificates =
+            key_store::authorities(&self.stores(), Path::new(file)).map_err(in_file(file))?;
         let verifier = PeerVerifier::of_authorities(certificates);
         verifier.ok_or_else(|| format!("{file}: none of its certificates can be used"))
     }
@@ -127,12 +145,15 @@ fn with_suites(names: &[Box<str>]) -> Arc<CryptoProvider> {
     Arc::new(chosen)
 }
 
-fn read_identity(certificate: &str, key: &str) -> Result<CertifiedKey, String> {
-    let chain = pem::read(Path::new(certificate), "certificate").map_err(in_file(certificate))?;
-    let mut keys = pem::read(Path::new(key), "private key").map_err(in_file(key))?;
-    let own_key = provider()
-        .key_provider
-        .load_private_key(keys.swap_remove(0));
+fn read_identity(certificate: &str, key: &str, stores: &TlsConfig) -> Result<CertifiedKey, String> {
+    let (chain, own_key) = match key_store::identity(stores, Path::new(certificate)) {
+        Some(stored) => stored.map_err(in_file(certificate))?,
+        None => (
+            pem::read(Path::new(certificate), "certificate").map_err(in_file(certificate))?,
+            key_store::pem_key(stores, Path::new(key)).map_err(in_file(key))?,
+        ),
+    };
+    let own_key = provider().key_provider.load_private_key(own_key);
     let certified = CertifiedKey::new(chain, own_key.map_err(|error| format!("{key}: {error}"))?);
     match has_own_key(&certified) {
         Ok(true) => Ok(certified),

@@ -7,6 +7,7 @@ pub(super) fn plugins(config: &ActivemqConfig) -> ActivemqPlugins {
     let time_stamping = config.time_stamping_plugin.as_ref();
     ActivemqPlugins {
         statistics: config.statistics_plugin,
+        forces_persistence: config.force_persistent,
         time_stamping: time_stamping.map(|config| TimeStampingPlugin {
             default_ttl_ms: config.zero_expiration_override,
             ttl_ms_max: config.ttl_ceiling,

@@ -82,6 +82,33 @@ fn two_folders_run_beside_each_other_and_stop_alone() {
 }
 
 #[test]
+fn the_start_its_log_and_the_status_name_the_port_that_the_system_has_chosen() {
+    let folder = ActivemqFolder::new(0, 0);
+    let (_, started) = folder.run("start");
+    let word = started
+        .split_whitespace()
+        .find(|word| word.starts_with("openwire="));
+    let word = word.unwrap_or_else(|| panic!("{started}"));
+    assert!(accepts((
+        [127, 0, 0, 1],
+        word["openwire=".len()..].parse::<u16>().unwrap()
+    )));
+    let data = folder.0.path().join("data");
+    assert!(
+        fs::read_to_string(data.join("troika.log"))
+            .unwrap()
+            .contains(word)
+    );
+    let mut status = Command::new(env!("CARGO_BIN_EXE_troika"));
+    let status = status
+        .arg("--data-dir")
+        .arg(data.join("troika"))
+        .arg("status")
+        .output();
+    assert!(String::from_utf8_lossy(&status.unwrap().stdout).contains(word));
+}
+
+#[test]
 fn the_users_of_the_file_cannot_get_around_its_rights_over_amqp() {
     let dir = tempfile::tempdir().unwrap();
     let xml = Path::new(env!("CARGO_MANIFEST_DIR")).join("../conformance/activemq/secured.xml");

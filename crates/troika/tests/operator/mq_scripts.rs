@@ -10,6 +10,7 @@ use remoting::client::RemotingClient;
 use remoting::{RequestCode, Version};
 use tempfile::TempDir;
 
+use crate::activemq_safeguards::answered_with;
 use crate::server::{OperatorServer, refusal};
 use crate::waiting::{accepts, try_dial, until};
 
@@ -244,4 +245,49 @@ fn a_broker_that_its_name_server_refuses_does_not_boot() {
         log.contains("is not in rocketmq.allowed_brokers") && !log.contains("TRUST"),
         "{log}"
     );
+}
+
+#[test]
+fn tls_of_javas_options_is_enforced_and_a_broker_registers_with_it() {
+    let (home, ip) = (ScriptHome::new(), own_address(7));
+    assert!(
+        crate::reload::certificates(home.0.path(), "ann")
+            .status
+            .success()
+    );
+    home.write("a.conf", &format!("brokerIP1={ip}"));
+    home.write("namesrv.conf", &format!("bindAddress={ip}"));
+    home.write(
+        "tls.properties",
+        "tls.test.mode.enable=false\ntls.server.certPath=tls/server.pem\ntls.server.keyPath=tls/server-key.pem\n\
+         tls.server.need.client.auth=require\ntls.server.authClient=true\ntls.server.trustCertPath=tls/ca.pem\n\
+         tls.client.certPath=tls/ann.pem\ntls.client.keyPath=tls/ann-key.pem",
+    );
+    let start = |line: &str| {
+        let mut command = home.command(line);
+        command.env(
+            "JAVA_OPT_EXT",
+            "-Dtls.server.mode=enforcing -Dtls.enable=true -Dtls.config.file=tls.properties",
+        );
+        home.start(command, &line[..5])
+    };
+    let _name_server = start("mqnamesrv -c namesrv.conf");
+    let (broker, boot) = start(&format!("mqbroker -c a.conf -n {ip}:9876"));
+    // It is printed once a name server lists the broker.
+    assert!(boot.contains("boot success"), "{}", broker.log());
+    let mut request = Vec::new();
+    RemotingClient::new(Version::V5_3_3).request_fields(
+        RequestCode::GetBrokerClusterInfo,
+        &[],
+        &[],
+        &mut request,
+    );
+    let tls = home.0.path().join("tls");
+    for at in [9876, 10_911].map(|port| SocketAddr::from((ip, port))) {
+        assert_eq!(ask(at, RequestCode::GetBrokerClusterInfo, &[], &[]), None);
+        let answers = |identity| {
+            answered_with(at, &tls, &rustls::version::TLS13, identity, &request).is_some()
+        };
+        assert_eq!([None, Some("ann")].map(answers), [false, true]);
+    }
 }

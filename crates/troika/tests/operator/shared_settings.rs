@@ -166,14 +166,18 @@ impl ThreeNodes {
         });
     }
 
+    fn broker_address(&self, node: usize) -> Result<SocketAddr, String> {
+        let listeners = self.ask(node, "status")["listeners"].take();
+        let mut rows = listeners.as_array().into_iter().flatten();
+        let broker = rows.find(|row| row["name"] == "remoting" && row["is_open"] == true);
+        let address = broker.and_then(|row| format!("127.0.0.1:{}", row["port"]).parse().ok());
+        address.ok_or(listeners.to_string())
+    }
+
     /// Waits until RocketMQ's request for the broker's settings, without credentials, is answered with these texts.
     fn tells_anonymous(&self, node: usize, texts: &[&str]) {
         self.on_leader(node, "broker's settings", || {
-            let listeners = self.ask(node, "status")["listeners"].take();
-            let mut rows = listeners.as_array().into_iter().flatten();
-            let broker = rows.find(|row| row["name"] == "remoting" && row["is_open"] == true);
-            let address = broker.and_then(|row| format!("127.0.0.1:{}", row["port"]).parse().ok());
-            let answer = broker_settings(address.ok_or(listeners.to_string())?);
+            let answer = broker_settings(self.broker_address(node)?);
             let answer = answer.map_err(|error| error.to_string())?;
             texts
                 .iter()
@@ -241,6 +245,17 @@ fn settings_change_with_all_files_or_a_command_and_never_with_the_leader() {
     (0..3).for_each(|node| nodes.reload(node, &cy));
     nodes.expect(1, "cy", [false; 3]);
     nodes.tells_anonymous(1, &["brokerName=west", "fileReservedTime=7"]);
+
+    // The retention of a tool holds with every leader, until a file has another one.
+    nodes.on_leader(1, "a tool sets the retention", || {
+        let code = remoting::RequestCode::UpdateBrokerConfig;
+        let answer =
+            crate::mq_scripts::ask(nodes.broker_address(1)?, code, &[], b"fileReservedTime=44");
+        matches!(answer, Some((0, _)))
+            .then_some(())
+            .ok_or(format!("{answer:?}"))
+    });
+    nodes.tells_anonymous(0, &["fileReservedTime=44"]);
 
     // A file that cannot be applied changes nothing.
     let refused = format!("{}tags = [\"{}\"]\n", file("eve", ""), "x".repeat(5000));

@@ -1,24 +1,25 @@
-//! What stands beside `<broker>`: imports, the sources of placeholders, and the port of the web console.
+//! What stands beside `<broker>`: imports, and the sources of placeholders.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::document;
 use super::element::{CONTAINER, XmlElement};
+use super::jetty::{ABSENT, is_of_console};
 use super::translator::{XmlTranslator, parts};
 use crate::foreign::KeyOutcome;
 
 /// Imported files, and property files of one element.
 const FILES_MAX: usize = 32;
 const PLACEHOLDERS: &str = "a source of placeholders";
-const API_PORT: &str = "listeners.activemq_api";
+const CONSOLE: &str = "the web console, whose port, TLS and users are reported apart";
 pub(super) const NO_CLASSES: &str = "Troika loads no Java class";
 
 impl XmlTranslator<'_> {
-    /// The file and those that it imports. Each defines its placeholders first.
-    pub(super) fn with_imports(&mut self, root: XmlElement) -> Vec<XmlElement> {
-        let mut documents = vec![root];
+    /// The file and those that it imports, and apart from them Jetty's. Each defines its placeholders first.
+    pub(super) fn with_imports(&mut self, root: XmlElement) -> (Vec<XmlElement>, Vec<XmlElement>) {
+        let (mut documents, mut of_jetty) = (vec![root], Vec::new());
         let (mut next, mut imports) = (0, 0);
         while let Some(document) = documents.get(next) {
             for bean in document.children.iter().filter(|it| is_configurer(it)) {
@@ -28,14 +29,14 @@ impl XmlTranslator<'_> {
             for import in document.named("import") {
                 imports += 1;
                 match imports <= FILES_MAX {
-                    true => imported.extend(self.import(import)),
+                    true => imported.extend(self.import(import, &mut of_jetty)),
                     false => import.refuse(&format!("at most {FILES_MAX} files are imported")),
                 }
             }
             documents.extend(imported);
             next += 1;
         }
-        documents
+        (documents, of_jetty)
     }
 
     pub(super) fn read_beans(&mut self, documents: &[XmlElement]) {
@@ -55,6 +56,10 @@ impl XmlTranslator<'_> {
                         has_broker = true;
                         self.read_broker(bean);
                     }
+                    _ if is_of_console(bean) => bean.take_whole(CONSOLE),
+                    "bean" if sets_security_properties(bean) => bean.refuse(
+                        "Troika calls no Java method; set these properties of security in ACTIVEMQ_OPTS",
+                    ),
                     "bean" => bean.ignore(NO_CLASSES),
                     "description" | "alias" => bean.ignore("it is for Spring"),
                     "camelContext" | "commandAgent" | "jetty" => bean.omit(NO_CLASSES),
@@ -70,63 +75,50 @@ impl XmlTranslator<'_> {
         }
     }
 
-    fn import(&mut self, import: &XmlElement) -> Option<XmlElement> {
+    /// Adds a file of Jetty to `of_jetty`, and returns any other.
+    fn import(
+        &mut self,
+        import: &XmlElement,
+        of_jetty: &mut Vec<XmlElement>,
+    ) -> Option<XmlElement> {
         import.take("a part of this file");
         let location = self.required(import, "resource", "its name")?;
-        let read = self.folders.locate(&location).and_then(|path| {
-            let parsed = document::parse(&path, &self.read_file(&path)?);
-            parsed.map_err(|why| format!("{}: {why}", path.display()))
-        });
         let name = location.rsplit(['/', ':']).next().unwrap_or_default();
+        let read =
+            self.folders
+                .locate(&location)
+                .and_then(|path| match self.read_optional(&path) {
+                    Ok(None) if !name.starts_with("jetty") => self.read_file(&path).map(|_| None),
+                    read => read,
+                });
         match (read, name.starts_with("jetty")) {
-            (Ok(jetty), true) => self.read_jetty(import, &jetty),
-            (Err(why), true) => import.ignore(&why),
-            (Ok(document), false) => return Some(document),
-            (Err(why), false) => import.refuse(&why),
+            (Err(why), _) => import.refuse(&why),
+            (Ok(document), false) => return document,
+            (Ok(Some(jetty)), true) => {
+                import.take(CONSOLE);
+                for bean in jetty.children.iter().filter(|it| is_configurer(it)) {
+                    self.read_configurer(bean);
+                }
+                of_jetty.push(jetty);
+            }
+            // A container gets only the files that were changed.
+            (Ok(None), true) => {
+                let how = "the file does not exist, so the web console has ActiveMQ's defaults";
+                import.mark(KeyOutcome::Changed(how.into()));
+                of_jetty.push(XmlElement::new(ABSENT, import.place.clone()));
+            }
         }
         None
     }
 
-    /// Only the port is taken from Jetty's file.
-    fn read_jetty(&mut self, import: &XmlElement, jetty: &XmlElement) {
-        for bean in jetty.children.iter().filter(|it| is_configurer(it)) {
-            self.read_configurer(bean);
-        }
-        let beans = jetty.descendants();
-        let is_port = |bean: &&&XmlElement| {
-            bean.written("id") == "jettyPort" || bean.written("class").ends_with("Connector")
+    /// `None` if the file does not exist.
+    pub(super) fn read_optional(&self, path: &Path) -> Result<Option<XmlElement>, String> {
+        let parsed = match self.read_counted(path) {
+            Ok(bytes) => document::parse(path, &bytes).map(Some),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
         };
-        for host in beans
-            .iter()
-            .filter(is_port)
-            .filter_map(|it| it.attribute("host"))
-        {
-            let host = self.placeholders.resolve(&host.value).unwrap_or_default();
-            if !["0.0.0.0", "::", "[::]"].contains(&host.trim()) {
-                self.settings.bound.push(crate::ListenerName::ActivemqApi);
-            }
-        }
-        // The first is the plain one.
-        let Some(port) = beans
-            .iter()
-            .find(is_port)
-            .and_then(|it| it.attribute("port"))
-        else {
-            return import.ignore("it names no port");
-        };
-        let number = self.placeholders.resolve(&port.value).and_then(|text| {
-            let number = text.trim().parse::<u16>();
-            number.map_err(|_| "it must be a port, from 0 to 65535".to_owned())
-        });
-        let outcome = number.map_or_else(KeyOutcome::Refused, |number| {
-            let number = i64::from(number).into();
-            self.settings.set(API_PORT, number, &port.place);
-            KeyOutcome::Taken(API_PORT.into())
-        });
-        import.remark(&port.place, "the port of the web console".into(), outcome);
-        let how = "only its port is read; the console listens at listeners.bind, by default on this machine alone, \
-                   for Troika's users with a tag";
-        import.mark(KeyOutcome::Changed(how.into()));
+        parsed.map_err(|why| format!("{}: {why}", path.display()))
     }
 
     fn read_configurer(&mut self, bean: &XmlElement) {
@@ -158,14 +150,10 @@ impl XmlTranslator<'_> {
         }
         let flags = ["ignoreResourceNotFound", "ignore-resource-not-found"];
         let may_lack = flags.map(|name| self.flag(bean, name, PLACEHOLDERS));
-        let is_missing = |path: &PathBuf| {
-            self.read_counted(path)
-                .is_err_and(|it| it.kind() == ErrorKind::NotFound)
-        };
         let files = self.property_files(bean).and_then(|files| {
             let mut files = files.iter();
             files.try_for_each(|path| {
-                if !(may_lack.contains(&Some(true)) && is_missing(path)) {
+                if !may_lack.contains(&Some(true)) || self.exists(path) {
                     found.extend(self.read_properties(path)?);
                 }
                 Ok(())
@@ -201,4 +189,17 @@ impl XmlTranslator<'_> {
 fn is_configurer(bean: &XmlElement) -> bool {
     bean.name == "property-placeholder"
         || (bean.name == "bean" && bean.written("class").ends_with("PlaceholderConfigurer"))
+}
+
+fn sets_security_properties(bean: &XmlElement) -> bool {
+    let is_of_security = |text: &str| {
+        ["javax.net.ssl.", "jdk.tls.", "java.security."]
+            .iter()
+            .any(|it| text.trim().starts_with(it))
+    };
+    let mut parts = bean.descendants().into_iter();
+    bean.written("class").contains("MethodInvoking")
+        && parts.any(|part| {
+            is_of_security(&part.text) || part.attributes.iter().any(|it| is_of_security(&it.value))
+        })
 }

@@ -1,22 +1,19 @@
-//! `<transportConnectors>` and `<sslContext>`.
+//! `<transportConnectors>`.
 
 use std::net::IpAddr;
 
-use super::broker::{MISSING, TUNING};
 use super::element::{CONTAINER, USUAL, XmlElement};
+use super::options::ConnectorOptions;
+use super::ssl_context::ConnectorTls;
+use super::translator::XmlTranslator;
 use super::translator::XmlType::{Flag, Text};
-use super::translator::{XmlTranslator, parts};
 use crate::ListenHost;
-use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken, WithoutEffect};
+use crate::foreign::KeyOutcome::Taken;
 
 const OPENWIRE: &str = "listeners.openwire";
 const OPENWIRES: &str = "listeners.openwires";
 const AUTO: &str = "listeners.auto";
 pub(super) const BIND: &str = "listeners.bind_of";
-const CONNECTIONS: &str = "listeners.connections_of";
-const CERTIFICATE: &str = "tls.certificate";
-const CLIENT_CA: &str = "tls.client_ca";
-const NEEDS_CERTIFICATE: &str = "tls.require_client_certificate";
 
 /// These are open by default, but not in a broker whose file does not have them.
 const OPTIONAL_LISTENERS: [&str; 4] = [
@@ -88,14 +85,6 @@ impl<'a> ConnectorUri<'a> {
     }
 }
 
-/// What the connectors need of `<sslContext>`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum ConnectorTls {
-    Plain,
-    ServerCertificate,
-    ClientCertificates,
-}
-
 impl XmlTranslator<'_> {
     pub(super) fn read_connectors(&mut self, broker: &XmlElement) {
         for key in OPTIONAL_LISTENERS {
@@ -103,17 +92,47 @@ impl XmlTranslator<'_> {
         }
         let connectors = broker.inside("transportConnectors");
         let connectors = connectors
-            .iter()
+            .into_iter()
             .filter(|it| it.name == "transportConnector");
-        let needs = connectors.filter_map(|connector| self.read_connector(connector));
-        let tls = needs.max().unwrap_or(ConnectorTls::Plain);
+        let connectors = Vec::from_iter(connectors.filter(|it| self.starts_by_itself(it)));
+        let (addressed, bare): (Vec<_>, Vec<_>) = connectors
+            .into_iter()
+            .partition(|it| it.attribute("uri").is_some());
+        let served = Vec::from_iter(
+            addressed
+                .into_iter()
+                .filter_map(|it| self.read_connector(it)),
+        );
+        self.limit_frames(&served);
+        let tls = served
+            .iter()
+            .map(|it| it.tls)
+            .max()
+            .unwrap_or(ConnectorTls::Plain);
         self.read_ssl_context(broker, tls);
+        self.separate_tls(&served);
+        if !served.is_empty()
+            && served
+                .iter()
+                .all(|it| it.tls == ConnectorTls::RequiredCertificates)
+        {
+            // Certificates alone decide who comes in, so the ports of other protocols must admit nobody by default.
+            self.set("access.default_users", false, broker);
+            self.append("access.anonymous_networks", [""; 0], broker);
+        }
         let has_tls = tls != ConnectorTls::Plain;
         if has_tls && self.settings.get(OPENWIRES).is_none() {
             self.set(OPENWIRES, 0, broker);
         }
+        let mut wants_usual_port = false;
+        for connector in bare {
+            wants_usual_port |= self.read_bare_connector(connector, tls);
+        }
         // OpenWire's listener cannot be closed. It must not be a way around TLS.
-        if self.settings.get(OPENWIRE).is_none() && self.settings.get(BIND).is_some() {
+        if self.settings.get(OPENWIRE).is_none()
+            && self.settings.get(BIND).is_some()
+            && !wants_usual_port
+        {
             let auto = self.settings.get(AUTO).cloned();
             let shared = auto.filter(|port| port.as_integer() == Some(61616));
             if has_tls && shared.is_none() {
@@ -123,10 +142,49 @@ impl XmlTranslator<'_> {
         }
     }
 
+    /// Leaves out a connector that waits for a call over JMX.
+    pub(super) fn starts_by_itself(&self, connector: &XmlElement) -> bool {
+        let starts = self.flag(connector, "autoStart", USUAL) != Some(false);
+        if !starts {
+            connector.omit("it has autoStart=\"false\", and Troika cannot start it later; remove that to use it");
+        }
+        starts
+    }
+
+    /// Amazon MQ's files name a connector only for its options. Returns whether it needs OpenWire's usual port.
+    fn read_bare_connector(&mut self, connector: &XmlElement, tls: ConnectorTls) -> bool {
+        let name = self
+            .text(connector, "name", CONTAINER)
+            .unwrap_or_default()
+            .to_lowercase();
+        if name.contains("amqp") || name.contains("mqtt") {
+            connector.omit("Troika serves neither AMQP 1.0 nor MQTT");
+            return false;
+        }
+        let (key, port) = match &*name {
+            "stomp" => ("listeners.stomp", 61613),
+            "ws" | "wss" => ("listeners.stomp_ws", 61614),
+            _ => (OPENWIRE, 61616),
+        };
+        let is_placed = self.settings.get(key).is_some_and(|it| it.is_integer());
+        let opens = !is_placed && tls == ConnectorTls::Plain && name != "wss";
+        if opens && key != OPENWIRE {
+            self.set(key, port, connector);
+        }
+        match opens {
+            true => connector.take(&format!("{key}, at its usual port of listeners.bind")),
+            false => {
+                connector.take("options for the other connectors; it has no uri, and opens no port")
+            }
+        }
+        self.read_connector_attributes(connector, key);
+        opens && key == OPENWIRE
+    }
+
     /// `None` if it is not served.
-    fn read_connector(&mut self, connector: &XmlElement) -> Option<ConnectorTls> {
+    fn read_connector<'e>(&mut self, connector: &'e XmlElement) -> Option<ConnectorOptions<'e>> {
         connector.take(CONTAINER);
-        let text = self.required(connector, "uri", BIND)?;
+        let text = self.text(connector, "uri", BIND)?;
         let malformed = "its uri must be like tcp://0.0.0.0:61616";
         let refused = |why: &str| {
             connector.refuse(why);
@@ -151,43 +209,22 @@ impl XmlTranslator<'_> {
         connector.take(key);
         let both = format!("{key} and {BIND}");
         connector.mark_attributes("uri", &Taken(both));
-        self.read_connector_attributes(connector);
+        self.read_connector_attributes(connector, key);
+        let tls = match uri.has_tls() {
+            true => ConnectorTls::ServerCertificate,
+            false => ConnectorTls::Plain,
+        };
+        Some(self.read_options(connector, listener, uri.options, tls))
+    }
+
+    fn read_connector_attributes(&mut self, connector: &XmlElement, key: &str) {
+        connector.ignore_attributes("name", "listeners have the names of their keys");
         match key {
             OPENWIRE => self.copy(connector, "discoveryUri", Text, "activemq.discovery_uri"),
             _ => {
                 connector.omit_attributes("discoveryUri", "only the tcp:// connector is announced")
             }
         }
-        let mut tls = match uri.has_tls() {
-            true => ConnectorTls::ServerCertificate,
-            false => ConnectorTls::Plain,
-        };
-        for option in uri.options.split('&').filter(|it| !it.is_empty()) {
-            let (name, value) = option.split_once('=').unwrap_or((option, ""));
-            let outcome = self.read_option(connector, listener, (name.trim(), value), &mut tls);
-            let key = format!("the option {} of <transportConnector>", name.trim());
-            connector.remark(&connector.place, key, outcome);
-        }
-        Some(tls)
-    }
-
-    fn read_connector_attributes(&mut self, connector: &XmlElement) {
-        connector.ignore_attributes("name", "listeners have the names of their keys");
-        connector.ignore_attributes("enableStatusMonitor disableAsyncDispatch", TUNING);
-        connector.ignore_attributes(
-            "auditNetworkProducers",
-            "repeats of a bridge are always dropped",
-        );
-        connector.omit_attributes(
-            "maximumConsumersAllowedPerConnection maximumProducersAllowedPerConnection",
-            MISSING,
-        );
-        self.expect(
-            connector,
-            "allowLinkStealing",
-            false,
-            Omitted(MISSING.into()),
-        );
         let update = "openwire.update_cluster_clients";
         let updates = self.flag(connector, "updateClusterClients", update) == Some(true);
         if updates {
@@ -214,144 +251,6 @@ impl XmlTranslator<'_> {
                 true => self.copy(connector, name, kind, key),
                 false => connector.ignore_attributes(name, "it needs updateClusterClients"),
             }
-        }
-        for child in &connector.children {
-            match &*child.name {
-                "publishedAddressPolicy" => child.omit("use broker.advertised_host"),
-                "messageAuthorizationPolicy" => child.refuse(super::beans::NO_CLASSES),
-                _ => {}
-            }
-        }
-    }
-
-    fn read_option(
-        &mut self,
-        connector: &XmlElement,
-        listener: &str,
-        (name, value): (&str, &str),
-        tls: &mut ConnectorTls,
-    ) -> KeyOutcome {
-        let is_on = value.trim().eq_ignore_ascii_case("true");
-        let has_tls = *tls != ConnectorTls::Plain;
-        match name.strip_prefix("transport.").unwrap_or(name) {
-            "needClientAuth" | "wantClientAuth" if !is_on => Taken(USUAL.into()),
-            "needClientAuth" if has_tls => {
-                *tls = ConnectorTls::ClientCertificates;
-                self.set(NEEDS_CERTIFICATE, true, connector);
-                Taken(format!("{NEEDS_CERTIFICATE}, for all ports with TLS"))
-            }
-            "wantClientAuth" if has_tls => {
-                *tls = ConnectorTls::ClientCertificates;
-                Taken(CLIENT_CA.into())
-            }
-            "enabledProtocols" if parts(value).any(|it| it == "TLSv1.2") => {
-                Changed("Troika offers TLS 1.2 and 1.3".into())
-            }
-            "enabledProtocols" => Refused("Troika always offers TLS 1.2 and 1.3".into()),
-            "enabledCipherSuites" => {
-                Changed("Troika offers only suites with forward secrecy and AEAD".into())
-            }
-            "verifyHostName" if !is_on => Taken(USUAL.into()),
-            "verifyHostName" | "auto.protocols" => Refused(MISSING.into()),
-            "maximumConnections" => match value.trim().parse::<u32>() {
-                Ok(count @ 1..) => {
-                    self.insert(CONNECTIONS, listener, i64::from(count), connector);
-                    Taken(CONNECTIONS.into())
-                }
-                Ok(0) | Err(_) => Refused("it must be a number above 0".into()),
-            },
-            // The file of ActiveMQ 5.7 has this spelling, which ActiveMQ ignores.
-            "wireformat.maxFrameSize" => {
-                WithoutEffect("as in ActiveMQ, it needs a capital F".into())
-            }
-            "wireFormat.maxFrameSize" if value == "104857600" => Taken(USUAL.into()),
-            "wireFormat.maxFrameSize" => Omitted("a frame may always have 100 MB".into()),
-            "closeAsync" | "soTimeout" | "soWriteTimeout" | "keepAlive" | "tcpNoDelay"
-            | "socketBufferSize" | "ioBufferSize" | "backlog" | "trace" | "useQueueForAccept"
-            | "daemon" | "soLinger" | "threadName" | "useKeepAlive" => WithoutEffect(TUNING.into()),
-            // It may be a misspelt needClientAuth.
-            other if has_tls && other.to_lowercase().contains("auth") => {
-                Refused("Troika does not know this option".into())
-            }
-            _ => Omitted(MISSING.into()),
-        }
-    }
-
-    fn read_ssl_context(&mut self, broker: &XmlElement, tls: ConnectorTls) {
-        let contexts = broker.inside("sslContext");
-        for context in contexts.iter().filter(|it| it.name == "sslContext") {
-            match tls {
-                ConnectorTls::Plain => context.ignore("no connector uses TLS"),
-                _ => self.read_key_stores(context, tls),
-            }
-        }
-        for (key, property, needed_by) in [
-            (CERTIFICATE, "keyStore", ConnectorTls::ServerCertificate),
-            (CLIENT_CA, "trustStore", ConnectorTls::ClientCertificates),
-        ] {
-            if tls < needed_by || self.settings.get(key).is_some() {
-                continue;
-            }
-            // Without one, the server does not start unless troika.toml has this key.
-            let outcome = match self.take_java_store(broker, key, property) {
-                true => Taken(key.into()),
-                false => Changed(format!("there is none, so troika.toml must set {key}")),
-            };
-            let name = format!("the system property javax.net.ssl.{property}");
-            broker.remark(&broker.place, name, outcome);
-        }
-    }
-
-    /// Returns whether `ACTIVEMQ_OPTS` or `ACTIVEMQ_SSL_OPTS` names the store.
-    fn take_java_store(&mut self, broker: &XmlElement, key: &'static str, property: &str) -> bool {
-        let [file, password] = ["", "Password"].map(|suffix| {
-            let name = format!("javax.net.ssl.{property}{suffix}");
-            self.placeholders.system_property(&name).map(String::from)
-        });
-        let Some(file) = file else { return false };
-        self.set(key, file, broker);
-        match (password, key) {
-            (Some(password), CERTIFICATE) => self.set("tls.key_store_password", password, broker),
-            (Some(password), _) => self.set("tls.trust_store_password", password, broker),
-            (None, _) => {}
-        }
-        true
-    }
-
-    fn read_key_stores(&mut self, context: &XmlElement, tls: ConnectorTls) {
-        context.take("the section [tls]");
-        context.ignore_attributes(
-            "keyStoreType trustStoreType",
-            "the content tells JKS from PKCS#12",
-        );
-        context.ignore_attributes(
-            "protocol provider keyStoreAlgorithm trustStoreAlgorithm secureRandomAlgorithm",
-            "Troika offers TLS 1.2 and 1.3, without Java",
-        );
-        self.copy_location(context, "keyStore", CERTIFICATE);
-        self.copy(context, "keyStorePassword", Text, "tls.key_store_password");
-        self.copy(context, "keyStoreKeyPassword", Text, "tls.key_password");
-        if tls == ConnectorTls::ClientCertificates {
-            self.copy_location(context, "trustStore", CLIENT_CA);
-            self.copy(
-                context,
-                "trustStorePassword",
-                Text,
-                "tls.trust_store_password",
-            );
-            self.copy_location(context, "crlPath", "tls.client_revocations");
-        } else {
-            let why = "no connector asks clients for certificates";
-            context.ignore_attributes("trustStore trustStorePassword crlPath", why);
-        }
-    }
-
-    fn copy_location(&mut self, context: &XmlElement, name: &str, key: &'static str) {
-        let location = self.text(context, name, key);
-        match location.map(|location| self.folders.locate(&location)) {
-            Some(Ok(path)) => self.set(key, path.to_string_lossy().into_owned(), context),
-            Some(Err(why)) => context.mark_attributes(name, &Refused(why)),
-            None => {}
         }
     }
 }

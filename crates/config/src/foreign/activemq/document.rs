@@ -146,6 +146,8 @@ impl XmlSource<'_> {
         if let Some(tag) = tag_of_bean(&element) {
             element.name = tag;
             element.attributes.retain(|found| found.name != "class");
+        } else if element.name == "brokerService" && depth <= 2 {
+            element.name = "broker".into();
         }
         // The outcome of each attribute repeats the name.
         let named = (element.name == "property").then(|| element.written("name"));

@@ -1,13 +1,19 @@
 //! An element of the file, with what has become of it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::sync::LazyLock;
 
+use super::placeholders::Placeholders;
+use crate::foreign::catalog::NameCatalog;
+pub(super) use crate::foreign::catalog::USUAL;
 use crate::foreign::{KeyOutcome, TranslatedKey};
+
+/// The outcomes of what no code marks.
+pub(super) static CATALOG: LazyLock<NameCatalog> =
+    LazyLock::new(|| NameCatalog::parse(include_str!("names.txt")));
 
 /// What an element is taken as if only its content matters.
 pub(super) const CONTAINER: &str = "a container";
-/// What a value is taken as if Troika needs no setting for it.
-pub(super) const USUAL: &str = "what Troika always does";
 
 pub(super) struct XmlElement {
     /// Without its namespace.
@@ -18,6 +24,7 @@ pub(super) struct XmlElement {
     pub children: Vec<XmlElement>,
     pub text: String,
     outcome: RefCell<Option<KeyOutcome>>,
+    is_whole: Cell<bool>,
     /// The outcomes of parts that are not XML: options of a URI, lines of another file.
     remarks: RefCell<Vec<TranslatedKey>>,
 }
@@ -44,19 +51,22 @@ impl XmlAttribute {
         mark(&self.outcome, outcome);
     }
 
-    fn unread(&self, is_security: bool) -> KeyOutcome {
+    fn unread(&self, owner: &str, value: &str, is_security: bool) -> KeyOutcome {
         let unknown = "Troika does not know this attribute".into();
-        match &*self.name {
-            "id" | "schemaLocation" | "destroy-method" | "init-method" | "depends-on" => {
-                KeyOutcome::WithoutEffect("it is for Spring".into())
-            }
-            _ if self.value.starts_with('#') => KeyOutcome::Refused(
+        match listed_property(owner, &self.name, value) {
+            Some(listed) => listed,
+            None if self.value.starts_with('#') => KeyOutcome::Refused(
                 "Troika follows no reference to a bean; write the element in its place".into(),
             ),
-            _ if is_security => KeyOutcome::Refused(unknown),
-            _ => KeyOutcome::Omitted(unknown),
+            None if is_security => KeyOutcome::Refused(unknown),
+            None => KeyOutcome::Omitted(unknown),
         }
     }
+}
+
+fn listed_property(owner: &str, name: &str, value: &str) -> Option<KeyOutcome> {
+    let of = |owner: &str| CATALOG.outcome(&format!("{owner}.{name}"), value);
+    of(owner).or_else(|| of("*"))
 }
 
 /// A refusal is final.
@@ -76,6 +86,7 @@ impl XmlElement {
             children: Vec::new(),
             text: String::new(),
             outcome: RefCell::default(),
+            is_whole: Cell::new(false),
             remarks: RefCell::default(),
         }
     }
@@ -118,6 +129,12 @@ impl XmlElement {
         self.mark(KeyOutcome::Taken(ours.into()));
     }
 
+    /// Like [`XmlElement::take`], for an element whose parts are not reported.
+    pub fn take_whole(&self, ours: &str) {
+        self.take(ours);
+        self.is_whole.set(true);
+    }
+
     /// Like the next two, this holds for all in the element.
     pub fn ignore(&self, why: &str) {
         self.mark(KeyOutcome::WithoutEffect(why.into()));
@@ -153,24 +170,46 @@ impl XmlElement {
         });
     }
 
-    /// Adds the outcomes of a whole document, in its order.
-    pub fn report(&self, keys: &mut Vec<TranslatedKey>) {
-        self.report_within(ReportScope::Taken, keys);
+    /// Whether the catalog has an outcome for this kind of element.
+    pub fn is_listed(&self) -> bool {
+        CATALOG.contains(&format!("<{}>", self.name))
     }
 
-    fn report_within(&self, outer: ReportScope, keys: &mut Vec<TranslatedKey>) {
-        let unknown = || KeyOutcome::Refused("Troika does not know this element here".into());
-        let outcome = self.outcome.take();
-        let outcome = outcome.or_else(|| (outer != ReportScope::Settled).then(unknown));
+    /// Adds the outcomes of a whole document, in its order.
+    pub fn report(&self, placeholders: &Placeholders<'_>, keys: &mut Vec<TranslatedKey>) {
+        self.report_within("", ReportScope::Taken, placeholders, keys);
+    }
+
+    fn unread(&self, owner: &str) -> KeyOutcome {
+        let listed = listed_property(owner, &self.name, &self.text);
+        let listed = listed.or_else(|| CATALOG.outcome(&format!("<{}>", self.name), ""));
+        listed
+            .unwrap_or_else(|| KeyOutcome::Refused("Troika does not know this element here".into()))
+    }
+
+    fn report_within(
+        &self,
+        owner: &str,
+        outer: ReportScope,
+        placeholders: &Placeholders<'_>,
+        keys: &mut Vec<TranslatedKey>,
+    ) {
+        let is_open = matches!(outer, ReportScope::Taken | ReportScope::Security);
+        let marked = self.outcome.take();
+        let is_read = marked.is_some() && !self.is_whole.get();
+        let outcome = marked.or_else(|| is_open.then(|| self.unread(owner)));
         let is_security = outer == ReportScope::Security
             || self.name.ends_with("AuthenticationPlugin")
             || matches!(&*self.name, "authorizationPlugin" | "sslContext");
         let scope = match outcome {
+            Some(KeyOutcome::Taken(_) | KeyOutcome::Changed(_)) if !is_read => ReportScope::Settled,
             Some(KeyOutcome::Taken(_) | KeyOutcome::Changed(_)) if is_security => {
                 ReportScope::Security
             }
             Some(KeyOutcome::Taken(_) | KeyOutcome::Changed(_)) => ReportScope::Taken,
-            Some(_) | None => ReportScope::Settled,
+            Some(KeyOutcome::WithoutEffect(_)) => ReportScope::Ignored,
+            Some(KeyOutcome::Omitted(_) | KeyOutcome::Refused(_)) => ReportScope::Settled,
+            None => outer,
         };
         keys.extend(outcome.map(|outcome| TranslatedKey {
             place: self.place.clone(),
@@ -178,20 +217,25 @@ impl XmlElement {
             outcome,
         }));
         for attribute in &self.attributes {
+            let value = || placeholders.resolve(&attribute.value).unwrap_or_default();
             let outcome = match (attribute.outcome.take(), scope) {
-                (Some(refused @ KeyOutcome::Refused(_)), _) => refused,
-                (_, ReportScope::Settled) => continue,
-                (known, _) => known.unwrap_or_else(|| attribute.unread(is_security)),
+                (Some(refused @ KeyOutcome::Refused(_)), _) => Some(refused),
+                (_, ReportScope::Ignored) if self.name.ends_with("ahaDB") => {
+                    CATALOG.outcome(&format!("{}.{}", self.name, attribute.name), &value())
+                }
+                (_, ReportScope::Ignored | ReportScope::Settled) => None,
+                (Some(known), _) => Some(known),
+                (None, _) => Some(attribute.unread(&self.name, &value(), is_security)),
             };
-            keys.push(TranslatedKey {
+            keys.extend(outcome.map(|outcome| TranslatedKey {
                 place: attribute.place.clone(),
                 key: format!("{} of <{}>", attribute.name, self.name),
                 outcome,
-            });
+            }));
         }
         keys.extend(self.remarks.take());
         for child in &self.children {
-            child.report_within(scope, keys);
+            child.report_within(&self.name, scope, placeholders, keys);
         }
     }
 }
@@ -199,10 +243,12 @@ impl XmlElement {
 /// What the outcome of an element means for its unmarked parts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ReportScope {
-    /// They are unknown.
+    /// The catalog has them, or they are unknown.
     Taken,
     /// Also an unknown attribute stops the start.
     Security,
+    /// They share the outcome, except what a store promises.
+    Ignored,
     /// They share the outcome.
     Settled,
 }

@@ -2,19 +2,28 @@
 
 use toml::Table;
 
-use super::broker::MISSING;
 use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlType::{Flag, Text};
 use super::translator::{XmlTranslator, parts};
-use crate::foreign::KeyOutcome::Omitted;
+use crate::foreign::KeyOutcome::Changed;
 
 const VIRTUAL_TOPICS: &str = "activemq.virtual_topics";
 const COMPOSITES: &str = "activemq.composite_destinations";
 const MIRRORS: &str = "activemq.mirrored_queues";
-const ATOMIC: &str = "all copies of a message are stored at once";
+const WITHOUT_CACHE: &str = "Troika remembers no selector of a consumer that is away. So that none misses a message, \
+    the queues get all messages, and keep those that no consumer selects";
 
 impl XmlTranslator<'_> {
     pub(super) fn read_interceptors(&mut self, broker: &XmlElement) {
+        let plugins = broker.inside("plugins");
+        let cache = plugins
+            .into_iter()
+            .find(|it| it.name == "virtualSelectorCacheBrokerPlugin");
+        if let Some(cache) = cache {
+            cache.take_whole(
+                "fulfilled: a queue of a virtual topic gets its messages also without a consumer",
+            );
+        }
         let interceptors = broker.inside("destinationInterceptors");
         if interceptors.is_empty() {
             if self.flag(broker, "useVirtualTopics", VIRTUAL_TOPICS) == Some(false) {
@@ -33,13 +42,12 @@ impl XmlTranslator<'_> {
                 "virtualDestinationInterceptor" => {
                     interceptor.take(CONTAINER);
                     for destination in interceptor.inside("virtualDestinations") {
-                        self.read_virtual_destination(destination);
+                        self.read_virtual_destination(destination, cache);
                     }
                 }
                 "mirroredQueue" => {
                     let table =
                         self.table(interceptor, &[("prefix", Text), ("postfix", Text)], MIRRORS);
-                    interceptor.ignore_attributes("copyMessage", "the topic always gets a copy");
                     self.set(MIRRORS, table, interceptor);
                 }
                 _ => {}
@@ -47,8 +55,7 @@ impl XmlTranslator<'_> {
         }
     }
 
-    fn read_virtual_destination(&mut self, destination: &XmlElement) {
-        destination.ignore_attributes("concurrentSend transactedSend", ATOMIC);
+    fn read_virtual_destination(&mut self, destination: &XmlElement, cache: Option<&XmlElement>) {
         match &*destination.name {
             "virtualTopic" => {
                 let known = [
@@ -57,14 +64,9 @@ impl XmlTranslator<'_> {
                     ("postfix", Text),
                     ("selectorAware", Flag),
                 ];
-                let table = self.table(destination, &known, VIRTUAL_TOPICS);
-
-                for (name, usual) in [
-                    ("setOriginalDestination", true),
-                    ("dropOnResourceLimit", false),
-                    ("local", false),
-                ] {
-                    self.expect(destination, name, usual, Omitted(MISSING.into()));
+                let mut table = self.table(destination, &known, VIRTUAL_TOPICS);
+                if cache.is_some() && table.remove("selector_aware") == Some(true.into()) {
+                    destination.mark_attributes("selectorAware", &Changed(WITHOUT_CACHE.into()));
                 }
                 self.append(VIRTUAL_TOPICS, [table], destination);
             }
@@ -77,7 +79,6 @@ impl XmlTranslator<'_> {
     fn read_composite(&mut self, composite: &XmlElement, kind: &str) {
         let known = [("forwardOnly", Flag), ("sendWhenNotMatched", Flag)];
         let mut table = self.table(composite, &known, COMPOSITES);
-        composite.ignore_attributes("copyMessage", "each destination gets a copy");
         let Some(name) = self.required(composite, "name", COMPOSITES) else {
             return;
         };

@@ -1,7 +1,7 @@
 //! `<jaasAuthenticationPlugin>`: a domain of `login.config`, with its files of users and groups.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, HashSet};
+use std::path::{Path, PathBuf};
 
 use super::element::XmlElement;
 use super::placeholders::check_clear;
@@ -34,17 +34,10 @@ impl LoginModule {
 impl XmlTranslator<'_> {
     pub(super) fn read_jaas(&mut self, plugin: &XmlElement) {
         plugin.take("[[users]] and [access]");
-        plugin.ignore_attributes("discoverLoginConfig", "login.config is beside this file");
         let domain = self.text(plugin, "configuration", "the domain in login.config");
         let domain = domain.unwrap_or("activemq-domain".into());
-        let named = self
-            .placeholders
-            .system_property("java.security.auth.login.config");
-        let path = named.map_or_else(|| self.folders.conf.join("login.config"), Into::into);
-        let modules = self.read_file(&path).and_then(|bytes| {
-            let found = properties::decode(&bytes).and_then(|text| modules(&text, &domain));
-            found.map_err(|why| format!("{}: {why}", path.display()))
-        });
+        let path = self.login_config();
+        let modules = self.login_modules(&path, &domain);
         let modules = modules.unwrap_or_else(|why| {
             plugin.refuse(&why);
             Vec::new()
@@ -77,10 +70,64 @@ impl XmlTranslator<'_> {
                     self.set(ANONYMOUS_GROUP, group.map_or("guests", String::as_str), plugin);
                     Changed("only a client without credentials is a guest, named anonymous".into())
                 }
-                _ => Refused("Troika has only PropertiesLoginModule and GuestLoginModule".into()),
+                _ => Refused("Troika has only PropertiesLoginModule and GuestLoginModule; use files".into()),
             };
             let place = format!("{}:{}", path.display(), module.line);
             plugin.remark(&place, module.class.clone(), outcome);
+        }
+    }
+
+    fn login_config(&self) -> PathBuf {
+        let named = self
+            .placeholders
+            .system_property("java.security.auth.login.config");
+        // A script may name it with a variable of its own.
+        let named = named
+            .filter(|it| !it.contains('$'))
+            .map(|it| it.trim_start_matches('='));
+        named.map_or_else(|| self.folders.conf.join("login.config"), Into::into)
+    }
+
+    fn login_modules(&self, path: &Path, domain: &str) -> Result<Vec<LoginModule>, String> {
+        let bytes = self.read_file(path)?;
+        let found = properties::decode(&bytes).and_then(|text| modules(&text, domain));
+        found.map_err(|why| format!("{}: {why}", path.display()))
+    }
+
+    /// The users of the web console in a domain. `None` if all files are missing, and so are as shipped.
+    pub(super) fn domain_users(&self, domain: &str) -> Result<Option<XmlUsers>, String> {
+        let (path, conf) = (self.login_config(), &self.folders.conf);
+        if !self.exists(&path) {
+            let [users, groups] =
+                ["users.properties", "groups.properties"].map(|name| conf.join(name));
+            let passwords = self
+                .exists(&users)
+                .then(|| self.read_properties(&users))
+                .transpose()?;
+            let groups = self
+                .exists(&groups)
+                .then(|| self.read_properties(&groups))
+                .transpose()?;
+            let admins = groups
+                .map_or(Some("admin".into()), |mut it| it.remove("admins"))
+                .unwrap_or_default();
+            let admins = HashSet::<&str>::from_iter(admins.split(','));
+            let user = |(name, password): (String, String)| {
+                let groups = Vec::from_iter(admins.contains(&*name).then(|| "admins".to_owned()));
+                let is_usable = !password.is_empty() && check_clear(&password).is_ok();
+                is_usable.then_some((name, (password, groups)))
+            };
+            return Ok(passwords.map(|all| all.into_iter().filter_map(user).collect()));
+        }
+        match &self.login_modules(&path, domain)?[..] {
+            [module] if module.class == PROPERTIES_MODULE => {
+                let unreported = XmlElement::new("", String::new());
+                self.property_users(&unreported, module, path.parent().unwrap_or(&path))
+                    .map(Some)
+            }
+            _ => Err(format!(
+                "the domain {domain} has other modules than one PropertiesLoginModule"
+            )),
         }
     }
 

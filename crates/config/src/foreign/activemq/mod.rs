@@ -3,12 +3,13 @@
 //! - `files`: reads them. `document`: parses one into an [`element`] tree. `properties`, `placeholders`: `${name}`.
 //! - `beans`: what is beside `<broker>`. `translator`: reads typed values, and collects our settings.
 //!   `copies`: the tables for a list of destinations.
-//! - `broker`, `connectors`, `networks`, `usage`, `policies`, `interceptors`, `plugins`, `security`, `jaas`: what is
-//!   in `<broker>`.
+//! - `broker`, `connectors`, `options`, `ssl_context`, `networks`, `usage`, `policies`, `interceptors`, `plugins`,
+//!   `security`, `jaas`: what is in `<broker>`. `names.txt`: the catalog of all that has no setting.
+//! - `jetty`, `console`, `jolokia`: the files of the web console.
 //!
 //! Invariants:
-//! - The code that reads an element or attribute marks it with its outcome. What stays unmarked is refused, so
-//!   nothing is ignored silently. An unknown element stops the start, because it could be one of security.
+//! - The code that reads an element or attribute marks it with its outcome. What stays unmarked has that of the
+//!   catalog, or is refused. An unknown element stops the start, because it could be one of security.
 //! - No class, entity or URL is loaded. Other files are read only if they are regular local files.
 //! - No outcome or error has the value of a password.
 //!
@@ -18,17 +19,22 @@
 mod beans;
 mod broker;
 mod connectors;
+mod console;
 mod copies;
 mod document;
 mod element;
 mod files;
 mod interceptors;
 mod jaas;
+mod jetty;
+mod jolokia;
 mod networks;
+mod options;
 mod placeholders;
 mod plugins;
 mod policies;
 mod security;
+mod ssl_context;
 #[cfg(test)]
 mod tests;
 mod translator;
@@ -37,7 +43,8 @@ mod usage;
 use std::path::{Path, PathBuf};
 
 use super::{KeyOutcome, TranslatedSettings, properties};
-use crate::{ConfigError, text_file};
+use crate::activemq::CONSOLE_TAG;
+use crate::{ConfigError, ListenerName, text_file};
 pub use files::XmlSurroundings;
 use translator::XmlTranslator;
 
@@ -79,12 +86,17 @@ pub fn translate(
         message,
     })?;
     let mut translator = XmlTranslator::new(path, surroundings);
-    let documents = translator.with_imports(root);
+    let (documents, of_jetty) = translator.with_imports(root);
     translator.read_beans(&documents);
+    translator.read_console(&documents, &of_jetty);
+    translator.read_own_properties();
     let mut settings = translator.settings;
+    // Those of the other files and of Java's options come last.
+    let further = std::mem::take(&mut settings.keys);
     for document in &documents {
-        document.report(&mut settings.keys);
+        document.report(&translator.placeholders, &mut settings.keys);
     }
+    settings.keys.extend(further);
     Ok(settings)
 }
 
@@ -96,6 +108,64 @@ impl TranslatedSettings {
             let why = "Troika's own [[users]] or [access] decide who may log in";
             key.outcome = KeyOutcome::WithoutEffect(why.into());
             self.settings.retain(|(key, ..)| *key != ANONYMOUS);
+        }
+    }
+
+    /// The users of the web console must not be further ways into a server that has users of its own.
+    pub(crate) fn yield_to_own_users(&mut self) {
+        let is_of_console = |user: &toml::Table| {
+            user["tags"].get(0).and_then(toml::Value::as_str) == Some(CONSOLE_TAG)
+        };
+        if self.users.iter().any(is_of_console) {
+            self.users.clear();
+            self.settings
+                .retain(|(key, ..)| *key != "access.loopback_users");
+            for key in self
+                .keys
+                .iter_mut()
+                .filter(|key| key.key == console::USERS_KEY)
+            {
+                key.outcome = KeyOutcome::Omitted("Troika's own [[users]] replace it".into());
+            }
+        }
+    }
+
+    /// What Troika's own `[tls]` says about clients and ciphers also holds in the sections of connectors.
+    pub(crate) fn yield_to_own_tls(&mut self, own: &toml::Table) {
+        let sections = self
+            .settings
+            .iter_mut()
+            .find(|(key, ..)| *key == ssl_context::SECTIONS);
+        let sections = sections.and_then(|(_, value, _)| value.as_table_mut());
+        let is_of_connector =
+            |name: &str| name.parse().is_ok_and(|name: ListenerName| !name.is_http());
+        let keys = ssl_context::CLIENT_KEYS
+            .into_iter()
+            .chain(["versions", "ciphers"]);
+        let demands =
+            Vec::from_iter(keys.filter_map(|key| Some((key.to_owned(), own.get(key)?.clone()))));
+        for (name, section) in sections.into_iter().flatten() {
+            if let Some(section) = section.as_table_mut().filter(|_| is_of_connector(name)) {
+                section.extend(demands.clone());
+            }
+        }
+    }
+
+    /// A file in Troika's own `[bridges.tls]` needs no password of a key store.
+    pub(crate) fn yield_to_own_bridges(&mut self, own: &toml::Table) {
+        for keys in networks::STORES
+            .into_iter()
+            .filter(|keys| crate::keys::is_set(own, keys[0].0))
+        {
+            self.settings
+                .retain(|(key, ..)| keys.iter().all(|(known, _)| known != key));
+            let is_of_store = |ours: &str| keys.iter().any(|(known, _)| *known == ours);
+            for key in &mut self.keys {
+                if matches!(&key.outcome, KeyOutcome::Taken(ours) if is_of_store(ours)) {
+                    key.outcome =
+                        KeyOutcome::Changed(format!("bridges have Troika's own {}", keys[0].0));
+                }
+            }
         }
     }
 

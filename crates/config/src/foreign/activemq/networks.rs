@@ -2,14 +2,24 @@
 
 use toml::Table;
 
-use super::broker::{MISSING, TUNING};
-use super::element::XmlElement;
+use super::element::{USUAL, XmlElement};
 use super::translator::XmlType::{self, Count, Flag, Signed, Text};
 use super::translator::{XmlTranslator, parts, snake_case};
 use crate::activemq::NetworkUri;
-use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, WithoutEffect};
+use crate::foreign::KeyOutcome::{Changed, Refused, WithoutEffect};
 
 const CONNECTORS: &str = "activemq.network_connectors";
+const TUNING: &str = "Troika has no sockets or retries of a bridge to tune";
+/// The keys that one key store sets, with its attributes in `<sslContext>` and its system properties.
+#[rustfmt::skip]
+pub(super) const STORES: [&[(&str, &str)]; 2] = [
+    &[("bridges.tls.ca", "trustStore"), ("bridges.tls.trust_store_password", "trustStorePassword")],
+    &[
+        ("bridges.tls.certificate", "keyStore"),
+        ("bridges.tls.key_store_password", "keyStorePassword"),
+        ("bridges.tls.key_password", "keyStoreKeyPassword"),
+    ],
+];
 
 const ATTRIBUTES: &[(&str, XmlType)] = &[
     ("name", Text),
@@ -49,15 +59,49 @@ const TUNING_OPTIONS: &str = "keepAlive useKeepAlive soTimeout soWriteTimeout so
 impl XmlTranslator<'_> {
     pub(super) fn read_networks(&mut self, broker: &XmlElement) {
         let replay = self.replay(broker);
-        for connector in broker.inside("networkConnectors") {
-            match &*connector.name {
-                "networkConnector" => {
-                    let mut table = self.network_connector(connector);
-                    table.extend(replay.clone());
-                    self.append(CONNECTORS, [table], connector);
+        let mut is_encrypted = false;
+        let all = broker.inside("networkConnectors").into_iter();
+        for connector in all.filter(|it| it.name == "networkConnector") {
+            if self.starts_by_itself(connector) {
+                let mut table = self.network_connector(connector);
+                is_encrypted |= table
+                    .get("uri")
+                    .and_then(|it| it.as_str())
+                    .is_some_and(|it| it.contains("ssl://"));
+                table.extend(replay.clone());
+                self.append(CONNECTORS, [table], connector);
+            }
+        }
+        if is_encrypted {
+            self.read_stores_of_bridges(broker);
+        }
+    }
+
+    /// Must follow the transport connectors, whose outcomes for unused stores it replaces.
+    fn read_stores_of_bridges(&mut self, broker: &XmlElement) {
+        let context = broker
+            .inside("sslContext")
+            .into_iter()
+            .find(|it| it.name == "sslContext");
+        if let Some(context) = context {
+            context.take("the sections [tls] and [bridges.tls]");
+            let how = "only clients are checked against it, and no peer that a bridge dials";
+            context.mark_attributes("crlPath", &Changed(how.into()));
+        }
+        for keys in STORES {
+            let context = context.filter(|it| it.attribute(keys[0].1).is_some());
+            for (key, name) in keys {
+                let of_system = self
+                    .placeholders
+                    .system_property(&format!("javax.net.ssl.{name}"));
+                match (context, of_system.map(String::from)) {
+                    (Some(context), _) if name.ends_with("Store") => {
+                        self.copy_location(context, name, key)
+                    }
+                    (Some(context), _) => self.copy(context, name, Text, key),
+                    (None, Some(value)) => self.set(key, value, broker),
+                    (None, None) => {}
                 }
-                "ldapNetworkConnector" | "multicastNetworkConnector" => connector.refuse(MISSING),
-                _ => {}
             }
         }
     }
@@ -72,32 +116,9 @@ impl XmlTranslator<'_> {
             }
             if let Err(why) = uri.parse::<NetworkUri>() {
                 connector.mark_attributes("uri", &Refused(why));
-            } else if uri.contains("ssl://") {
-                let how = "the peer is verified with [bridges.tls], not with <sslContext>";
-                connector.mark_attributes("uri", &Changed(how.into()));
             }
             table.insert("uri".into(), uri.into());
         }
-        connector.ignore_attributes(
-            "dispatchAsync gcDestinationViews gcSweepTime useBrokerNamesAsIdSeed",
-            TUNING,
-        );
-        connector.ignore_attributes(
-            "alwaysSyncSend checkDuplicateMessagesOnDuplex",
-            "each message is confirmed, and checked for being a repeat",
-        );
-        for name in [
-            "useCompression",
-            "useVirtualDestSubs",
-            "suppressDuplicateQueueSubscriptions",
-            "conduitNetworkQueueSubscriptions",
-            "advisoryForFailedForward",
-        ] {
-            self.expect(connector, name, false, Omitted(MISSING.into()));
-        }
-        // Without these, other messages would be forwarded.
-        let as_list = Refused("write it as an element that lists destinations".into());
-        connector.mark_attributes(&format!("destinationFilter {}", LISTS.join(" ")), &as_list);
         for list in LISTS {
             let mut entries = Vec::new();
             for destination in connector.inside(list) {
@@ -124,6 +145,10 @@ impl XmlTranslator<'_> {
     /// ActiveMQ's replay belongs to a policy, and ours to a connector.
     fn replay(&self, broker: &XmlElement) -> Table {
         let all = broker.descendants().into_iter();
+        let usual = all
+            .clone()
+            .filter(|it| it.name == "defaultNetworkBridgeFilterFactory");
+        usual.for_each(|it| it.take(USUAL));
         let mut factories = all.filter(|it| it.name == "conditionalNetworkBridgeFilterFactory");
         let Some(first) = factories.next() else {
             return Table::new();
@@ -139,7 +164,6 @@ impl XmlTranslator<'_> {
         first.mark(Changed(
             "it holds for all queues of this broker's network connectors".into(),
         ));
-        first.omit_attributes("rateLimit rateDuration selectorAware", MISSING);
         factories.for_each(|it| it.ignore("the first one holds for all queues"));
         table
     }

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use super::files::{ActivemqFolders, XmlSurroundings};
+use crate::foreign::java_options::{JavaProperty, system_properties};
 
 /// Placeholders in the name or value of a placeholder.
 const NESTING_MAX: usize = 16;
@@ -13,30 +14,36 @@ const WORK_BYTES_MAX: usize = 8 << 20;
 /// The first source that has a name counts: property files, Java's system properties, the environment.
 pub(super) struct Placeholders<'a> {
     pub of_files: BTreeMap<String, String>,
-    of_system: BTreeMap<String, String>,
+    pub of_system: BTreeMap<String, JavaProperty>,
     variable: &'a dyn Fn(&str) -> Option<String>,
     work_bytes: Cell<usize>,
 }
 
 impl<'a> Placeholders<'a> {
     pub fn new(folders: &ActivemqFolders, surroundings: XmlSurroundings<'a>) -> Placeholders<'a> {
-        let mut of_system = BTreeMap::new();
-        for (name, folder) in [
-            ("activemq.conf", &folders.conf),
-            ("activemq.base", &folders.base),
-            ("activemq.home", &folders.home),
-            ("activemq.data", &folders.data),
-        ] {
-            of_system.insert(name.into(), folder.to_string_lossy().into_owned());
-        }
-        let options = ["ACTIVEMQ_OPTS", "ACTIVEMQ_SSL_OPTS"].map(surroundings.variable);
-        for word in options
-            .iter()
-            .flatten()
-            .flat_map(|it| it.split_whitespace())
-        {
-            let pair = word.strip_prefix("-D").and_then(|it| it.split_once('='));
-            of_system.extend(pair.map(|(name, value)| (name.into(), value.into())));
+        let named = [
+            ("activemq.conf", "ACTIVEMQ_CONF", &folders.conf),
+            ("activemq.base", "ACTIVEMQ_BASE", &folders.base),
+            ("activemq.home", "ACTIVEMQ_HOME", &folders.home),
+            ("activemq.data", "ACTIVEMQ_DATA", &folders.data),
+        ];
+        let variable = |name: &str| match named.iter().find(|(_, known, _)| *known == name) {
+            Some((.., folder)) => Some(folder.to_string_lossy().into_owned()),
+            None => (surroundings.variable)(name),
+        };
+        let scripts = ["bin/env", "bin/setenv"].map(|name| folders.home.join(name));
+        let variables = [
+            "JAVA_TOOL_OPTIONS",
+            "JDK_JAVA_OPTIONS",
+            "ACTIVEMQ_OPTS",
+            "ACTIVEMQ_SSL_OPTS",
+        ];
+        let mut of_system = system_properties(&scripts, &variables, surroundings.read, &variable);
+        for (name, place, folder) in named {
+            let (value, place) = (folder.to_string_lossy().into_owned(), place.into());
+            of_system
+                .entry(name.into())
+                .or_insert(JavaProperty { value, place });
         }
         Placeholders {
             of_files: BTreeMap::new(),
@@ -47,7 +54,7 @@ impl<'a> Placeholders<'a> {
     }
 
     pub fn system_property(&self, name: &str) -> Option<&str> {
-        self.of_system.get(name).map(String::as_str)
+        self.of_system.get(name).map(|it| &*it.value)
     }
 
     /// The value of an attribute. The error has no part of a value, only the name of a placeholder.
@@ -95,8 +102,12 @@ impl<'a> Placeholders<'a> {
     }
 
     fn find(&self, name: &str) -> Option<String> {
-        let known = self.of_files.get(name).or(self.of_system.get(name));
-        known.cloned().or_else(|| (self.variable)(name))
+        let known = self
+            .of_files
+            .get(name)
+            .map(String::as_str)
+            .or(self.system_property(name));
+        known.map(String::from).or_else(|| (self.variable)(name))
     }
 }
 

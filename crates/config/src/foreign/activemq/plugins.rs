@@ -3,12 +3,12 @@
 use toml::Table;
 
 use super::beans::NO_CLASSES;
-use super::broker::{MISSING, TUNING};
 use super::element::XmlElement;
 use super::translator::XmlTranslator;
 use super::translator::XmlType::{self, Count, Flag, Fraction, Signed};
 
 const STATISTICS: &str = "activemq.statistics_plugin";
+const FORCE_PERSISTENT: &str = "activemq.force_persistent";
 const TIME_STAMPING: &str = "activemq.time_stamping_plugin";
 const REDELIVERY: &str = "activemq.redelivery_plugin";
 
@@ -38,32 +38,22 @@ impl XmlTranslator<'_> {
                         ("futureOnly", Flag),
                     ];
                     let table = self.table(plugin, &known, TIME_STAMPING);
-                    self.expect(
-                        plugin,
-                        "processNetworkMessages",
-                        false,
-                        crate::foreign::KeyOutcome::Omitted(MISSING.into()),
-                    );
                     self.set(TIME_STAMPING, table, plugin);
                 }
                 "redeliveryPlugin" => self.read_redelivery(plugin),
-                "destinationsPlugin" => plugin.ignore("queues always survive a restart"),
-                "loggingBrokerPlugin" => plugin.omit("use `troika trace`, and log.audit_file"),
-                "runtimeConfigurationPlugin" => plugin.omit("restart the server after a change"),
-                "discardingDLQBrokerPlugin" => plugin.omit("use a policy with <discarding/>"),
-                "traceBrokerPathPlugin" => plugin.omit(MISSING),
-                "virtualSelectorCacheBrokerPlugin"
-                | "forcePersistencyModeBrokerPlugin"
-                | "connectionDotFilePlugin"
-                | "destinationDotFilePlugin"
-                | "multicastTraceBrokerPlugin"
-                | "udpTraceBrokerPlugin" => plugin.omit(MISSING),
-                // It changes which entries of authorization match.
-                "destinationPathSeparatorPlugin" => plugin.refuse("only a dot separates words"),
+                "forcePersistencyModeBrokerPlugin" => {
+                    plugin.take(FORCE_PERSISTENT);
+                    match self.flag(plugin, "persistenceFlag", FORCE_PERSISTENT) {
+                        Some(true) => self.set(FORCE_PERSISTENT, true, plugin),
+                        Some(false) | None => plugin.omit(
+                            "persistent messages are always stored; let producers send others",
+                        ),
+                    }
+                }
                 "bean" => plugin.refuse(&format!(
                     "{NO_CLASSES}, and a plugin may be one of security"
                 )),
-                // The others are of security, or unknown.
+                // The others are of security or of virtual topics, or in the catalog.
                 _ => {}
             }
         }
@@ -98,7 +88,6 @@ impl XmlTranslator<'_> {
     }
 
     fn redelivery_policy(&self, policy: &XmlElement) -> Table {
-        policy.ignore_attributes("preDispatchCheck", TUNING);
         self.table(policy, REDELIVERY_ATTRIBUTES, REDELIVERY)
     }
 }

@@ -2,11 +2,10 @@
 
 use toml::{Table, Value};
 
-use super::broker::{MISSING, TUNING};
+use super::beans::NO_CLASSES;
 use super::element::{CONTAINER, USUAL, XmlElement};
 use super::translator::XmlTranslator;
 use super::translator::XmlType::{self, Bytes, Count, Flag, Fraction, Text};
-use crate::foreign::KeyOutcome::Omitted;
 
 const POLICIES: &str = "activemq.policies";
 
@@ -28,13 +27,6 @@ const ATTRIBUTES: &[(&str, XmlType)] = &[
     ("advisoryWhenFull", Flag),
     ("includeBodyForAdvisory", Flag),
 ];
-
-const TUNING_ATTRIBUTES: &str = "maxPageSize maxBrowsePageSize maxExpirePageSize useCache lazyDispatch \
-    optimizedDispatch cursorMemoryHighWaterMark storeUsageHighWaterMark expireMessagesPeriod enableAudit \
-    maxAuditDepth maxQueueAuditDepth maxProducersToAudit minimumMessageSize reduceMemoryFootprint \
-    blockedProducerWarningInterval doOptimzeMessageStorage optimizeMessageStoreInFlightLimit \
-    usePrefetchExtension useTopicSubscriptionInflightStats sendDuplicateFromStoreToDLQ persistJMSRedelivered \
-    gcWithNetworkConsumers";
 
 impl XmlTranslator<'_> {
     pub(super) fn read_policies(&mut self, broker: &XmlElement) {
@@ -92,21 +84,6 @@ impl XmlTranslator<'_> {
             entry.ignore_attributes("gcInactiveDestinations", why);
             entry.ignore_attributes(&timeouts.join(" "), why);
         }
-        entry.ignore_attributes(TUNING_ATTRIBUTES, TUNING);
-        entry.omit_attributes(
-            "queuePrefetch topicPrefetch durableTopicPrefetch queueBrowserPrefetch",
-            "each client chooses its prefetch, with jms.prefetchPolicy in its URL",
-        );
-        entry.omit_attributes(
-            "maxDestinations consumersBeforeDispatchStarts timeBeforeDispatchStarts",
-            MISSING,
-        );
-        for (name, usual) in [
-            ("useConsumerPriority", true),
-            ("strictOrderDispatch", false),
-        ] {
-            self.expect(entry, name, usual, Omitted(MISSING.into()));
-        }
         for part in &entry.children {
             self.read_policy_part(part, &mut table);
         }
@@ -116,14 +93,8 @@ impl XmlTranslator<'_> {
     /// Each part has one element, whose name chooses the strategy.
     fn read_policy_part(&self, part: &XmlElement, table: &mut Table) {
         match &*part.name {
-            "pendingSubscriberPolicy"
-            | "pendingDurableSubscriberPolicy"
-            | "messageGroupMapFactory" => {
-                return part.ignore(TUNING);
-            }
             // Its content is read with the network connectors.
             "networkBridgeFilterFactory" => return part.take(CONTAINER),
-            "slowConsumerStrategy" => return part.omit("Troika does not abort slow consumers"),
             "deadLetterStrategy"
             | "subscriptionRecoveryPolicy"
             | "pendingMessageLimitStrategy"
@@ -158,12 +129,11 @@ impl XmlTranslator<'_> {
                 }
                 (_, name) => {
                     match name {
-                        "storeCursor" | "fileQueueCursor" => chosen.ignore(TUNING),
                         "roundRobinDispatchPolicy"
                         | "strictOrderDispatchPolicy"
                         | "simpleDispatchPolicy"
                         | "oldestMessageEvictionStrategy" => chosen.take(USUAL),
-                        _ => chosen.omit(MISSING),
+                        _ => omit_unless_listed(chosen),
                     }
                     None
                 }
@@ -179,16 +149,15 @@ impl XmlTranslator<'_> {
             "timedSubscriptionRecoveryPolicy" => ("timed", &[("recoverDuration", Count)]),
             "lastImageSubscriptionRecoveryPolicy" => ("last_image", &[]),
             "noSubscriptionRecoveryPolicy" => ("none", &[]),
-            "retainedMessageSubscriptionRecoveryPolicy" if chosen.children.is_empty() => {
+            "retainedMessageSubscriptionRecoveryPolicy" => {
                 chosen.take(USUAL);
                 return None;
             }
             _ => {
-                chosen.omit(MISSING);
+                omit_unless_listed(chosen);
                 return None;
             }
         };
-        chosen.ignore_attributes("useSharedBuffer", TUNING);
         let mut table = self.table(chosen, attributes, POLICIES);
         table.insert("policy".into(), policy.into());
         Some(table)
@@ -212,26 +181,17 @@ impl XmlTranslator<'_> {
             "individualDeadLetterStrategy" => ("individual", &individual),
             "discarding" | "discardingDeadLetterStrategy" => ("discarding", &[]),
             _ => {
-                chosen.omit(MISSING);
+                omit_unless_listed(chosen);
                 return None;
             }
         };
         let mut table = self.table(chosen, &[&common, own].concat(), POLICIES);
         table.insert("strategy".into(), strategy.into());
-        chosen.ignore_attributes("enableAudit maxAuditDepth maxProducersToAudit", TUNING);
-        let only_queues = "dead letters always go to a queue";
-        for name in ["useQueueForQueueMessages", "useQueueForTopicMessages"] {
-            self.expect(chosen, name, true, Omitted(only_queues.into()));
-        }
         let mut queue = self.text(chosen, "deadLetterQueue", POLICIES);
         for target in chosen.inside("deadLetterQueue") {
-            match &*target.name {
-                "queue" => {
-                    target.take(POLICIES);
-                    queue = self.physical_name(target, POLICIES);
-                }
-                "topic" => target.omit(only_queues),
-                _ => {}
+            if target.name == "queue" {
+                target.take(POLICIES);
+                queue = self.physical_name(target, POLICIES);
             }
         }
         if let Some(name) = queue {
@@ -239,5 +199,12 @@ impl XmlTranslator<'_> {
             table.insert("dead_letter_queue".into(), name.into());
         }
         Some(table)
+    }
+}
+
+/// For a strategy that Troika lacks.
+fn omit_unless_listed(chosen: &XmlElement) {
+    if !chosen.is_listed() {
+        chosen.omit(&format!("{NO_CLASSES}, and uses the default strategy"));
     }
 }

@@ -37,13 +37,12 @@ impl XmlTranslator<'_> {
                 "simpleAuthenticationPlugin" => self.read_simple_authentication(plugin),
                 "jaasAuthenticationPlugin" => self.read_jaas(plugin),
                 "authorizationPlugin" => self.read_authorization(plugin),
-                _ => plugin.refuse(
-                    "Troika checks only passwords of this file or of JAAS's property files; for \
-                     certificates, see tls.cert_login_from",
-                ),
+                // The catalog refuses the others.
+                _ => {}
             }
         }
-        if authenticates || authorizes {
+        self.has_security_plugin = authenticates || authorizes;
+        if self.has_security_plugin {
             self.set("access.default_users", false, broker);
             self.append("access.anonymous_networks", [""; 0], broker);
         } else {
@@ -104,7 +103,9 @@ impl XmlTranslator<'_> {
         plugin.take(AUTHORIZATION);
         let mut entries = Vec::new();
         for (number, map) in plugin.inside("map").into_iter().enumerate() {
-            if map.name != "authorizationMap" || number > 0 {
+            if map.is_listed() {
+                continue;
+            } else if map.name != "authorizationMap" || number > 0 {
                 map.refuse("Troika reads only one <authorizationMap>");
                 continue;
             }

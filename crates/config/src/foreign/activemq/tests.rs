@@ -1,3 +1,7 @@
+mod console;
+mod names;
+mod safeguards;
+
 use std::io::ErrorKind;
 
 use super::*;
@@ -246,7 +250,7 @@ fn what_could_weaken_security_or_availability_stops_the_start() {
             "this option",
         ),
         (
-            with_connectors(&["ssl://h:1?transport.enabledProtocols=TLSv1.3"], ""),
+            with_connectors(&["ssl://h:1?transport.enabledProtocols=TLSv1.1"], ""),
             "TLS 1.2",
         ),
         (with_connectors(&["tcp://h"], ""), "must be like"),

@@ -7,10 +7,11 @@ use std::path::Path;
 
 use toml::{Table, Value};
 
-use super::element::{USUAL, XmlElement};
+use super::element::XmlElement;
 use super::files::{ActivemqFolders, XmlSurroundings};
 use super::placeholders::Placeholders;
 use super::properties;
+use crate::foreign::java_tls::JavaTlsOffer;
 use crate::foreign::{KeyOutcome, TranslatedSettings};
 
 /// Of all files that the first one names. A file counts each time that it is read, and with at least `READ_BYTES_MIN`.
@@ -89,6 +90,10 @@ pub(super) struct XmlTranslator<'a> {
     pub folders: ActivemqFolders,
     pub surroundings: XmlSurroundings<'a>,
     pub copied_bytes: Cell<usize>,
+    /// The file has a plugin for authentication or authorization.
+    pub has_security_plugin: bool,
+    /// What Java's properties leave of TLS. `None` until a port needs it.
+    pub java_offer: Option<JavaTlsOffer>,
     read_bytes: Cell<usize>,
 }
 
@@ -101,6 +106,8 @@ impl<'a> XmlTranslator<'a> {
             folders,
             surroundings,
             copied_bytes: Cell::new(0),
+            has_security_plugin: false,
+            java_offer: None,
             read_bytes: Cell::new(0),
         }
     }
@@ -151,13 +158,6 @@ impl<'a> XmlTranslator<'a> {
             Some((snake_case(name), self.value(element, name, *kind, ours)?))
         };
         known.iter().filter_map(entry).collect()
-    }
-
-    /// For a flag of which Troika has only the value `usual`. `otherwise` is the outcome of the other.
-    pub fn expect(&self, element: &XmlElement, name: &str, usual: bool, otherwise: KeyOutcome) {
-        if self.flag(element, name, USUAL) == Some(!usual) {
-            element.mark_attributes(name, &otherwise);
-        }
     }
 
     /// The attributes `queue` and `topic`, which may be lists, as pairs of our key and one pattern.
@@ -228,6 +228,12 @@ impl<'a> XmlTranslator<'a> {
         let bytes = read.as_ref().map_or(0, Vec::len).max(READ_BYTES_MIN);
         self.read_bytes.update(|sum| sum + bytes);
         read
+    }
+
+    /// Also if it cannot be read.
+    pub fn exists(&self, path: &Path) -> bool {
+        let read = self.read_counted(path);
+        !read.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
     }
 
     pub fn read_file(&self, path: &Path) -> Result<Vec<u8>, String> {

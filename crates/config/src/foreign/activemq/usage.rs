@@ -1,6 +1,5 @@
 //! `<systemUsage>`.
 
-use super::broker::TUNING;
 use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlTranslator;
 use super::translator::XmlType::{Bytes, Count, Flag};
@@ -14,7 +13,6 @@ impl XmlTranslator<'_> {
         let all = broker.inside("systemUsage");
         for usage in all.into_iter().filter(|it| it.name == "systemUsage") {
             usage.take(CONTAINER);
-            usage.ignore_attributes("name checkLimitsLogLevel", TUNING);
             let key = "activemq.send_fail_if_no_space";
             self.copy(usage, "sendFailIfNoSpace", Flag, key);
             let key = "activemq.send_fail_if_no_space_after_timeout";
@@ -28,15 +26,11 @@ impl XmlTranslator<'_> {
                     self.read_limit(limit, key);
                 }
             }
-            usage.named("jobSchedulerUsage").for_each(|limit| {
-                limit.omit("only limits.disk_free_bytes limits scheduled messages");
-            });
         }
     }
 
     fn read_limit(&mut self, limit: &XmlElement, key: &'static str) {
         limit.take(key);
-        limit.ignore_attributes("name percentUsageMinDelta pollingTime", TUNING);
         self.copy(limit, "limit", Bytes, key);
         let total = self.value(limit, "total", Bytes, key);
         let (name, whole) = match &*limit.name {

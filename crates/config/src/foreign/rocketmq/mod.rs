@@ -2,7 +2,8 @@
 //!
 //! - `file`: recognises and reads a file.
 //! - `translator`: our setting for each key. `promises`: the keys for security and replication. `ignored`: the keys
-//!   that have no setting, and those that RocketMQ does not have.
+//!   that have no setting, which `fields.txt` lists, and those that RocketMQ does not have.
+//! - `tls`: Java's properties for TLS.
 //! - `cluster`: the nodes of one cluster for the files of masters and slaves.
 //! - `launch`: the defaults of `troika mqbroker` and `troika mqnamesrv`. `printed`: their option `-p`.
 //! - `store`: keeps our data apart from RocketMQ's.
@@ -19,6 +20,7 @@ mod promises;
 mod store;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod translator;
 
 use std::path::{Path, PathBuf};
@@ -26,12 +28,14 @@ use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
 use super::TranslatedSettings;
+use super::activemq::XmlSurroundings;
 use crate::{ConfigError, ForeignSettings};
 use file::BrokerConfFile;
 
 pub use cluster::ImportedCluster;
 pub use file::find;
 pub(crate) use file::{decode, is_properties};
+pub use ignored::proxy_key_outcome;
 pub use launch::{RocketmqLaunch, name_servers, state_folder};
 pub use printed::properties;
 pub(crate) use store::check_data_dir;
@@ -85,7 +89,15 @@ impl ForeignSettings {
         let section = table.get_mut("rocketmq").and_then(Value::as_table_mut);
         let named = section.and_then(|section| section.remove("file"));
         let named = named.as_ref().and_then(Value::as_str).map(PathBuf::from);
-        let Some(file) = launch.and_then(|it| it.file.clone()).or(named) else {
+        let file = launch.and_then(|it| it.file.clone()).or(named);
+        if launch.is_some() || file.is_some() {
+            let part = launch.map_or(RocketmqPart::Broker, |it| it.part);
+            self.apply(
+                tls::translate_options(part, file.as_deref(), XmlSurroundings::REAL),
+                table,
+            )?;
+        }
+        let Some(file) = file else {
             return Ok(Vec::new());
         };
         let above = SettingsAboveConf::of(table, has_user);

@@ -40,14 +40,6 @@ pub(super) fn promise(key: &str, value: &str) -> Option<Result<ConfPromise, Stri
             choice(value),
             Impossible("there is no controller; the nodes of a [cluster] elect their leader"),
         ),
-        "useTLS" => when(
-            choice(value),
-            Impossible("a broker registers with name servers without TLS"),
-        ),
-        "tls.server.mode" => when(
-            Ok(value.eq_ignore_ascii_case("enforcing")),
-            Impossible("set tls.certificate and listeners.tls_required, and remove this key"),
-        ),
         "brokerPermission" => when(
             integer().map(|bits| bits & 6 != 6),
             Impossible(

@@ -1,5 +1,8 @@
 //! Tests of whole files, as a server and `troika import` read them.
 
+mod names;
+mod safeguards;
+
 use std::fs;
 use std::path::Path;
 

@@ -7,8 +7,10 @@ use toml::{Table, Value};
 
 use super::file::BrokerConfFile;
 use super::promises::{ConfPromise, promise};
-use super::{RocketmqPart, SettingsAboveConf, ignored, launch, store};
+use super::{RocketmqPart, SettingsAboveConf, ignored, launch, store, tls};
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken, WithoutEffect};
+use crate::foreign::catalog::{USUAL, fulfilled};
+use crate::foreign::java_options::JavaProperty;
 use crate::foreign::properties::PropertyLine;
 use crate::foreign::{TranslatedKey, TranslatedSettings, USER_ENTRY};
 use crate::rocketmq::{
@@ -31,6 +33,7 @@ struct BrokerConfTranslator<'a> {
     part: RocketmqPart,
     above: SettingsAboveConf,
     found: TranslatedSettings,
+    tls: tls::RocketmqTls,
     /// Of the current line.
     place: String,
 }
@@ -40,7 +43,16 @@ pub(super) fn translate(
     part: RocketmqPart,
     above: SettingsAboveConf,
 ) -> TranslatedSettings {
+    let of_tls = file
+        .lines
+        .iter()
+        .filter(|line| tls::is_key(&line.key))
+        .map(|line| {
+            let (value, place) = (line.value.clone(), String::new());
+            (line.key.clone(), JavaProperty { value, place })
+        });
     let mut translator = BrokerConfTranslator {
+        tls: tls::RocketmqTls::new(of_tls.collect()),
         file,
         part,
         above,
@@ -146,6 +158,10 @@ impl BrokerConfTranslator<'_> {
             return Ok(WithoutEffect("it is empty".into()));
         }
         match (key, self.part) {
+            _ if tls::is_key(key) => Ok(self.tls.take(key, &self.place, &mut self.found)),
+            ("configBlackList", _) => Ok(self.fix_settings(value)),
+            ("enableAllTopicList", _) => Ok(self.take("rocketmq.all_topic_list", choice(value)?)),
+            ("enableTopicList", _) => Ok(self.take("rocketmq.topic_list", choice(value)?)),
             ("bindAddress", _) => {
                 let ip = address(value).ok_or("it must be an IP address")?;
                 Ok(self.bind(ip))
@@ -154,9 +170,7 @@ impl BrokerConfTranslator<'_> {
             ("listenPort", RocketmqPart::NameServer) => {
                 Ok(self.take("listeners.nameserver", number(value, 0..=65_535)?))
             }
-            (_, RocketmqPart::NameServer) => {
-                Ok(WithoutEffect("a name server has no such setting".into()))
-            }
+            (_, RocketmqPart::NameServer) => Ok(ignored::outcome(key, value)),
             (_, RocketmqPart::Broker) => self.of_broker(key, value),
         }
     }
@@ -219,6 +233,12 @@ impl BrokerConfTranslator<'_> {
                 self.take_nearest("retention.hours", within(0, i32::MAX as u64)?, 1..=i64::MAX)
             }
             "initAuthenticationUser" => self.first_user(value)?,
+            "authenticationProvider"
+            | "authenticationMetadataProvider"
+            | "authenticationStrategy" => self.provider(value, "authenticationEnabled"),
+            "authorizationProvider" | "authorizationMetadataProvider" | "authorizationStrategy" => {
+                self.provider(value, "authorizationEnabled")
+            }
             _ => ignored::outcome(key, value),
         })
     }
@@ -276,10 +296,10 @@ impl BrokerConfTranslator<'_> {
 
     fn keep(&mut self, promise: ConfPromise) -> KeyOutcome {
         match promise {
-            ConfPromise::Nothing => WithoutEffect("it asks for nothing beyond the default".into()),
-            ConfPromise::Replication if self.above.is_replicated => WithoutEffect(
-                "the cluster confirms a message when a majority of its nodes has it".into(),
-            ),
+            ConfPromise::Nothing => Taken("the default, which needs no setting".into()),
+            ConfPromise::Replication if self.above.is_replicated => {
+                fulfilled("the cluster confirms a message when a majority of its nodes has it")
+            }
             ConfPromise::Replication => Refused(UNREPLICATED.into()),
             ConfPromise::Impossible(remedy) => Refused(remedy.into()),
             ConfPromise::Credentials => self.require_credentials(),
@@ -299,10 +319,41 @@ impl BrokerConfTranslator<'_> {
         })
     }
 
+    fn is_on(&self, switch: &str) -> bool {
+        self.file
+            .value(switch)
+            .is_some_and(|value| choice(value) == Ok(true))
+    }
+
+    /// A class that checks credentials or rights while `switch` is on.
+    fn provider(&self, class: &str, switch: &str) -> KeyOutcome {
+        match (self.is_on(switch), class.starts_with("org.apache.rocketmq.")) {
+            (false, _) => Omitted(format!("as in RocketMQ, it needs {switch}=true")),
+            (true, true) => fulfilled("Troika's users and their permissions decide about every request"),
+            (true, false) => Refused(
+                "Troika loads no Java class, and this one decides about access; give Troika's users the same rights \
+                 with mqadmin createAcl, and remove the key"
+                    .into(),
+            ),
+        }
+    }
+
+    /// Tools can change none of the keys in RocketMQ's default list.
+    fn fix_settings(&mut self, list: &str) -> KeyOutcome {
+        let can_change = |name: &&str| {
+            !["", "configBlackList", "rocketmqHome"].contains(name) && !name.ends_with("Path")
+        };
+        match Vec::from_iter(list.split(';').map(str::trim).filter(can_change)) {
+            none if none.is_empty() => Taken(USUAL.into()),
+            names => self.take("rocketmq.fixed_settings", names),
+        }
+    }
+
     fn first_user(&mut self, json: &str) -> Result<KeyOutcome, String> {
-        let switch = self.file.value("authenticationEnabled");
-        if switch.is_none_or(|switch| choice(switch) != Ok(true)) {
-            return Ok(WithoutEffect("authenticationEnabled is not true".into()));
+        if !self.is_on("authenticationEnabled") {
+            return Ok(Omitted(
+                "as in RocketMQ, it needs authenticationEnabled=true".into(),
+            ));
         }
         let user: serde_json::Value = serde_json::from_str(json).unwrap_or_default();
         let text = |field: &str| {
@@ -321,7 +372,7 @@ impl BrokerConfTranslator<'_> {
 }
 
 /// RocketMQ ignores such a key. It is refused if the operator most likely relies on it for a promise.
-fn unknown(key: &str, value: &str) -> KeyOutcome {
+pub(super) fn unknown(key: &str, value: &str) -> KeyOutcome {
     // A Chinese keyboard has other signs for `=` and `:`.
     let (name, value) = match key.split_once(['＝', '：']) {
         Some((name, rest)) if !rest.is_empty() => (name, rest),
@@ -336,6 +387,7 @@ fn unknown(key: &str, value: &str) -> KeyOutcome {
         false => format!("RocketMQ has no such key; did you mean {meant}?"),
     };
     match promise(meant, value) {
+        _ if tls::demands_more(meant, value) => Refused(why),
         Some(Ok(ConfPromise::Nothing)) | None => Omitted(why),
         Some(_) => Refused(why),
     }

@@ -38,6 +38,7 @@ pub(crate) fn frontends(identity: u128) -> Frontends {
         broker_id: format!("ID:troika-{identity:032x}"),
         advertised_ip: None,
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
+        received_frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".into(),
         cluster_clients: Default::default(),
         networks: Default::default(),

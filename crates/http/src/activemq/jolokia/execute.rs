@@ -28,7 +28,15 @@ pub(super) fn execute(
         arguments,
     };
     let begun = Instant::now();
-    let result = (operation.run)(&call);
+    let policy = &server.user.node.jolokia;
+    let result = match policy.may_execute(operation.name, || mbean.object_name(server)) {
+        true => (operation.run)(&call),
+        false => Err(JmxFailure::forbidden(format!(
+            "Operation {} forbidden for MBean {}",
+            operation.name,
+            name.canonical()
+        ))),
+    };
     if let Err(failure) = &result
         && operation.is_change()
     {

@@ -48,9 +48,17 @@ pub(super) async fn answer(
         Ok(user) => user,
         Err(refusal) => return refusal,
     };
-    if !parts.headers.contains_key(ORIGIN) && !parts.headers.contains_key(REFERER) {
+    let Some(origin) = parts.headers.get(ORIGIN).or(parts.headers.get(REFERER)) else {
         let text = "Origin null is not allowed to call this agent";
         return reply(JmxFailure::forbidden(text).json().to_string());
+    };
+    let (address, origin) = (user.peer.remote.ip(), origin.to_str().unwrap_or_default());
+    if let Err(failure) = user
+        .node
+        .jolokia
+        .check_client(address, parts.method.as_str(), origin)
+    {
+        return reply(failure.json().to_string());
     }
     let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
     let query: Vec<_> = query.into_owned().collect();
@@ -187,6 +195,14 @@ impl<'r> JolokiaAgent<'r> {
 
     /// As JSON.
     fn value(&mut self, request: &JolokiaRequest) -> Result<String, JmxFailure> {
+        let policy = &self.user.node.jolokia;
+        match request {
+            JolokiaRequest::Version => policy.check_command("version")?,
+            JolokiaRequest::Search(_) => policy.check_command("search")?,
+            JolokiaRequest::List { .. } => policy.check_command("list")?,
+            // These are checked for each attribute and operation.
+            JolokiaRequest::Read(_) | JolokiaRequest::Execute { .. } => {}
+        }
         let server = match self.server.take() {
             Some(server) => server,
             None => MbeanServer::open(self.user, self.budget)?,

@@ -48,7 +48,7 @@ use object_name::encode_value;
 
 pub(super) use budget::JmxBudget;
 pub(super) use failure::JmxFailure;
-pub(super) use object_name::{DOMAIN, ObjectName};
+pub(super) use object_name::{DOMAIN, ObjectName, is_match};
 pub(super) use subscriptions::SubscriptionMbean;
 
 /// The address that has JMS topics as keys.
@@ -207,7 +207,13 @@ impl Mbean {
     pub fn readable_attributes(&self, server: &MbeanServer<'_>) -> Vec<&'static str> {
         let attributes = self.attributes().into_iter();
         let readable = attributes.filter(|attribute| server.may_read(attribute));
-        readable.map(|attribute| attribute.name).collect()
+        let names = readable.map(|attribute| attribute.name);
+        names.filter(|name| self.is_exposed(name, server)).collect()
+    }
+
+    fn is_exposed(&self, attribute: &str, server: &MbeanServer<'_>) -> bool {
+        let policy = &server.user.node.jolokia;
+        policy.may_read(attribute, || self.object_name(server))
     }
 
     /// Reads one attribute.
@@ -230,6 +236,12 @@ impl Mbean {
             let names = value.as_array().map_or(0, Vec::len);
             server.budget.note(names * NAME_STEPS);
             Ok(value)
+        }
+        if !self.is_exposed(name, server) {
+            let mbean = self.object_name(server).canonical();
+            return Err(JmxFailure::forbidden(format!(
+                "Reading attribute {name} is forbidden for MBean {mbean}"
+            )));
         }
         match self {
             Mbean::Broker(mbean) => read(&broker_attributes::BROKER, mbean, name, server),

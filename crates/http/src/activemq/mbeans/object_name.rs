@@ -156,7 +156,7 @@ pub(super) fn encode_value(text: &str) -> String {
 }
 
 /// `*` stands for any text, `?` for one character. Takes at most the product of both lengths.
-fn is_match(pattern: &str, text: &str) -> bool {
+pub(in crate::activemq) fn is_match(pattern: &str, text: &str) -> bool {
     let (pattern, text): (Vec<char>, Vec<char>) =
         (pattern.chars().collect(), text.chars().collect());
     let (mut at, mut seen) = (0, 0);

@@ -23,6 +23,7 @@ final class MqadminSettings {
     tool.expect("updateOrderConf -m put -v broker-a:1 -t " + topic, "update orderConf success");
     tool.expect("updateNamesrvConfig -k orderMessageEnable -v true", "update name server config success");
     set("maxMessageSize", "2000");
+    set("fileReservedTime", "99");
     set("messageDelayLevel", "1s~2m");
     set("brokerPermission", "4");
     run.awaitPermission(4);
@@ -46,6 +47,7 @@ final class MqadminSettings {
     }
     run.awaitPermission(6);
     effects();
+    tool.expect("getBrokerConfig -b " + run.broker, "fileReservedTime *= *99");
     s.ok("settings after a restart");
 
     tool.expect("deleteKvConfig -s shop -k colour", "success");
@@ -54,6 +56,7 @@ final class MqadminSettings {
     s.check(!tool.run("topicRoute -t " + topic).contains("orderTopicConf"), "the order is gone");
     tool.expect("updateNamesrvConfig -k orderMessageEnable -v false", "success");
     set("maxMessageSize", "4194304");
+    set("fileReservedTime", "72");
     tool.expect("getBrokerConfig -b " + run.broker, "maxMessageSize *= *4194304");
     s.ok("settings undone");
   }
@@ -71,9 +74,6 @@ final class MqadminSettings {
   private void refused() throws Exception {
     String text = tool.run("updateBrokerConfig -k noSuchKey -v 1 -b " + run.broker);
     run.differs("an unknown setting", "named", text.contains("cannot change noSuchKey") ? "named" : "ignored");
-    tool.run("updateBrokerConfig -k fileReservedTime -v 99 -b " + run.broker);
-    boolean isChanged = MqadminTool.shows(tool.run("getBrokerConfig -b " + run.broker), "fileReservedTime *= *99");
-    run.differs("fileReservedTime", "unchanged", isChanged ? "changed" : "unchanged");
     text = tool.run("updateOrderConf -m put -v nonsense -t " + topic + "odd");
     run.differs("a malformed order", "refused", text.contains("update orderConf success") ? "stored" : "refused");
   }

@@ -1,0 +1,269 @@
+//! What Jetty's files say about the web console: Spring's beans up to ActiveMQ 6.2, and `jetty-spring.properties` with
+//! Jetty's own files from 6.3 on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::element::XmlElement;
+use super::translator::{XmlTranslator, parts};
+use crate::foreign::KeyOutcome::Refused;
+
+/// The name of the element that stands for an imported file that does not exist.
+pub(super) const ABSENT: &str = "absent file";
+const PROPERTIES_FILE: &str = "jetty-spring.properties";
+/// Of the files that it lists.
+const FILES_MAX: usize = 128;
+
+/// A value without its placeholders, and its place.
+pub(super) type PlacedText = (String, String);
+
+#[derive(Default)]
+pub(super) struct JettyConsole {
+    pub place: String,
+    pub plain_port: Option<PlacedText>,
+    pub secure: Option<JettyHttps>,
+    /// No request is answered without TLS.
+    pub needs_tls: bool,
+    /// Its host or a list of addresses keeps some machines out.
+    pub is_restricted: bool,
+    /// `None`: the files do not say.
+    pub realm: Option<JettyRealm>,
+    /// The roles of each constraint that needs a login.
+    pub constraints: Vec<BTreeSet<String>>,
+}
+
+#[derive(Default)]
+pub(super) struct JettyHttps {
+    pub port: Option<PlacedText>,
+    /// The properties of `SslContextFactory`. A list has commas.
+    pub options: BTreeMap<String, PlacedText>,
+}
+
+pub(super) enum JettyRealm {
+    File(String),
+    Jaas(String),
+    Other,
+}
+
+fn class(element: &XmlElement) -> &str {
+    element.written("class").trim()
+}
+
+/// Whether a bean beside `<broker>` belongs to Jetty.
+pub(super) fn is_of_console(bean: &XmlElement) -> bool {
+    matches!(&*bean.name, "webConsolePort" | "jettyServerBean") || class(bean).contains(".jetty.")
+}
+
+fn has_tls(element: &XmlElement) -> bool {
+    element
+        .descendants()
+        .into_iter()
+        .any(|part| class(part).contains("Ssl"))
+}
+
+fn is_open_host(host: &str) -> bool {
+    ["", "0.0.0.0", "::", "[::]"].contains(&host.trim())
+}
+
+impl XmlTranslator<'_> {
+    /// `roots` are Jetty's files, and its beans in other files.
+    pub(super) fn jetty_console(&mut self, roots: &[&XmlElement]) -> JettyConsole {
+        let all = Vec::from_iter(roots.iter().flat_map(|root| root.descendants()));
+        let mut console = JettyConsole {
+            place: roots[0].place.clone(),
+            ..JettyConsole::default()
+        };
+        match all
+            .iter()
+            .find(|it| it.name == "jettyServerBean" || it.name == ABSENT)
+        {
+            Some(server) => self.read_jetty_properties(server, &mut console),
+            None => self.read_jetty_beans(&all, &mut console),
+        }
+        console
+    }
+
+    /// `None` if it is missing, refused, or an expression that repeats the bean `jettyPort`.
+    fn placed(&mut self, element: &XmlElement, name: &str) -> Option<PlacedText> {
+        let (written, place) = match element.attribute(name) {
+            Some(attribute) => (attribute.value.clone(), &attribute.place),
+            None => {
+                let list = element.named(name).next()?;
+                let values = Vec::from_iter(list.named("value").map(|it| it.text.trim()));
+                (values.join(","), &list.place)
+            }
+        };
+        if written.contains("systemProperties['jetty.") {
+            return None;
+        }
+        let resolved = self.placeholders.resolve(&written);
+        let text = resolved
+            .map_err(|why| self.settings.note(place, name, Refused(why)))
+            .ok()?;
+        Some((text, place.clone()))
+    }
+
+    fn read_jetty_beans(&mut self, all: &[&XmlElement], console: &mut JettyConsole) {
+        let with_tls = all
+            .iter()
+            .filter(|it| it.attribute("id").is_some() && has_tls(it));
+        let tls_ids = BTreeSet::from_iter(with_tls.map(|it| it.written("id")));
+        let is_secure = |connector: &&XmlElement| {
+            let parts = connector.descendants();
+            let mut values = parts
+                .iter()
+                .flat_map(|part| &part.attributes)
+                .filter(|it| it.name != "id");
+            has_tls(connector)
+                || values.any(|it| tls_ids.contains(it.value.trim_start_matches('#')))
+        };
+        let connectors = all
+            .iter()
+            .copied()
+            .filter(|it| class(it).ends_with("Connector"));
+        let (secure, plain): (Vec<_>, Vec<_>) = connectors.partition(is_secure);
+        let shared = all
+            .iter()
+            .copied()
+            .find(|it| it.written("id") == "jettyPort");
+        // A system property overrides the bean `jettyPort`, whose values a connector repeats.
+        let mut of = |connectors: &[&XmlElement], name: &str| {
+            let own = connectors.first().and_then(|it| self.placed(it, name));
+            let of_system = self.placeholders.of_system.get(&format!("jetty.{name}"));
+            let of_system = of_system.map(|it| (it.value.clone(), it.place.clone()));
+            own.or(of_system).or_else(|| self.placed(shared?, name))
+        };
+        let redirects = |it: &&XmlElement| {
+            class(it).ends_with("SecuredRedirectHandler")
+                || matches!(it.written("dataConstraint"), "1" | "2")
+        };
+        console.needs_tls = !secure.is_empty() && (plain.is_empty() || all.iter().any(redirects));
+        let host = of(if console.needs_tls { &secure } else { &plain }, "host");
+        console.is_restricted = host.is_some_and(|(host, _)| !is_open_host(&host))
+            || all.iter().any(|it| class(it).ends_with("AccessHandler"));
+        console.plain_port = of(&plain, "port");
+        if !secure.is_empty() {
+            let mut https = JettyHttps {
+                port: of(&secure, "port"),
+                ..JettyHttps::default()
+            };
+            for factory in all.iter().filter(|it| class(it).contains("Ssl")) {
+                let attributes = factory.attributes.iter().map(|it| &it.name);
+                let names = attributes.chain(factory.children.iter().map(|it| &it.name));
+                for name in
+                    names.filter(|name| console.needs_tls && super::console::is_tls_option(name))
+                {
+                    https
+                        .options
+                        .extend(self.placed(factory, name).map(|it| (name.clone(), it)));
+                }
+            }
+            console.secure = Some(https);
+        }
+        for bean in all {
+            if class(bean).ends_with(".Constraint") && bean.written("authenticate") != "false" {
+                let (roles, _) = self.placed(bean, "roles").unwrap_or_default();
+                console
+                    .constraints
+                    .push(parts(&roles).map(String::from).collect());
+            } else if class(bean).ends_with("LoginService") {
+                let realm = match class(bean).rsplit('.').next() {
+                    Some("HashLoginService") => {
+                        self.placed(bean, "config").map(|it| JettyRealm::File(it.0))
+                    }
+                    Some("JAASLoginService") => self
+                        .placed(bean, "loginModuleName")
+                        .map(|it| JettyRealm::Jaas(it.0)),
+                    _ => None,
+                };
+                // Of several, the security handler names one.
+                let id = format!("#{}", bean.written("id"));
+                if console.realm.is_none() || all.iter().any(|it| it.written("loginService") == id)
+                {
+                    console.realm = Some(realm.unwrap_or(JettyRealm::Other));
+                }
+            }
+        }
+    }
+
+    fn read_jetty_properties(&mut self, server: &XmlElement, console: &mut JettyConsole) {
+        let mut folder = |name: &str| self.placed(server, name).map(|(path, _)| path);
+        let (conf, files) = (folder("jettyConfDirectory"), folder("jettyXmlDirectory"));
+        let conf = self
+            .folders
+            .base
+            .join(conf.map_or(self.folders.conf.clone(), Into::into));
+        let files = files.map_or(conf.join("jetty"), |it| self.folders.base.join(it));
+        let path = conf.join(PROPERTIES_FILE);
+        let place = path.display().to_string();
+        let found = match self.exists(&path).then(|| self.read_properties(&path)) {
+            Some(Ok(found)) => found,
+            Some(Err(why)) => return self.settings.note(&place, PROPERTIES_FILE, Refused(why)),
+            None => return,
+        };
+        let get = |name: &str| Some((found.get(name)?.trim().to_owned(), place.clone()));
+        let is =
+            |name: &str, word: &str| get(name).is_some_and(|(it, _)| it.eq_ignore_ascii_case(word));
+        let list = |name: &str| parts(found.get(name).map_or("", String::as_str));
+        console.plain_port = get("jetty.http.port");
+        if is("httpsEnabled", "true") {
+            let redirects = list("jettyHttpsXmlFiles").any(|name| name.contains("secure-redirect"));
+            console.needs_tls = redirects || is("httpEnabled", "false");
+            let option = |name: &String| {
+                Some((
+                    name.strip_prefix("jetty.sslContext.")?.to_owned(),
+                    get(name)?,
+                ))
+            };
+            let (port, options) = (
+                get("jetty.ssl.port"),
+                found.keys().filter_map(option).collect(),
+            );
+            console.secure = Some(JettyHttps { port, options });
+        }
+        let host = get(if console.needs_tls {
+            "jetty.ssl.host"
+        } else {
+            "jetty.http.host"
+        });
+        console.is_restricted = host.is_some_and(|(host, _)| !is_open_host(&host));
+        for name in list("jettyXmlFiles")
+            .chain(list("jettyExtraXmlFiles"))
+            .take(FILES_MAX)
+        {
+            match self.read_optional(&files.join(name)) {
+                Ok(Some(document)) => read_configure(&document, console),
+                // As shipped, it admits this machine alone.
+                Ok(None) => console.is_restricted |= name.contains("security"),
+                Err(why) => self.settings.note(&place, name, Refused(why)),
+            }
+        }
+    }
+}
+
+/// One of Jetty's own files.
+fn read_configure(document: &XmlElement, console: &mut JettyConsole) {
+    for element in document.descendants() {
+        let set = |name: &str| {
+            let found = element.named("Set").find(|it| it.written("name") == name);
+            found.map(|it| it.text.trim().to_owned())
+        };
+        match class(element).rsplit('.').next().unwrap_or_default() {
+            "InetAccessHandler" => console.is_restricted = true,
+            "JAASLoginService" => {
+                console.realm =
+                    Some(set("loginModuleName").map_or(JettyRealm::Other, JettyRealm::Jaas))
+            }
+            name if name.ends_with("LoginService") => console.realm = Some(JettyRealm::Other),
+            "Constraint" if element.written("name") == "from" => {
+                let items = element
+                    .descendants()
+                    .into_iter()
+                    .filter(|it| it.name == "Item");
+                console
+                    .constraints
+                    .push(items.map(|it| it.text.trim().to_owned()).collect());
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The options in the URI of a transport connector.
+
+use super::element::{CATALOG, USUAL, XmlElement};
+use super::ssl_context::{CLIENT_CA, ConnectorTls, NEEDS_CERTIFICATE};
+use super::translator::XmlTranslator;
+use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken};
+use crate::foreign::java_tls::JavaTlsOffer;
+use crate::openwire::FRAME_SIZE_MAX;
+
+const CONNECTIONS: &str = "listeners.connections_of";
+const FRAME_SIZE: &str = "openwire.max_frame_size";
+
+/// What the options of a served connector ask of settings that all connectors share.
+pub(super) struct ConnectorOptions<'e> {
+    pub connector: &'e XmlElement,
+    pub listener: &'static str,
+    pub tls: ConnectorTls,
+    pub offer: JavaTlsOffer,
+    /// Each option that limits frames, with its bytes.
+    frame_limits: Vec<(String, u64)>,
+}
+
+impl ConnectorOptions<'_> {
+    fn report(&self, name: &str, outcome: KeyOutcome) {
+        let key = format!("the option {name} of <transportConnector>");
+        self.connector.remark(&self.connector.place, key, outcome);
+    }
+}
+
+impl XmlTranslator<'_> {
+    pub(super) fn read_options<'e>(
+        &mut self,
+        connector: &'e XmlElement,
+        listener: &'static str,
+        options: &str,
+        tls: ConnectorTls,
+    ) -> ConnectorOptions<'e> {
+        let offer = match tls {
+            ConnectorTls::Plain => JavaTlsOffer::default(),
+            _ => self.offer_of_java(),
+        };
+        let mut found = ConnectorOptions {
+            connector,
+            listener,
+            tls,
+            offer,
+            frame_limits: Vec::new(),
+        };
+        for option in options.split('&').filter(|it| !it.is_empty()) {
+            let (written, value) = option.split_once('=').unwrap_or((option, ""));
+            let (written, value) = (written.trim(), value.trim());
+            // An auto:// connector has the options of each protocol under its name.
+            let name = written.strip_prefix("transport.").unwrap_or(written);
+            let name = name
+                .replace("wireFormat.default.", "wireFormat.")
+                .replace("wireFormat.stomp.", "wireFormat.");
+            let outcome = match (&*name, value.parse::<u64>()) {
+                ("wireFormat.maxFrameSize", Ok(bytes @ 1..)) => {
+                    found.frame_limits.push((written.into(), bytes));
+                    continue;
+                }
+                ("wireFormat.maxFrameSize", _) => Omitted("it must be a number above 0".into()),
+                _ => self.read_option(&mut found, &name, value),
+            };
+            found.report(written, outcome);
+        }
+        found
+    }
+
+    fn read_option(
+        &mut self,
+        found: &mut ConnectorOptions<'_>,
+        name: &str,
+        value: &str,
+    ) -> KeyOutcome {
+        let (connector, is_on) = (found.connector, value.eq_ignore_ascii_case("true"));
+        let has_tls = found.tls != ConnectorTls::Plain;
+        // Java decodes the URI, and reads a list with commas.
+        let list = || {
+            value
+                .replace("%2C", ",")
+                .replace("%2c", ",")
+                .replace("%20", " ")
+        };
+        match name {
+            "needClientAuth" | "wantClientAuth" if !is_on => Taken(USUAL.into()),
+            "needClientAuth" | "wantClientAuth" | "enabledProtocols" | "enabledCipherSuites"
+                if !has_tls =>
+            {
+                Omitted("as in ActiveMQ, this connector has no TLS; use ssl://".into())
+            }
+            "needClientAuth" => {
+                found.tls = ConnectorTls::RequiredCertificates;
+                self.set(NEEDS_CERTIFICATE, true, connector);
+                Taken(NEEDS_CERTIFICATE.into())
+            }
+            "wantClientAuth" => {
+                found.tls = found.tls.max(ConnectorTls::ClientCertificates);
+                Taken(CLIENT_CA.into())
+            }
+            "enabledProtocols" => found.offer.allow_protocols(&list()),
+            "enabledCipherSuites" => found.offer.allow_suites(&list()),
+            "maximumConnections" => match value.parse::<u32>() {
+                Ok(count @ 1..) => {
+                    self.insert(CONNECTIONS, found.listener, i64::from(count), connector);
+                    Taken(CONNECTIONS.into())
+                }
+                Ok(0) | Err(_) => Refused("it must be a number above 0".into()),
+            },
+            _ => CATALOG
+                .outcome(&format!("option.{name}"), value)
+                .unwrap_or_else(|| {
+                    // It may be a misspelt option of TLS.
+                    let lower = name.to_lowercase();
+                    let may_restrict = ["auth", "cipher", "protocol"]
+                        .iter()
+                        .any(|part| lower.contains(part));
+                    let unknown = "Troika does not know this option".into();
+                    match has_tls && may_restrict {
+                        true => Refused(unknown),
+                        false => Omitted(unknown),
+                    }
+                }),
+        }
+    }
+
+    /// One limit holds for all ports: the highest, so that no client is refused that ActiveMQ has served.
+    pub(super) fn limit_frames(&mut self, served: &[ConnectorOptions<'_>]) {
+        let of_connector =
+            |it: &ConnectorOptions<'_>| it.frame_limits.iter().map(|(_, bytes)| *bytes).max();
+        let limits = served
+            .iter()
+            .map(|it| of_connector(it).unwrap_or(FRAME_SIZE_MAX));
+        let limit = limits.max().unwrap_or(FRAME_SIZE_MAX).min(FRAME_SIZE_MAX);
+        for options in served {
+            for (name, bytes) in &options.frame_limits {
+                let outcome = match *bytes {
+                    bytes if bytes == limit => Taken(FRAME_SIZE.into()),
+                    bytes if bytes > limit => {
+                        Changed(format!("a frame may have at most {limit} bytes"))
+                    }
+                    _ => Changed(format!(
+                        "{FRAME_SIZE} is {limit}, the highest limit of all connectors"
+                    )),
+                };
+                options.report(name, outcome);
+            }
+            if limit < FRAME_SIZE_MAX {
+                self.set(FRAME_SIZE, limit as i64, options.connector);
+            }
+        }
+    }
+}

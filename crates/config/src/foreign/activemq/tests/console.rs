@@ -1,0 +1,178 @@
+//! The files of the web console.
+
+use super::{ANN, config, refusal, with_plugins};
+use crate::{ListenerName, PasswordConfig, ServerConfig};
+
+const XML: &str = "<beans><broker/><import resource='jetty.xml'/></beans>";
+const REALM: &str = "<bean class='x.HashLoginService'><property name='config' value='${activemq.conf}/realm'/></bean>\
+    <bean class='x.Constraint'><property name='roles' value='user,admin'/></bean>\
+    <bean class='x.Constraint'><property name='roles' value='admin'/></bean>";
+const SPRING: &str =
+    "<beans><bean class='org.apache.activemq.spring.jetty.JettyServerBean'/></beans>";
+
+/// Each with its password and its tags.
+fn users(config: &ServerConfig) -> Vec<String> {
+    let line = |user: &crate::UserConfig| match &user.password {
+        Some(PasswordConfig::Clear(password)) => {
+            format!("{}:{password} {}", user.name, user.tags.join(" "))
+        }
+        other => panic!("{other:?}"),
+    };
+    config.users.iter().map(line).collect()
+}
+
+#[test]
+fn the_default_users_exist_only_while_the_realm_has_them() {
+    let jetty = format!("<beans>{REALM}</beans>");
+    for (realm, has_defaults, expected) in [
+        ("admin: admin, admin\nuser: user, user", true, &[][..]),
+        (
+            "admin: sesame, admin\nbob: b, user\ncy: c, other",
+            false,
+            &["admin:sesame console administrator", "bob:b console"],
+        ),
+        ("admin: admin, user", false, &["admin:admin console"]),
+        (
+            "ops: OBF:1v2j1uum1xtv1zej1zer1xtn1uvk1v1v, admin",
+            false,
+            &["ops:password console administrator"],
+        ),
+        ("admin: MD5:0123, admin", false, &[]),
+    ] {
+        let found = config(XML, &[("jetty.xml", &jetty), ("realm", realm)]);
+        assert_eq!(
+            (found.access.default_users, users(&found)),
+            (
+                has_defaults,
+                expected.iter().map(|it| it.to_string()).collect()
+            )
+        );
+        assert!(found.access.activemq_anonymous && found.access.loopback_users.is_empty());
+    }
+    let ldap = "<beans><bean class='x.LdapLoginService'/><bean class='x.Constraint'/></beans>";
+    assert!(!config(XML, &[("jetty.xml", ldap)]).access.default_users);
+    let secured = XML.replace("<broker/>", &with_plugins(ANN));
+    assert_eq!(
+        config(
+            &secured,
+            &[("jetty.xml", &jetty), ("realm", "ops: o, admin")]
+        )
+        .users
+        .len(),
+        1
+    );
+    assert!(refusal(XML, &[("jetty.xml", "<beans>")]).contains("jetty.xml: it ends before"));
+}
+
+#[test]
+fn a_container_may_have_only_the_file_of_users() {
+    for file in [
+        ("jetty-realm.properties", "admin: sesame, admin"),
+        ("users.properties", "admin=sesame"),
+    ] {
+        assert_eq!(
+            users(&config(XML, &[file])),
+            ["admin:sesame console administrator"]
+        );
+    }
+    assert!(config(XML, &[]).access.default_users);
+}
+
+#[test]
+fn a_console_that_keeps_other_machines_out_keeps_its_users_here() {
+    for bean in [
+        "<bean id='jettyPort'><property name='host' value='127.0.0.1'/></bean>",
+        "<bean class='x.InetAccessHandler'/>",
+    ] {
+        let jetty = format!("<beans>{REALM}{bean}</beans>");
+        let found = config(XML, &[("jetty.xml", &jetty), ("realm", "ops: o, admin")]);
+        assert_eq!(found.access.loopback_users, ["ops"]);
+    }
+}
+
+#[test]
+fn a_console_with_https_alone_needs_tls_and_its_certificates() {
+    let secure = "<bean class='x.ServerConnector'><constructor-arg ref='tls'/>\
+        <property name='port' value='8162'/></bean>\
+        <bean id='tls' class='x.SslContextFactory$Server'><property name='keyStorePath' value='/k'/>\
+        <property name='needClientAuth' value='true'/><property name='excludeProtocols'><list><value>TLSv1.1</value>\
+        <value>TLSv1.2</value></list></property></bean>";
+    let beans = format!("<beans>{secure}</beans>");
+    let properties = "httpsEnabled=true\nhttpEnabled=false\njetty.ssl.port=8162\njetty.sslContext.keyStorePath=/k\n\
+        jetty.sslContext.needClientAuth=true\njetty.sslContext.excludeCipherSuites=^TLS_ECDHE_(RSA|ECDSA)_.*$";
+    for files in [
+        &[("jetty.xml", &*beans)][..],
+        &[
+            ("jetty.xml", SPRING),
+            ("jetty-spring.properties", properties),
+        ],
+    ] {
+        let found = config(XML, files);
+        assert_eq!(found.listeners.activemq_api, 8162);
+        assert_eq!(
+            found.listeners.tls_required,
+            [ListenerName::ActivemqApi, ListenerName::Management]
+        );
+        let sections = found.tls.of_listeners();
+        let strict = sections
+            .filter(|(_, it)| it.require_client_certificate && it.usable_ciphers().len() == 3);
+        assert_eq!(strict.count(), 3);
+    }
+    let both = format!(
+        "<beans><bean class='x.ServerConnector'><property name='port' value='7'/></bean>{secure}</beans>"
+    );
+    let listeners = config(XML, &[("jetty.xml", &both)]).listeners;
+    assert_eq!(
+        (listeners.activemq_api, listeners.tls_required.len()),
+        (7, 0)
+    );
+}
+
+#[test]
+fn jettys_own_files_name_the_domain_and_the_roles() {
+    let security = "<Configure><New class='x.JAASLoginService'><Set name='loginModuleName'>web</Set></New>\
+        <New class='x.InetAccessHandler'><Call class='x.Constraint' name='from'><Item>staff</Item>\
+        </Call></New></Configure>";
+    let found = config(
+        XML,
+        &[
+            ("jetty.xml", SPRING),
+            (
+                "jetty-spring.properties",
+                "jettyXmlFiles=a.xml\njetty.http.port=7",
+            ),
+            ("jetty/a.xml", security),
+            (
+                "login.config",
+                "web { org.apache.activemq.jaas.PropertiesLoginModule required; };",
+            ),
+            ("user", "ann=sesame\nbob=b"),
+            ("group", "staff=ann"),
+        ],
+    );
+    assert_eq!(users(&found), ["ann:sesame console administrator"]);
+    assert_eq!(
+        (
+            found.listeners.activemq_api,
+            found.access.loopback_users.len()
+        ),
+        (7, 1)
+    );
+}
+
+#[test]
+fn the_policy_of_jolokia_is_taken_whole() {
+    let policy = "<restrict><remote><host>10.0.0.0/255.255.0.0</host><host>other</host></remote>\
+        <http><method>POST</method>\
+        </http><commands/><deny><mbean><name>a:*</name><operation>purge</operation></mbean></deny></restrict>";
+    let found = config(XML, &[("jolokia-access.xml", policy)]).jolokia;
+    assert_eq!(found.networks, Some(vec!["10.0.0.0/16".parse().unwrap()]));
+    assert_eq!(
+        (found.methods, found.commands),
+        (Some(vec!["post".into()]), Some(Vec::new()))
+    );
+    assert_eq!(found.deny[0].operations, ["purge"]);
+    for policy in ["<restrict><denny/></restrict>", "<restrict>"] {
+        assert!(refusal(XML, &[("jolokia-access.xml", policy)]).contains("is refused"));
+    }
+}
