@@ -3,7 +3,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
@@ -13,6 +13,7 @@ use super::{CLUSTER_PORT, ConfigError, NodeAddress, SecretKey};
 const COOKIE_FILE: &str = ".erlang.cookie";
 /// The home of the user `rabbitmq` in RabbitMQ's packages and image.
 const RABBITMQ_HOME: &str = "/var/lib/rabbitmq";
+const ROOT_HOME: &str = "/root";
 const RABBITMQ_SETTINGS: &str = "/etc/rabbitmq";
 /// Of 26 letters each: 150 bits.
 const COOKIE_LETTERS: usize = 32;
@@ -39,6 +40,9 @@ pub struct RabbitmqNode {
     label: String,
     host: String,
     home: Option<PathBuf>,
+    /// [`RABBITMQ_HOME`], and whether this process is root, which keeps its cookie there.
+    packaged_home: PathBuf,
+    is_root: bool,
     /// Has a data directory for each name.
     base: PathBuf,
     cookie: Option<SecretKey>,
@@ -81,6 +85,8 @@ impl RabbitmqNode {
             host: host.into(),
             base: base.unwrap_or_else(|| state.join(".local/state/troika")),
             home,
+            packaged_home: RABBITMQ_HOME.into(),
+            is_root: rustix::process::geteuid().is_root(),
             cookie: variable("RABBITMQ_ERLANG_COOKIE").map(|it| SecretKey(it.into())),
             bind: variable("RABBITMQ_NODE_IP_ADDRESS")
                 .unwrap_or("0.0.0.0")
@@ -119,24 +125,59 @@ impl RabbitmqNode {
         self.base.join(self.name().replace('/', "_"))
     }
 
-    fn cookie_files(&self) -> impl Iterator<Item = PathBuf> {
-        let homes = self.home.as_deref().into_iter();
-        let homes = homes.chain([Path::new(RABBITMQ_HOME)]);
-        homes.map(|home| home.join(COOKIE_FILE))
+    /// In the order in which a new one is tried. For root, RabbitMQ's packages switch to their own user.
+    fn cookie_files(&self) -> Vec<PathBuf> {
+        let mut homes = Vec::from_iter(self.home.iter().chain([&self.packaged_home]));
+        // A root with another home runs a private instance, and creates nothing in the system.
+        let is_login = self.home.as_deref().is_none_or(|home| home == ROOT_HOME);
+        if self.is_root && (is_login || self.packaged_home.is_dir()) {
+            homes.reverse();
+        }
+        homes.iter().map(|home| home.join(COOKIE_FILE)).collect()
     }
 
-    /// The first that exists, else the first.
+    /// The first that exists, else the first. Root may have copied a cookie to either place, so its newer one counts.
     pub fn cookie_file(&self) -> PathBuf {
-        let existing = self.cookie_files().find(|file| file.exists());
-        let chosen = existing.or_else(|| self.cookie_files().next());
-        chosen.expect("there is a file in RabbitMQ's home")
+        let files = self.cookie_files();
+        let dated = |file: &PathBuf| Some((file.metadata().ok()?.modified().ok()?, file.clone()));
+        let existing = files.iter().filter_map(dated);
+        let chosen = existing.reduce(|first, second| match self.is_root && second.0 > first.0 {
+            true => second,
+            false => first,
+        });
+        chosen.map_or_else(|| files[0].clone(), |(_, file)| file)
     }
 
     /// Creates a cookie in the first place that allows it, unless there is one. Returns whether it has.
     pub fn create_cookie(&self) -> bool {
-        self.cookie.is_none()
-            && !self.cookie_file().exists()
-            && self.cookie_files().any(|it| write_cookie(&it).is_ok())
+        if self.cookie.is_some() || self.cookie_file().exists() {
+            return false;
+        }
+        let files = self.cookie_files();
+        let is_packaged = self.is_root && files[0].starts_with(&self.packaged_home);
+        if is_packaged {
+            // Without the folder, the next place is tried.
+            let _ = fs::create_dir(&self.packaged_home);
+        }
+        let created = files.iter().position(|file| write_cookie(file).is_ok());
+        if let (true, Some(0), [packaged, own]) = (is_packaged, created, &files[..]) {
+            // Only for scripts that copy `~/.erlang.cookie`.
+            let _ = symlink(packaged, own);
+        }
+        created.is_some()
+    }
+
+    /// A warning if root has two different cookies.
+    fn other_cookie(&self) -> Option<String> {
+        let used = self.cookie_file();
+        let secret = |file: &Path| Some(fs::read(file).ok()?.trim_ascii().to_vec());
+        let own = secret(&used).filter(|_| self.is_root && self.cookie.is_none())?;
+        let mut files = self.cookie_files().into_iter();
+        let other = files.find(|file| secret(file).is_some_and(|other| other != own))?;
+        let (used, other) = (used.display(), other.display());
+        Some(format!(
+            "{other} is not used: {used} has another cookie, and is newer"
+        ))
     }
 
     pub(super) fn cookie(&self) -> Option<SecretKey> {
@@ -192,7 +233,7 @@ impl RabbitmqNode {
             Ok(address) => {
                 set("cluster", "advertise", address.to_string().into());
                 set("cluster", "secret_file", text(self.cookie_file()));
-                Vec::new()
+                Vec::from_iter(self.other_cookie())
             }
             Err(why) => vec![format!("{} cannot join a cluster: {why}", self.name())],
         }
@@ -289,6 +330,39 @@ mod tests {
         ] {
             assert_eq!(load(home.path(), variables).cluster_section(), None);
         }
+    }
+
+    #[test]
+    fn root_keeps_its_cookie_where_the_packages_do_and_the_last_copy_counts() {
+        let (home, packaged) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let [own, usual] = [&home, &packaged].map(|dir| dir.path().join(COOKIE_FILE));
+        let node = |is_root| RabbitmqNode {
+            home: Some(home.path().into()),
+            packaged_home: packaged.path().into(),
+            is_root,
+            ..RabbitmqNode::of(&[], "a").unwrap()
+        };
+        let copy = |file: &Path, second: u64| {
+            let _ = fs::remove_file(file);
+            fs::write(file, second.to_string()).unwrap();
+            let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(second);
+            fs::File::open(file).unwrap().set_modified(time).unwrap();
+        };
+        assert_eq!(node(false).cookie_file(), own);
+        assert!(node(true).create_cookie() && !node(true).create_cookie());
+        assert_eq!(node(true).cookie_file(), usual);
+        assert_eq!(fs::read(&own).unwrap(), fs::read(&usual).unwrap());
+        assert_eq!(node(true).other_cookie(), None);
+
+        fs::remove_file(&usual).unwrap();
+        copy(&own, 2);
+        assert!(!node(true).create_cookie());
+        copy(&usual, 1);
+        assert_eq!(node(true).cookie_file(), own);
+        copy(&usual, 3);
+        assert_eq!(node(true).cookie_file(), usual);
+        assert!(node(true).other_cookie().unwrap().contains("is newer"));
+        assert_eq!(node(false).cookie_file(), own);
     }
 
     #[test]
