@@ -14,6 +14,8 @@ const FILES: [(&str, &str); 3] = [
     ("troika.toml", "etc/troika/troika.toml"),
     ("troika.1", "usr/share/man/man1/troika.1"),
 ];
+/// They let the server answer to RabbitMQ's service name.
+const HELPERS: [&str; 2] = ["rabbitmq-name", "rabbitmq-init"];
 /// Run by dpkg.
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
@@ -39,6 +41,13 @@ pub fn package(
     for (file, place) in FILES {
         copy(&sources.join(file), &stage.join(place), 0o644)?;
     }
+    for helper in HELPERS {
+        copy(
+            &sources.join(helper),
+            &stage.join("usr/share/troika").join(helper),
+            0o755,
+        )?;
+    }
     // Not on the PATH, where they would hide those of an installed RocketMQ.
     super::rocketmq_scripts(&stage.join("usr/share/troika/bin"))?;
     run(Command::new("gzip")
@@ -51,6 +60,7 @@ pub fn package(
     for script in SCRIPTS {
         copy(&sources.join(script), &control.join(script), 0o755)?;
     }
+    copy(&sources.join("triggers"), &control.join("triggers"), 0o644)?;
     written(
         &control.join("conffiles"),
         "/etc/troika/troika.toml\n",

@@ -1,6 +1,6 @@
 # Install, use, back up, restore, upgrade, remove.
 must_fail() { if "$@"; then exit 1; fi; }
-trap 'journalctl --no-pager --unit troika | tail -n 40' EXIT
+trap 'journalctl --no-pager --unit troika --unit rabbitmq-server | tail -n 40' EXIT
 
 . /guide.sh
 systemctl is-active troika
@@ -44,6 +44,58 @@ troika queue peek orders | grep "before the backup"
 
 sh /usr/share/troika/bin/mqbroker -p | grep "^listenPort=10911$"
 
+# RabbitMQ's name starts the same data with RabbitMQ's files, and stays the one that boots.
+mkdir /etc/rabbitmq
+printf 'default_user = app\ndefault_pass = sesame\n' > /etc/rabbitmq/rabbitmq.conf
+service rabbitmq-server stop
+must_fail troika status
+service rabbitmq-server start
+service rabbitmq-server status
+troika rabbitmqctl authenticate_user app sesame
+troika queue peek orders | grep "before the backup"
+systemctl is-enabled rabbitmq-server
+must_fail systemctl is-enabled troika
+echo ACOOKIEOFANOTHERNODE > /var/lib/rabbitmq/.erlang.cookie
+service rabbitmq-server restart
+grep ACOOKIEOFANOTHERNODE /run/troika-rabbitmq/.erlang.cookie
+troika log | grep "can join it at"
+dpkg --install /troika.deb
+systemctl is-active rabbitmq-server
+systemctl stop rabbitmq-server
+must_fail troika status
+
+# A package with the files of RabbitMQ's gets the name, and gives it back.
+mkdir -p theirs/DEBIAN theirs/lib/systemd/system theirs/usr/lib/rabbitmq/lib theirs/etc/init.d
+printf 'Package: theirs\nVersion: 1\nArchitecture: all\nMaintainer: a\nDescription: a\n' > theirs/DEBIAN/control
+printf '[Service]\nExecStart=/bin/true\n' > theirs/lib/systemd/system/rabbitmq-server.service
+echo theirs > theirs/etc/init.d/rabbitmq-server
+echo /etc/init.d/rabbitmq-server > theirs/DEBIAN/conffiles
+dpkg-deb --build theirs
+dpkg --install theirs.deb
+systemctl is-enabled troika
+dpkg --install /troika.deb
+systemctl cat rabbitmq-server | grep /bin/true
+dpkg --purge theirs
+systemctl cat rabbitmq-server | grep "troika rabbitmq-server"
+
+# The same without systemd.
+systemctl stop troika
+unshare --mount sh -eux <<'END'
+mount -t tmpfs tmpfs /run/systemd
+dpkg --install /troika.deb
+service rabbitmq-server start
+service rabbitmq-server restart
+service rabbitmq-server status
+troika queue peek orders | grep "before the backup"
+service rabbitmq-server stop
+service rabbitmq-server status || test $? = 3
+dpkg --install theirs.deb < /dev/null
+grep theirs /etc/init.d/rabbitmq-server
+dpkg --purge theirs
+grep troika /etc/init.d/rabbitmq-server
+END
+systemctl start troika
+
 # 0 is the best, 10 the worst; a service without restrictions has 9.6.
 systemd-analyze security --threshold=20 --no-pager troika.service
 
@@ -51,4 +103,7 @@ dpkg --remove troika
 must_fail systemctl is-active troika
 dpkg --purge troika
 test -e /var/lib/troika/node
+must_fail ls /etc/init.d/rabbitmq-server
+must_fail ls /etc/dpkg/dpkg.cfg.d/troika
+must_fail systemctl cat rabbitmq-server
 trap - EXIT
