@@ -617,7 +617,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "table_nearly_full" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "table_nearly_full" | "data_on_no_volume" | "data_unused" | "other";
 
 /** Sums over the groups of a RocketMQ topic, or over the topics of a group. */
 export interface FlowRates {

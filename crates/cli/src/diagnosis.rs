@@ -122,6 +122,7 @@ fn advice(finding: &Finding) -> Option<String> {
         | FindingCode::MemberAlarm => "troika cluster status".to_owned(),
         FindingCode::BridgeFails => "troika bridge list".to_owned(),
         FindingCode::TableNearlyFull => "troika table list".to_owned(),
+        FindingCode::DataOnNoVolume | FindingCode::DataUnused => return None,
         FindingCode::NameServerFault | FindingCode::Other => return None,
     })
 }

@@ -27,6 +27,10 @@ pub fn server_config(file: Option<&Path>) -> Result<ServerConfig, String> {
             return completed.ok_or(error);
         }
     };
+    if let Some(in_use) = config.image.as_ref().and_then(|it| it.in_use.clone()) {
+        let data_dir = DataDir(in_use);
+        return Ok(ServerConfig { data_dir, ..config });
+    }
     let of_broker = RocketmqPart::Broker.data_dir(&state_folder(), config.listeners.remoting);
     if config.data_dir == DataDir::default() && !config.data_dir.0.exists() && runs(&of_broker) {
         let data_dir = DataDir(of_broker);

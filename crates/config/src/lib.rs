@@ -16,6 +16,7 @@ mod error;
 mod flags;
 pub mod foreign;
 mod http;
+mod image;
 mod io_threads;
 mod jolokia;
 mod keys;
@@ -55,6 +56,7 @@ pub use error::{ConfigError, ConfigOrigin};
 pub use flags::ConfigOverride;
 pub use foreign::rabbitmq::RabbitmqConfig;
 pub use http::{HttpConfig, HttpFeature, UrlPath};
+pub use image::{IMAGE_VARIABLE, ImageData};
 pub use jolokia::{JolokiaConfig, MbeanRuleConfig};
 pub use limits::LimitsConfig;
 pub use listeners::{
@@ -75,6 +77,7 @@ use crate::networks::Network;
 use foreign::TranslatedSettings;
 use foreign::activemq::XmlSurroundings;
 use foreign::rocketmq::RocketmqLaunch;
+use image::ContainerImage;
 use keys::{check_keys, plain_value, set};
 use mistake::without_value;
 use trust::{TRUST_KEY, TRUST_VARIABLE, TrustSources, TrustedNetwork};
@@ -103,6 +106,9 @@ pub struct ServerConfig {
     pub foreign: ForeignSettings,
     #[serde(skip)]
     pub trust_sources: TrustSources,
+    /// `None` outside the container image.
+    #[serde(skip)]
+    pub image: Option<ImageData>,
     pub data_dir: DataDir,
     /// Waits while another server uses the data directory, and takes over when that one ends.
     pub standby: bool,
@@ -148,6 +154,8 @@ pub struct ForeignSettings {
     places: Vec<(&'static str, String)>,
     /// See [`TranslatedSettings::bound`].
     bound: Vec<ListenerName>,
+    /// The image starts beside another broker's data, and reports it.
+    is_in_image: bool,
 }
 
 /// The data directory, relative to the working directory.
@@ -416,7 +424,13 @@ impl ServerConfig {
         }
         let conf = named_conf.or_else(|| rabbitmq_file(&table));
         let conf = conf.or_else(|| node.and_then(|_| RabbitmqNode::settings_folder()));
-        let mut unread = environment.clone();
+        let is_chosen = variables.iter().any(|(key, ..)| key == "data_dir")
+            || flags.iter().any(|flag| flag.key == "data_dir");
+        let mut image = ContainerImage::of(&environment, &table, is_chosen);
+        let (mut unread, mut foreign) = (environment.clone(), ForeignSettings::default());
+        if let Some(image) = &mut image {
+            image.read_originals(&mut table, &mut unread, &mut foreign)?;
+        }
         unread.retain(|(name, _)| node.is_none_or(|node| !node.reads(name, conf.is_some())));
         let is_image = table
             .get("rabbitmq")
@@ -432,10 +446,16 @@ impl ServerConfig {
         trust_sources.has_rabbitmq = node.is_some()
             || !translation.keys.is_empty()
             || conf.as_ref().is_some_and(|conf| conf.is_file());
-        let mut foreign = ForeignSettings::default();
         foreign.apply(translation, &mut table)?;
         foreign.apply_activemq(&mut table, named_user.is_some())?;
+        if let Some(image) = &mut image {
+            let is_open = image.add_console_users(&mut table, &mut foreign)?;
+            trust_sources.has_only_console_users = is_open && named_user.is_none();
+            image.open_ports(&mut table, &foreign);
+        }
         warnings.extend(foreign.apply_rocketmq(&mut table, launch, named_user.is_some())?);
+        let image = image.map(|it| it.place_data(&mut table, &environment, &foreign, launch));
+        trust_sources.has_rabbitmq |= image.as_ref().is_some_and(|it| it.is_for_rabbitmq);
         let open = launch.map(|launch| launch.fill(&mut table));
         let is_set = |key| table.get("cluster").is_some_and(|it| it.get(key).is_some());
         let (has_nodes, has_secret_file) = (is_set("nodes"), is_set("secret_file"));
@@ -459,9 +479,11 @@ impl ServerConfig {
         config.foreign = foreign;
         config.trust_sources = trust_sources;
         config.rabbitmq.file = conf;
-        if let Some(in_volume) = config.rabbitmq.data_dir(&config.data_dir.0) {
-            config.data_dir = DataDir(in_volume);
+        if let Some(data) = &image {
+            let notices = data.loss.iter().chain(&data.unused);
+            config.warnings.extend(notices.cloned());
         }
+        config.image = image;
         if let Some(user) = named_user {
             config.users.retain(|other| other.name != user.name);
             config.users.push(user);

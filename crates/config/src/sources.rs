@@ -69,6 +69,7 @@ impl ServerConfig {
                     name.starts_with(ENV_PREFIX)
                         || name == super::TRUST_VARIABLE
                         || name.starts_with(rabbitmq::VARIABLE_PREFIX)
+                        || crate::image::reads(name)
                         || USER_VARIABLES.contains(&name.as_str())
                 })
                 .collect(),
@@ -187,6 +188,7 @@ impl ServerConfig {
             warnings: _,
             foreign: _,
             trust_sources: _,
+            image: _,
             data_dir,
             standby,
             io_threads,

@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 use api::answer::{BrokerListing, Diagnosis, DiagnosisStatus, Finding, FindingCode};
 use broker::id::ConsumerGroupId;
 use broker::topology::Topology;
+use config::ImageData;
 use engine::clock::since_1970;
 use engine::megabytes;
 use gateway::frontend::Protocol;
@@ -78,6 +79,7 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
     }
     found.extend(panics::recent(handle)?);
     found.extend(certificates(&state.tls));
+    found.extend(state.image.iter().flat_map(volumes));
     found.extend(blocked(handle, &state.data_dir)?);
     sort(&mut found);
     let status = match found.first().map(|worst| worst.harm) {
@@ -209,6 +211,21 @@ fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<RankedFinding>
     }));
     let finding = |row| RankedFinding { harm, row };
     Ok(found.into_iter().map(finding).collect())
+}
+
+/// What the start has found in the volumes of a container.
+fn volumes(data: &ImageData) -> impl Iterator<Item = RankedFinding> {
+    let finding = |code, text: &String| RankedFinding {
+        harm: Harm::Later,
+        row: Finding::new(code, text.clone()),
+    };
+    let loss = data.loss.iter();
+    let loss = loss.map(move |text| finding(FindingCode::DataOnNoVolume, text));
+    loss.chain(
+        data.unused
+            .iter()
+            .map(move |text| finding(FindingCode::DataUnused, text)),
+    )
 }
 
 /// Files with which the next start would fail, and certificates that clients soon refuse, or already

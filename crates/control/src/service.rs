@@ -16,7 +16,7 @@ use api::question::{ListTotal, Question, TypedAnswer};
 use api::rabbitmq::RabbitEnvironment;
 use api::request::{AnswerLine, ControlRequest, ERROR_KINDS, FieldNames, ListedObjects};
 use api::socket;
-use config::ListenerName;
+use config::{ImageData, ListenerName};
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -69,6 +69,8 @@ pub struct ControlState {
     /// `None` if requests do not go to another member.
     pub forwarding: Option<Arc<Forwarding>>,
     pub data_dir: PathBuf,
+    /// `None` outside the container image.
+    pub image: Option<ImageData>,
     pub listeners: Vec<(ListenerName, SocketAddr)>,
     /// The version that AMQP clients see.
     pub rabbitmq_version: String,
@@ -147,6 +149,7 @@ impl ControlState {
             handle: context.handle.clone(),
             forwarding: context.forwarding.clone(),
             data_dir: std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone()),
+            image: config.image.clone(),
             listeners: context.addresses.to_vec(),
             rabbitmq_version: config.amqp.version.clone(),
             environment: rabbitmq::environment(config),

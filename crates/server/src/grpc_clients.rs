@@ -18,6 +18,10 @@ use gateway::frontend::Peer;
 use crate::relay::header::ClientTls;
 pub use crate::tls::stream::TlsStream;
 
+/// As the first byte at the broker's port, it makes the connection one of the gRPC port, and the server repeats it. A
+/// separate proxy sends it, because name servers list no other port. No frame or handshake begins so.
+pub const GRPC_UPGRADE: u8 = 0xf7;
+
 /// Both sockets are non-blocking.
 pub struct GrpcClient {
     pub peer: Peer,

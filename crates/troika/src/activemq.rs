@@ -50,22 +50,29 @@ enum ActivemqTask {
 }
 
 pub fn run(options: &ActivemqOptions) -> Result<ExitCode, String> {
-    let file = find_file(options.file.as_deref())?;
-    let usual_dir = activemq::data_folder(&file).join(DATA_DIR);
     let trust = options.trust.networks.as_deref();
-    let config = load(&file, &usual_dir, trust);
+    let (file, config) = match load_in_image(options)? {
+        Some(config) => (config.foreign.activemq_file.clone(), Ok(config)),
+        None => {
+            let file = find_file(options.file.as_deref())?;
+            let config = load(&file, &usual_dir(&file), trust);
+            (Some(file), config)
+        }
+    };
+    let file = file.as_deref();
     // A mistake in the file must not keep a server from being stopped.
-    let data_dir = config
-        .as_ref()
-        .map_or(usual_dir, |it| it.data_dir.0.clone());
+    let data_dir = match &config {
+        Ok(config) => config.data_dir.0.clone(),
+        Err(_) => file.map(usual_dir).unwrap_or_default(),
+    };
     match options.task {
         ActivemqTask::Console => serve::serve_configured(&config?)?,
-        ActivemqTask::Start => start(&file, &config?, trust)?,
+        ActivemqTask::Start => start(file, &config?, trust)?,
         ActivemqTask::Stop => stop(&data_dir)?,
         ActivemqTask::Restart => {
             let config = config?;
             stop(&data_dir)?;
-            start(&file, &config, trust)?;
+            start(file, &config, trust)?;
         }
         ActivemqTask::Status => match process(&data_dir)? {
             Some(process) => say!("the broker is running as process {process}"),
@@ -76,6 +83,27 @@ pub fn run(options: &ActivemqOptions) -> Result<ExitCode, String> {
         },
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The image finds a mounted file by itself, and needs none. `None` outside the image, and for a file that is named.
+fn load_in_image(options: &ActivemqOptions) -> Result<Option<ServerConfig>, String> {
+    if options.file.is_some() || std::env::var_os(config::IMAGE_VARIABLE).is_none() {
+        return Ok(None);
+    }
+    let trust = options.trust.networks.as_deref().map(|it| ConfigOverride {
+        key: config::trust::TRUST_KEY,
+        value: it.into(),
+    });
+    let mut config = local_config::load(None, None, Vec::from_iter(trust))?;
+    let in_use = config.image.as_ref().and_then(|it| it.in_use.clone());
+    if let (Some(in_use), ActivemqTask::Status | ActivemqTask::Stop) = (in_use, options.task) {
+        config.data_dir.0 = in_use;
+    }
+    Ok(Some(config))
+}
+
+fn usual_dir(file: &Path) -> PathBuf {
+    activemq::data_folder(file).join(DATA_DIR)
 }
 
 fn find_file(named: Option<&str>) -> Result<PathBuf, String> {
@@ -122,6 +150,9 @@ fn load(file: &Path, data_dir: &Path, trust: Option<&str>) -> Result<ServerConfi
         local_config::load(None, Some(own.as_deref().unwrap_or(file)), flags.collect())
     };
     let plain = with(Vec::new())?;
+    if plain.image.is_some() {
+        return Ok(plain);
+    }
     let mut unset = plain.effective_settings();
     unset.retain(|setting| setting.origin.is_none());
     let mut defaults = vec![("data_dir", text(data_dir))];
@@ -150,7 +181,7 @@ fn status(data_dir: &Path) -> Result<Option<ServerStatus>, String> {
     }
 }
 
-fn start(file: &Path, config: &ServerConfig, trust: Option<&str>) -> Result<(), String> {
+fn start(file: Option<&Path>, config: &ServerConfig, trust: Option<&str>) -> Result<(), String> {
     let data_dir = &config.data_dir.0;
     if let Some(process) = process(data_dir)?.filter(|_| !config.standby) {
         say!("the broker is already running as process {process}");
@@ -164,10 +195,12 @@ fn start(file: &Path, config: &ServerConfig, trust: Option<&str>) -> Result<(), 
     for warning in &config.warnings {
         complain_plainly(warning);
     }
-    let log = activemq::data_folder(file).join("troika.log");
-    let words = ["activemq".into(), "console".into(), file.into()].into_iter();
+    let log = file
+        .map_or(data_dir.clone(), activemq::data_folder)
+        .join("troika.log");
+    let words = ["activemq".into(), "console".into()].into_iter();
     let trust = trust.map(|it| format!("--trust={it}").into());
-    let process = detach(words.chain(trust), &log)?;
+    let process = detach(words.chain(file.map(Into::into)).chain(trust), &log)?;
     say!(
         "the broker runs as process {process}; its log is {}",
         log.display()

@@ -8,6 +8,7 @@ mod backup;
 mod certificates;
 mod cluster;
 mod completion;
+mod container;
 mod detach;
 #[cfg(test)]
 mod documents;
@@ -115,6 +116,9 @@ enum Verb {
     Activemq(activemq::ActivemqOptions),
     Mqnamesrv(rocketmq::MqnamesrvOptions),
     Mqbroker(rocketmq::MqbrokerOptions),
+    Mqproxy(rocketmq::MqproxyOptions),
+    #[command(hide = true)]
+    Mqadmin(rocketmq::MqadminOptions),
     Mqshutdown(rocketmq::MqshutdownOptions),
     RabbitmqServer(rabbitmq_server::RabbitmqServerOptions),
     /// Run a command of RabbitMQ's tool: `troika rabbitmqctl list_queues`
@@ -183,6 +187,8 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Activemq(options)) => return Ok(activemq::run(&options)?),
         Some(Verb::Mqnamesrv(options)) => rocketmq::name_server(&options)?,
         Some(Verb::Mqbroker(options)) => rocketmq::broker(&options)?,
+        Some(Verb::Mqproxy(options)) => rocketmq::run_proxy(options)?,
+        Some(Verb::Mqadmin(options)) => rocketmq::admin(&options)?,
         Some(Verb::Mqshutdown(options)) => return Ok(rocketmq::shut_down(&options)?),
         Some(Verb::RabbitmqServer(options)) => rabbitmq_server::run(&options)?,
         Some(Verb::HashPassword) => cli::password::hash_password()?,

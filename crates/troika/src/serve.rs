@@ -16,8 +16,8 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::memory;
 use crate::port_options::PortOptions;
+use crate::{container, memory};
 
 /// A flag overrides its environment variable (TROIKA__SECTION__KEY), which overrides the file.
 #[derive(Args, Default)]
@@ -153,6 +153,7 @@ pub fn serve_and_announce(
     config: &ServerConfig,
     announce: AnnounceReady<'_>,
 ) -> Result<(), String> {
+    let warning = container::prepare(config)?;
     memory::limit();
     let level = log_level(&config.log.level);
     let (filter, level_handle) = reload::Layer::new(level);
@@ -170,6 +171,9 @@ pub fn serve_and_announce(
         // Fails only if the log has ended.
         let _ = level_handle.reload(log_level(level));
     });
+    if let Some(warning) = warning {
+        tracing::warn!("{warning}");
+    }
     let disk = Arc::new(FileDisk::new(config.data_dir.0.as_path()));
     server::serve_and_announce(disk, config, troika::server_parts(), log, announce)
         .map_err(|error| error.to_string())

@@ -177,6 +177,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "links",
             "pages",
             "rabbitmqctl",
+            "remoting",
             "server",
             "stomp",
             "store",

@@ -135,6 +135,8 @@ pub enum FindingCode {
     NameServerFault,
     BridgeFails,
     TableNearlyFull,
+    DataOnNoVolume,
+    DataUnused,
     /// A code of a newer server.
     #[default]
     #[serde(other)]

@@ -70,6 +70,8 @@ pub struct TrustSources {
     pub(crate) has_rabbitmq: bool,
     pub(crate) has_activemq: bool,
     pub(crate) has_rocketmq: bool,
+    /// The only users are those of the variables of an ActiveMQ image, whose clients need no login.
+    pub(crate) has_only_console_users: bool,
     /// `rocketmq.allowed_brokers` is written, and no default.
     has_allowed_brokers: bool,
     /// The users whom the operator has written into `[[users]]` with `loopback_only`.
@@ -162,7 +164,7 @@ impl ServerConfig {
         let (access, sources) = (&self.access, &self.trust_sources);
         let has_default_users = self.users.is_empty() && access.default_users;
         // RabbitMQ always needs a login, and ActiveMQ's file decides by itself.
-        let needs_no_login = has_default_users
+        let needs_no_login = (has_default_users || sources.has_only_console_users)
             && !sources.is_one_original()
             && self.definitions.file.is_none()
             && !access

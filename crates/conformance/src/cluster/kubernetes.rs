@@ -197,7 +197,15 @@ impl StatefulPods {
     fn environment(&self, pod: usize) -> Result<BTreeMap<String, String>, String> {
         let of_image = self.instructions("ENV").flat_map(|line| line.split(' '));
         let of_image = of_image.filter_map(|word| word.split_once('='));
-        let pairs = of_image.filter(|(name, _)| *name != "PATH");
+        // With its variable, the server would look for volumes among the mounts of this machine.
+        let pairs = of_image.flat_map(|(name, value)| match name {
+            "PATH" => Vec::new(),
+            "TROIKA_IMAGE_VOLUME" => vec![
+                ("TROIKA__DATA_DIR", value),
+                ("TROIKA__LISTENERS__BIND", "0.0.0.0"),
+            ],
+            _ => vec![(name, value)],
+        });
         let mut all: BTreeMap<String, String> = (pairs.chain(HARNESS_SETTINGS))
             .map(|(name, value)| (name.into(), value.into()))
             .collect();

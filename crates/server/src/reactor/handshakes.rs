@@ -13,6 +13,7 @@ use gateway::frontend::{CloseMode, Connections};
 use super::Reactor;
 use crate::connection::ConnectionStage;
 use crate::connection_table::ConnectionSlot;
+use crate::grpc_clients::GRPC_UPGRADE;
 use crate::tls::client;
 use crate::tls::stream::{HANDSHAKE_RECORD, TlsStream};
 
@@ -87,6 +88,9 @@ impl Reactor {
             return false;
         };
         let remote = connection.peer.remote;
+        if bytes == [GRPC_UPGRADE] && self.upgrade_to_grpc(session, mode).is_some() {
+            return true;
+        }
         match mode {
             TlsMode::Required if *first == HANDSHAKE_RECORD => self.begin_tls(session, bytes),
             TlsMode::Optional if *first == HANDSHAKE_RECORD => {

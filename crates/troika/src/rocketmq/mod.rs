@@ -1,8 +1,11 @@
-//! `troika mqnamesrv`, `mqbroker` and `mqshutdown`: RocketMQ's scripts.
+//! `troika mqnamesrv`, `mqbroker`, `mqproxy` and `mqshutdown`: RocketMQ's scripts.
 //!
-//! The first two are `serve` with the defaults of [`RocketmqLaunch`]. `running` lets the third find them.
+//! The first three are `serve` with the defaults of [`RocketmqLaunch`]. `running` lets the last find them.
 
 mod listing;
+mod name_servers;
+mod proxy;
+mod proxy_command;
 mod running;
 
 use std::ffi::OsString;
@@ -14,15 +17,23 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use clap::{Args, ValueEnum};
-use config::foreign::rocketmq::{self, RocketmqLaunch, RocketmqPart};
+use config::foreign::rocketmq::{self, PROXY_COMMAND, RocketmqLaunch, RocketmqPart};
 use config::{ConfigOverride, ListenerName, ServerConfig};
 use rustix::process::{Signal, kill_process};
 use terminal::say::{print, say};
 
 use crate::serve::ServeOptions;
+pub use name_servers::{MqadminOptions, admin};
+pub use proxy_command::{MqproxyOptions, run as run_proxy};
 use running::RunningMark;
 
-const COMMANDS: [&str; 3] = ["mqbroker", "mqnamesrv", "mqshutdown"];
+const COMMANDS: [&str; 4] = ["mqbroker", "mqnamesrv", PROXY_COMMAND, "mqshutdown"];
+/// Options of two letters, and their long forms.
+const SHORT_OPTIONS: [(&str, &str); 3] = [
+    ("-pc", "--proxyConfigPath"),
+    ("-pm", "--proxyMode"),
+    ("-bc", "--brokerConfigPath"),
+];
 /// Below the home directory. Start scripts wait for the boot line in these files.
 const LOG_FOLDER: &str = "logs/rocketmqlogs";
 
@@ -38,8 +49,8 @@ pub struct MqbrokerOptions {
     /// Also serve gRPC clients, at port 8081
     #[arg(long)]
     enable_proxy: bool,
-    /// Written -pc. It is refused
-    #[arg(long = "proxyConfigPath", hide = true)]
+    /// Written -pc: the proxy's file, for its port
+    #[arg(long = "proxyConfigPath", value_name = "FILE")]
     proxy_file: Option<PathBuf>,
     /// Without effect, as in RocketMQ, although many guides have them
     #[arg(hide = true)]
@@ -81,7 +92,7 @@ struct MqScriptOptions {
     serve: ServeOptions,
 }
 
-/// Stop all brokers or name servers that this user has started with mqbroker or mqnamesrv
+/// Stop all brokers, name servers or proxies that this user has started with these commands
 ///
 /// It returns when they have ended. The exit code is 1 if none runs.
 #[derive(Args)]
@@ -96,7 +107,7 @@ enum MqshutdownTarget {
     Proxy,
 }
 
-/// Adds the command if the program has its name, and spells `-pc` as an option.
+/// Adds the command if the program has its name, and spells out [`SHORT_OPTIONS`].
 pub fn with_usual_words(mut words: Vec<OsString>) -> Vec<OsString> {
     let program = words.first().and_then(|word| Path::new(word).file_name());
     if let Some(name) = COMMANDS
@@ -105,19 +116,24 @@ pub fn with_usual_words(mut words: Vec<OsString>) -> Vec<OsString> {
     {
         words.splice(..1, ["troika".into(), name.into()]);
     }
-    if words.get(1).is_some_and(|word| word == "mqbroker") {
-        let flags = words.iter_mut().filter(|word| *word == "-pc");
-        flags.for_each(|flag| *flag = "--proxyConfigPath".into());
+    if words
+        .get(1)
+        .is_some_and(|word| word == "mqbroker" || word == PROXY_COMMAND)
+    {
+        for (short, long) in SHORT_OPTIONS {
+            let flags = words.iter_mut().filter(|word| *word == short);
+            flags.for_each(|flag| *flag = long.into());
+        }
     }
     words
 }
 
 pub fn broker(options: &MqbrokerOptions) -> Result<(), String> {
-    if options.proxy_file.is_some() {
-        return Err(
-            "-pc is refused: the proxy's file is not read; --grpc-port sets its port".into(),
-        );
+    if options.proxy_file.is_some() && !options.enable_proxy {
+        return Err("-pc is refused without --enable-proxy".into());
     }
+    let proxy_file = proxy_command::read_file(options.proxy_file.as_deref())?;
+    let port = proxy_command::grpc_port(&proxy_file, &options.script.serve)?;
     if let Some(word) = options.assignments.iter().find(|it| !it.contains('=')) {
         return Err(format!(
             "unexpected argument {word:?}; a file is named with -c"
@@ -138,11 +154,15 @@ pub fn broker(options: &MqbrokerOptions) -> Result<(), String> {
         .ok()
         .filter(|_| flag.is_none());
     let launch = RocketmqLaunch {
-        name_servers: split("NAMESRV_ADDR", &variable.unwrap_or_default())?,
+        name_servers: match proxy_file.name_servers.is_empty() {
+            true => split("NAMESRV_ADDR", &variable.unwrap_or_default())?,
+            false => proxy_file.name_servers,
+        },
         has_proxy: options.enable_proxy,
         ..options.script.launch(RocketmqPart::Broker)
     };
-    let mut config = options.script.load(launch, flag)?;
+    let mut config = options.script.load(launch, flag.into_iter().chain(port))?;
+    config.foreign.keys.extend(proxy_file.keys);
     for assignment in &options.assignments {
         let key = assignment.split('=').next().unwrap_or_default();
         config.warnings.push(format!(
@@ -190,9 +210,9 @@ impl MqScriptOptions {
     fn load(
         &self,
         launch: RocketmqLaunch,
-        flag: Option<ConfigOverride>,
+        flags: impl IntoIterator<Item = ConfigOverride>,
     ) -> Result<ServerConfig, String> {
-        let flags = self.serve.overrides()?.into_iter().chain(flag);
+        let flags = self.serve.overrides()?.into_iter().chain(flags);
         let (file, environment) = (
             self.serve.config.as_deref(),
             cli::local_config::environment(),
@@ -206,7 +226,7 @@ impl MqScriptOptions {
             print(format_args!("{}", rocketmq::properties(&config, part)));
             return Ok(());
         }
-        let _mark = RunningMark::set(part).inspect_err(|error| {
+        let _mark = RunningMark::set(part.command()).inspect_err(|error| {
             let text = format!("mqshutdown will not find this process: {error}");
             config.warnings.push(text);
         });
@@ -235,7 +255,7 @@ fn announce(part: RocketmqPart, config: &ServerConfig, addresses: &[(ListenerNam
             lines.extend(boot.clone().map(|line| ("broker.log", line)));
             if find(ListenerName::Grpc).is_some() {
                 lines.extend(boot.map(|line| ("proxy.log", line)));
-                lines.push(("proxy.log", "rocketmq-proxy startup successfully".into()));
+                lines.push(("proxy.log", proxy_command::STARTED.into()));
             }
         }
     }
@@ -278,19 +298,13 @@ fn append(file: &str, line: &str) -> io::Result<()> {
 }
 
 pub fn shut_down(options: &MqshutdownOptions) -> Result<ExitCode, String> {
-    let part = match options.part {
-        MqshutdownTarget::Broker => RocketmqPart::Broker,
-        MqshutdownTarget::Namesrv => RocketmqPart::NameServer,
-        MqshutdownTarget::Proxy => {
-            say!(
-                "No mqproxy running. The proxy is part of the broker: `mqshutdown broker` stops both."
-            );
-            return Ok(ExitCode::FAILURE);
-        }
+    let name = match options.part {
+        MqshutdownTarget::Broker => RocketmqPart::Broker.command(),
+        MqshutdownTarget::Namesrv => RocketmqPart::NameServer.command(),
+        MqshutdownTarget::Proxy => PROXY_COMMAND,
     };
-    let name = part.command();
     let processes =
-        running::processes(part).map_err(|error| format!("cannot look for {name}: {error}"))?;
+        running::processes(name).map_err(|error| format!("cannot look for {name}: {error}"))?;
     if processes.is_empty() {
         say!("No {name} running.");
         return Ok(ExitCode::FAILURE);

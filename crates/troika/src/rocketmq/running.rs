@@ -1,4 +1,4 @@
-//! Finds the processes of `mqbroker` and `mqnamesrv`.
+//! Finds the processes of `mqbroker`, `mqnamesrv` and `mqproxy`.
 //!
 //! Each one locks a file of its own, and the kernel tells who holds a lock. A process id in a file could belong to
 //! another program after a crash, or to another container.
@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
-use config::foreign::rocketmq::{RocketmqPart, state_folder};
+use config::foreign::rocketmq::state_folder;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::process::{Flock, FlockType, Pid, fcntl_getlk};
 
@@ -20,19 +20,19 @@ pub struct RunningMark {
     _file: File,
 }
 
-fn folder(part: RocketmqPart) -> PathBuf {
-    state_folder().join("running").join(part.command())
+fn folder(command: &str) -> PathBuf {
+    state_folder().join("running").join(command)
 }
 
 impl RunningMark {
-    pub fn set(part: RocketmqPart) -> io::Result<RunningMark> {
-        let folder = folder(part);
+    pub fn set(command: &str) -> io::Result<RunningMark> {
+        let folder = folder(command);
         DirBuilder::new()
             .mode(0o700)
             .recursive(true)
             .create(&folder)?;
         // Removes the files of killed processes.
-        processes(part)?;
+        processes(command)?;
         let name = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
         let new = folder.join(format!("{name:016x}"));
         let file = File::create_new(&new)?;
@@ -52,8 +52,8 @@ impl Drop for RunningMark {
 }
 
 /// Those of other containers are left out. A marked process must not call this: closing its file ends its lock.
-pub fn processes(part: RocketmqPart) -> io::Result<Vec<Pid>> {
-    let entries = match fs::read_dir(folder(part)) {
+pub fn processes(command: &str) -> io::Result<Vec<Pid>> {
+    let entries = match fs::read_dir(folder(command)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,
     };

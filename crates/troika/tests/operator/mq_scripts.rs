@@ -218,7 +218,7 @@ fn settings_are_printed_and_mistakes_start_nothing() {
         ),
         ("-n localhost", "-n: it must be HOST:PORT"),
         ("broker.conf", "a file is named with -c"),
-        ("-pc rmq-proxy.json", "-pc is refused"),
+        ("-pc rmq-proxy.json", "-pc is refused without"),
     ] {
         let said = refusal(home.command(&format!("mqbroker -p {words}")));
         assert!(said.contains(error), "{said}");

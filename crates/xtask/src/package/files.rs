@@ -1,7 +1,7 @@
 //! Files of a package, with the modes that they have when they are installed.
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 
 fn shown(path: &Path) -> impl FnOnce(std::io::Error) -> String {
@@ -25,6 +25,12 @@ pub fn copy(from: &Path, to: &Path, mode: u32) -> Result<(), String> {
     to.parent().map_or(Ok(()), folder)?;
     fs::copy(from, to).map_err(shown(from))?;
     fs::set_permissions(to, Permissions::from_mode(mode)).map_err(shown(to))
+}
+
+/// Makes a link, and creates the folders above it.
+pub fn link(to: &str, path: &Path) -> Result<(), String> {
+    path.parent().map_or(Ok(()), folder)?;
+    symlink(to, path).map_err(shown(path))
 }
 
 /// The names of the files in a folder, without folders.

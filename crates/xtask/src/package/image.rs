@@ -1,39 +1,27 @@
-//! Makes the container image with podman: the binary, the names of RabbitMQ's tools, and BusyBox as a
-//! shell for health checks.
+//! Makes the container image with podman: the binary, what [`image_files`] adds for the compose files of other brokers,
+//! and Bash and BusyBox for their commands and health checks.
 
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::files::{copy, folder, written};
+use super::files::{copy, link};
 use super::static_binary::Processor;
-use super::{VERSION, run, work};
+use super::{VERSION, image_files, run, work};
 use crate::root;
 
-/// In `deploy/container`.
-const SCRIPTS: [&str; 2] = ["docker-entrypoint.sh", "rabbitmq-server"];
-/// Troika answers to these names.
-const TOOLS: [&str; 6] = [
-    "rabbitmqctl",
-    "rabbitmq-diagnostics",
-    "rabbitmq-plugins",
-    "rabbitmq-queues",
-    "rabbitmq-streams",
-    "rabbitmq-upgrade",
-];
 /// What health checks and start scripts use.
-const APPLETS: &str =
-    "sh cat cp echo env false grep head hostname ls mkdir nc sed sleep tail test true wget";
+const APPLETS: &str = "awk base64 basename cat chmod chown cp cut date dirname echo env false find grep head hostname \
+    id kill ln ls mkdir mv pidof ps rm sed seq sleep tail tee test timeout touch tr true wc wget which";
 
-/// Gets an architecture and a folder. Its lists of packages are its own, so that the machine need not
+/// Gets an architecture, a folder and a package. Its lists of packages are its own, so that the machine need not
 /// know the architecture.
-const DOWNLOAD_BUSYBOX: &str = r#"
+const DOWNLOAD: &str = r#"
     rm -rf "$2.new"; mkdir -p "$2.new/lists/partial"; cd "$2.new"
     apt="apt-get -o Dir::State::Lists=$PWD/lists -o Dir::Cache=$PWD -o APT::Architectures=$1"
     $apt -o APT::Architecture="$1" update
-    $apt -o APT::Architecture="$1" download busybox-static
-    dpkg-deb --extract busybox-static_*.deb files
+    $apt -o APT::Architecture="$1" download "$3"
+    dpkg-deb --extract "$3"_*.deb files
     mv files "$2"; rm -rf "$2.new""#;
 
 /// Writes the image as an archive for `podman load` or `docker load`.
@@ -69,21 +57,14 @@ pub fn context(binary: &Path, processor: &Processor, name: &str) -> Result<PathB
         copy(Path::new(&library), &place, 0o755)?;
     }
     let sources = root().join("deploy").join("container");
-    for script in SCRIPTS {
-        copy(
-            &sources.join(script),
-            &files.join("usr/bin").join(script),
-            0o755,
-        )?;
+    image_files::add(&context)?;
+    add_static("busybox", "busybox", processor, &files)?;
+    for name in APPLETS.split(' ') {
+        link("busybox", &files.join("bin").join(name))?;
     }
-    for tool in TOOLS {
-        link("troika", &files.join("usr/bin").join(tool))?;
-    }
-    super::rocketmq_scripts(&files.join("usr/bin"))?;
-    add_shell(processor, &files)?;
-    folder(&files.join("etc/rabbitmq/conf.d"))?;
-    // The mount point of the volume.
-    folder(&context.join("state"))?;
+    // Unlike BusyBox's shell, it has `/dev/tcp`, and looks for `sh mqbroker` on the PATH.
+    add_static("bash", "bash-static", processor, &files)?;
+    link("bash", &files.join("bin/sh"))?;
     copy(
         &sources.join("Containerfile"),
         &context.join("Containerfile"),
@@ -92,36 +73,23 @@ pub fn context(binary: &Path, processor: &Processor, name: &str) -> Result<PathB
     Ok(context)
 }
 
-/// Adds Debian's static BusyBox with its licence.
-fn add_shell(processor: &Processor, files: &Path) -> Result<(), String> {
-    let unpacked = work().join(format!("busybox-{}", processor.debian));
+/// Adds Debian's static build of a program, with its licence. `file` is its name in the package.
+fn add_static(name: &str, file: &str, processor: &Processor, files: &Path) -> Result<(), String> {
+    let (package, unpacked) = (
+        format!("{name}-static"),
+        work().join(format!("{name}-{}", processor.debian)),
+    );
     if !unpacked.exists() {
         let mut download = Command::new("sh");
-        download.args(["-ec", DOWNLOAD_BUSYBOX, "sh", processor.debian]);
-        run(download.arg(&unpacked))?;
+        download.args(["-ec", DOWNLOAD, "sh", processor.debian]);
+        run(download.arg(&unpacked).arg(&package))?;
     }
-    let places = ["bin/busybox", "usr/bin/busybox"].map(|place| unpacked.join(place));
+    let places = ["bin", "usr/bin"].map(|place| unpacked.join(place).join(file));
     let binary = places.iter().find(|place| place.exists());
-    copy(
-        binary.ok_or("the package has no BusyBox")?,
-        &files.join("bin/busybox"),
-        0o755,
-    )?;
-    let licence = "usr/share/doc/busybox-static/copyright";
-    copy(&unpacked.join(licence), &files.join(licence), 0o644)?;
-    for name in APPLETS.split(' ') {
-        link("busybox", &files.join("bin").join(name))?;
-    }
-    // Compose files name it for commands that every shell runs.
-    written(
-        &files.join("bin/bash"),
-        "#!/bin/sh\nexec /bin/sh \"$@\"\n",
-        0o755,
-    )
-}
-
-fn link(to: &str, path: &Path) -> Result<(), String> {
-    symlink(to, path).map_err(|error| format!("{}: {error}", path.display()))
+    let binary = binary.ok_or_else(|| format!("{package} has no {file}"))?;
+    copy(binary, &files.join("bin").join(name), 0o755)?;
+    let licence = format!("usr/share/doc/{package}/copyright");
+    copy(&unpacked.join(&licence), &files.join(licence), 0o644)
 }
 
 /// The shared libraries of a binary. A static one, and one for another processor, has none.

@@ -15,6 +15,7 @@ use std::thread;
 use std::time::Duration;
 
 use conformance::stall::{STALL_LIMIT, StallClock};
+use conformance::toolchain::{self, ScenarioNeed};
 
 use super::debian::DebianCompression;
 use super::image::podman;
@@ -48,10 +49,10 @@ pub fn run_with(binary: &Path, processor: &Processor) -> Result<(), String> {
         None => String::new(),
         Some(emulator) => format!(", run by {emulator}; its memory was not measured"),
     };
-    debian_package(binary, processor)?;
-    println!("the Debian package works{by}");
     container(binary, processor)?;
     println!("the container image works{by}");
+    debian_package(binary, processor)?;
+    println!("the Debian package works{by}");
     Ok(())
 }
 
@@ -93,7 +94,7 @@ fn container(binary: &Path, processor: &Processor) -> Result<(), String> {
     let context = image::context(binary, processor, "trial")?;
     image::build(&context, processor, &name)?;
     let outcome = use_container(&name, processor).and_then(|()| match processor.emulator() {
-        None => replace_rabbitmq(&name),
+        None => replace_rabbitmq(&name).and_then(|()| run_compose_files(&context)),
         Some(_) => Ok(()),
     });
     // It may have ended already.
@@ -116,6 +117,28 @@ fn replace_rabbitmq(name: &str) -> Result<(), String> {
         .args(["replace.sh", name])
         .args(podman(&[]).get_args());
     run(script.current_dir(folder)).map(drop)
+}
+
+/// Runs our own compose files for the three brokers, which have the habits of public ones.
+fn run_compose_files(context: &Path) -> Result<(), String> {
+    let folder = work().join("trial").join("compose");
+    let _ = fs::remove_dir_all(&folder);
+    let packages = [
+        ScenarioNeed::PythonPackages.installed()?,
+        ScenarioNeed::Yaml.installed()?,
+    ];
+    let packages = std::env::join_paths(packages).map_err(|error| error.to_string())?;
+    let python = toolchain::python(Path::new(&packages))?;
+    let mut script = Command::new("unshare");
+    script.args(["--net", "--mount"]).arg(python.get_program());
+    script.envs(
+        python
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    script.arg(root().join("crates/xtask/tests/compose/run.py"));
+    print!("{}", run(script.arg(context).arg(folder))?);
+    Ok(())
 }
 
 /// Loads and starts the image as the guide says, in a network of its own.

@@ -35,6 +35,7 @@ mod plugins;
 mod policies;
 mod security;
 mod ssl_context;
+mod store_folders;
 #[cfg(test)]
 mod tests;
 mod translator;
@@ -46,6 +47,7 @@ use super::{KeyOutcome, TranslatedSettings, properties};
 use crate::activemq::CONSOLE_TAG;
 use crate::{ConfigError, ListenerName, text_file};
 pub use files::XmlSurroundings;
+pub(crate) use store_folders::store_folders;
 use translator::XmlTranslator;
 
 /// Our setting for a file that lets in clients without credentials.

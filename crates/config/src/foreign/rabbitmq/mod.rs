@@ -4,7 +4,6 @@
 //!   `erlang`: the files and arguments in Erlang's syntax.
 //! - `keys`: our setting for each key. `ignored`: the keys that have none.
 //! - `default_user`: the user that `default_user` and `default_pass` describe.
-//! - `volume`: the data directory in a volume that was RabbitMQ's.
 
 mod default_user;
 mod env_file;
@@ -17,7 +16,6 @@ mod sources;
 #[cfg(test)]
 mod tests;
 mod variables;
-mod volume;
 
 use std::path::{Path, PathBuf};
 

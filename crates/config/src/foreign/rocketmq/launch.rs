@@ -10,6 +10,9 @@ use crate::networks::Network;
 use crate::rocketmq::is_host_and_port;
 use crate::{ListenerName, ListenersConfig};
 
+/// The name of the proxy's script.
+pub const PROXY_COMMAND: &str = "mqproxy";
+
 /// One of RocketMQ's two servers, as its command line and environment describe it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RocketmqLaunch {
@@ -18,7 +21,7 @@ pub struct RocketmqLaunch {
     pub file: Option<PathBuf>,
     /// `NAMESRV_ADDR`.
     pub name_servers: Vec<String>,
-    /// The option `--enable-proxy`.
+    /// The option `--enable-proxy`. With a name server, this is `mqproxy`: it has no broker either.
     pub has_proxy: bool,
     /// Has a data directory for each part and port.
     pub state_folder: PathBuf,
@@ -55,6 +58,14 @@ impl RocketmqPart {
 }
 
 impl RocketmqLaunch {
+    /// The name of RocketMQ's script.
+    pub fn command(&self) -> &'static str {
+        match self.part {
+            RocketmqPart::NameServer if self.has_proxy => PROXY_COMMAND,
+            part => part.command(),
+        }
+    }
+
     /// Adds to a configuration what it does not set itself. Returns the listeners to open: those of this part, and
     /// those to which the configuration gives a port. So several processes can run on one machine.
     pub(crate) fn fill(&self, table: &mut Table) -> Vec<ListenerName> {
@@ -78,6 +89,14 @@ impl RocketmqLaunch {
                 let own_port = port("remoting").map_or(usual.remoting, |it| it as u16);
                 (open, own_port)
             }
+            // The command has its ports, not the server.
+            RocketmqPart::NameServer if self.has_proxy => {
+                defaults.set("rocketmq.name_server_only", true.into(), "");
+                let grpc = usual.grpc.number().unwrap_or_default();
+                let own_port = port("grpc").map_or(grpc, |it| it as u16);
+                defaults.set("listeners.grpc", i64::from(own_port).into(), "");
+                (Vec::new(), own_port)
+            }
             RocketmqPart::NameServer => {
                 let local = Vec::from_iter(Network::loopback().iter().map(Network::to_string));
                 defaults.set("rocketmq.allowed_brokers", local.into(), "");
@@ -91,9 +110,12 @@ impl RocketmqLaunch {
                 .into_iter()
                 .filter(|name| port(name.as_str()).is_some()),
         );
-        let data_dir = self.part.data_dir(&self.state_folder, own_port);
+        let data_dir = (self.state_folder).join(format!("{}-{own_port}", self.command()));
         defaults.set("data_dir", Value::from(&*data_dir.to_string_lossy()), "");
         defaults.fill(table);
+        if self.command() == PROXY_COMMAND {
+            open.retain(|name| *name != ListenerName::Grpc);
+        }
         open
     }
 }

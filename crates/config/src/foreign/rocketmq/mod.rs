@@ -6,6 +6,7 @@
 //! - `tls`: Java's properties for TLS.
 //! - `cluster`: the nodes of one cluster for the files of masters and slaves.
 //! - `launch`: the defaults of `troika mqbroker` and `troika mqnamesrv`. `printed`: their option `-p`.
+//! - `proxy_file`: `rmq-proxy.json`.
 //! - `store`: keeps our data apart from RocketMQ's.
 //!
 //! RocketMQ uses the default for a value that it cannot parse, also for one with a trailing blank. Here blanks are
@@ -17,6 +18,7 @@ mod ignored;
 mod launch;
 mod printed;
 mod promises;
+mod proxy_file;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -36,9 +38,10 @@ pub use cluster::ImportedCluster;
 pub use file::find;
 pub(crate) use file::{decode, is_properties};
 pub use ignored::proxy_key_outcome;
-pub use launch::{RocketmqLaunch, name_servers, state_folder};
+pub use launch::{PROXY_COMMAND, RocketmqLaunch, name_servers, state_folder};
 pub use printed::properties;
-pub(crate) use store::check_data_dir;
+pub use proxy_file::ProxyFile;
+pub(crate) use store::{check_data_dir, has_rocketmq_data};
 
 /// Which of RocketMQ's two servers a file or a process is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -106,6 +109,7 @@ impl ForeignSettings {
         let store = found.settings.iter().find(|(key, ..)| *key == "data_dir");
         if let Some((_, Value::String(data_dir), place)) = store
             && !table.contains_key("data_dir")
+            && !self.is_in_image
         {
             store::check_store(Path::new(data_dir), place)?;
         }

@@ -16,7 +16,7 @@ pub(super) fn data_dir(root: &str) -> Result<String, String> {
 }
 
 /// `storePathCommitLog` may name another folder for the messages, but the other two are always here.
-fn has_rocketmq_data(folder: &Path) -> bool {
+pub(crate) fn has_rocketmq_data(folder: &Path) -> bool {
     let has_entries = |name: &str| {
         folder
             .join(name)

@@ -3,6 +3,7 @@
 mod client;
 mod consume;
 mod leases;
+mod proxy;
 mod tools;
 mod users;
 

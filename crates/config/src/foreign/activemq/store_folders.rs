@@ -1,0 +1,39 @@
+//! The folders in which an `activemq.xml` keeps its messages. A container has its volume there.
+
+use std::path::{Path, PathBuf};
+
+use super::document;
+use super::files::XmlSurroundings;
+use super::translator::XmlTranslator;
+
+/// An element and its attribute, the most specific first.
+const ATTRIBUTES: [(&str, &str); 4] = [
+    ("kahaDB", "directory"),
+    ("mKahaDB", "directory"),
+    ("levelDB", "directory"),
+    ("broker", "dataDirectory"),
+];
+
+/// The translation reports a file that cannot be read. `${activemq.data}` comes first, as it contains the usual store.
+pub(crate) fn store_folders(file: &Path) -> Vec<PathBuf> {
+    let surroundings = XmlSurroundings::REAL;
+    let bytes = (surroundings.read)(file).unwrap_or_default();
+    let Ok(root) = document::parse(file, &bytes) else {
+        return Vec::new();
+    };
+    let translator = XmlTranslator::new(file, surroundings);
+    let (folders, elements) = (&translator.folders, root.descendants());
+    let named = ATTRIBUTES.iter().filter_map(|(name, attribute)| {
+        let element = elements.iter().find(|element| element.name == *name)?;
+        let written = &element.attribute(attribute)?.value;
+        Some(
+            folders
+                .base
+                .join(translator.placeholders.resolve(written).ok()?),
+        )
+    });
+    let mut named = Vec::from_iter(named);
+    let is_usual = named.first().is_none_or(|it| it.starts_with(&folders.data));
+    named.insert(if is_usual { 0 } else { named.len() }, folders.data.clone());
+    named
+}

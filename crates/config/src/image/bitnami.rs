@@ -1,0 +1,97 @@
+//! The variables and files of Bitnami's image of RabbitMQ, as those of the official one.
+
+use std::path::Path;
+
+use super::value;
+use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
+
+const USER: &str = "RABBITMQ_DEFAULT_USER";
+const PASSWORD: &str = "RABBITMQ_DEFAULT_PASS";
+const RENAMED: [(&str, &str); 6] = [
+    ("RABBITMQ_USERNAME", USER),
+    ("RABBITMQ_PASSWORD", PASSWORD),
+    ("RABBITMQ_PASSWORD_FILE", PASSWORD),
+    ("RABBITMQ_VHOST", "RABBITMQ_DEFAULT_VHOST"),
+    ("RABBITMQ_NODE_PORT_NUMBER", "RABBITMQ_NODE_PORT"),
+    ("RABBITMQ_CONF_FILE", "RABBITMQ_CONFIG_FILE"),
+];
+/// The name if only a password is set.
+const DEFAULT_USER: &str = "user";
+const FILES: [(&str, &str); 3] = [
+    (
+        "bitnami/rabbitmq/conf/rabbitmq.conf",
+        "RABBITMQ_CONFIG_FILE",
+    ),
+    (
+        "opt/bitnami/rabbitmq/etc/rabbitmq/rabbitmq.conf",
+        "RABBITMQ_CONFIG_FILE",
+    ),
+    ("bitnami/rabbitmq/conf/custom.conf", "RABBITMQ_CONFIG_FILES"),
+];
+const DEFINITIONS: &str = "/app/load_definition.json";
+
+/// Replaces Bitnami's variables. One of the official image comes first. Files are below `root`.
+pub(super) fn rename(environment: &mut Vec<(String, String)>, root: &Path) -> TranslatedSettings {
+    let mut found = TranslatedSettings::default();
+    let is_official = [USER, PASSWORD]
+        .iter()
+        .any(|it| value(environment, it).is_some());
+    let mut note = |key: &str, outcome| {
+        let (place, key) = ("environment".into(), key.into());
+        found.keys.push(TranslatedKey {
+            place,
+            key,
+            outcome,
+        });
+    };
+    for (name, official) in RENAMED {
+        let is_set = value(environment, official).is_some()
+            || is_official && [USER, PASSWORD].contains(&official);
+        let Some(text) = value(environment, name).filter(|_| !is_set) else {
+            continue;
+        };
+        let text = match name.ends_with("PASSWORD_FILE") {
+            true => super::read_secret(text),
+            false => Ok(text.to_owned()),
+        };
+        environment.retain(|(known, _)| known != name && known != official);
+        match text {
+            Ok(text) => {
+                environment.push((official.into(), text));
+                note(name, KeyOutcome::Taken(official.into()));
+            }
+            Err(why) => note(name, KeyOutcome::Refused(why)),
+        }
+    }
+    let is_on = |name| matches!(value(environment, name), Some("yes" | "true" | "1"));
+    if is_on("RABBITMQ_ENABLE_LDAP") {
+        let why = "Troika has no LDAP; define the users with `troika user add`".into();
+        note("RABBITMQ_ENABLE_LDAP", KeyOutcome::Refused(why));
+    }
+    if is_on("RABBITMQ_LOAD_DEFINITIONS") {
+        let (name, key) = ("RABBITMQ_LOAD_DEFINITIONS", "definitions.file");
+        note(name, KeyOutcome::Taken(key.into()));
+        let file = value(environment, "RABBITMQ_DEFINITIONS_FILE").unwrap_or(DEFINITIONS);
+        found.set(key, file.into(), name);
+        environment.retain(|(known, _)| known != name && known != "RABBITMQ_DEFINITIONS_FILE");
+    }
+    let mut add = |name: &str, text: &str| {
+        if value(environment, name).is_none() {
+            environment.retain(|(known, _)| known != name);
+            environment.push((name.into(), text.into()));
+        }
+    };
+    if found
+        .keys
+        .iter()
+        .any(|it| it.key.starts_with("RABBITMQ_PASSWORD"))
+    {
+        add(USER, DEFAULT_USER);
+    }
+    for (file, name) in FILES.map(|(file, name)| (root.join(file), name)) {
+        if file.is_file() {
+            add(name, &file.to_string_lossy());
+        }
+    }
+    found
+}

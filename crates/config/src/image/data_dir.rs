@@ -1,0 +1,223 @@
+//! Chooses the data directory of a container.
+//!
+//! A directory that has data comes first, then one on a volume. In a folder that is meant for another broker, the data
+//! is in a subdirectory, so that this broker can be started again.
+//!
+//! Invariant: data that the server does not use, and data that ends with the container, is reported.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::mounts::{MountKind, MountTable};
+use super::{ImageData, originals};
+
+/// The folders of the other images that a volume may contain without being mounted there.
+const INNER_FOLDERS: [&str; 3] = [
+    "/opt/apache-activemq/data",
+    "/opt/activemq/data",
+    "/var/lib/rabbitmq/mnesia",
+];
+/// The same for `store` in this one.
+const ROCKETMQ_HOME: &str = "home/rocketmq";
+/// A volume with such a path is for a broker's data.
+const ENDINGS: [&str; 6] = [
+    "bitnami",
+    "bitnami/rabbitmq",
+    "data/activemq",
+    "mnesia",
+    "kahadb",
+    "store",
+];
+/// So is one named `data` whose path has one of these.
+const BROKER_NAMES: [&str; 4] = ["rabbitmq", "activemq", "artemis", "rocketmq"];
+/// In the image's own volume.
+const LINK: &str = "in-use";
+const BROKER_COMMAND: &str = "mqbroker";
+/// These keep no messages, and may share a volume or a container with a broker.
+const SIDE_COMMANDS: [&str; 2] = ["mqnamesrv", "mqproxy"];
+
+pub(super) struct DataPlaces<'a> {
+    /// The image's own volume.
+    pub own: &'a Path,
+    /// `data_dir`, from any source.
+    pub named: Option<PathBuf>,
+    /// A variable or an option has set it.
+    pub is_chosen: bool,
+    /// What the settings of another broker name for its data.
+    pub folders: Vec<PathBuf>,
+    /// RocketMQ's default.
+    pub home_store: Option<PathBuf>,
+    /// RocketMQ's script, if one is run.
+    pub command: Option<&'static str>,
+    pub mounts: MountTable,
+}
+
+fn has_data(dir: &Path) -> bool {
+    dir.join("node").exists()
+}
+
+impl DataPlaces<'_> {
+    pub fn choose(&self) -> (PathBuf, ImageData) {
+        let folders = self.folders();
+        let dirs = self.dirs(&folders);
+        // Earlier releases have used the image's volume first.
+        let with_data = [self.own_dir()].into_iter().chain(dirs.iter().cloned());
+        let mut with_data = Vec::from_iter(with_data.filter(|dir| has_data(dir)));
+        let data_dir = match self.named.as_ref().filter(|_| self.is_chosen) {
+            Some(named) if named != self.own => named.clone(),
+            Some(own) => with_data.first().unwrap_or(own).clone(),
+            None => (with_data.first().cloned()).unwrap_or_else(|| self.new_dir(&dirs)),
+        };
+        let mut known = vec![data_dir.clone()];
+        with_data.retain(|dir| {
+            let is_new = !known.iter().any(|other| is_same(other, dir));
+            known.push(dir.clone());
+            is_new
+        });
+        let shown = data_dir.display();
+        let ours = with_data.iter().map(|dir| {
+            format!(
+                "{} has data of Troika, too, which is not used: the server uses {shown}; TROIKA__DATA_DIR chooses",
+                dir.display()
+            )
+        });
+        let mut unused = Vec::from_iter(ours);
+        let mut loss = None;
+        if self.side().is_none() {
+            let named = self.named.as_deref().and_then(Path::parent);
+            let folders = named.into_iter().chain(folders.iter().map(|it| &**it));
+            unused.extend(originals::notices(folders));
+            loss = self.loss(&data_dir, &dirs);
+        }
+        let data = ImageData {
+            link: self.link(self.side()),
+            is_plain: data_dir == self.own && self.command.is_none(),
+            in_use: self.in_use().filter(|_| !self.is_chosen),
+            is_for_rabbitmq: false,
+            loss,
+            unused,
+        };
+        (data_dir, data)
+    }
+
+    fn side(&self) -> Option<&'static str> {
+        self.command.filter(|command| *command != BROKER_COMMAND)
+    }
+
+    fn link(&self, side: Option<&str>) -> PathBuf {
+        let name = side.map_or(LINK.into(), |side| format!("{LINK}-{side}"));
+        self.own.join(name)
+    }
+
+    fn in_use(&self) -> Option<PathBuf> {
+        let mut sides = [None].into_iter().chain(SIDE_COMMANDS.map(Some));
+        sides.find_map(|side| self.link(side).read_link().ok())
+    }
+
+    fn dir_in(&self, folder: &Path) -> PathBuf {
+        match self.side() {
+            Some(side) => folder.join(format!("troika-{side}")),
+            None => folder.join("troika"),
+        }
+    }
+
+    /// A name server of an earlier release has used the volume itself. A broker marks it with its link.
+    fn own_dir(&self) -> PathBuf {
+        let is_free = || has_data(self.own) && !self.link(None).is_symlink();
+        match self.side() {
+            Some(_) if !is_free() => self.dir_in(self.own),
+            Some(_) | None => self.own.into(),
+        }
+    }
+
+    /// The folders for another broker's data, the most specific first.
+    fn folders(&self) -> Vec<PathBuf> {
+        let is_for_broker = |point: &&Path| {
+            let text = point.to_string_lossy();
+            let is_of_node = point.parent().is_some_and(|it| it.ends_with("mnesia"))
+                && text.rsplit('/').next().is_some_and(|it| it.contains('@'));
+            is_of_node
+                || ENDINGS.iter().any(|ending| point.ends_with(ending))
+                || point.ends_with("data") && BROKER_NAMES.iter().any(|it| text.contains(it))
+        };
+        let mounted = self.mounts.folders();
+        let mut folders = self.folders.clone();
+        folders.extend(self.home_store.clone());
+        folders.extend(
+            mounted
+                .iter()
+                .copied()
+                .filter(is_for_broker)
+                .map(Into::into),
+        );
+        let homes = mounted
+            .iter()
+            .filter(|point| point.ends_with(ROCKETMQ_HOME));
+        folders.extend(homes.map(|home| home.join("store")));
+        folders.extend(INNER_FOLDERS.map(PathBuf::from));
+        folders.extend(self.vague_folders().into_iter().map(PathBuf::from));
+        folders
+    }
+
+    /// These may also be meant for other files, so the image's own volume comes before them.
+    fn vague_folders(&self) -> Vec<&Path> {
+        let mut mounted = self.mounts.folders();
+        mounted.retain(|point| {
+            let text = point.to_string_lossy();
+            point.ends_with("data") && !BROKER_NAMES.iter().any(|it| text.contains(it))
+        });
+        mounted
+    }
+
+    /// All directories that could be used, except the image's own.
+    fn dirs(&self, folders: &[PathBuf]) -> Vec<PathBuf> {
+        let inside = folders.iter().map(|folder| self.dir_in(folder));
+        self.named.iter().cloned().chain(inside).collect()
+    }
+
+    fn new_dir(&self, dirs: &[PathBuf]) -> PathBuf {
+        let own = self.own_dir();
+        let specific = dirs.len() - self.vague_folders().len();
+        let (specific, vague) = dirs.split_at(specific);
+        let mut ranked = specific.iter().chain([&own]).chain(vague);
+        if let Some(lasting) = ranked.find(|dir| self.mounts.kind_of(dir) == MountKind::Lasting) {
+            return lasting.clone();
+        }
+        let mounted = self.mounts.folders();
+        let is_mounted = |dir: &&PathBuf| {
+            dir.parent()
+                .is_some_and(|folder| folder != "/" && mounted.contains(&folder))
+                && self.mounts.kind_of(dir) != MountKind::ReadOnly
+        };
+        let store = self.home_store.as_deref().filter(|store| store.is_dir());
+        let configured = self.named.clone().or(store.map(|it| self.dir_in(it)));
+        // An anonymous volume outlasts at least an update of the container.
+        let configured = configured.filter(|_| !mounted.contains(&self.own));
+        let found = specific.iter().find(is_mounted).cloned();
+        found.or(configured).unwrap_or_else(|| self.own_dir())
+    }
+
+    fn loss(&self, data_dir: &Path, dirs: &[PathBuf]) -> Option<String> {
+        let place = match self.mounts.kind_of(data_dir) {
+            MountKind::Lasting | MountKind::ReadOnly => return None,
+            MountKind::Anonymous => "on no volume but an anonymous one",
+            MountKind::Temporary => "on no volume",
+        };
+        let is_lasting = |dir: &&PathBuf| self.mounts.kind_of(dir) == MountKind::Lasting;
+        let remedy = match dirs.iter().find(is_lasting).filter(|_| !self.is_chosen) {
+            Some(dir) => format!("stop the server, and move its files to {}", dir.display()),
+            None => format!("mount a volume at {}", data_dir.display()),
+        };
+        Some(format!(
+            "the data directory {} is {place}: removing the container, as `docker compose down` does, loses all \
+             messages; {remedy}",
+            data_dir.display()
+        ))
+    }
+}
+
+/// One volume can be mounted at several paths.
+fn is_same(one: &Path, other: &Path) -> bool {
+    let identity = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    identity(one).is_some_and(|one| Some(one) == identity(other))
+}

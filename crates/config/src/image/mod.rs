@@ -1,0 +1,217 @@
+//! What the container image adds to a configuration, so that it can stand in for the images of the other brokers.
+//!
+//! - `mounts`: which paths outlast the container. `data_dir`: chooses among them. `originals`: recognises the data of
+//!   the other brokers.
+//! - `activemq`, `bitnami`: the files and variables of those images.
+//!
+//! Outside the image, none of this applies.
+
+mod activemq;
+mod bitnami;
+mod data_dir;
+mod mounts;
+mod originals;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+
+use toml::{Table, Value};
+
+use crate::foreign::TranslatedSettings;
+use crate::foreign::rocketmq::RocketmqLaunch;
+use crate::{ConfigError, ForeignSettings, ListenerName};
+use data_dir::DataPlaces;
+use mounts::MountTable;
+
+/// The image's own volume. Only the image sets it.
+pub const IMAGE_VARIABLE: &str = "TROIKA_IMAGE_VOLUME";
+/// An image that is built like those of earlier releases has this `data_dir` and `rabbitmq.volume` instead.
+const EARLIER_DATA_DIR: &str = "/var/lib/troika";
+const ALL_ADDRESSES: &str = "0.0.0.0";
+/// Java's options, which may move RocketMQ's home.
+const JAVA_VARIABLES: [&str; 3] = ["JAVA_OPT", "JAVA_OPTS", "JAVA_OPT_EXT"];
+/// These name a folder for data.
+const FOLDER_VARIABLES: [&str; 4] = [
+    "RABBITMQ_MNESIA_DIR",
+    "RABBITMQ_MNESIA_BASE",
+    "ACTIVEMQ_DATA",
+    "ACTIVEMQ_DATA_DIR",
+];
+
+/// What a server in the image knows about its data directory.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ImageData {
+    /// The server makes this link to its data directory, because commands do not know its options.
+    pub link: PathBuf,
+    /// The image's own volume is the data directory, and commands find it without a link.
+    pub is_plain: bool,
+    /// The directory that the links of a running server name, unless a variable or an option names one.
+    pub in_use: Option<PathBuf>,
+    /// The data is in RabbitMQ's volume.
+    pub(crate) is_for_rabbitmq: bool,
+    /// Why the data ends with the container.
+    pub loss: Option<String>,
+    /// One line for each place with data that the server does not use.
+    pub unused: Vec<String>,
+}
+
+/// Whether the image reads a variable.
+pub(crate) fn reads(name: &str) -> bool {
+    name == IMAGE_VARIABLE || activemq::is_variable(name) || JAVA_VARIABLES.contains(&name)
+}
+
+pub(crate) struct ContainerImage {
+    own: PathBuf,
+    /// A variable or an option names the data directory.
+    is_chosen: bool,
+    /// ActiveMQ's variables, if they ask no client for a password.
+    console: Option<TranslatedSettings>,
+}
+
+fn value<'a>(environment: &'a [(String, String)], name: &str) -> Option<&'a str> {
+    let found = environment.iter().find(|(known, _)| known == name);
+    found.map(|(_, value)| &**value).filter(|it| !it.is_empty())
+}
+
+fn text<'a>(table: &'a Table, section: &str, key: &str) -> Option<&'a str> {
+    table.get(section)?.get(key)?.as_str()
+}
+
+/// Sets a key that has no value yet.
+fn set_default(table: &mut Table, key: &'static str, value: impl Into<Value>) {
+    let mut defaults = TranslatedSettings::default();
+    defaults.set(key, value.into(), "");
+    defaults.fill(table);
+}
+
+impl ContainerImage {
+    /// `None` outside the image. `is_chosen`: a variable or an option has set `data_dir`.
+    pub fn of(environment: &[(String, String)], table: &Table, is_chosen: bool) -> Option<Self> {
+        if let Some(own) = value(environment, IMAGE_VARIABLE) {
+            return Some(ContainerImage {
+                own: own.into(),
+                is_chosen,
+                console: None,
+            });
+        }
+        text(table, "rabbitmq", "volume")?;
+        (table.get("data_dir")?.as_str()? == EARLIER_DATA_DIR).then(|| ContainerImage {
+            own: EARLIER_DATA_DIR.into(),
+            is_chosen: false,
+            console: None,
+        })
+    }
+
+    /// Adds the files and variables of the other images. It must precede the translation of any file.
+    pub fn read_originals(
+        &mut self,
+        table: &mut Table,
+        environment: &mut Vec<(String, String)>,
+        foreign: &mut ForeignSettings,
+    ) -> Result<(), ConfigError> {
+        foreign.is_in_image = true;
+        // `place_data` reads them.
+        environment.retain(|(name, _)| !name.starts_with("RABBITMQ_MNESIA_"));
+        foreign.apply(bitnami::rename(environment, Path::new("/")), table)?;
+        if let Some(file) = activemq::find_file(environment, Path::new("/")) {
+            set_default(table, "activemq.file", &*file.to_string_lossy());
+        }
+        let has_file = text(table, "activemq", "file").is_some();
+        if !has_file {
+            // `rabbitmq.conf` restricts single ports in the image.
+            set_default(table, "listeners.bind", ALL_ADDRESSES);
+        }
+        let found = activemq::translate(environment, has_file);
+        if found.get(activemq::LOGIN_KEY).is_some() {
+            return foreign.apply(found, table);
+        }
+        self.console = Some(found);
+        Ok(())
+    }
+
+    /// It must follow `activemq.xml`, which would take these users as a demand for passwords. Returns whether nothing
+    /// else limits who may log in.
+    pub fn add_console_users(
+        &mut self,
+        table: &mut Table,
+        foreign: &mut ForeignSettings,
+    ) -> Result<bool, ConfigError> {
+        let Some(found) = self.console.take() else {
+            return Ok(false);
+        };
+        let is_open =
+            !table.contains_key("users") && !crate::keys::is_set(table, "access.default_users");
+        foreign.apply(found, table)?;
+        Ok(is_open)
+    }
+
+    /// With an `activemq.xml`, only its own connectors serve its protocols to others, because it may let everybody in.
+    /// All other ports are opened.
+    pub fn open_ports(&self, table: &mut Table, foreign: &ForeignSettings) {
+        if foreign.activemq_file.is_none() || crate::keys::is_set(table, "listeners.bind") {
+            return;
+        }
+        set_default(table, "listeners.bind_of", Table::new());
+        let hosts = table
+            .get_mut("listeners")
+            .and_then(|it| it.get_mut("bind_of"));
+        if let Some(Value::Table(hosts)) = hosts {
+            for name in ListenerName::ALL
+                .into_iter()
+                .filter(|it| !it.is_of_activemq())
+            {
+                hosts.entry(name.as_str()).or_insert(ALL_ADDRESSES.into());
+            }
+        }
+    }
+
+    /// Sets `data_dir`. It must follow the translation of all files.
+    pub fn place_data(
+        &self,
+        table: &mut Table,
+        environment: &[(String, String)],
+        foreign: &ForeignSettings,
+        launch: Option<&RocketmqLaunch>,
+    ) -> ImageData {
+        let variables = FOLDER_VARIABLES.iter();
+        let mut folders =
+            Vec::from_iter(variables.filter_map(|it| value(environment, it).map(PathBuf::from)));
+        if let Some(file) = &foreign.activemq_file {
+            folders.extend(crate::foreign::activemq::store_folders(file));
+        }
+        let options = JAVA_VARIABLES
+            .iter()
+            .filter_map(|it| value(environment, it));
+        let words = options.flat_map(str::split_whitespace);
+        let homes = words.filter_map(|word| word.strip_prefix("-Duser.home="));
+        folders.extend(homes.map(|home| Path::new(home).join("store")));
+        let rabbitmq = text(table, "rabbitmq", "volume").map(PathBuf::from);
+        folders.extend(rabbitmq.clone());
+        let named = table.get("data_dir").and_then(Value::as_str);
+        let home = launch.and_then(|_| std::env::var_os("HOME"));
+        let places = DataPlaces {
+            own: &self.own,
+            named: named.map(|dir| std::path::absolute(dir).unwrap_or(dir.into())),
+            is_chosen: self.is_chosen,
+            folders,
+            home_store: home.map(|home| Path::new(&home).join("store")),
+            command: launch.map(RocketmqLaunch::command),
+            mounts: MountTable::read(),
+        };
+        let (data_dir, mut data) = places.choose();
+        data.is_for_rabbitmq = rabbitmq.is_some_and(|volume| data_dir.starts_with(volume));
+        if data.is_for_rabbitmq {
+            set_default(table, "listeners.stomp_dialect", "rabbitmq");
+        }
+        table.insert("data_dir".into(), Value::from(&*data_dir.to_string_lossy()));
+        data
+    }
+}
+
+/// The content of a file that a variable with the ending `_FILE` names.
+fn read_secret(file: &str) -> Result<String, String> {
+    let text = crate::text_file::read(Path::new(file));
+    let text = text.map_err(|error| format!("cannot read {file}: {error}"))?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}

@@ -1,0 +1,299 @@
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use super::data_dir::DataPlaces;
+use super::mounts::MountTable;
+use super::{ImageData, activemq, bitnami};
+use crate::{ListenerName, ServerConfig};
+
+const OWN: &str = "var/lib/troika";
+
+/// The files of a container, below a temporary directory.
+struct TestContainer(TempDir);
+
+impl TestContainer {
+    fn new() -> TestContainer {
+        TestContainer(tempfile::tempdir().unwrap())
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.0.path().canonicalize().unwrap().join(path)
+    }
+
+    fn write(&self, path: &str, text: &str) {
+        fs::create_dir_all(self.path(path).parent().unwrap()).unwrap();
+        fs::write(self.path(path), text).unwrap();
+    }
+
+    /// The image's own volume is anonymous, unless it is among `mounts`. A suffix gives another kind.
+    fn places<'a>(&self, own: &'a Path, mounts: &str) -> DataPlaces<'a> {
+        let mut mountinfo = "1 0 0:1 / / rw - overlay overlay rw\n".to_owned();
+        for mount in format!("{OWN}:anonymous {mounts}").split_whitespace() {
+            let (point, kind) = mount.split_once(':').unwrap_or((mount, ""));
+            fs::create_dir_all(self.path(point)).unwrap();
+            let anonymous = format!("/var/lib/docker/volumes/{}/_data", "0f".repeat(32));
+            let (source, options, system) = match kind {
+                "anonymous" => (&*anonymous, "rw", "ext4"),
+                "ro" => ("/a", "ro,relatime", "ext4"),
+                "tmpfs" => ("/", "rw", "tmpfs"),
+                "pod" => ("/pods/1/volumes/kubernetes.io~empty-dir/a", "rw", "ext4"),
+                _ => ("/var/lib/docker/volumes/shop/_data", "rw", "ext4"),
+            };
+            let point = self.path(point);
+            mountinfo += &format!(
+                "2 1 8:1 {source} {} {options} - {system} a rw\n",
+                point.display()
+            );
+        }
+        DataPlaces {
+            own,
+            named: None,
+            is_chosen: false,
+            folders: vec![self.path("var/lib/rabbitmq")],
+            home_store: None,
+            command: None,
+            mounts: MountTable::parse(&mountinfo),
+        }
+    }
+
+    /// The data directory, relative to the container.
+    fn choose(&self, mounts: &str, change: impl FnOnce(&mut DataPlaces)) -> (String, ImageData) {
+        let own = self.path(OWN);
+        let mut places = self.places(&own, mounts);
+        change(&mut places);
+        let (dir, data) = places.choose();
+        let dir = dir.strip_prefix(self.path("")).unwrap();
+        (dir.to_str().unwrap().into(), data)
+    }
+}
+
+#[test]
+fn new_data_goes_to_the_mounted_volume() {
+    for (mounts, folder) in [
+        (
+            "var/lib/rabbitmq/mnesia var/lib/rabbitmq",
+            "var/lib/rabbitmq",
+        ),
+        ("var/lib/rabbitmq/mnesia", "var/lib/rabbitmq/mnesia"),
+        (
+            "var/lib/rabbitmq/mnesia/rabbit@a",
+            "var/lib/rabbitmq/mnesia/rabbit@a",
+        ),
+        ("bitnami", "bitnami"),
+        ("bitnami/rabbitmq/mnesia", "bitnami/rabbitmq/mnesia"),
+        ("var/log/activemq data/activemq", "data/activemq"),
+        (
+            "opt/apache-activemq-5.15.9/data data",
+            "opt/apache-activemq-5.15.9/data",
+        ),
+        ("opt/activemq/data/kahadb", "opt/activemq/data/kahadb"),
+        (
+            "home/rocketmq/logs home/rocketmq/store",
+            "home/rocketmq/store",
+        ),
+        ("root/store var/lib/rabbitmq:anonymous", "root/store"),
+        ("home/rocketmq", "home/rocketmq/store"),
+        ("data", "data"),
+    ] {
+        let (dir, data) = TestContainer::new().choose(mounts, |_| {});
+        assert_eq!(dir, format!("{folder}/troika"));
+        assert_eq!((data.loss, data.unused), (None, Vec::new()), "{mounts}");
+    }
+    let (dir, data) = TestContainer::new().choose("data var/lib/troika", |_| {});
+    assert_eq!((&*dir, data.loss, data.is_plain), (OWN, None, true));
+}
+
+#[test]
+fn data_on_no_volume_is_reported() {
+    for (mounts, expected, place) in [
+        ("", OWN, "but an anonymous one"),
+        ("var/log/activemq data:ro", OWN, "but an anonymous one"),
+        ("var/lib/troika:pod", OWN, "on no volume:"),
+        (
+            "var/lib/rabbitmq:tmpfs",
+            "var/lib/rabbitmq/troika",
+            "on no volume:",
+        ),
+    ] {
+        let (dir, data) = TestContainer::new().choose(mounts, |_| {});
+        assert_eq!(dir, expected);
+        assert!(data.loss.unwrap().contains(place), "{mounts}");
+    }
+}
+
+#[test]
+fn a_file_names_the_directory_if_that_is_on_a_volume_and_a_variable_always() {
+    for (mounts, is_chosen, expected, is_lost) in [
+        ("srv root/store", false, "srv/a/troika", false),
+        ("root/store", false, "root/store/troika", false),
+        ("", false, OWN, true),
+        ("root/store", true, "srv/a/troika", true),
+    ] {
+        let container = TestContainer::new();
+        let (dir, data) = container.choose(mounts, |places| {
+            (places.named, places.is_chosen) = (Some(container.path("srv/a/troika")), is_chosen);
+        });
+        assert_eq!(
+            (&*dir, data.loss.is_some()),
+            (expected, is_lost),
+            "{mounts}"
+        );
+    }
+}
+
+#[test]
+fn existing_data_is_found_and_other_data_is_named() {
+    let container = TestContainer::new();
+    container.write("data/troika/node", "");
+    assert_eq!(container.choose("data root/store", |_| {}).0, "data/troika");
+    container.write("var/lib/troika/node", "");
+    container.write("root/store/commitlog/0", "");
+    container.write("data/activemq/kahadb/db.data", "");
+    container.write("var/lib/rabbitmq/mnesia/rabbit@a/msg_stores", "");
+    let (dir, data) = container.choose("data root/store var/lib/rabbitmq", |_| {});
+    assert_eq!(dir, OWN);
+    assert!(data.loss.unwrap().contains("move its files to"));
+    let parts = [
+        "data/troika has data of Troika",
+        "mnesia has RabbitMQ's data",
+        "kahadb has ActiveMQ's data",
+        "store has RocketMQ's data",
+    ];
+    assert_eq!(data.unused.len(), parts.len(), "{:?}", data.unused);
+    for (line, part) in data.unused.iter().zip(parts) {
+        assert!(line.contains(part), "{line}");
+    }
+}
+
+#[test]
+fn a_name_server_never_takes_the_directory_of_a_broker() {
+    let container = TestContainer::new();
+    let choose = |mounts| container.choose(mounts, |it| it.command = Some("mqnamesrv"));
+    container.write("opt/store/troika/node", "");
+    assert_eq!(choose("opt/store").0, "opt/store/troika-mqnamesrv");
+    // Its own, from an earlier release.
+    container.write("var/lib/troika/node", "");
+    assert_eq!(choose("").0, OWN);
+    std::os::unix::fs::symlink(container.path(OWN), container.path(OWN).join("in-use")).unwrap();
+    let (dir, data) = choose("");
+    assert_eq!(
+        (&*dir, data.loss),
+        ("var/lib/troika/troika-mqnamesrv", None)
+    );
+    assert_eq!(data.in_use, Some(container.path(OWN)));
+}
+
+fn variables(text: &str) -> Vec<(String, String)> {
+    let pairs = text.split_whitespace().filter_map(|it| it.split_once('='));
+    pairs
+        .map(|(name, value)| (name.into(), value.into()))
+        .collect()
+}
+
+fn load(container: &TestContainer, text: &str) -> Result<ServerConfig, String> {
+    let own = container.path("own").display().to_string();
+    let all = variables(&format!(
+        "TROIKA_IMAGE_VOLUME={own} TROIKA__DATA_DIR={own}/a {text}"
+    ));
+    ServerConfig::parse(Path::new("troika.toml"), "", all, []).map_err(|it| it.to_string())
+}
+
+#[test]
+fn the_accounts_of_activemqs_images_become_users() {
+    let container = TestContainer::new();
+    container.write("secret", "sesame\n");
+    let from_file = format!(
+        "ACTIVEMQ_USERNAME=app ACTIVEMQ_PASSWORD_FILE={} ACTIVEMQ_REMOVE_DEFAULT_ACCOUNT=true",
+        container.path("secret").display()
+    );
+    let groups = "ACTIVEMQ_CONFIG_AUTHENABLED=true ACTIVEMQ_USERS_w=x ACTIVEMQ_GROUPS_writes=w \
+                  ACTIVEMQ_CONFIG_DEFAULTACCOUNT=false";
+    for (text, users, needs_login) in [
+        ("ACTIVEMQ_MIN_MEMORY=1 ACTIVEMQ_PASSWORD=x", "", false),
+        ("ACTIVEMQ_WEB_PASSWORD=x", "admin+", false),
+        (
+            "ACTIVEMQ_CONNECTION_USER=app ACTIVEMQ_CONNECTION_PASSWORD=x",
+            "admin+local app",
+            true,
+        ),
+        (
+            "ACTIVEMQ_CONNECTION_USER=admin ACTIVEMQ_CONNECTION_PASSWORD=x ACTIVEMQ_WEB_PASSWORD=y",
+            "admin",
+            true,
+        ),
+        (&from_file, "app", true),
+        (groups, "w", true),
+    ] {
+        let config = load(&container, text).unwrap();
+        let shown = config.users.iter().map(|user| {
+            let is_admin = user.tags.contains(&"administrator".into());
+            let (admin, local) = (["", "+"][usize::from(is_admin)], ["", "local"]);
+            format!(
+                "{}{admin}{}",
+                user.name,
+                local[usize::from(user.loopback_only)]
+            )
+        });
+        assert_eq!(Vec::from_iter(shown).join(" "), users, "{text}");
+        let networks = &config.access.anonymous_networks;
+        assert_eq!(*networks, needs_login.then(Vec::new), "{text}");
+        assert_eq!(config.activemq.authorization.is_some(), text == groups);
+        assert!(!config.access.activemq_anonymous);
+        assert_eq!(config.trust().admits_anonymous, !needs_login, "{text}");
+    }
+    for others in ["TROIKA_USER=a TROIKA_PASSWORD=b", "RABBITMQ_DEFAULT_PASS=b"] {
+        let config = load(&container, &format!("ACTIVEMQ_WEB_PASSWORD=x {others}")).unwrap();
+        assert!(!config.trust().admits_anonymous, "{others}");
+    }
+    for (text, error) in [
+        (
+            "ACTIVEMQ_CONNECTION_USER=app",
+            "ACTIVEMQ_CONNECTION_PASSWORD is not set",
+        ),
+        ("ACTIVEMQ_ENABLED_AUTH=yes", "true or false"),
+        ("ACTIVEMQ_USERNAME_FILE=/none", "cannot read /none"),
+        ("RABBITMQ_ENABLE_LDAP=yes", "no LDAP"),
+    ] {
+        assert!(
+            load(&container, text).unwrap_err().contains(error),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_mounted_activemq_xml_is_found_and_opens_only_its_connectors() {
+    let container = TestContainer::new();
+    let file = "opt/apache-activemq-5.15.9/conf/activemq.xml";
+    let xml = r#"<broker><persistenceAdapter><kahaDB directory="/mnt/a"/></persistenceAdapter><transportConnectors>
+        <transportConnector uri="tcp://127.0.0.1:61616"/></transportConnectors></broker>"#;
+    container.write(file, xml);
+    let (file, root) = (container.path(file), container.path(""));
+    assert_eq!(activemq::find_file(&[], &root), Some(file.clone()));
+    let folders = crate::foreign::activemq::store_folders(&file);
+    assert_eq!(folders[0], Path::new("/mnt/a"));
+    let folder = file.parent().unwrap().display();
+    let config = load(&container, &format!("ACTIVEMQ_CONF={folder}")).unwrap();
+    let exposed = Vec::from_iter(config.listeners.exposed().map(|(name, _)| name));
+    assert!(exposed.contains(&ListenerName::ActivemqApi));
+    assert!(!exposed.iter().any(|it| it.is_of_activemq()), "{exposed:?}");
+}
+
+#[test]
+fn bitnamis_variables_and_files_yield_to_the_official_ones() {
+    let container = TestContainer::new();
+    for (text, name) in [
+        ("RABBITMQ_PASSWORD=x", "user"),
+        ("RABBITMQ_USERNAME=app RABBITMQ_PASSWORD=x", "app"),
+        ("RABBITMQ_USERNAME=app RABBITMQ_DEFAULT_PASS=y", "guest"),
+    ] {
+        let users = load(&container, text).unwrap().users;
+        assert_eq!((&*users[0].name, users[0].loopback_only), (name, false));
+    }
+    container.write("bitnami/rabbitmq/conf/custom.conf", "");
+    let mut environment = Vec::new();
+    bitnami::rename(&mut environment, &container.path(""));
+    assert_eq!(environment[0].0, "RABBITMQ_CONFIG_FILES");
+}

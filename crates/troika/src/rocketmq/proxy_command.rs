@@ -1,0 +1,167 @@
+//! `troika mqproxy`: a server without a broker, for its log and status, beside the ports of the proxy.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use clap::{Args, ValueEnum};
+use config::foreign::rocketmq::{self, PROXY_COMMAND, ProxyFile, RocketmqLaunch, RocketmqPart};
+use config::{ConfigOverride, ListenerName, ServerConfig, TlsMode};
+
+use super::proxy::{self, ProxyPort, SeparateProxy};
+use super::running::RunningMark;
+use super::{MqScriptOptions, MqbrokerOptions};
+use crate::serve::{self, ServeOptions};
+
+const REMOTING_PORT: u16 = 8080;
+pub(super) const STARTED: &str = "rocketmq-proxy startup successfully";
+
+/// Start a proxy as RocketMQ's script does: it serves gRPC clients for the broker that the name servers list
+///
+/// Its ports are 8081, and 8080 for remoting. It admits only this machine and trusted networks.
+#[derive(Args)]
+pub struct MqproxyOptions {
+    /// Name servers, separated by semicolons [default: namesrvAddr of the file, else NAMESRV_ADDR]
+    #[arg(short = 'n', long = "namesrvAddr", value_name = "HOST:PORT")]
+    name_servers: Option<String>,
+    /// Written -pc [default: conf/rmq-proxy.json in ROCKETMQ_HOME, if it exists]
+    #[arg(long = "proxyConfigPath", value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Written -pm
+    #[arg(long = "proxyMode", value_name = "MODE", ignore_case = true)]
+    mode: Option<MqproxyMode>,
+    /// Written -bc: the broker's file, for the local mode
+    #[arg(long = "brokerConfigPath", value_name = "FILE")]
+    broker_file: Option<PathBuf>,
+    #[command(flatten)]
+    serve: ServeOptions,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum MqproxyMode {
+    /// Apart from the broker
+    Cluster,
+    /// The same as `mqbroker --enable-proxy`
+    Local,
+}
+
+pub(super) fn read_file(path: Option<&Path>) -> Result<ProxyFile, String> {
+    let read = path.map(ProxyFile::read).transpose();
+    Ok(read.map_err(|error| error.to_string())?.unwrap_or_default())
+}
+
+/// The port of the file, which an option overrides.
+pub(super) fn grpc_port(
+    file: &ProxyFile,
+    serve: &ServeOptions,
+) -> Result<Option<ConfigOverride>, String> {
+    let key = "listeners.grpc";
+    let is_set = serve.overrides()?.iter().any(|flag| flag.key == key);
+    let value = file
+        .grpc_port
+        .filter(|_| !is_set)
+        .map(|port| i64::from(port).into());
+    Ok(value.map(|value| ConfigOverride { key, value }))
+}
+
+pub fn run(options: MqproxyOptions) -> Result<(), String> {
+    let conf = std::env::var_os("ROCKETMQ_HOME").map(|home| Path::new(&home).join("conf"));
+    let usual = |name| Some(conf.as_ref()?.join(name)).filter(|file| file.exists());
+    let path = options.file.or_else(|| usual("rmq-proxy.json"));
+    let file = read_file(path.as_deref())?;
+    let mut script = MqScriptOptions {
+        file: None,
+        prints: false,
+        serve: options.serve,
+    };
+    if options
+        .mode
+        .map_or(file.is_local, |mode| mode == MqproxyMode::Local)
+    {
+        script.file = options.broker_file.or_else(|| usual("broker.conf"));
+        return super::broker(&MqbrokerOptions {
+            name_servers: options.name_servers,
+            enable_proxy: true,
+            proxy_file: path,
+            assignments: Vec::new(),
+            script,
+        });
+    }
+    let name_servers = name_servers(options.name_servers, &file)?;
+    let launch = RocketmqLaunch {
+        has_proxy: true,
+        ..script.launch(RocketmqPart::NameServer)
+    };
+    let mut config = script.load(launch, grpc_port(&file, &script.serve)?)?;
+    if options.broker_file.is_some() {
+        config
+            .warnings
+            .push("-bc is without effect, as in RocketMQ, without -pm local".into());
+    }
+    let listeners = Mutex::new(listen(&mut config, file.remoting_port)?);
+    config.foreign.keys.extend(file.keys);
+    let _mark = RunningMark::set(PROXY_COMMAND).inspect_err(|error| {
+        let text = format!("mqshutdown will not find this process: {error}");
+        config.warnings.push(text);
+    });
+    let proxy = SeparateProxy::new(name_servers, config.trust());
+    serve::serve_and_announce(&config, &|_, _| {
+        let listeners = std::mem::take(&mut *listeners.lock().expect("this is its only use"));
+        for (_, listener) in &listeners {
+            if let Ok(at) = listener.local_addr() {
+                tracing::info!("the proxy listens at {at}");
+            }
+        }
+        if let Err(error) = proxy.start(listeners, announce) {
+            tracing::error!("the proxy cannot start: {error}");
+        }
+    })
+}
+
+fn name_servers(option: Option<String>, file: &ProxyFile) -> Result<Vec<String>, String> {
+    let list = match option {
+        Some(list) => rocketmq::name_servers(&list).map_err(|why| format!("-n: {why}"))?,
+        None if !file.name_servers.is_empty() => file.name_servers.clone(),
+        None => rocketmq::name_servers(&std::env::var("NAMESRV_ADDR").unwrap_or_default())
+            .map_err(|why| format!("NAMESRV_ADDR: {why}"))?,
+    };
+    match list.is_empty() {
+        true => Err("the proxy needs a name server: give -n, or set NAMESRV_ADDR".into()),
+        false => Ok(list),
+    }
+}
+
+/// The default port for remoting is skipped if it is taken.
+fn listen(
+    config: &mut ServerConfig,
+    remoting: Option<u16>,
+) -> Result<Vec<(ProxyPort, TcpListener)>, String> {
+    let grpc = config.listeners.grpc.number();
+    let grpc = grpc.ok_or("the proxy needs a port in listeners.grpc")?;
+    if config.listeners.tls_mode(ListenerName::Grpc) == Some(TlsMode::Required) {
+        return Err(
+            "the proxy passes TLS on to the broker; set listeners.tls_required there".into(),
+        );
+    }
+    let hosts = config.listeners.hosts(ListenerName::Grpc);
+    let bind = |kind, port| {
+        let bound = proxy::bind(hosts, port);
+        let bound =
+            bound.map_err(|error| format!("the proxy cannot listen at port {port}: {error}"))?;
+        Ok::<_, String>(bound.into_iter().map(move |listener| (kind, listener)))
+    };
+    let mut all = Vec::from_iter(bind(ProxyPort::Grpc, grpc)?);
+    match bind(ProxyPort::Remoting, remoting.unwrap_or(REMOTING_PORT)) {
+        Ok(bound) => all.extend(bound),
+        Err(why) if remoting.is_none() => config.warnings.push(format!("{why}; it is skipped")),
+        Err(why) => return Err(why),
+    }
+    Ok(all)
+}
+
+fn announce() {
+    if let Err(error) = super::append("proxy.log", STARTED) {
+        tracing::warn!("cannot write the boot line to proxy.log: {error}");
+    }
+    terminal::output::tell(STARTED);
+}

@@ -1,0 +1,95 @@
+//! `mqproxy`, and the broker's port through which it reaches gRPC.
+
+use std::io::{Read, Write};
+use std::net::SocketAddr;
+use std::process::Command;
+
+use ::grpc::proto::code;
+use ::server::grpc_clients::GRPC_UPGRADE;
+
+use super::client::GrpcCaller;
+use super::order;
+use crate::control::done;
+use crate::http::start_at;
+use crate::relay::client::encrypted;
+use crate::relay::nodes::RelayingNodes;
+use crate::server::{OperatorServer, free_address, refusal};
+use crate::waiting::dial;
+
+#[test]
+fn a_proxy_serves_the_listed_broker_until_it_is_shut_down() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut broker, names) = start_at(dir.path(), "nameserver");
+    done(dir.path(), "topic declare orders");
+    let at = free_address();
+    let file = format!(
+        r#"{{"grpcServerPort": {}, "remotingListenPort": 0}}"#,
+        at.port()
+    );
+    std::fs::write(dir.path().join("proxy.json"), file).unwrap();
+    let troika = |line: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
+        command.args(line.split(' ')).current_dir(&dir);
+        command.env("HOME", dir.path()).env_remove("NAMESRV_ADDR");
+        command
+    };
+    assert!(refusal(troika("mqproxy -pc proxy.json")).contains("needs a name server"));
+    let command = troika(&format!(
+        "mqproxy -pm cluster -pc proxy.json -n {};{names}",
+        free_address()
+    ));
+    let mut proxy = OperatorServer::of(command, dir.path().join("proxy.log"));
+    assert!(proxy.line().starts_with("troika ready"), "{}", proxy.log());
+    assert_eq!(proxy.line(), "rocketmq-proxy startup successfully\n");
+    assert_eq!(
+        GrpcCaller::new(dial(at)).code("SendMessage", &order()),
+        code::OK
+    );
+    let listed = troika(&format!("mqadmin clusterList -n {names}"))
+        .output()
+        .unwrap();
+    assert!(
+        String::from_utf8(listed.stdout)
+            .unwrap()
+            .contains("broker-a")
+    );
+
+    // No client waits for a broker that is gone.
+    let mut waiting = GrpcCaller::new(dial(at));
+    assert_eq!(waiting.code("SendMessage", &order()), code::OK);
+    broker.process.kill();
+    let _ = waiting.stream.read_to_end(&mut Vec::new());
+    assert_eq!(dial(at).read(&mut [0]).unwrap(), 0);
+    assert!(
+        troika("mqshutdown proxy")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    assert!(proxy.process.wait().success());
+}
+
+#[test]
+fn the_brokers_port_of_any_node_is_upgraded_with_or_without_tls() {
+    let nodes = RelayingNodes::start("");
+    let upgraded = |at: SocketAddr| {
+        let (mut stream, mut answer) = (dial(at), [0]);
+        stream.write_all(&[GRPC_UPGRADE]).unwrap();
+        stream.read_exact(&mut answer).unwrap();
+        assert_eq!(answer, [GRPC_UPGRADE]);
+        stream
+    };
+    nodes.within_one_lead(|leader, follower| {
+        done(&nodes.dir(leader), "topic declare orders");
+        for node in [leader, follower] {
+            let (at, tls) = (nodes.at(node, "remoting"), nodes.root.path().join("tls"));
+            let mut caller = GrpcCaller::new(encrypted(upgraded(at), &tls));
+            assert_eq!(caller.code("SendMessage", &order()), code::OK);
+            assert_eq!(
+                GrpcCaller::new(upgraded(at)).code("SendMessage", &order()),
+                code::OK
+            );
+        }
+    });
+}

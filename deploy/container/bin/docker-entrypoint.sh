@@ -1,0 +1,43 @@
+#!/bin/bash
+# Runs a command of troika, or what a compose file runs in the image of RabbitMQ, ActiveMQ or RocketMQ.
+
+# Apache's image of RocketMQ takes a role. Those of foxiswho have one each, which only their volumes tell.
+case "${NODE_ROLE:-} ${1:-}" in
+    "nameserver "* | *" nameserver") set -- mqnamesrv "${@:2}" ;;
+    "broker "* | *" broker") set -- mqbroker "${@:2}" ;;
+esac
+if [ "$*" = serve ] && [ -z "${TROIKA_USER:-}${TROIKA__ROCKETMQ__FILE:-}" ]; then
+    if [ -f /etc/rocketmq/broker.conf ]; then
+        set -- mqbroker -c /etc/rocketmq/broker.conf
+    elif [ -d /opt/store ] && [ -d /opt/logs ]; then
+        if [ -n "${NAMESRV_ADDR:-}" ]; then set -- mqbroker; else set -- mqnamesrv; fi
+    fi
+fi
+
+# An activemq.xml may be mounted without the files that it names. A mounted folder is left alone.
+for conf in /opt/*activemq*/conf /usr/local/*activemq*/conf; do
+    if [ -f "$conf/activemq.xml" ] && [ -w "$conf" ] && ! grep -q " $conf " /proc/self/mountinfo &&
+        ! grep -q " ${conf%/conf} " /proc/self/mountinfo; then
+        cp -n /usr/share/troika/activemq/* "$conf"
+    fi
+done
+
+# RocketMQ's images work in its folder of scripts.
+if [ "$PWD" = / ] && [[ " $*" == *[\ \;]./mq* || "$*" == *../conf/* ]]; then
+    cd "${ROCKETMQ_HOME:-}/bin" || exit
+fi
+
+# A script has the same effect in every folder, with whatever version in its name.
+if [[ "${1##*/}" == @(sh|bash) && "${2:-}" == */* && "$2" != *' '* && ! -e "$2" ]]; then
+    shift
+fi
+if [[ "${1:-}" == */* && ! -e "$1" ]]; then
+    case "${1##*/}" in
+        run.sh) set -- serve ;;
+        mq* | activemq | rabbitmq*) set -- "${1##*/}" "${@:2}" ;;
+    esac
+fi
+if [[ "${1:-}" == */* ]] || type -P -- "${1:-}" > /dev/null; then
+    exec "$@"
+fi
+exec /usr/bin/troika "$@"
