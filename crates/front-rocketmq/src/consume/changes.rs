@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 use broker::command_batch::LeaseSource;
 use broker::id::{AddressId, ConsumerGroupId};
 use broker::topology::TopologyFact;
+use declarations::rocketmq::changed_settings;
 use gateway::frontend::Context;
 use gateway::guard::SessionCommand;
 
 use super::pop::current_source;
 use crate::RocketmqFrontend;
-use crate::tools::{changed_settings, forbidden};
+use crate::tools::forbidden;
 
 #[derive(Default)]
 pub struct ConsumerChanges {
