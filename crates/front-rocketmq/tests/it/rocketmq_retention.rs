@@ -105,11 +105,11 @@ fn the_hours_of_a_tool_hold_over_a_restart_until_the_configuration_changes() {
         [false, true]
     );
 
-    broker.world.retain_for(5 * HOUR_MS);
     broker.restart(RocketmqSettings {
         retention_hours: Some(5),
         ..RocketmqSettings::default()
     });
+    broker.world.retain_for(5 * HOUR_MS);
     assert_eq!(broker.setting("fileReservedTime"), "5");
     assert_eq!(
         trimmed_after(&mut broker.world, "Configured", [4, 2]),
