@@ -72,7 +72,11 @@ impl AmqpClientInfo {
 
     /// The client has logged in.
     pub fn set_user(&mut self, user: User, session: SessionId, mechanism: SaslMechanism) {
-        self.rights = Rights::amqp(user, session);
+        self.set_rights(Rights::amqp(user, session), mechanism);
+    }
+
+    pub fn set_rights(&mut self, rights: Rights, mechanism: SaslMechanism) {
+        self.rights = rights;
         self.mechanism = mechanism.name();
     }
 

@@ -66,6 +66,15 @@ impl PublisherConfirms {
         !self.decided.is_empty()
     }
 
+    /// In place of [`PublisherConfirms::write`]: removes the oldest publish if it is decided. Returns whether it is
+    /// stored.
+    pub fn take_first(&mut self) -> Option<bool> {
+        self.decided.clear();
+        let state = (self.states).pop_front_if(|state| *state != ConfirmState::Pending)?;
+        self.answered_up_to += 1;
+        Some(state == ConfirmState::Acked)
+    }
+
     /// Writes the collected confirms: multiple acks for contiguous ones at the front, single ones
     /// for the rest. Returns the number of acknowledged publishes.
     pub fn write(&mut self, channel: ChannelNumber, out: &mut Vec<u8>) -> u64 {

@@ -10,7 +10,7 @@ use broker::id::{Millis, NamespaceId, SessionId, Token};
 use declarations::rabbitmq::error::AmqpError;
 use declarations::resource::Resource;
 use gateway::access::Action;
-use gateway::frontend::{Context, Peer};
+use gateway::frontend::{Context, Peer, Protocol};
 use gateway::guard::{PermittedCommand, SessionCommand};
 
 use crate::channel::AmqpChannels;
@@ -20,6 +20,7 @@ use crate::coordinator::AmqpCoordinator;
 use crate::heartbeats::AmqpHeartbeats;
 use crate::pending::{PendingMethods, UnstoredPublishes};
 use crate::settings::AmqpSettings;
+use crate::stomp::AdaptedAnswer;
 
 /// What a connection may use during a call.
 pub(crate) struct AmqpScope<'a, 'c> {
@@ -89,6 +90,8 @@ pub(crate) struct AmqpConnection {
     /// `SessionCommand::End` was sent.
     is_ended: bool,
     notices: Vec<CodecNotice>,
+    /// Set if the client speaks STOMP: what its adapter must translate. No method is written then.
+    answers: Option<Vec<AdaptedAnswer>>,
 }
 
 impl AmqpConnection {
@@ -113,6 +116,7 @@ impl AmqpConnection {
             is_blocked: false,
             is_ended: false,
             notices: Vec::new(),
+            answers: (peer.protocol == Protocol::Stomp).then(Vec::new),
         }
     }
 
@@ -150,6 +154,17 @@ impl AmqpConnection {
 
     pub fn take_notices(&mut self) -> Vec<CodecNotice> {
         std::mem::take(&mut self.notices)
+    }
+
+    pub fn has_answers(&self) -> bool {
+        self.answers.as_ref().is_some_and(|it| !it.is_empty())
+    }
+
+    pub fn take_answers(&mut self) -> Vec<AdaptedAnswer> {
+        self.answers
+            .as_mut()
+            .map(std::mem::take)
+            .unwrap_or_default()
     }
 
     /// Handles one event of the codec.
@@ -384,7 +399,10 @@ impl AmqpConnection {
     }
 
     pub fn send(&mut self, channel: u16, method: &Method<'_>, scope: &mut AmqpScope<'_, '_>) {
-        encode::method(self.out(scope), ChannelNumber(channel), method);
+        match &mut self.answers {
+            None => encode::method(self.out(scope), ChannelNumber(channel), method),
+            Some(answers) => AdaptedAnswer::add(method, answers),
+        }
     }
 
     /// Sends a reply unless the client set `nowait`.

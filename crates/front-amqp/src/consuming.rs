@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use amqp::{ChannelNumber, Method, TableRef, encode};
-use broker::command_batch::{AckMode, Command, ConsumerOptions, Exclusivity};
+use broker::command_batch::{AckMode, Command, ConsumerOptions, Exclusivity, TakeOver};
 use broker::event::CommandAnswer;
+use broker::filter::Predicate;
 use broker::id::{ConsumerId, QueueId};
 use broker::map::IdMap;
 use broker::refusal::Refusal;
@@ -35,6 +36,9 @@ pub(crate) struct ConsumeRequest<'a> {
     pub exclusive: bool,
     pub nowait: bool,
     pub arguments: TableRef<'a>,
+    /// Only STOMP has headers for these.
+    pub selector: Option<Predicate>,
+    pub single_active: Option<TakeOver>,
 }
 
 /// A basic.consume that was checked.
@@ -44,6 +48,7 @@ pub(crate) struct NewConsumer<'a> {
     pub queue: QueueId,
     pub mode: AckMode,
     pub exclusive: bool,
+    pub single_active: Option<TakeOver>,
     pub ack_timeout_ms: Option<u64>,
     pub nowait: bool,
     pub options: ConsumerArguments,
@@ -98,6 +103,8 @@ impl AmqpConnection {
                     exclusive,
                     nowait,
                     arguments,
+                    selector: None,
+                    single_active: None,
                 };
                 self.consume(at, &asked, scope)
             }
@@ -168,7 +175,7 @@ impl AmqpConnection {
         }
     }
 
-    fn consume(
+    pub fn consume(
         &mut self,
         at: MethodRef,
         asked: &ConsumeRequest<'_>,
@@ -200,7 +207,13 @@ impl AmqpConnection {
         self.authorize(Action::Read, Resource::Queue(&name), scope)?;
         let queue = self.resolve_queue(&name, scope)?;
         let now = scope.cx.now;
-        let options = ConsumerArguments::read(&name, queue.queue_type, asked.arguments, now)?;
+        let mut options = ConsumerArguments::read(&name, queue.queue_type, asked.arguments, now)?;
+        if let Some(selector) = asked.selector.clone() {
+            options.filter = Some(Arc::new(match options.filter {
+                Some(filter) => selector.and(Arc::unwrap_or_clone(filter)),
+                None => selector,
+            }));
+        }
         if queue.queue_type == QueueType::Stream {
             let prefetch = self.channels.get(at.channel)?.stream_prefetch();
             stream::check_consumer(&name, asked.mode, prefetch)?;
@@ -214,6 +227,7 @@ impl AmqpConnection {
             mode: asked.mode,
             // Quorum queues accept the flag, without effect.
             exclusive: asked.exclusive && queue.queue_type != QueueType::Quorum,
+            single_active: asked.single_active,
             ack_timeout_ms: scope.ack_timeout_ms(queue.id, options.timeout_ms),
             nowait: asked.nowait,
             options,
@@ -259,7 +273,7 @@ impl AmqpConnection {
             ack_mode: new.mode,
             exclusivity: match new.exclusive {
                 true => Exclusivity::Exclusive,
-                false => Exclusivity::Shared,
+                false => (new.single_active).map_or(Exclusivity::Shared, Exclusivity::SingleActive),
             },
             priority: new.options.priority,
             filter: new.options.filter.clone(),

@@ -16,12 +16,19 @@ use formats::partition::PartitionChooser;
 use gateway::frontend::Alarms;
 use gateway::limited_counts::LimitedCounts;
 use gateway::report::ChurnCounters;
+use jms::SharedJms;
 
 use crate::events::KnownTopology;
 use crate::settings::{AmqpSettings, USER_CONSUMERS_MAX};
+use crate::stomp::RabbitmqStompSettings;
 
 pub(crate) struct AmqpCoordinator {
     pub settings: AmqpSettings,
+    pub stomp: Arc<RabbitmqStompSettings>,
+    /// STOMP clients are subject to ActiveMQ's authorization, and can use its scheduler.
+    pub jms: SharedJms,
+    /// The counters of the protocol whose connection is not being served: usually those of STOMP.
+    other_counters: Box<ParkedCounters>,
     pub routing: Routing,
     /// Connections that have entered a virtual host.
     pub open_connections: usize,
@@ -43,6 +50,13 @@ pub(crate) struct AmqpCoordinator {
     /// The open channels of each user.
     pub user_channels: LimitedCounts<Arc<str>>,
     pub consumers: ClaimedShares,
+}
+
+#[derive(Default)]
+struct ParkedCounters {
+    clients: ClientCounters,
+    delivered: [ClientCounters; QueueType::ALL.len()],
+    producers: ProducerCounters,
 }
 
 /// Routing state. Caches are keyed by the topology version, so nothing must be invalidated.
@@ -82,6 +96,9 @@ impl AmqpCoordinator {
     pub fn new(settings: AmqpSettings) -> AmqpCoordinator {
         AmqpCoordinator {
             settings,
+            stomp: Arc::default(),
+            jms: SharedJms::default(),
+            other_counters: Box::default(),
             routing: Routing::default(),
             open_connections: 0,
             open_channels: 0,
@@ -96,6 +113,22 @@ impl AmqpCoordinator {
             user_channels: LimitedCounts::default(),
             consumers: ClaimedShares::new(USER_CONSUMERS_MAX),
         }
+    }
+
+    /// Must be called before and after a STOMP connection is served, so that its messages count for STOMP.
+    pub fn swap_counters(&mut self) {
+        let other = &mut *self.other_counters;
+        std::mem::swap(&mut self.counters, &mut other.clients);
+        std::mem::swap(&mut self.delivered, &mut other.delivered);
+        std::mem::swap(&mut self.producer_counters, &mut other.producers);
+    }
+
+    /// The messages of all STOMP connections, in both directions, and their producers.
+    pub fn stomp_counters(&self) -> (ClientCounters, ProducerCounters) {
+        let other = &self.other_counters;
+        let mut total = other.clients;
+        other.delivered.iter().for_each(|more| total.add(more));
+        (total, other.producers)
     }
 
     /// The counters of messages from queues of this type.

@@ -7,11 +7,40 @@ use broker::record::Record;
 use formats::amqp::rendering::{self, AddedHeaders};
 
 use crate::connection::{AmqpConnection, AmqpScope};
+use crate::consumer::AmqpConsumer;
 use crate::pending::{AmqpContinuation, PendingMethod};
 use crate::unsettled::UnsettledDelivery;
 
 impl AmqpConnection {
     pub fn deliver(&mut self, delivery: &Delivery, scope: &mut AmqpScope<'_, '_>) {
+        let frame_max = self.tuning.frame_max;
+        self.deliver_as(delivery, scope, |consumer, tag, record, out| {
+            let added = AddedHeaders::of(delivery, consumer.queue_type);
+            rendering::with_added(record, added, |properties, body| {
+                encode::encode_deliver(
+                    out,
+                    ChannelNumber(consumer.channel),
+                    consumer.tag.as_bytes(),
+                    DeliveryTag(tag),
+                    delivery.redelivered,
+                    record.envelope.address.as_bytes(),
+                    record.envelope.key.as_bytes(),
+                    properties,
+                    body,
+                    frame_max,
+                );
+            });
+        });
+    }
+
+    /// Counts a delivery and gives it a tag. `write` appends it to the output.
+    #[inline(always)]
+    pub fn deliver_as(
+        &mut self,
+        delivery: &Delivery,
+        scope: &mut AmqpScope<'_, '_>,
+        write: impl FnOnce(&AmqpConsumer, u64, &Record<'_>, &mut Vec<u8>),
+    ) {
         let Some((consumer, channel)) = self.channels.consumer_and_channel(delivery.consumer)
         else {
             // The channel was closed while the delivery was in flight.
@@ -49,21 +78,7 @@ impl AmqpConnection {
         self.heartbeats.count_output(scope.cx.now);
         let record = stored(delivery, scope);
         let out = scope.cx.connections.out(self.session);
-        let added = AddedHeaders::of(delivery, consumer.queue_type);
-        rendering::with_added(&record, added, |properties, body| {
-            encode::encode_deliver(
-                out,
-                ChannelNumber(consumer.channel),
-                consumer.tag.as_bytes(),
-                DeliveryTag(tag),
-                delivery.redelivered,
-                record.envelope.address.as_bytes(),
-                record.envelope.key.as_bytes(),
-                properties,
-                body,
-                self.tuning.frame_max,
-            );
-        });
+        write(consumer, tag, &record, out);
         if scope.shared.traced.contains(&self.namespace) {
             self.trace_delivery(number, delivery, &record, scope);
         }

@@ -92,6 +92,7 @@ impl AmqpConnection {
             queue: id,
             mode: AckMode::Auto,
             exclusive: true,
+            single_active: None,
             options: ConsumerArguments::default(),
             ack_timeout_ms: None,
             queue_type: QueueType::Classic,

@@ -135,7 +135,11 @@ impl AmqpConnection {
     }
 
     /// From here on, all names are those of the virtual host.
-    fn enter_vhost(&mut self, vhost: &str, scope: &mut AmqpScope<'_, '_>) -> Result<(), AmqpError> {
+    pub fn enter_vhost(
+        &mut self,
+        vhost: &str,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
         let connections_max = scope.shared.settings.connections_max;
         if scope.shared.open_connections >= connections_max {
             return Err(AmqpError::not_allowed(format!(

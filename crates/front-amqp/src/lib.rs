@@ -9,6 +9,8 @@
 //! Publishes, acks and confirms never wait: they are collected during a batch and sent when it
 //! ends.
 //!
+//! Clients of RabbitMQ's dialect of STOMP are served by the same connections: see the module `stomp`.
+//!
 //! Invariants:
 //!
 //! - Every refusal is an `AmqpError`; `error.rs` has RabbitMQ's codes and texts. A refused method
@@ -50,6 +52,7 @@ mod report;
 mod sasl;
 mod settings;
 mod settling;
+mod stomp;
 mod tables;
 mod token;
 mod topology_events;
@@ -58,6 +61,7 @@ mod unsettled;
 mod window;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use amqp::AmqpLimits;
 use broker::event::Event;
@@ -67,14 +71,18 @@ use broker::topology::TopologyFact;
 use declarations::rabbitmq::federation;
 use declarations::rabbitmq::parameter::CLUSTER_NAME;
 use gateway::access::{Denied, User};
-use gateway::frontend::{Alarms, Context, Frontend, Peer};
+use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
+use jms::SharedJms;
 
 use connection::{AmqpConnection, AmqpScope};
 use consumer_timeout::OverdueDeliveries;
 use coordinator::AmqpCoordinator;
 use input::AmqpInput;
 
+use crate::stomp::StompAdapter;
+
+pub use crate::stomp::RabbitmqStompSettings;
 pub use settings::AmqpSettings;
 
 /// RabbitMQ's text when it stops.
@@ -91,6 +99,8 @@ pub struct AmqpFrontend {
 
 struct AmqpConnectionSlot {
     input: AmqpInput,
+    /// Takes the place of `input` if the client speaks STOMP.
+    stomp: Option<Box<StompAdapter>>,
     connection: AmqpConnection,
     /// The entry of this connection in `timers`.
     timer: Option<Millis>,
@@ -106,6 +116,12 @@ impl AmqpFrontend {
             timers: BTreeSet::new(),
             collected: Vec::new(),
         }
+    }
+
+    /// Sets what STOMP clients need. `jms` is the state that the OpenWire front end has, too.
+    pub fn with_stomp(mut self, settings: RabbitmqStompSettings, jms: SharedJms) -> AmqpFrontend {
+        (self.shared.stomp, self.shared.jms) = (Arc::new(settings), jms);
+        self
     }
 
     pub fn connection_count(&self) -> usize {
@@ -147,9 +163,21 @@ impl AmqpFrontend {
             cx,
             shared: &mut self.shared,
         };
+        if slot.stomp.is_some() {
+            scope.shared.swap_counters();
+        }
         let done = work(slot, &mut scope);
-        slot.input.update(&mut slot.connection, &mut scope);
-        let timer = slot.connection.heartbeats.timer();
+        let timer = match &mut slot.stomp {
+            None => {
+                slot.input.update(&mut slot.connection, &mut scope);
+                slot.connection.heartbeats.timer()
+            }
+            Some(stomp) => {
+                stomp.update(&mut slot.connection, &mut scope);
+                scope.shared.swap_counters();
+                stomp.timer()
+            }
+        };
         if slot.timer != timer {
             if let Some(at) = slot.timer {
                 self.timers.remove(&(at, session));
@@ -176,6 +204,8 @@ impl Frontend for AmqpFrontend {
         };
         let slot = AmqpConnectionSlot {
             input: AmqpInput::new(limits),
+            stomp: (peer.protocol == Protocol::Stomp)
+                .then(|| Box::new(StompAdapter::new(&self.shared.stomp, cx.now))),
             connection: AmqpConnection::new(session, peer, settings, cx.now),
             timer: None,
             is_collected: false,
@@ -186,10 +216,20 @@ impl Frontend for AmqpFrontend {
 
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
         let consumed = self.with(session, cx, |slot, scope| {
+            if let Some(stomp) = &mut slot.stomp {
+                return stomp.read(bytes, &mut slot.connection, scope);
+            }
             slot.connection.heartbeats.count_input(scope.cx.now);
             slot.input.read(bytes, &mut slot.connection, scope)
         });
         consumed.unwrap_or(bytes.len())
+    }
+
+    fn showed_life(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, |slot, scope| match &mut slot.stomp {
+            None => slot.connection.heartbeats.count_input(scope.cx.now),
+            Some(stomp) => stomp.count_input(scope.cx.now),
+        });
     }
 
     fn login_finished(
@@ -198,8 +238,9 @@ impl Frontend for AmqpFrontend {
         result: Result<User, Denied>,
         cx: &mut Context<'_>,
     ) {
-        self.with(session, cx, |slot, scope| {
-            slot.connection.login_finished(result, scope);
+        self.with(session, cx, |slot, scope| match &mut slot.stomp {
+            None => slot.connection.login_finished(result, scope),
+            Some(stomp) => stomp.login_finished(result, &mut slot.connection, scope),
         });
     }
 
@@ -211,8 +252,9 @@ impl Frontend for AmqpFrontend {
     fn event(&mut self, event: Event, cx: &mut Context<'_>) {
         match event {
             Event::Deliver(delivery) => {
-                self.with(delivery.session, cx, |slot, scope| {
-                    slot.connection.deliver(&delivery, scope);
+                self.with(delivery.session, cx, |slot, scope| match &mut slot.stomp {
+                    None => slot.connection.deliver(&delivery, scope),
+                    Some(stomp) => stomp.deliver(&delivery, &mut slot.connection, scope),
                 });
             }
             Event::Stored { session, token, .. } => {
@@ -270,12 +312,15 @@ impl Frontend for AmqpFrontend {
                     slot.connection.timed_out(consumer, overdue, scope);
                 });
             }
-            // This front end neither browses nor reads partitions; changes arrive through
-            // `topology_changed`.
-            Event::BrowseEnded { .. }
-            | Event::Read { .. }
-            | Event::Removed { .. }
-            | Event::Changed(_) => {}
+            Event::BrowseEnded { session, consumer } => {
+                self.with(session, cx, |slot, scope| {
+                    if let Some(stomp) = &mut slot.stomp {
+                        stomp.browse_ended(consumer, &slot.connection, scope);
+                    }
+                });
+            }
+            // This front end reads no partitions; changes arrive through `topology_changed`.
+            Event::Read { .. } | Event::Removed { .. } | Event::Changed(_) => {}
         }
     }
 
@@ -314,6 +359,9 @@ impl Frontend for AmqpFrontend {
 
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
         self.with(session, cx, |slot, scope| {
+            if let Some(stomp) = &mut slot.stomp {
+                stomp.closed(&mut slot.connection, scope);
+            }
             slot.connection.heartbeats.stop();
             slot.connection.end(None, scope);
         });
@@ -326,6 +374,9 @@ impl Frontend for AmqpFrontend {
             && at <= now
         {
             self.with(session, cx, |slot, scope| {
+                if let Some(stomp) = &mut slot.stomp {
+                    return stomp.on_timer(&mut slot.connection, scope);
+                }
                 // While the server does not read the socket, heartbeats are missing.
                 if slot.input.is_read_paused() || slot.connection.is_paused() {
                     slot.connection.heartbeats.count_input(scope.cx.now);
@@ -341,8 +392,9 @@ impl Frontend for AmqpFrontend {
 
     fn time_skipped(&mut self, ms: u64, cx: &mut Context<'_>) {
         for session in self.sessions() {
-            self.with(session, cx, |slot, _| {
-                slot.connection.heartbeats.time_skipped(ms)
+            self.with(session, cx, |slot, _| match &mut slot.stomp {
+                None => slot.connection.heartbeats.time_skipped(ms),
+                Some(stomp) => stomp.time_skipped(ms),
             });
         }
     }

@@ -45,7 +45,11 @@ impl OperatedFrontend for AmqpFrontend {
         });
     }
 
-    fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
+    fn counters(&self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
+        if protocol == Protocol::Stomp {
+            let (clients, producers) = self.shared.stomp_counters();
+            return (clients, producers.into());
+        }
         let traffic = TrafficReport {
             producers: self.shared.producer_counters,
             deliveries: self.shared.deliveries().collect(),

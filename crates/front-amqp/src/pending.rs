@@ -87,6 +87,8 @@ pub(crate) enum AmqpContinuation {
         settlements: Vec<HeldSettlement>,
         has_messages: bool,
     },
+    /// Nothing: the channel only waits.
+    Barrier,
     /// The client closed a channel; send close-ok.
     CloseChannel,
     /// The front end closed a channel.

@@ -70,6 +70,25 @@ impl AmqpConnection {
         content: &Content<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
+        self.publish_as(content, None, scope, |connection, message, scope| {
+            connection.accept(content.channel.0, message, scope)
+        })
+    }
+
+    /// Checks and routes a message, and gives it to `accept`. `permitted` is its exchange, if the caller has checked
+    /// the right for it.
+    #[inline(always)]
+    pub fn publish_as(
+        &mut self,
+        content: &Content<'_>,
+        permitted: Option<(Arc<Address>, SendPermit)>,
+        scope: &mut AmqpScope<'_, '_>,
+        accept: impl FnOnce(
+            &mut Self,
+            &RoutedMessage<'_>,
+            &mut AmqpScope<'_, '_>,
+        ) -> Result<(), AmqpError>,
+    ) -> Result<(), AmqpError> {
         let Method::BasicPublish {
             exchange,
             routing_key: key,
@@ -87,7 +106,10 @@ impl AmqpConnection {
             self.channels.get(number)?;
             return Err(AmqpError::not_implemented("immediate=true"));
         }
-        let address = self.target(number, exchange, scope)?;
+        let (address, permit) = match permitted {
+            None => (self.target(number, exchange, scope)?, None),
+            Some((address, permit)) => (address, Some(permit)),
+        };
         let properties = content.properties.to_properties();
         let reply_queue = self.reply_queue_of(number, &properties)?;
         let expires = properties
@@ -114,8 +136,10 @@ impl AmqpConnection {
             body: start..start + content.body.len() as u32,
             ..Envelope::new(StoredLanguage::Amqp.id(), exchange, key, scope.cx.now)
         };
-        let rights = self.client.rights();
-        let permit = rights.permit_publish(&address, &envelope, scope.cx)?;
+        let permit = match permit {
+            None => (self.client.rights()).permit_publish(&address, &envelope, scope.cx)?,
+            Some(permit) => permit,
+        };
         if let Some(claimed) = properties.user_id {
             self.client.check_user_id(claimed)?;
         }
@@ -159,8 +183,19 @@ impl AmqpConnection {
             others: &others,
             is_held,
         };
+        accept(self, &message, scope)
+    }
+
+    /// Stores a routed message, or holds it in the channel's transaction.
+    #[inline(always)]
+    pub fn accept(
+        &mut self,
+        number: u16,
+        message: &RoutedMessage<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
         if self.channels.get(number)?.transaction.is_some() {
-            return self.hold_message(number, &message, scope);
+            return self.hold_message(number, message, scope);
         }
         let copied = message.copied_bytes(&scope.shared.routing.destinations);
         if copied > 0
@@ -170,7 +205,7 @@ impl AmqpConnection {
                 MessageCopies::refusal().to_string(),
             ));
         }
-        self.store(number, &message, scope);
+        self.store(number, message, scope);
         Ok(())
     }
 

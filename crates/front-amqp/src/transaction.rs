@@ -258,7 +258,7 @@ impl AmqpConnection {
     ) {
         let Record { envelope, native } = Record::decode(&held.record).expect("encoded here");
         let (now, published) = (scope.cx.now, envelope.received);
-        let envelope = Envelope {
+        let mut envelope = Envelope {
             received: now,
             expires: envelope.expires.map(|at| now.plus(at.since(published))),
             ..envelope
@@ -267,7 +267,11 @@ impl AmqpConnection {
         let (topology, destinations) = (scope.cx.topology, &mut scope.shared.routing.destinations);
         destinations.clear();
         let remaining = held.destinations.iter().filter(|to| exists(**to, topology));
-        destinations.extend(remaining);
+        // The time of a job starts at the commit, too.
+        match jms::set_first_time(&mut envelope) {
+            None => destinations.extend(remaining),
+            Some(due) => destinations.push(Destination::Timer(due)),
+        }
         let message = RoutedMessage {
             envelope: &envelope,
             permit: held.permit,

@@ -26,7 +26,8 @@
 //! | XA transaction | buffered here until it is prepared, then a branch of the broker |
 //! | advisory | created when an event occurs, never stored |
 //!
-//! STOMP clients are served by the same connections: see the module `stomp`. So are other brokers: see `network`.
+//! Clients of ActiveMQ's dialect of STOMP are served by the same connections: see the module `stomp`.
+//! So are other brokers: see `network`.
 //!
 //! # Invariants
 //!
@@ -186,6 +187,12 @@ impl Frontend for OpenwireFrontend {
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
         let consumed = self.with(session, cx, |it, scope| it.read(bytes, scope));
         consumed.unwrap_or(bytes.len())
+    }
+
+    fn showed_life(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, |_, scope| {
+            scope.wire.keep_alive.count_input(scope.cx.now)
+        });
     }
 
     fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {

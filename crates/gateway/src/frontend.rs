@@ -35,7 +35,6 @@ pub enum StompDialect {
 /// What a connection has from the listener that has accepted it, also if that is on another node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ListenerTraits {
-    pub stomp_dialect: StompDialect,
     /// The requests are translated from gRPC.
     pub is_grpc: bool,
 }
@@ -310,6 +309,10 @@ pub trait Connections {
     fn tls_identity(&self, _session: SessionId) -> TlsIdentity {
         TlsIdentity::Plain
     }
+    /// The name and password in the HTTP request that has opened a WebSocket.
+    fn http_credentials(&self, _session: SessionId) -> Option<(String, Vec<u8>)> {
+        None
+    }
     /// What the connection has from its listener.
     fn listener(&self, _session: SessionId) -> ListenerTraits {
         ListenerTraits::default()
@@ -376,6 +379,10 @@ pub trait Frontend: OperatedFrontend {
     /// bytes, or after [`Connections::resume`]. A front end that waits for an answer (a barrier)
     /// stops before the next frame. An incomplete frame is left over, too.
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize;
+
+    /// The client has sent something below its protocol, such as a ping of WebSocket. That counts as input. Each
+    /// front end with browser clients and a limit for silence needs this.
+    fn showed_life(&mut self, _session: SessionId, _cx: &mut Context<'_>) {}
 
     /// Whether the sender of the publish with this token waits for a confirm.
     fn is_confirmed(&self, _token: Token) -> bool {

@@ -147,7 +147,16 @@ impl Frontends {
     /// The messages of a protocol's clients since the start.
     pub fn counters(&mut self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
         let counters = self.at(protocol).map(|it| it.counters(protocol));
-        counters.unwrap_or_default()
+        let (mut clients, mut traffic) = counters.unwrap_or_default();
+        // Each dialect has a front end.
+        if protocol == Protocol::Stomp
+            && let Some(other) = self.at(Protocol::Amqp)
+        {
+            let (more_clients, more_traffic) = other.counters(protocol);
+            clients.add(&more_clients);
+            traffic.add_producers(&more_traffic.producers);
+        }
+        (clients, traffic)
     }
 
     pub fn each(&mut self) -> impl Iterator<Item = &mut Box<dyn Frontend>> {

@@ -27,6 +27,17 @@ pub struct TrafficReport {
     pub deliveries: Vec<(QueueType, ClientCounters)>,
 }
 
+impl TrafficReport {
+    pub(crate) fn add_producers(&mut self, more: &ProducerCounters) {
+        let own = &mut self.producers;
+        own.awaiting_confirm += more.awaiting_confirm;
+        own.destinations += more.destinations;
+        own.body_sizes.bytes += more.body_sizes.bytes;
+        let counts = own.body_sizes.counts.iter_mut().zip(more.body_sizes.counts);
+        counts.for_each(|(own, more)| *own += more);
+    }
+}
+
 impl From<ProducerCounters> for TrafficReport {
     fn from(producers: ProducerCounters) -> TrafficReport {
         let deliveries = Vec::new();

@@ -28,6 +28,7 @@ use crate::fair_queue::{FairQueue, displaced};
 use crate::grpc_clients::{GrpcOrigin, TlsStream};
 use crate::io_threads::{IoReport, IoThreads};
 use crate::throttle::network;
+use crate::transport::ClientTransport;
 pub(crate) use dials::DialOrder;
 
 /// The longest grace period that a front end can set.
@@ -225,11 +226,22 @@ impl ConnectionTable {
 
     /// Changes the protocol of a connection that no front end knows yet. Returns its new session.
     pub fn set_protocol(&mut self, session: SessionId, protocol: Protocol) -> SessionId {
-        let changed = protocol.session(session.number());
-        if let Some(connection) = self.of(session) {
-            (connection.session, connection.peer.protocol) = (changed, protocol);
-        }
+        let Some(connection) = self.of(session) else {
+            return protocol.session(session.number());
+        };
+        let changed = protocol.session_in(connection.transport.dialect, session.number());
+        (connection.session, connection.peer.protocol) = (changed, protocol);
         changed
+    }
+
+    /// Sets the transport of a new connection. Returns its new session, which depends on the dialect.
+    pub fn set_transport(&mut self, session: SessionId, transport: ClientTransport) -> SessionId {
+        let Some(connection) = self.of(session) else {
+            return session;
+        };
+        connection.transport = transport;
+        let protocol = connection.peer.protocol;
+        self.set_protocol(session, protocol)
     }
 
     /// Number of unauthenticated connections.
@@ -602,9 +614,12 @@ impl Connections for ConnectionTable {
         connection.map_or(TlsIdentity::Plain, Connection::tls_identity)
     }
 
+    fn http_credentials(&self, session: SessionId) -> Option<(String, Vec<u8>)> {
+        self.get(session)?.websocket.as_ref()?.credentials.clone()
+    }
+
     fn listener(&self, session: SessionId) -> ListenerTraits {
         let traits = |connection: &Connection| ListenerTraits {
-            stomp_dialect: connection.transport.dialect,
             is_grpc: connection.grpc.is_some(),
         };
         self.get(session).map(traits).unwrap_or_default()

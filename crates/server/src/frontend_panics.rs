@@ -186,8 +186,13 @@ impl FrontendPanics {
     }
 
     /// Whether a front end must not get this connection. `user` is known if it has logged in, or needs no login.
-    pub(crate) fn refuses_connection(&self, peer: &Peer, user: Option<&str>, now: Millis) -> bool {
-        let (frontend, address) = (FrontendKind::of_protocol(peer.protocol), peer.remote.ip());
+    pub(crate) fn refuses_connection(
+        &self,
+        (frontend, peer): (FrontendKind, &Peer),
+        user: Option<&str>,
+        now: Millis,
+    ) -> bool {
+        let address = peer.remote.ip();
         let is_of_address = |it: &FrontendPanic| {
             it.refusal == PanicRefusal::Address
                 && *it.frontend == *frontend.name()
@@ -316,7 +321,11 @@ mod tests {
             remote,
             local: remote,
         };
-        panics.refuses_connection(&peer, user, Millis(now))
+        panics.refuses_connection(
+            (FrontendKind::of_protocol(protocol), &peer),
+            user,
+            Millis(now),
+        )
     }
 
     #[test]

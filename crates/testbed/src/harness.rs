@@ -176,7 +176,24 @@ impl GatewayHarness {
     /// The same, to a certain port.
     pub fn connect_at(&mut self, protocol: Protocol, from: IpAddr, to: SocketAddr) -> SessionId {
         self.connections += 1;
-        let session = protocol.session(self.connections);
+        self.open(protocol, protocol.session(self.connections), from, to)
+    }
+
+    /// Connects to a listener of STOMP from the loopback address.
+    pub fn connect_stomp(&mut self, dialect: StompDialect) -> SessionId {
+        self.connections += 1;
+        let session = Protocol::Stomp.session_in(dialect, self.connections);
+        let here = IpAddr::from(Ipv4Addr::LOCALHOST);
+        self.open(Protocol::Stomp, session, here, SocketAddr::new(here, 5_672))
+    }
+
+    fn open(
+        &mut self,
+        protocol: Protocol,
+        session: SessionId,
+        from: IpAddr,
+        to: SocketAddr,
+    ) -> SessionId {
         let connections = &mut self.event_loop.connections;
         connections.0.insert(session, HarnessConnection::default());
         let peer = Peer {
@@ -261,12 +278,6 @@ impl GatewayHarness {
         connection.expect("connected").tls_identity = identity;
     }
 
-    /// Must precede CONNECT.
-    pub fn set_stomp_dialect(&mut self, session: SessionId, dialect: StompDialect) {
-        let connection = self.event_loop.connections.of(session);
-        connection.expect("connected").stomp_dialect = dialect;
-    }
-
     /// Sends bytes to the front end.
     pub fn send(&mut self, session: SessionId, bytes: &[u8]) {
         if self.send_later(session, bytes) {
@@ -324,13 +335,11 @@ impl GatewayHarness {
 
     /// The messages of all clients of a protocol.
     pub fn counters(&mut self, protocol: Protocol) -> ClientCounters {
-        let frontend = self.event_loop.frontends.at(protocol);
-        frontend.expect("it is installed").counters(protocol).0
+        self.event_loop.frontends.counters(protocol).0
     }
 
     pub fn traffic(&mut self, protocol: Protocol) -> TrafficReport {
-        let frontend = self.event_loop.frontends.at(protocol);
-        frontend.expect("it is installed").counters(protocol).1
+        self.event_loop.frontends.counters(protocol).1
     }
 
     /// Whether the front end has paused reading from a peer.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use broker::id::{NamespaceId, SessionId};
 use gateway::dial::{Dialler, Endpoint, RecordedDials};
 use gateway::event_loop::ConnectionBuffers;
-use gateway::frontend::{CloseMode, Connections, ListenerTraits, StompDialect, TlsIdentity};
+use gateway::frontend::{CloseMode, Connections, TlsIdentity};
 use gateway::refused_change::RefusedChange;
 
 /// The connections of all sessions, a buffer for the output to closed ones, new dials, and the lines of
@@ -33,7 +33,6 @@ pub struct HarnessConnection {
     /// The peer does not read: output stays unsent.
     pub is_stuck: bool,
     pub tls_identity: TlsIdentity,
-    pub stomp_dialect: StompDialect,
     /// The user that the log and the audit log name.
     pub logged_user: Option<String>,
     pub refused_changes: Vec<RefusedChange>,
@@ -107,14 +106,6 @@ impl Connections for HarnessConnections {
         let session = self.2.dial(dialler, endpoint);
         self.0.insert(session, HarnessConnection::default());
         session
-    }
-
-    fn listener(&self, session: SessionId) -> ListenerTraits {
-        let connection = self.0.get(&session);
-        ListenerTraits {
-            stomp_dialect: connection.map(|it| it.stomp_dialect).unwrap_or_default(),
-            is_grpc: false,
-        }
     }
 
     fn tls_identity(&self, session: SessionId) -> TlsIdentity {

@@ -18,7 +18,7 @@ use broker::topology::{
     NamespaceSpec, PermissionSpec, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets,
     QueueType, TopicPermissionSpec, TopologyChange, UserSpec,
 };
-use front_amqp::AmqpSettings;
+use front_amqp::{AmqpFrontend, AmqpSettings, RabbitmqStompSettings};
 use front_openwire::OpenwireFrontend;
 use gateway::frontend::{Alarms, CloseMode, Frontend, Protocol};
 use jms::{ActivemqSettings, SharedJms};
@@ -74,10 +74,16 @@ fn frontends_for(activemq: &ActivemqSettings) -> Vec<(Protocol, Box<dyn Frontend
         openwire_client::settings(),
         SharedJms::new(activemq.clone()),
     );
-    let mut all = frontends();
-    let mut places = all.iter_mut();
-    let openwire = places.find(|(protocol, _)| *protocol == Protocol::Openwire);
-    openwire.expect("it is installed").1 = Box::new(OpenwireFrontend::new(settings, jms));
+    let amqp = AmqpFrontend::new(AmqpSettings::default());
+    let amqp = amqp.with_stomp(RabbitmqStompSettings::default(), jms.clone());
+    let mut all: Vec<(Protocol, Box<dyn Frontend>)> = vec![
+        (Protocol::Amqp, Box::new(amqp)),
+        (
+            Protocol::Openwire,
+            Box::new(OpenwireFrontend::new(settings, jms)),
+        ),
+    ];
+    all.extend(rocketmq_client::frontends());
     all
 }
 

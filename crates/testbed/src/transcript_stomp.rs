@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use broker::id::SessionId;
 use formats::convert::from_openwire::STOMP_CONNECTION;
-use gateway::frontend::{Protocol, StompDialect};
+use gateway::frontend::StompDialect;
 use stomp::{StompCommand, StompDecoder, StompFrame, StompVersion, StompWriter};
 
 use crate::harness::GatewayHarness;
@@ -21,6 +21,12 @@ const DEFAULTS: [(&str, &str); 3] = [
     ("expires", "0"),
     ("priority", "4"),
     ("redelivered", "false"),
+];
+/// Names with a random part: their prefix, its length, and what is shown.
+const GENERATED: [(&str, usize, &str); 3] = [
+    (STOMP_CONNECTION, 16, "ID:stomp"),
+    ("=session-", 22, "=session"),
+    ("amq.gen-", 22, "amq.gen"),
 ];
 
 pub struct StompTranscriptClient {
@@ -35,14 +41,15 @@ impl StompTranscriptClient {
         world: &mut GatewayHarness,
         words: &mut TranscriptWords<'_>,
     ) -> StompTranscriptClient {
+        let dialect = match words.has("rabbitmq") {
+            true => StompDialect::Rabbitmq,
+            false => StompDialect::Activemq,
+        };
         let mut client = StompTranscriptClient {
-            session: world.connect(Protocol::Stomp),
+            session: world.connect_stomp(dialect),
             decoder: StompDecoder::default(),
             acks: BTreeMap::new(),
         };
-        if words.has("rabbitmq") {
-            world.set_stomp_dialect(client.session, StompDialect::Rabbitmq);
-        }
         if !words.has("raw") {
             let version = words.value("version").unwrap_or("1.2");
             let headers = String::from_iter(words.rest().iter().map(|pair| format!(" {pair}")));
@@ -105,17 +112,29 @@ impl StompTranscriptClient {
         for (name, value) in &frame.headers {
             let is_hidden = HIDDEN.contains(&&**name) || DEFAULTS.contains(&(name, value));
             if frame.command == StompCommand::Error && name == "message" {
-                body = value.escape_debug().to_string().replace("\\'", "'");
-            } else if !is_hidden && (frame.command != StompCommand::Error || name == "receipt-id") {
+                // RabbitMQ's dialect has the details in the body.
+                let details = String::from_utf8_lossy(frame.body);
+                let text = match details == *value {
+                    true => value.to_string(),
+                    false => format!("{value}: {details}"),
+                };
+                body = text.escape_debug().to_string().replace("\\'", "'");
+            } else if !is_hidden
+                && (frame.command != StompCommand::Error
+                    || ["receipt-id", "subscription"].contains(&&**name))
+            {
                 line += &format!(" {name}={}", value.escape_debug());
             }
         }
         if !body.is_empty() {
             line += &format!(": {body}");
         }
-        let mut parts = line.split(STOMP_CONNECTION);
-        let first = parts.next().unwrap_or_default().to_owned();
-        parts.fold(first, |shown, part| shown + "ID:stomp" + &part[16..])
+        for (prefix, random_bytes, shown) in GENERATED {
+            let mut parts = line.split(prefix);
+            let first = parts.next().unwrap_or_default().to_owned();
+            line = parts.fold(first, |line, part| line + shown + &part[random_bytes..]);
+        }
+        line
     }
 }
 

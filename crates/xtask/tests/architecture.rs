@@ -37,7 +37,16 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "front-amqp",
-        &["amqp", "broker", "declarations", "formats", "gateway"],
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "jms",
+            "openwire",
+            "stomp",
+        ],
     ),
     (
         "front-openwire",

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | body with a `text/*`, JSON or XML content type, in UTF-8 | text |
 //! | any other body | bytes |
+//! | a body that a [`body_mark`] follows | what the mark says |
 //! | message-id, correlation-id, type, user-id | message id, correlation id, kind, user |
 //! | reply-to `amq.topic/key` | topic |
 //! | any other reply-to | queue |
@@ -37,6 +38,26 @@ pub(crate) const LONG_CORRELATION_ID: &str = "x-correlation-id";
 /// Prefix of a reply-to that names a key on the topic address.
 pub(super) const TOPIC_PREFIX: &str = "amq.topic/";
 
+const TEXT_MARK: u8 = b'T';
+const BYTES_MARK: u8 = b'B';
+
+/// A STOMP client says whether a body is text. If the properties say otherwise, this byte must follow the body in
+/// the record. AMQP clients and earlier releases do not see it.
+pub fn body_mark(properties: PropertiesRef<'_>, octets: &[u8], is_text: bool) -> Option<u8> {
+    match (body(octets, &properties.to_properties()), is_text) {
+        (PortableBody::Text(_), false) => Some(BYTES_MARK),
+        (PortableBody::Bytes(_), true) => Some(TEXT_MARK),
+        _ => None,
+    }
+}
+
+fn text_or_bytes(octets: &[u8]) -> PortableBody<'_> {
+    match str::from_utf8(octets) {
+        Ok(text) => PortableBody::Text(text.into()),
+        Err(_) => PortableBody::Bytes(octets.into()),
+    }
+}
+
 /// Converts a stored AMQP record.
 pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     let envelope = &record.envelope;
@@ -44,7 +65,11 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     let raw = record.native.get(..start).unwrap_or_default();
     let native = PropertiesRef::trusted(raw).to_properties();
     let mut portable = PortableMessage {
-        body: body(record.body(), &native),
+        body: match record.native.get(envelope.body.end as usize..) {
+            Some([TEXT_MARK]) => text_or_bytes(record.body()),
+            Some([BYTES_MARK]) => PortableBody::Bytes(record.body().into()),
+            _ => body(record.body(), &native),
+        },
         persistent: envelope.persistent,
         priority: native.priority,
         message_id: native.message_id.map(text),
@@ -113,9 +138,9 @@ fn body<'a>(octets: &'a [u8], properties: &BasicProperties<'_>) -> PortableBody<
             .iter()
             .any(|known| encoding.eq_ignore_ascii_case(known)),
     };
-    match str::from_utf8(octets) {
-        Ok(text) if plain && is_text(content_type) => PortableBody::Text(text.into()),
-        Ok(_) | Err(_) => PortableBody::Bytes(octets.into()),
+    match plain && is_text(content_type) {
+        true => text_or_bytes(octets),
+        false => PortableBody::Bytes(octets.into()),
     }
 }
 
@@ -140,7 +165,8 @@ pub fn decimal(scale: u8, value: u32) -> f64 {
     f64::from(value) / 10_f64.powi(scale.into())
 }
 
-fn scalar(value: AmqpValueRef<'_>) -> PortableValue<'_> {
+/// The value of a header.
+pub fn scalar(value: AmqpValueRef<'_>) -> PortableValue<'_> {
     match value {
         AmqpValueRef::Bool(value) => PortableValue::Bool(value),
         AmqpValueRef::I8(value) => PortableValue::Byte(value),

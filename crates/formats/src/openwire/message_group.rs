@@ -7,12 +7,17 @@ use openwire::Message;
 /// the group.
 pub fn message_group(message: &Message<'_>) -> Option<MessageGroup> {
     let group = message.group_id.as_ref()?;
-    Some(MessageGroup {
-        key: MessageGroupKey::of(group.as_bytes()),
-        step: match message.group_sequence {
+    Some(group_of(group.as_bytes(), message.group_sequence))
+}
+
+/// The same for a name and a sequence number.
+pub fn group_of(name: &[u8], sequence: i32) -> MessageGroup {
+    MessageGroup {
+        key: MessageGroupKey::of(name),
+        step: match sequence {
             1 => MessageGroupStep::Opens,
             0.. => MessageGroupStep::Continues,
             i32::MIN..0 => MessageGroupStep::Closes,
         },
-    })
+    }
 }

@@ -50,6 +50,7 @@ impl OpenwireConnection {
             // The queue of an attachment was deleted.
             Event::Cancelled { consumer, .. } => {
                 self.with_forwarder(scope, |it, _, scope| it.lost(consumer, None, scope));
+                self.end_stomp_subscription(consumer, scope);
                 self.consumers.detached(consumer, scope);
                 self.consumers.browser_finished(consumer, scope);
             }

@@ -118,6 +118,10 @@ impl OpenwireConsumers {
                 return Ok(CommandProgress::Retry);
             }
         }
+        // A STOMP client expects its RECEIPT before replayed advisories. Without attachments, nothing can fail.
+        if scope.wire.stomp.is_some() && queues.is_empty() && subscribed.is_none() {
+            scope.respond(std::mem::take(&mut info.base));
+        }
         let found = FoundSources {
             queues,
             subscribed,
@@ -241,9 +245,13 @@ impl OpenwireConsumers {
                 self.close(key, LastDelivered::Nothing, scope);
                 scope.fail(base, &failure);
             }
-            (base, Ok(())) => {
+            (mut base, Ok(())) => {
                 consumer.opening = None;
                 let info = consumer.info.clone();
+                // A STOMP client expects its RECEIPT before retained messages.
+                if scope.wire.stomp.is_some() {
+                    scope.respond(std::mem::take(&mut base));
+                }
                 self.advise_consumer_opened(&info, announced(info.destination.as_ref()), scope);
                 self.recover(key, scope);
                 self.touch(key);

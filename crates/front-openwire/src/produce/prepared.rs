@@ -15,12 +15,11 @@ use formats::openwire::view::OpenwireView;
 use formats::partition::{self, Order};
 use gateway::frontend::Context;
 use gateway::guard::SendPermit;
-use jms::RoutedJmsMessage;
+use jms::{RoutedJmsMessage, ScheduledJob};
 use openwire::{DestinationKind, Message};
 
 use crate::consume::consumers::OpenwireConsumers;
 use crate::destination::retained_messages::RetainAction;
-use crate::scheduler::ScheduledJob;
 use crate::transaction::transactions::OpenwireTransactions;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;

@@ -18,7 +18,7 @@ use crate::consume::consumers::OpenwireConsumers;
 use crate::destination::retained_messages::RetainAction;
 use crate::destination::virtual_destinations::missing_target;
 use crate::network::body_bytes;
-use crate::scheduler::{ScheduledJob, is_management};
+use crate::scheduler::{is_management, job_of};
 use crate::transaction::transactions::OpenwireTransactions;
 use crate::wire::codec::encode_stored;
 use crate::wire::scope::OpenwireScope;
@@ -114,7 +114,7 @@ impl OpenwireSessions {
         // Selectors may refer to this field.
         message.broker_in_time = scope.cx.now.0.cast_signed();
 
-        let job = ScheduledJob::of(message, &place, copy, scope)?;
+        let job = job_of(message, &place, copy, scope)?;
         let retained = &scope.shared.retained;
         let retain = match job {
             Some(_) => RetainAction::Nothing,

@@ -1,8 +1,8 @@
 //! ActiveMQ's scheduler. A message with `AMQ_SCHEDULED_*` properties becomes a [job](broker::schedule) of
 //! the broker: it is stored as it was sent, and routed when it is due.
 //!
-//! [`job`] makes a job of the properties, [`formats::openwire::job_copies`] makes the messages that consumers
-//! get, and [`management`] browses and removes jobs. The crate `jms` applies destination policies to due
+//! [`jms::ScheduledJob`] makes a job of the properties, [`formats::openwire::job_copies`] makes the messages that
+//! consumers get, and [`management`] browses and removes jobs. The crate `jms` applies destination policies to due
 //! messages.
 //!
 //! Caveat: the front end sees a due message only if a policy needs it. So a topic counts a job once, when
@@ -11,7 +11,7 @@
 mod job;
 mod management;
 
-pub(super) use job::ScheduledJob;
+pub(super) use job::job_of;
 pub(super) use management::is_management;
 
 use declarations::activemq::error::OpenwireError;

@@ -8,7 +8,7 @@ use openwire::{AckType, MessageAck, TransactionId};
 use stomp::{StompCommand, StompFrame, StompVersion};
 
 use super::headers::flag;
-use super::subscriptions::{StompAckMode, StompDelivery};
+use super::subscriptions::{AckedName, StompAckMode, StompDelivery};
 use super::{StompConnection, StompOutput};
 use crate::connection::OpenwireConnection;
 use crate::consume::ack_range::AckedMessages;
@@ -35,8 +35,7 @@ impl StompConnection {
     ) -> CommandResult {
         let is_nack = frame.command == StompCommand::Nack;
         let transaction = self.transaction_of(frame)?;
-        let is_rabbitmq = scope.wire.stomp().is_rabbitmq();
-        if is_nack && self.decoder.version == StompVersion::V1_0 && !is_rabbitmq {
+        if is_nack && self.decoder.version == StompVersion::V1_0 {
             return Err(OpenwireError::jms(
                 "NACK received but connection is in v1.0 mode.",
             ));
@@ -47,21 +46,24 @@ impl StompConnection {
         if transaction.is_some() {
             self.transactions.check_room()?;
         }
-        let (number, deliveries) = scope.wire.stomp().take_named(frame)?;
+        let stomp = scope.wire.stomp();
+        let (text, name) = stomp.name_in(frame)?;
+        let Some((number, deliveries)) = stomp.take_named(name, is_nack) else {
+            // Workers finish in any order, and an earlier ACK may have covered the message.
+            if transaction.is_some_and(|it| self.transactions.has_acknowledged(it, name)) {
+                scope.confirm_later(frame);
+                return Ok(CommandProgress::Done);
+            }
+            let command = frame.command.name();
+            return Err(OpenwireError::jms(format!(
+                "Unexpected {command} received for message-id [{text}]"
+            )));
+        };
         let id = transaction.map(|transaction| self.transaction_id(transaction));
         if let Some(transaction) = transaction {
             self.transactions.enlist(transaction, number, &deliveries);
         }
-        let outcome = match flag(frame, "requeue") {
-            _ if !is_nack => None,
-            Some(true) => Some(DeliveryOutcome::Release),
-            _ if !is_rabbitmq => None,
-            None => Some(DeliveryOutcome::Release),
-            Some(false) => Some(DeliveryOutcome::Reject {
-                fallback: None,
-                cause: None,
-            }),
-        };
+        let is_returned = is_nack && flag(frame, "requeue") == Some(true);
         let kind = if is_nack {
             AckType::Poison
         } else {
@@ -69,12 +71,11 @@ impl StompConnection {
         };
         // From the end, so that the indexes of the others stay valid.
         for run in conn.consumers.runs(number, &deliveries).into_iter().rev() {
-            match &outcome {
-                Some(outcome) => conn.consumers.return_run(number, run, outcome, scope),
-                None => {
-                    let (id, transactions) = (id.clone(), &mut conn.transactions);
-                    (conn.consumers).acknowledge_run(number, run, kind, id, transactions, scope)?;
-                }
+            if is_returned {
+                conn.consumers.return_run(number, run, scope);
+            } else {
+                let (id, transactions) = (id.clone(), &mut conn.transactions);
+                (conn.consumers).acknowledge_run(number, run, kind, id, transactions, scope)?;
             }
         }
         scope.confirm_later(frame);
@@ -83,46 +84,50 @@ impl StompConnection {
 }
 
 impl StompOutput {
-    /// Removes the messages that a frame covers. Returns them with the number of their subscription.
-    fn take_named(
-        &mut self,
-        frame: &StompFrame<'_>,
-    ) -> Result<(i64, Vec<StompDelivery>), OpenwireError> {
+    /// The header by which a frame names a message, and its meaning.
+    fn name_in<'f>(
+        &self,
+        frame: &'f StompFrame<'_>,
+    ) -> Result<(&'f str, AckedName), OpenwireError> {
         let command = frame.command.name();
-        let (version, is_rabbitmq) = (self.version, self.is_rabbitmq());
         let required = |name| {
             let missing =
                 || OpenwireError::jms(format!("{command} received without the header {name}"));
             frame.header(name).ok_or_else(missing)
         };
-        let text = required(if version == StompVersion::V1_2 {
-            "id"
-        } else {
-            "message-id"
-        })?;
-        let subscriptions = &mut self.subscriptions;
-        let named = match version {
-            StompVersion::V1_0 if !is_rabbitmq => {
-                subscriptions.find(subscriptions.hash(None, text))
+        let hashed =
+            |subscription, text| AckedName::Hash(self.subscriptions.hash(subscription, text));
+        Ok(match self.version {
+            StompVersion::V1_0 => {
+                let text = required("message-id")?;
+                (text, hashed(None, text))
             }
-            StompVersion::V1_1 if !is_rabbitmq => {
-                subscriptions.find(subscriptions.hash(Some(required("subscription")?), text))
+            StompVersion::V1_1 => {
+                let text = required("message-id")?;
+                (text, hashed(Some(required("subscription")?), text))
             }
-            _ => parse_ack_id(text),
-        };
-        let taken = named.and_then(|(number, sequence)| {
-            // ActiveMQ rejects only the named message.
-            let mode = match frame.command == StompCommand::Nack && !is_rabbitmq {
-                true => StompAckMode::ClientIndividual,
-                false => subscriptions.get(number)?.ack_mode,
-            };
-            Some((number, subscriptions.take(number, sequence, mode)?))
-        });
-        taken.ok_or_else(|| {
-            OpenwireError::jms(format!(
-                "Unexpected {command} received for message-id [{text}]"
-            ))
+            StompVersion::V1_2 => {
+                let text = required("id")?;
+                // No subscription has the number 0.
+                let (number, sequence) = parse_ack_id(text).unwrap_or_default();
+                (text, AckedName::Numbers(number, sequence))
+            }
         })
+    }
+
+    /// Removes the messages that a frame covers. Returns them with the number of their subscription.
+    fn take_named(&mut self, name: AckedName, is_nack: bool) -> Option<(i64, Vec<StompDelivery>)> {
+        let subscriptions = &mut self.subscriptions;
+        let (number, sequence) = match name {
+            AckedName::Hash(hash) => subscriptions.find(hash)?,
+            AckedName::Numbers(number, sequence) => (number, sequence),
+        };
+        // ActiveMQ rejects only the named message.
+        let mode = match is_nack {
+            true => StompAckMode::ClientIndividual,
+            false => subscriptions.get(number)?.ack_mode,
+        };
+        Some((number, subscriptions.take(number, sequence, mode)?))
     }
 }
 
@@ -178,14 +183,8 @@ impl OpenwireConsumers {
         self.acknowledge(&ack, transactions, scope).map(drop)
     }
 
-    /// Settles messages with an outcome for which OpenWire has no acknowledgement.
-    fn return_run(
-        &mut self,
-        number: i64,
-        run: Range<usize>,
-        outcome: &DeliveryOutcome,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    /// Returns messages to their queues. OpenWire has no acknowledgement for that.
+    fn return_run(&mut self, number: i64, run: Range<usize>, scope: &mut OpenwireScope<'_, '_>) {
         let key = (DEFAULT_SESSION, number);
         let Some(consumer) = self.get_mut(key) else {
             return;
@@ -196,7 +195,7 @@ impl OpenwireConsumers {
                 let positions = Positions::One(position);
                 scope
                     .cx
-                    .settle(scope.session, queue, positions, outcome.clone());
+                    .settle(scope.session, queue, positions, DeliveryOutcome::Release);
             }
         } else {
             consumer.dispatched.remove_untracked(run.len() as u32);

@@ -3,9 +3,8 @@
 use std::borrow::Cow;
 
 use formats::convert::{PortableValue, json};
+use jms::map_forms::{StompForm, text_of, xml_element};
 use openwire::{AnyStructure, Destination, JavaString, OpenwireCommand, OpenwireIdentity};
-
-use super::map_forms::{StompForm, text_of, xml_element};
 
 type AdvisoryFields = Vec<(Cow<'static, str>, PortableValue<'static>)>;
 

@@ -1,9 +1,8 @@
 //! Logs a client in, and agrees on the version and the heart-beats.
 
 use declarations::activemq::error::OpenwireError;
-use declarations::rabbitmq::parameter::RABBITMQ_VERSION;
 use formats::convert::from_openwire::STOMP_CONNECTION;
-use gateway::frontend::{Context, StompDialect};
+use gateway::frontend::Context;
 use openwire::{ConnectionId, ConnectionInfo, JavaString, OpenwireCommand};
 use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
 
@@ -38,12 +37,10 @@ impl StompConnection {
         let beats = StompHeartBeats::parse(asked)
             .ok_or_else(|| OpenwireError::jms(format!("Invalid heart-beat header:{asked}")))?
             .answer(HEART_BEAT_MS_MIN);
-        let dialect = scope.cx.connections.listener(scope.session).stomp_dialect;
-        check_host(frame.header("host"), dialect, scope.cx)?;
+        check_host(frame.header("host"), scope.cx)?;
         if self.id.is_empty() {
             self.id = format!("{STOMP_CONNECTION}{:016x}", (scope.cx.entropy)()).into();
         }
-        scope.wire.stomp().dialect = dialect;
         let client_id = kept(frame, "client-id")?.filter(|id| !id.is_empty());
         let client_id = client_id.map_or_else(|| self.id.clone(), JavaString::from);
         let value = self.id.clone();
@@ -65,10 +62,7 @@ impl StompConnection {
         let keep_alive = &mut scope.wire.keep_alive;
         keep_alive.start_heart_beats(interval_ms, silence_ms, scope.cx.now);
         // Clients choose their own dialect by this header.
-        let server = match dialect {
-            StompDialect::Activemq => format!("ActiveMQ/{}", settings.provider_version),
-            StompDialect::Rabbitmq => format!("RabbitMQ/{RABBITMQ_VERSION}"),
-        };
+        let server = format!("ActiveMQ/{}", settings.provider_version);
         let request = frame.header("request-id").or(frame.header("receipt"));
         let mut connected = scope.start_frame(StompCommand::Connected);
         connected.header("version", version.name());
@@ -82,20 +76,14 @@ impl StompConnection {
     }
 }
 
-/// For RabbitMQ the header names the virtual host. ActiveMQ's clients send the name of the machine.
-fn check_host(
-    host: Option<&str>,
-    dialect: StompDialect,
-    cx: &Context<'_>,
-) -> Result<(), OpenwireError> {
+/// ActiveMQ's clients send the name of the machine. One that names another virtual host expects to work there.
+fn check_host(host: Option<&str>, cx: &Context<'_>) -> Result<(), OpenwireError> {
     let served = cx.topology.namespace_name(cx.names.namespace());
-    let Some(host) = host.filter(|host| !host.is_empty() && *host != served) else {
-        return Ok(());
-    };
-    match dialect {
-        StompDialect::Activemq if host == "/" || cx.topology.namespace(host).is_none() => Ok(()),
-        StompDialect::Activemq | StompDialect::Rabbitmq => Err(OpenwireError::jms(format!(
-            "Virtual host '{host}' is not served over STOMP: see listeners.openwire_vhost"
+    let other = host.filter(|host| !["/", served].contains(host));
+    match other.filter(|host| cx.topology.namespace(host).is_some()) {
+        None => Ok(()),
+        Some(host) => Err(OpenwireError::jms(format!(
+            "Virtual host '{host}' needs RabbitMQ's dialect: see listeners.stomp_dialect"
         ))),
     }
 }

@@ -1,4 +1,4 @@
-//! The queues behind RabbitMQ's destinations. They are declared and bound by the code of the AMQP
+//! The queues of subscriptions to exchanges. They are declared and bound by the code of the AMQP
 //! front end, with the headers of the frame as arguments.
 
 use amqp::Table;
@@ -10,6 +10,7 @@ use declarations::predeclared::is_reserved_name;
 use declarations::rabbitmq::definition::{DefinedBinding, DefinedQueue};
 use gateway::access::Action;
 use gateway::frontend::Context;
+use jms::stomp_subscription_queue;
 use openwire::DestinationKind;
 use stomp::StompFrame;
 
@@ -17,8 +18,6 @@ use super::headers::{flag, number};
 use super::{StompChange, StompConnection};
 use crate::wire::scope::OpenwireScope;
 use crate::wire::waiting::{CommandProgress, CommandResult};
-
-const SUBSCRIPTION: &str = "stomp-subscription-";
 
 /// The headers that are arguments of a queue.
 const NUMBER_ARGUMENTS: [&str; 7] = [
@@ -51,28 +50,7 @@ pub(super) fn durable(frame: &StompFrame<'_>) -> Option<bool> {
     flag(frame, "durable").or_else(|| flag(frame, "persistent"))
 }
 
-/// The name of a durable subscription's queue: the same for the same destination and id.
-pub(super) fn subscription_queue_of(destination: &str, id: &str) -> String {
-    // FNV-1a. Stored names depend on it.
-    let bytes = destination.bytes().chain([0]).chain(id.bytes());
-    let hash = bytes.fold(
-        0x6c62_272e_07bb_0142_62b8_2175_6295_c58d_u128,
-        |hash, byte| (hash ^ u128::from(byte)).wrapping_mul((1 << 88) + 0x13b),
-    );
-    format!("{SUBSCRIPTION}{hash:032x}")
-}
-
 impl<'a> StompQueue<'a> {
-    /// The queue of `/queue/NAME`.
-    pub fn named(name: &'a str, frame: &StompFrame<'_>) -> StompQueue<'a> {
-        StompQueue {
-            name,
-            durable: flag(frame, "durable").unwrap_or(true),
-            auto_delete: flag(frame, "auto-delete").unwrap_or(false),
-            exclusive: flag(frame, "exclusive").unwrap_or(false),
-        }
-    }
-
     /// The queue of a subscription to an exchange. Without a name that the client knows, it ends with
     /// the connection.
     pub fn bound(name: &'a str, frame: &StompFrame<'_>) -> StompQueue<'a> {
@@ -125,7 +103,7 @@ fn arguments(frame: &StompFrame<'_>) -> Result<Table, OpenwireError> {
 impl StompConnection {
     /// Returns `Retry` until the queue exists. One that exists must have the frame's arguments, if
     /// that has any.
-    pub(super) fn declare_for(
+    fn declare_for(
         &mut self,
         frame: &StompFrame<'_>,
         queue: &StompQueue<'_>,
@@ -219,8 +197,8 @@ impl StompConnection {
         let header = |name| frame.header(name).unwrap_or_default();
         match (frame.header("x-queue-name"), durable(frame)) {
             (Some(name), _) => name.to_owned(),
-            (None, Some(true)) => subscription_queue_of(header("destination"), header("id")),
-            (None, _) => subscription_queue_of(&self.id.to_str(), &number.to_string()),
+            (None, Some(true)) => stomp_subscription_queue(header("destination"), header("id")),
+            (None, _) => stomp_subscription_queue(&self.id.to_str(), &number.to_string()),
         }
     }
 }
@@ -230,16 +208,5 @@ pub(super) fn check_change(scope: &mut OpenwireScope<'_, '_>) -> CommandResult {
     match scope.wire.waiting.take_refusal() {
         Some(refusal) => Err(OpenwireError::of(&refusal, RefusedOperation::Other)),
         None => Ok(CommandProgress::Done),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_queue_of_a_durable_subscription_keeps_its_name() {
-        let name = subscription_queue_of("/topic/a", "1");
-        assert_eq!(name, "stomp-subscription-af2afbc80334560fc462b74bc917822e");
     }
 }

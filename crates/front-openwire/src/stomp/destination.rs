@@ -1,12 +1,12 @@
 //! Destinations as STOMP clients name them.
 //!
-//! | name | ActiveMQ's dialect | RabbitMQ's dialect |
-//! |---|---|---|
-//! | `/queue/N`, `/topic/N` | of JMS, with its wildcards and composites | a queue; a key of `amq.topic` |
-//! | `/temp-queue/N`, `/temp-topic/N` | of this connection | only in `reply-to` |
-//! | `/remote-temp-queue/N`, `/remote-temp-topic/N` | of another connection | refused |
-//! | `/exchange/N/KEY`, `/amq/queue/N`, `/reply-queue/N` | an exchange; an existing queue | the same |
-//! | any other | a queue | a queue, unless it has a slash |
+//! | name | meaning |
+//! |---|---|
+//! | `/queue/N`, `/topic/N` | of JMS, with its wildcards and composites |
+//! | `/temp-queue/N`, `/temp-topic/N` | of this connection |
+//! | `/remote-temp-queue/N`, `/remote-temp-topic/N` | of another connection |
+//! | `/exchange/N/KEY`, `/amq/queue/N`, `/reply-queue/N` | as in RabbitMQ: an exchange; an existing queue |
+//! | any other | a queue |
 
 use std::borrow::Cow;
 use std::fmt;
@@ -16,17 +16,16 @@ use declarations::activemq::error::OpenwireError;
 use declarations::activemq::exchange_name::{PercentEscaped, percent_unescaped};
 use declarations::activemq::names::TOPICS;
 use formats::openwire::temporary::EXCHANGE;
-use gateway::frontend::StompDialect;
 use openwire::{Destination, DestinationKind};
 
 use super::temporaries::StompTemporaries;
 
 const QUEUE: &str = "/queue/";
 const TOPIC: &str = "/topic/";
-pub(super) const TEMP_QUEUE: &str = "/temp-queue/";
+const TEMP_QUEUE: &str = "/temp-queue/";
 const TEMP_TOPIC: &str = "/temp-topic/";
 const EXISTING_QUEUE: &str = "/amq/queue/";
-pub(super) const REPLY_QUEUE: &str = "/reply-queue/";
+const REPLY_QUEUE: &str = "/reply-queue/";
 
 const JMS_PREFIXES: [(&str, DestinationKind); 4] = [
     (QUEUE, DestinationKind::Queue),
@@ -40,8 +39,6 @@ const JMS_PREFIXES: [(&str, DestinationKind); 4] = [
 pub(super) enum StompDestination<'a> {
     /// Parts that are separated by commas; see [`JmsPart`].
     Jms(&'a str),
-    /// Declared on first use.
-    Queue(Cow<'a, str>),
     ExistingQueue(Cow<'a, str>),
     Exchange {
         name: Cow<'a, str>,
@@ -50,7 +47,7 @@ pub(super) enum StompDestination<'a> {
 }
 
 impl<'a> StompDestination<'a> {
-    pub fn parse(text: &'a str, dialect: StompDialect) -> Result<Self, OpenwireError> {
+    pub fn parse(text: &'a str) -> Result<Self, OpenwireError> {
         let invalid = || OpenwireError::jms(format!("'{text}' is not a valid destination"));
         let key = |key: &'a str| {
             let key = percent_unescaped(key);
@@ -74,20 +71,11 @@ impl<'a> StompDestination<'a> {
         if let Some(rest) = after(EXISTING_QUEUE).or_else(|| after(REPLY_QUEUE)) {
             return name(rest).map(StompDestination::ExistingQueue);
         }
-        match (dialect, after(QUEUE), after(TOPIC)) {
-            (StompDialect::Activemq, ..) => Ok(StompDestination::Jms(text)),
-            (StompDialect::Rabbitmq, Some(rest), _) => name(rest).map(StompDestination::Queue),
-            (StompDialect::Rabbitmq, _, Some(rest)) => Ok(StompDestination::Exchange {
-                name: TOPICS.into(),
-                key: name(rest)?,
-            }),
-            (StompDialect::Rabbitmq, None, None) if text.contains('/') => Err(invalid()),
-            (StompDialect::Rabbitmq, None, None) => name(text.trim()).map(StompDestination::Queue),
-        }
+        Ok(StompDestination::Jms(text))
     }
 }
 
-/// One part of a destination in ActiveMQ's dialect.
+/// One part of a destination.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum JmsPart<'a> {
     Named(DestinationKind, &'a str),
@@ -115,7 +103,7 @@ pub(super) fn has_rabbitmq_prefix(text: &str) -> bool {
     prefixes.iter().any(|prefix| text.starts_with(prefix))
 }
 
-/// Shows a destination in ActiveMQ's dialect.
+/// Shows a destination.
 pub(super) struct ShownJmsDestination<'a>(pub &'a Destination, pub &'a StompTemporaries);
 
 impl fmt::Display for ShownJmsDestination<'_> {

@@ -5,27 +5,23 @@ use std::borrow::Cow;
 use broker::id::{MessageRef, Millis};
 use broker::record::{Envelope, Record};
 use declarations::activemq::dead_letter::add_dead_letter_properties;
-use declarations::activemq::exchange_name::PercentEscaped;
-use formats::convert::from_openwire::{
-    COMPRESSED, INFLATED_BYTES_MAX, STOMP_CONNECTION, plain_body, scalar,
-};
+use formats::convert::from_openwire::{COMPRESSED, INFLATED_BYTES_MAX, plain_body, scalar};
 use formats::convert::vouched::VouchedName;
 use formats::convert::{self, PortableBody, json, to_openwire};
 use formats::language::StoredLanguage;
 use formats::openwire::part_label::address_to_part;
-use formats::openwire::temporary::stored_name;
+use jms::map_forms::{self, StompForm};
 use openwire::primitive::{OpenwireValueRef, PrimitiveLimits, PrimitiveMap};
 use openwire::{Destination, Message, MessageKind, Stamp, Unencodable};
 use stomp::{StompCommand, StompVersion, StompWriter};
 
 use super::StompOutput;
 use super::acknowledge::ACK_SEPARATOR;
-use super::destination::{REPLY_QUEUE, ShownJmsDestination, ShownRoute, has_rabbitmq_prefix};
-use super::map_forms::StompForm;
+use super::destination::{ShownJmsDestination, ShownRoute, has_rabbitmq_prefix};
 use super::subscriptions::{StompAckMode, StompDelivery};
 use crate::consume::deliver::readdress;
 use crate::consume::dispatched::DispatchedId;
-use crate::stomp::{advisory_forms, map_forms};
+use crate::stomp::advisory_forms;
 
 /// The server writes these headers. A property of such a name is left out.
 const OWN_HEADERS: [&str; 11] = [
@@ -112,31 +108,17 @@ impl StompOutput {
         if version == StompVersion::V1_2 && !is_automatic {
             frame.header("ack", ack_id);
         }
-        let mut hash = None;
-        if self.is_rabbitmq() {
-            frame.header("message-id", ack_id);
-            rabbitmq_headers(message, envelope, &mut frame);
-        } else {
-            let id = message.message_id.as_ref().map(ToString::to_string);
-            let id = id.unwrap_or_default();
-            if version < StompVersion::V1_2 && !is_automatic {
-                let named = subscription.id.as_deref();
-                let named = named.filter(|_| version == StompVersion::V1_1);
-                hash = Some(self.subscriptions.hash(named, &id));
-            }
-            frame.header("message-id", id);
-            activemq_headers(message, &mut frame);
-        }
+        let id = message.message_id.as_ref().map(ToString::to_string);
+        let id = id.unwrap_or_default();
+        let hash = (version < StompVersion::V1_2 && !is_automatic).then(|| {
+            let named = subscription.id.as_deref();
+            (self.subscriptions).hash(named.filter(|_| version == StompVersion::V1_1), &id)
+        });
+        frame.header("message-id", id);
+        jms_headers(message, &mut frame);
         if let Some(to) = &message.reply_to {
             match (to.physical_name.to_str(), to.kind.is_topic()) {
                 (text, false) if has_rabbitmq_prefix(&text) => frame.header("reply-to", text),
-                (text, false) if self.is_rabbitmq() => {
-                    let text = stored_name(to.kind, text);
-                    frame.header(
-                        "reply-to",
-                        format_args!("{REPLY_QUEUE}{}", PercentEscaped(&text)),
-                    );
-                }
                 _ => frame.header("reply-to", shown(to)),
             }
         }
@@ -222,8 +204,6 @@ impl StompOutput {
             let name = match &*name {
                 to_openwire::CONTENT_TYPE => "content-type",
                 to_openwire::CONTENT_ENCODING => "content-encoding",
-                "JMSXAppID" if self.is_rabbitmq() => "app-id",
-                other if self.is_rabbitmq() && other.trim() == "user-id" => continue,
                 other if VouchedName::of(other.trim()).is_some() => continue,
                 other => other,
             };
@@ -239,14 +219,14 @@ impl StompOutput {
             }
         };
         // ActiveMQ's clients recognise text by the absence of a length.
-        match is_text && !self.is_rabbitmq() {
+        match is_text {
             true => frame.body(bytes),
             false => frame.sized_body(bytes),
         }
     }
 }
 
-fn activemq_headers(message: &Message<'_>, frame: &mut StompWriter<'_>) {
+fn jms_headers(message: &Message<'_>, frame: &mut StompWriter<'_>) {
     frame.header("expires", message.expiration);
     frame.header("priority", message.priority);
     frame.header("timestamp", message.timestamp);
@@ -255,31 +235,4 @@ fn activemq_headers(message: &Message<'_>, frame: &mut StompWriter<'_>) {
         (message.redelivery_counter > 0).then_some(true),
     );
     frame.optional("JMSXUserID", message.user_id.as_ref());
-}
-
-fn rabbitmq_headers(
-    message: &Message<'_>,
-    envelope: Option<&Envelope<'_>>,
-    frame: &mut StompWriter<'_>,
-) {
-    frame.header("redelivered", message.redelivery_counter > 0);
-    let priority = envelope.and_then(|envelope| envelope.priority);
-    frame.optional("priority", priority.filter(|priority| *priority > 0));
-    frame.header("timestamp", message.timestamp / 1000);
-    let lifetime = envelope.and_then(|sent| Some(sent.expires?.since(sent.received)));
-    frame.optional("expiration", lifetime);
-    frame.optional("user-id", message.user_id.as_ref());
-    // A STOMP client gives its own id as a property.
-    let Some(id) = &message.message_id else {
-        return;
-    };
-    let sender = id.producer_id.as_ref();
-    let sender = sender.map(|producer| producer.connection_id.to_str());
-    match (&id.text_view, sender) {
-        (Some(text), _) => frame.header("amqp-message-id", text),
-        (None, Some(name))
-            if name.starts_with(STOMP_CONNECTION)
-                || name.starts_with(to_openwire::FOREIGN_PRODUCER) => {}
-        (None, _) => frame.header("amqp-message-id", id),
-    }
 }

@@ -1,4 +1,4 @@
-//! STOMP, as a translation in front of an OpenWire connection.
+//! ActiveMQ's dialect of STOMP, as a translation in front of an OpenWire connection. RabbitMQ's is in `front-amqp`.
 //!
 //! Each frame becomes one OpenWire command, or a few, and what the connection sends becomes frames.
 //! So messages are stored as OpenWire messages, and logins, permissions, alarms, policies and
@@ -14,12 +14,13 @@
 //! | RECEIPT, ERROR | Response; ExceptionResponse or ConnectionError |
 //!
 //! Like a command, a frame that must wait for the broker is executed again from the start.
-//! Where ActiveMQ and RabbitMQ differ, the listener's [`StompDialect`] decides.
 //!
 //! # Invariants
 //!
 //! - A frame with a `receipt` gets a RECEIPT when its effects are durable, or an ERROR.
-//! - A message is acknowledged at most once: in a transaction it cannot be named again.
+//! - The RECEIPT of a SUBSCRIBE precedes its messages.
+//! - A message is acknowledged at most once. Its transaction can name it again, without effect.
+//! - A subscription that can get no more messages is ended with an ERROR.
 //!
 //! # Caveats
 //!
@@ -34,7 +35,6 @@ mod declare;
 mod destination;
 mod headers;
 mod input;
-mod map_forms;
 mod message_frame;
 mod output;
 mod send;
@@ -43,7 +43,6 @@ mod subscriptions;
 mod temporaries;
 mod transactions;
 
-use gateway::frontend::StompDialect;
 use openwire::{CanonicalReader, JavaString};
 use stomp::{StompDecoder, StompLimits, StompVersion};
 use transactions::StompTransactions;
@@ -85,7 +84,6 @@ enum StompChange {
 #[derive(Default)]
 pub(super) struct StompOutput {
     version: StompVersion,
-    dialect: StompDialect,
     requests: StompRequests,
     subscriptions: StompSubscriptions,
     temporaries: StompTemporaries,
@@ -103,10 +101,6 @@ impl StompOutput {
     /// Whether a subscription with `ack:auto` has got messages that are not settled yet.
     pub fn settles_itself(&self, number: i64) -> bool {
         self.subscriptions.automatic.contains(&number)
-    }
-
-    fn is_rabbitmq(&self) -> bool {
-        self.dialect == StompDialect::Rabbitmq
     }
 }
 

@@ -83,9 +83,9 @@ impl OpenwireScope<'_, '_> {
         StompWriter::new(command, version, self.cx.connections.out(self.session))
     }
 
-    /// ActiveMQ keeps the connection of a client that has logged in; RabbitMQ closes it.
+    /// ActiveMQ keeps the connection of a client that has logged in.
     pub(super) fn send_error(&mut self, message: &str, receipt: Option<&str>) {
-        match self.client.is_authenticated() && !self.wire.stomp().is_rabbitmq() {
+        match self.client.is_authenticated() {
             true => self.write_error(message, receipt),
             false => self.close_with_error(message, receipt),
         }
@@ -97,13 +97,18 @@ impl OpenwireScope<'_, '_> {
     }
 
     fn write_error(&mut self, message: &str, receipt: Option<&str>) {
+        self.write_error_of(message, ("receipt-id", receipt));
+    }
+
+    /// `named` is the header that says what has failed.
+    pub(super) fn write_error_of(&mut self, message: &str, named: (&str, Option<&str>)) {
         /// A message can quote the client's headers.
         const MESSAGE_BYTES_MAX: usize = 400;
         let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
         let is_negotiating = !self.client.is_authenticated();
         let mut frame = self.start_frame(StompCommand::Error);
         frame.header("message", message);
-        frame.optional("receipt-id", receipt);
+        frame.optional(named.0, named.1);
         frame.optional("version", is_negotiating.then_some("1.0,1.1,1.2"));
         frame.header("content-type", "text/plain");
         frame.body(message.as_bytes());

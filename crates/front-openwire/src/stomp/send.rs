@@ -7,22 +7,19 @@ use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::TOPICS;
 use declarations::activemq::wildcard::is_wildcard;
 use formats::convert::JMS_PRIORITY_DEFAULT;
+use jms::map_forms::{self, StompForm};
 use openwire::primitive::OpenwireValue;
 use openwire::{
-    Destination, DestinationKind, JavaString, Message, MessageId, MessageKind, OpenwireCommand,
-    ProducerId, body,
+    Destination, JavaString, Message, MessageId, MessageKind, OpenwireCommand, ProducerId, body,
 };
 use stomp::StompFrame;
 
+use super::StompConnection;
 use super::answers::{StompEffect, execute_for};
-use super::declare::StompQueue;
-use super::destination::{JmsPart, StompDestination, TEMP_QUEUE, has_rabbitmq_prefix};
-use super::headers::{invalid, is_true, parsed};
-use super::map_forms::StompForm;
-use super::{StompConnection, StompOutput};
+use super::destination::{JmsPart, StompDestination, has_rabbitmq_prefix};
+use super::headers::{is_true, parsed};
 use crate::connection::OpenwireConnection;
 use crate::produce::sessions::DEFAULT_SESSION;
-use crate::stomp::map_forms;
 use crate::wire::codec::encoded_map;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::waiting::{CommandProgress, CommandResult};
@@ -45,12 +42,12 @@ impl StompConnection {
             .ok_or_else(|| OpenwireError::jms("SEND received without a Destination specified!"))?;
         let transaction = self.transaction_of(frame)?;
         let (mut message, mut properties) = (Message::default(), Vec::new());
-        message.destination = self.send_destination(text, frame, conn, scope)?;
+        message.destination = self.send_destination(text, conn, scope)?;
         if message.destination.is_none() {
             return Ok(CommandProgress::Retry);
         }
         match frame.header("reply-to") {
-            Some(text) if is_destination(text, scope.wire.stomp()) => {
+            Some(text) if is_destination(text) => {
                 message.reply_to = self.reply_destination(text, conn, scope)?;
                 if message.reply_to.is_none() {
                     return Ok(CommandProgress::Retry);
@@ -60,7 +57,7 @@ impl StompConnection {
             None => {}
         }
         let now = scope.system_ms();
-        read_headers(frame, now, &mut message, &mut properties, scope)?;
+        read_headers(frame, now, &mut message, &mut properties)?;
         read_body(frame, &mut message, &mut properties)?;
         if !properties.is_empty() {
             message.marshalled_properties = encoded_map(&properties);
@@ -88,19 +85,11 @@ impl StompConnection {
     fn send_destination(
         &mut self,
         text: &str,
-        frame: &StompFrame<'_>,
         conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
-        let (exchange, key) = match StompDestination::parse(text, scope.wire.stomp().dialect)? {
+        let (exchange, key) = match StompDestination::parse(text)? {
             StompDestination::Jms(text) => return self.jms_destination(text, conn, scope),
-            StompDestination::Queue(name) => {
-                let queue = StompQueue::named(&name, frame);
-                if self.declare_for(frame, &queue, scope)? == CommandProgress::Retry {
-                    return Ok(None);
-                }
-                ("".into(), name)
-            }
             StompDestination::ExistingQueue(name) => ("".into(), name),
             StompDestination::Exchange { name, key } => (name, key),
         };
@@ -120,21 +109,10 @@ impl StompConnection {
         conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
-        let is_rabbitmq = scope.wire.stomp().is_rabbitmq();
-        if is_rabbitmq && text.starts_with(TEMP_QUEUE) {
-            let part = JmsPart::Own(DestinationKind::TempQueue, text);
-            let Some(queue) = self.jms_part(part, conn, scope)? else {
-                return Ok(None);
-            };
-            let is_ready = self.subscribe_to_replies(text, &queue, conn, scope)?;
-            return Ok(is_ready.then_some(queue));
-        }
         match JmsPart::parse(text) {
-            JmsPart::Named(..) | JmsPart::Own(..) if !is_rabbitmq => {
-                self.jms_destination(text, conn, scope)
-            }
+            JmsPart::Named(..) | JmsPart::Own(..) => self.jms_destination(text, conn, scope),
             // RabbitMQ passes the text on as it is.
-            _ => Ok(Some(Destination::queue(text))),
+            JmsPart::WithoutPrefix(_) => Ok(Some(Destination::queue(text))),
         }
     }
 }
@@ -176,11 +154,9 @@ fn read_body<'a>(
     Ok(())
 }
 
-/// In ActiveMQ's dialect, any other `reply-to` is a property.
-fn is_destination(text: &str, output: &StompOutput) -> bool {
-    output.is_rabbitmq()
-        || has_rabbitmq_prefix(text)
-        || !matches!(JmsPart::parse(text), JmsPart::WithoutPrefix(_))
+/// Any other `reply-to` is a property.
+fn is_destination(text: &str) -> bool {
+    has_rabbitmq_prefix(text) || !matches!(JmsPart::parse(text), JmsPart::WithoutPrefix(_))
 }
 
 /// `now` is the time of the system's clock.
@@ -189,13 +165,9 @@ fn read_headers(
     now: i64,
     message: &mut Message<'_>,
     properties: &mut StompProperties,
-    scope: &mut OpenwireScope<'_, '_>,
 ) -> Result<(), OpenwireError> {
-    let is_rabbitmq = scope.wire.stomp().is_rabbitmq();
     message.timestamp = now;
-    if !is_rabbitmq {
-        message.priority = JMS_PRIORITY_DEFAULT.cast_signed();
-    }
+    message.priority = JMS_PRIORITY_DEFAULT.cast_signed();
     for (name, value) in &frame.headers {
         let value = &**value;
         match &**name {
@@ -211,20 +183,8 @@ fn read_headers(
             }
             "JMSXGroupID" => message.group_id = Some(value.into()),
             "JMSXGroupSeq" => message.group_sequence = parsed(name, value)?,
-            "timestamp" if is_rabbitmq => {
-                message.timestamp = parsed::<i64>(name, value)?.saturating_mul(1000);
-            }
-            "expiration" if is_rabbitmq => {
-                message.expiration = now + i64::from(parsed::<u32>(name, value)?);
-            }
-            "user-id" if is_rabbitmq => {
-                match scope.client.as_sender().may_claim(value.as_bytes()) {
-                    true => message.user_id = Some(value.into()),
-                    false => return Err(invalid(name, value)),
-                }
-            }
             "timestamp" | "JMSTimestamp" => message.timestamp = parsed(name, value)?,
-            "expires" | "JMSExpiration" if !is_rabbitmq => {
+            "expires" | "JMSExpiration" => {
                 message.expiration = parsed(name, value)?;
             }
             "" => return Err(OpenwireError::jms("A header has no name")),

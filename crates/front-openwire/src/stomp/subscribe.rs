@@ -1,20 +1,22 @@
 //! Opens and closes subscriptions.
 
+use broker::id::ConsumerId as Attached;
 use declarations::activemq::destination::{DestinationName, single};
 use declarations::activemq::error::OpenwireError;
 use declarations::activemq::wildcard::is_wildcard;
 use formats::selector::{self, CONVERTING};
 use gateway::access::Action;
+use jms::map_forms::StompForm;
+use jms::stomp_subscription_queue;
 use openwire::{
     ConsumerInfo, Destination, DestinationKind, JavaString, OpenwireCommand, RemoveSubscriptionInfo,
 };
 use stomp::{StompFrame, StompVersion};
 
-use super::answers::{StompEffect, execute, execute_for};
-use super::declare::{StompQueue, check_change, durable, subscription_queue_of};
-use super::destination::{StompDestination, TEMP_QUEUE};
+use super::answers::{StompEffect, execute_for};
+use super::declare::{StompQueue, check_change, durable};
+use super::destination::StompDestination;
 use super::headers::{flag, invalid, kept, number, short};
-use super::map_forms::StompForm;
 use super::subscriptions::{StompAckMode, StompSubscription};
 use super::{StompChange, StompConnection, StompOutput};
 use crate::connection::OpenwireConnection;
@@ -68,7 +70,7 @@ fn exact_queue(name: &str) -> Result<Destination, OpenwireError> {
 fn options(frame: &StompFrame<'_>) -> Result<ConsumerInfo, OpenwireError> {
     if let Some(name) = UNSUPPORTED.iter().find(|name| frame.header(name).is_some()) {
         return Err(OpenwireError::jms(format!(
-            "The header {name} is not supported"
+            "The header {name} needs RabbitMQ's dialect"
         )));
     }
     let text = frame
@@ -108,13 +110,13 @@ fn options(frame: &StompFrame<'_>) -> Result<ConsumerInfo, OpenwireError> {
 }
 
 impl StompOutput {
-    /// The header `id`, which is optional in 1.0 and for RabbitMQ.
+    /// The header `id`, which is optional in 1.0.
     fn subscription_id<'f>(
         &self,
         frame: &'f StompFrame<'_>,
     ) -> Result<Option<&'f str>, OpenwireError> {
         let id = kept(frame, "id")?;
-        if id.is_none() && self.version > StompVersion::V1_0 && !self.is_rabbitmq() {
+        if id.is_none() && self.version > StompVersion::V1_0 {
             let name = frame.command.name();
             return Err(OpenwireError::jms(format!(
                 "{name} received without a subscription id!"
@@ -129,13 +131,6 @@ impl StompOutput {
         let destination = frame.header("destination").filter(|text| !text.is_empty());
         let destination = destination
             .ok_or_else(|| OpenwireError::jms("Invalid empty or 'null' Destination header"))?;
-        let name = id.unwrap_or(destination);
-        let is_taken = name.starts_with(TEMP_QUEUE) || self.subscriptions.named(name).is_some();
-        if self.is_rabbitmq() && is_taken {
-            return Err(OpenwireError::jms(format!(
-                "Duplicated subscription identifier: {name}"
-            )));
-        }
         let ack_mode = match frame.header("ack") {
             Some("client") => StompAckMode::Client,
             Some("client-individual") => StompAckMode::ClientIndividual,
@@ -205,7 +200,7 @@ impl StompConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Destination>, OpenwireError> {
         let text = frame.header("destination").unwrap_or_default();
-        let parsed = StompDestination::parse(text, scope.wire.stomp().dialect)?;
+        let parsed = StompDestination::parse(text)?;
         let name = match &parsed {
             StompDestination::Jms(_) if is_durable_for_rabbitmq(frame) => {
                 let message = "The headers durable and auto-delete need RabbitMQ's dialect; \
@@ -213,9 +208,7 @@ impl StompConnection {
                 return Err(OpenwireError::jms(message));
             }
             StompDestination::Jms(text) => return self.jms_destination(text, conn, scope),
-            StompDestination::Queue(name) | StompDestination::ExistingQueue(name) => {
-                name.to_string()
-            }
+            StompDestination::ExistingQueue(name) => name.to_string(),
             StompDestination::Exchange { .. } => {
                 let number = scope.wire.stomp().subscriptions.next_number();
                 self.bound_queue_name(frame, number)
@@ -224,9 +217,6 @@ impl StompConnection {
         let queue = exact_queue(&name)?;
         let progress = match &parsed {
             StompDestination::Jms(_) | StompDestination::ExistingQueue(_) => CommandProgress::Done,
-            StompDestination::Queue(_) => {
-                self.declare_for(frame, &StompQueue::named(&name, frame), scope)?
-            }
             // The other messages would stay in its queue.
             StompDestination::Exchange { .. } if info.selector.is_some() || info.no_local => {
                 let message = format!("A subscription to '{text}' cannot select messages");
@@ -255,36 +245,6 @@ impl StompConnection {
             ))),
             Some(_) => Ok(Some(queue)),
         }
-    }
-
-    /// In RabbitMQ's dialect, a client gets the messages of the temporary queue in its `reply-to`
-    /// without SUBSCRIBE. Returns whether the subscription is open; otherwise the frame must wait.
-    pub(super) fn subscribe_to_replies(
-        &mut self,
-        name: &str,
-        queue: &Destination,
-        conn: &mut OpenwireConnection,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<bool, OpenwireError> {
-        let stomp = scope.wire.stomp();
-        if stomp.subscriptions.named(name).is_some() {
-            return Ok(true);
-        }
-        let info = ConsumerInfo {
-            consumer_id: Some(self.consumer_id(stomp.subscriptions.next_number())),
-            destination: Some(queue.clone()),
-            prefetch_size: PREFETCH_MAX.cast_signed(),
-            ..ConsumerInfo::default()
-        };
-        if execute(OpenwireCommand::ConsumerInfo(info), conn, scope)? == CommandProgress::Done {
-            scope.wire.stomp().subscriptions.add(StompSubscription {
-                id: Some(name.into()),
-                destination: name.into(),
-                shows_exchange: true,
-                ..StompSubscription::default()
-            });
-        }
-        Ok(false)
     }
 
     pub(super) fn unsubscribe_frame(
@@ -323,12 +283,10 @@ impl StompConnection {
         if let Some(number) = number {
             conn.close_consumer((DEFAULT_SESSION, number), LastDelivered::Unknown, scope);
         }
-        // RabbitMQ's clients end a durable subscription with the headers that began it.
-        let named = frame.header("x-queue-name").map(String::from);
-        let derived = destination
-            .zip(id)
-            .map(|(to, id)| subscription_queue_of(to, id));
-        let deleted = bound_queue.map(String::from).or(named).or(derived);
+        // RabbitMQ's clients end a durable subscription with the headers that began it. No other queue is deleted.
+        let derived = destination.zip(id).filter(|_| number.is_none());
+        let derived = derived.map(|(to, id)| stomp_subscription_queue(to, id));
+        let deleted = bound_queue.map(String::from).or(derived);
         let deleted = deleted.filter(|name| scope.cx.names.queue(name).is_some());
         match (deleted.filter(|_| durable(frame) == Some(true)), number) {
             (Some(name), _) => {
@@ -345,5 +303,39 @@ impl StompConnection {
             }
             (None, None) => Err(OpenwireError::jms("No subscription matched.")),
         }
+    }
+}
+
+impl OpenwireConnection {
+    /// The queue of an attachment was deleted. A subscription to a JMS queue continues when that is created again.
+    /// Any other would wait for ever, or for a queue without its binding: it is ended.
+    pub fn end_stomp_subscription(
+        &mut self,
+        attached: Attached,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let (Some(stomp), Some(key)) = (&mut scope.wire.stomp, self.consumers.key_of(attached))
+        else {
+            return;
+        };
+        let (Some(subscription), Some(consumer)) =
+            (stomp.subscriptions.get(key.1), self.consumers.get(key))
+        else {
+            return;
+        };
+        let kind = consumer.info.destination.as_ref().map(|to| to.kind);
+        let is_queue = kind == Some(DestinationKind::Queue) && !subscription.shows_exchange;
+        if consumer.opening.is_some() || (is_queue && !consumer.info.browser) {
+            return;
+        }
+        let Some(ended) = stomp.subscriptions.remove(key.1) else {
+            return;
+        };
+        let message = format!(
+            "Server cancelled subscription: the queue of {} is deleted",
+            ended.destination
+        );
+        scope.write_error_of(&message, ("subscription", ended.id.as_deref()));
+        self.close_consumer(key, LastDelivered::Unknown, scope);
     }
 }

@@ -1,13 +1,14 @@
 //! The subscriptions of a connection, with the messages that their client can acknowledge.
 //!
-//! A subscription has the number of its consumer, and a message its dispatch number. STOMP 1.2 and
-//! RabbitMQ's dialect name a message by both numbers. In ActiveMQ's dialect, 1.0 and 1.1 name it by its
+//! A subscription has the number of its consumer, and a message its dispatch number. STOMP 1.2
+//! names a message by both numbers. 1.0 and 1.1 name it by its
 //! id, of which only a keyed hash is kept: senders choose ids, and their length.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 
-use super::map_forms::StompForm;
+use jms::map_forms::StompForm;
+
 use crate::limits::UNACKNOWLEDGED_MAX;
 
 /// The header `ack` of SUBSCRIBE.
@@ -44,6 +45,14 @@ pub(super) struct StompDelivery {
     pub hash: Option<u64>,
     /// The message was acknowledged in a transaction that was aborted.
     pub was_acknowledged: bool,
+}
+
+/// How an ACK names a message.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum AckedName {
+    Hash(u64),
+    /// The subscription and the dispatch number.
+    Numbers(i64, i64),
 }
 
 #[derive(Default)]

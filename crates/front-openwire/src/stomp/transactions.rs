@@ -2,7 +2,7 @@
 //! acknowledgements. After an ABORT, the client can acknowledge the same messages again; they are not
 //! delivered again.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use declarations::activemq::error::OpenwireError;
 use openwire::{
@@ -14,7 +14,7 @@ use stomp::{StompCommand, StompFrame};
 use super::StompConnection;
 use super::answers::{StompEffect, execute_for};
 use super::headers::kept;
-use super::subscriptions::StompDelivery;
+use super::subscriptions::{AckedName, StompDelivery};
 use crate::connection::OpenwireConnection;
 use crate::limits::TRANSACTION_STEPS_MAX;
 use crate::produce::sessions::DEFAULT_SESSION;
@@ -28,6 +28,8 @@ pub(super) struct StompTransactions {
     last_number: i64,
     /// By transaction, until its commit is answered: its messages with their subscriptions.
     acknowledged: BTreeMap<i64, Vec<(i64, StompDelivery)>>,
+    /// The names of the same messages.
+    names: BTreeMap<i64, BTreeSet<AckedName>>,
     /// The sum over all transactions.
     acknowledged_count: usize,
 }
@@ -44,10 +46,21 @@ impl StompTransactions {
         self.acknowledged_count += deliveries.len();
         let enlisted = self.acknowledged.entry(transaction).or_default();
         enlisted.extend(deliveries.iter().map(|one| (subscription, *one)));
+        let name = |one: &StompDelivery| match one.hash {
+            Some(hash) => AckedName::Hash(hash),
+            None => AckedName::Numbers(subscription, one.sequence),
+        };
+        let names = self.names.entry(transaction).or_default();
+        names.extend(deliveries.iter().map(name));
+    }
+
+    pub fn has_acknowledged(&self, transaction: i64, name: AckedName) -> bool {
+        (self.names.get(&transaction)).is_some_and(|names| names.contains(&name))
     }
 
     fn take_acknowledged(&mut self, transaction: i64) -> Vec<(i64, StompDelivery)> {
         let taken = self.acknowledged.remove(&transaction).unwrap_or_default();
+        self.names.remove(&transaction);
         self.acknowledged_count -= taken.len();
         taken
     }

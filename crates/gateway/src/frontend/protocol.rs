@@ -2,7 +2,11 @@
 
 use broker::id::{ReactorId, SessionId};
 
+use super::StompDialect;
 use crate::dial::{BRIDGE_CONNECTION, BRIDGE_LOCAL};
+
+/// The number in the sessions of RabbitMQ's dialect of STOMP.
+const RABBITMQ_STOMP: u8 = 7;
 
 /// The protocol of a session.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -10,7 +14,7 @@ pub enum Protocol {
     Amqp,
     Openwire,
     Rocketmq,
-    /// Served by the OpenWire front end, which translates it.
+    /// Translated by the OpenWire front end, and in RabbitMQ's dialect by that of AMQP.
     Stomp,
 }
 
@@ -20,7 +24,8 @@ pub struct ProtocolSpec {
     pub name: &'static str,
     /// The label in RabbitMQ's metrics.
     pub metric_label: &'static str,
-    /// The number in a [`SessionId`] and in the header of a relay, from 1 to 15. Bridges have 5 and 6.
+    /// The number in a [`SessionId`] and in the header of a relay, from 1 to 15. Bridges have 5 and 6, and
+    /// the sessions of a dialect have 7.
     pub number: u8,
     pub frontend: FrontendKind,
     pub family: ProtocolFamily,
@@ -125,10 +130,23 @@ impl Protocol {
         SessionId::new(self.spec().number, ReactorId::SINGLE, number)
     }
 
+    /// The same for a client of a listener with this dialect.
+    pub const fn session_in(self, dialect: StompDialect, number: u64) -> SessionId {
+        match (self, dialect) {
+            (Protocol::Stomp, StompDialect::Rabbitmq) => {
+                SessionId::new(RABBITMQ_STOMP, ReactorId::SINGLE, number)
+            }
+            _ => self.session(number),
+        }
+    }
+
     /// `None` for the broker's internal sessions, and for those of bridges.
     #[inline]
     pub fn of(session: SessionId) -> Option<Protocol> {
-        Protocol::numbered(session.protocol())
+        match session.protocol() {
+            RABBITMQ_STOMP => Some(Protocol::Stomp),
+            number => Protocol::numbered(number),
+        }
     }
 }
 
@@ -137,6 +155,7 @@ const FRONTEND_BY_NUMBER: [Option<FrontendKind>; 16] = {
     let mut all = [None; 16];
     all[BRIDGE_CONNECTION as usize] = Some(FrontendKind::Bridges);
     all[BRIDGE_LOCAL as usize] = Some(FrontendKind::Bridges);
+    all[RABBITMQ_STOMP as usize] = Some(FrontendKind::Amqp);
     let mut index = 0;
     while index < Protocol::ALL.len() {
         let spec = Protocol::ALL[index].spec();

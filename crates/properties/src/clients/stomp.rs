@@ -97,9 +97,12 @@ impl StompActor {
             RightTo::Read => Named::Queue(queue.clone()),
             _ => Named::keyed("", &queue),
         };
-        let escaped = queue
-            .replace('%', "%25")
-            .replace('.', chance.pick(&[".", "%2E"]));
+        let dot = chance.pick(&[".", "%2E"]);
+        // RabbitMQ knows only the escape of a slash.
+        let escaped = match self.is_rabbitmq {
+            true => queue.replace('/', "%2F"),
+            false => queue.replace('%', "%25").replace('.', dot),
+        };
         match (chance.below(8), self.is_rabbitmq) {
             (0, _) | (2, true) if !exchange.is_empty() => {
                 let parts = vec![Named::keyed(&exchange, &key)];

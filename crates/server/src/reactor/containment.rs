@@ -108,9 +108,15 @@ impl Reactor {
             return false;
         };
         let (peer, user) = (connection.peer, connection.local_user.as_deref());
-        let frontend = FrontendKind::of_protocol(peer.protocol);
+        let Some(frontend) = FrontendKind::of_session(session) else {
+            return false;
+        };
         let is_refused = self.containment.left_out.contains(&frontend)
-            || (event_loop.access.panics).refuses_connection(&peer, user, event_loop.now);
+            || (event_loop.access.panics).refuses_connection(
+                (frontend, &peer),
+                user,
+                event_loop.now,
+            );
         if is_refused {
             let reason = format!("connection closed: it is {CAUSED_A_PANIC}");
             self.reject(session, peer.remote, &reason);
@@ -179,7 +185,12 @@ impl Reactor {
                 && connection.stage.is_open()
                 && let Some(client) = client_of(connection)
                 && let (peer, user) = (&connection.peer, client.user.as_deref())
-                && (event_loop.access.panics).refuses_connection(peer, user, event_loop.now)
+                && let Some(frontend) = FrontendKind::of_session(connection.session)
+                && (event_loop.access.panics).refuses_connection(
+                    (frontend, peer),
+                    user,
+                    event_loop.now,
+                )
             {
                 let session = connection.session;
                 event_loop

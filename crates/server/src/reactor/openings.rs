@@ -95,6 +95,8 @@ impl Reactor {
                 }
                 let mut stream = WebSocketStream::new(binding, is_foreign_page, answer.len());
                 let mut early = bytes.split_off(request_bytes);
+                stream.credentials =
+                    handshake::basic_credentials(&bytes).filter(|_| !is_foreign_page);
                 let length = stream.decode(&mut early);
                 early.truncate(length);
                 if let Some(connection) = connections.of(session) {

@@ -64,8 +64,8 @@ impl Reactor {
         {
             connection.tls = Some(Box::new(TlsStream::of_link(link.session)));
             connection.relayed = Some(Box::new(RelayOrigin { member, tls }));
-            connection.transport = transport;
             connection.hold();
+            let session = (self.event_loop.connections).set_transport(session, transport);
             self.routing.relayed.push(session);
             self.evict_unauthenticated();
         }

@@ -107,8 +107,9 @@ impl Reactor {
                                 connection.listener_place =
                                     self.listener_places.get(&name).cloned();
                                 connection.listener = Some(name);
-                                connection.transport = rules.transport;
                             }
+                            let connections = &mut self.event_loop.connections;
+                            let session = connections.set_transport(session, rules.transport);
                             if rules.expects_proxy_header {
                                 self.await_proxy_header(session, peer);
                             } else {
@@ -330,6 +331,9 @@ impl Reactor {
                 self.event_loop.connections.mark_dirty(slot);
             }
             if bytes == before {
+                if is_framed && is_opened {
+                    (self.event_loop).with_frontend(session, |it, cx| it.showed_life(session, cx));
+                }
                 self.event_loop.connections.queue_read(slot);
                 return 0;
             }

@@ -115,6 +115,19 @@ pub fn refuse_unlisted_page(request: &[u8], allowed: &[String]) -> Option<Upgrad
     })
 }
 
+/// The name and password of a request with Basic authentication.
+pub fn basic_credentials(bytes: &[u8]) -> Option<(String, Vec<u8>)> {
+    let mut headers = [EMPTY_HEADER; HEADERS_MAX];
+    let mut request = Request::new(&mut headers);
+    request.parse(bytes).ok()?;
+    let (scheme, encoded) = words(&request, "authorization").next()?.split_once(' ')?;
+    let decoded = STANDARD.decode(encoded.trim()).ok();
+    let decoded = decoded.filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let mut parts = decoded.splitn(2, |byte| *byte == b':');
+    let name = str::from_utf8(parts.next()?).ok()?;
+    Some((name.to_owned(), parts.next()?.to_vec()))
+}
+
 /// The comma-separated parts of all headers with a name. A value that is no UTF-8 is one empty part.
 fn words<'a>(request: &'a Request<'_, '_>, name: &'a str) -> impl Iterator<Item = &'a str> {
     let headers = request.headers.iter();

@@ -41,6 +41,8 @@ pub struct WebSocketStream {
     binding: Option<&'static WebSocketBinding>,
     /// The client is a web page that may not use the rights of the browser's machine or certificate.
     pub is_foreign_page: bool,
+    /// The name and password of the request, unless it is a foreign page's: a browser adds them on its own.
+    pub credentials: Option<(String, Vec<u8>)>,
     /// Bytes at the front of the unsent ones that are frames already.
     pub(crate) framed_bytes: usize,
     /// The header of the frame that is being read. Incomplete while `frame` is `None`.

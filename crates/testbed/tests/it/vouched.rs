@@ -2,7 +2,7 @@
 
 use amqp::{BasicProperties, Table, TableRef};
 use broker::id::SessionId;
-use gateway::frontend::{Protocol, StompDialect};
+use gateway::frontend::StompDialect;
 use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{BrokerId, ConsumerInfo, OpenwireCommand};
 use remoting::RequestCode;
@@ -60,8 +60,7 @@ fn connected() -> (GatewayHarness, AmqpTranscriptClient) {
 }
 
 fn stomp(world: &mut GatewayHarness, dialect: StompDialect) -> SessionId {
-    let session = world.connect(Protocol::Stomp);
-    world.set_stomp_dialect(session, dialect);
+    let session = world.connect_stomp(dialect);
     world.send(
         session,
         b"CONNECT\naccept-version:1.2\nlogin:guest\npasscode:guest\n\n\0",

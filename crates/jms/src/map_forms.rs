@@ -16,16 +16,14 @@ use openwire::JavaString;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits};
 use serde_json::Value;
 
-use super::headers::invalid;
-
 /// A longer text is not transformed: its tree would need many times as much memory.
 const TEXT_BYTES_MAX: usize = 1 << 20;
 
-type StompMapEntry = (JavaString, OpenwireValue);
+pub type StompMapEntry = (JavaString, OpenwireValue);
 
 /// How maps and advisories are written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum StompForm {
+pub enum StompForm {
     Json,
     Xml,
 }
@@ -41,7 +39,9 @@ impl StompForm {
             "jms-xml" | "jms-map-xml" | "jms-object-xml" | "jms-advisory-xml" => {
                 Ok(Some(StompForm::Xml))
             }
-            other => Err(invalid("transformation", other)),
+            other => Err(OpenwireError::jms(format!(
+                "Invalid transformation header: {other}"
+            ))),
         }
     }
 
@@ -61,7 +61,7 @@ impl StompForm {
 }
 
 /// A value in a header or an element.
-pub(super) fn text_of<'v>(value: &'v PortableValue<'_>) -> Cow<'v, str> {
+pub fn text_of<'v>(value: &'v PortableValue<'_>) -> Cow<'v, str> {
     Cow::Owned(match value {
         PortableValue::Text(text) => return Cow::Borrowed(text),
         PortableValue::Null => "null".into(),
@@ -117,7 +117,7 @@ fn value_of(kind: &str, text: &str) -> Option<OpenwireValue> {
     })
 }
 
-pub(super) fn write(entries: &[(Cow<'_, str>, PortableValue<'_>)], form: StompForm) -> String {
+pub fn write(entries: &[(Cow<'_, str>, PortableValue<'_>)], form: StompForm) -> String {
     match form {
         StompForm::Json => {
             let entries = PortableValue::List(entries.iter().map(json_entry).collect());
@@ -154,7 +154,7 @@ fn json_entry<'e>((name, value): &'e (Cow<'_, str>, PortableValue<'_>)) -> Porta
 }
 
 /// Appends an element with text on a line of its own.
-pub(super) fn xml_element(name: &str, text: &str, depth: usize, xml: &mut String) {
+pub fn xml_element(name: &str, text: &str, depth: usize, xml: &mut String) {
     let _ = write!(xml, "{:indent$}<{name}>", "", indent = 2 * depth);
     for character in text.chars() {
         match ENTITIES.iter().find(|(_, known)| *known == character) {
@@ -177,7 +177,7 @@ const ENTITIES: [(&str, char); 5] = [
 ];
 
 /// The error is the text of the header `transformation-error`.
-pub(super) fn read(text: &str, form: StompForm) -> Result<Vec<StompMapEntry>, String> {
+pub fn read(text: &str, form: StompForm) -> Result<Vec<StompMapEntry>, String> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(format!("The body has more than {TEXT_BYTES_MAX} bytes"));
     }

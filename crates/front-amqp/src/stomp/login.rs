@@ -1,0 +1,229 @@
+//! Logs a client in, lets it enter its virtual host, and agrees on the version and the heart-beats.
+
+use std::sync::Arc;
+
+use amqp::{Method, SaslMechanism, Table, TableRef};
+use declarations::rabbitmq::names;
+use gateway::access::{Credentials, Denied, Login, User, UserKind};
+use gateway::frontend::TlsIdentity;
+use gateway::guard::Rights;
+use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
+
+use super::error::{AdapterError, AdapterResult};
+use super::headers::kept;
+use super::{StompAdapter, call};
+use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope};
+
+const BAD_CONNECT: &str = "Bad CONNECT";
+
+/// What a CONNECT asks for.
+pub(super) struct StompLogin {
+    version: StompVersion,
+    beats: StompHeartBeats,
+    vhost: String,
+    /// For the refusal.
+    user: String,
+    client_id: String,
+    receipt: Option<Box<str>>,
+    /// The client has sent no CONNECT, and gets no CONNECTED.
+    is_implicit: bool,
+}
+
+/// Who a client claims to be.
+enum StompClaim {
+    Nobody,
+    Password(String, Vec<u8>),
+    Certificate(Arc<str>),
+}
+
+impl StompClaim {
+    fn of(frame: &StompFrame<'_>, conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) -> StompClaim {
+        let (settings, connections) = (&scope.shared.stomp, &scope.cx.connections);
+        if settings.http_login
+            && let Some((name, password)) = connections.http_credentials(conn.session)
+        {
+            return StompClaim::Password(name, password);
+        }
+        let header = |name| frame.header(name).filter(|value| !value.is_empty());
+        let (login, passcode) = (header("login"), header("passcode"));
+        if settings.cert_login
+            && (login, passcode) == (None, None)
+            && let TlsIdentity::User(name) = connections.tls_identity(conn.session)
+            && scope.cx.topology.user(&name).is_some()
+        {
+            return StompClaim::Certificate(name);
+        }
+        let default = settings.default_user.as_ref();
+        let (name, password) = match default.filter(|(name, _)| login.is_none_or(|it| it == name)) {
+            Some((name, password)) => (&**name, passcode.unwrap_or(password)),
+            None if (login, passcode) == (None, None) => return StompClaim::Nobody,
+            None => (login.unwrap_or_default(), passcode.unwrap_or_default()),
+        };
+        StompClaim::Password(name.into(), password.into())
+    }
+}
+
+impl StompAdapter {
+    pub(super) fn connect(
+        &mut self,
+        frame: &StompFrame<'_>,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> AdapterResult<()> {
+        if conn.phase() != AmqpConnectionPhase::Greeting {
+            let detail = "The client is already connected";
+            return Err(AdapterError::Final(BAD_CONNECT, detail.into()));
+        }
+        self.log_in(frame, conn, scope)
+    }
+
+    /// Begins the login if the settings allow it without CONNECT, and `input` begins with another command.
+    pub(super) fn connects_implicitly(
+        &mut self,
+        input: &[u8],
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> bool {
+        if conn.phase() != AmqpConnectionPhase::Greeting || !scope.shared.stomp.implicit_connect {
+            return false;
+        }
+        let end = input.iter().position(|byte| *byte == b'\n');
+        let command = end.and_then(|end| StompCommand::from_name(input[..end].trim_ascii()));
+        let is_other = |it: &_| !matches!(it, StompCommand::Connect | StompCommand::Stomp);
+        let Some(command) = command.filter(is_other) else {
+            return false;
+        };
+        let frame = StompFrame {
+            command,
+            headers: Vec::new(),
+            body: &[],
+        };
+        if let Err(error) = self.log_in(&frame, conn, scope) {
+            self.refuse(error, true, conn, scope);
+        }
+        true
+    }
+
+    fn log_in(
+        &mut self,
+        frame: &StompFrame<'_>,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> AdapterResult<()> {
+        let version = StompVersion::highest(frame.header("accept-version")).ok_or_else(|| {
+            AdapterError::frame("Version mismatch", "Supported versions are 1.0,1.1,1.2")
+        })?;
+        let asked = frame.header("heart-beat").unwrap_or("0,0");
+        let beats = StompHeartBeats::parse(asked);
+        let beats = beats.ok_or_else(|| AdapterError::header("heart-beat", asked))?;
+        let claim = StompClaim::of(frame, conn, scope);
+        let (name, credentials) = match &claim {
+            StompClaim::Nobody => ("", Credentials::Missing),
+            StompClaim::Password(name, password) => {
+                (&**name, Credentials::Password { name, password })
+            }
+            StompClaim::Certificate(name) => (&**name, Credentials::Verified { name }),
+        };
+        let host = frame.header("host").filter(|host| !host.is_empty());
+        self.login = Some(Box::new(StompLogin {
+            version,
+            beats,
+            vhost: host.unwrap_or(&scope.shared.stomp.default_vhost).into(),
+            user: name.into(),
+            client_id: kept(frame, "client-id")?.unwrap_or_default().into(),
+            receipt: self.receipt.take(),
+            is_implicit: !matches!(frame.command, StompCommand::Connect | StompCommand::Stomp),
+        }));
+        conn.enter(AmqpConnectionPhase::Authenticating);
+        let login = (scope.cx.access).log_in(conn.session, conn.client.peer(), credentials);
+        if let Login::Finished(result) = login {
+            self.login_finished(result, conn, scope);
+        }
+        Ok(())
+    }
+
+    /// The password was checked.
+    pub fn login_finished(
+        &mut self,
+        result: Result<User, Denied>,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        // The server may have closed the connection meanwhile.
+        let is_awaited = conn.phase() == AmqpConnectionPhase::Authenticating;
+        let Some(login) = self.login.take().filter(|_| is_awaited) else {
+            return;
+        };
+        let refusal = format!("Access refused for user '{}'", login.user);
+        let denied = |denied: Denied| denied.explain(&refusal);
+        let entered = (result.map_err(denied)).and_then(|user| enter(user, &login, conn, scope));
+        if let Err(detail) = entered {
+            self.receipt = login.receipt;
+            return self.abort(BAD_CONNECT, &detail, conn, scope);
+        }
+        if conn.has_answers() {
+            return;
+        }
+        self.session_name = names::generated("session-", scope.cx.entropy);
+        self.decoder.version = login.version;
+        self.decoder.limits.frame_bytes_max = scope.shared.stomp.frame_bytes_max;
+        let beats = self.liveness.start(login.beats, scope.cx.now);
+        if login.is_implicit {
+            return;
+        }
+        // Clients choose their own dialect by this header.
+        let server = format!("RabbitMQ/{}", scope.shared.settings.version);
+        let server = (!scope.shared.stomp.hides_server).then_some(server);
+        let mut connected = self.start_frame(StompCommand::Connected, conn, scope);
+        connected.header("version", login.version.name());
+        connected.header("heart-beat", beats);
+        connected.optional("server", server);
+        connected.header("session", &self.session_name);
+        connected.optional("receipt-id", login.receipt);
+        connected.body(b"");
+    }
+}
+
+/// Opens the connection and its channel. The error is the reason for the client.
+fn enter(
+    user: User,
+    login: &StompLogin,
+    conn: &mut AmqpConnection,
+    scope: &mut AmqpScope<'_, '_>,
+) -> Result<(), String> {
+    let (vhost, settings) = (&login.vhost, &scope.shared.stomp);
+    let denied = format!("Virtual host '{vhost}' access denied");
+    // Such a user has all rights, which ActiveMQ's clients get in one virtual host.
+    let is_unknown =
+        user.kind == UserKind::Anonymous && scope.cx.topology.user(&user.name).is_none();
+    if is_unknown && ![&settings.default_vhost, &settings.jms_vhost].contains(&vhost) {
+        return Err(denied);
+    }
+    let rights = match scope.shared.jms.state().settings.authorization.clone() {
+        Some(entries) => Rights::jms(user, conn.session, Some(entries)),
+        None => Rights::amqp(user, conn.session),
+    };
+    conn.client.set_rights(rights, SaslMechanism::Plain);
+    let mut properties = Table::new().with("product", "STOMP client").with(
+        "capabilities",
+        Table::new().with("consumer_cancel_notify", true),
+    );
+    if !login.client_id.is_empty() {
+        properties = properties.with("connection_name", &*login.client_id);
+    }
+    let properties = properties.to_bytes();
+    (conn.client).set_properties(TableRef::parse(&properties).unwrap_or_default());
+    let connections = &mut scope.cx.connections;
+    connections.set_client(conn.session, conn.client.user_name(), &login.client_id);
+    let entered = conn.enter_vhost(vhost, scope);
+    entered.map_err(|error| format!("{denied}: {}", error.text(vhost)))?;
+    scope.cx.connections.set_authenticated(conn.session);
+    conn.enter(AmqpConnectionPhase::Running);
+    conn.announce(
+        "connection.created",
+        AmqpConnection::connection_headers,
+        scope,
+    );
+    call(Method::ChannelOpen, conn, scope);
+    Ok(())
+}

@@ -1,0 +1,282 @@
+//! RabbitMQ's dialect of STOMP, as an adapter in front of an AMQP connection with one channel.
+//!
+//! Each frame becomes a few methods, as in RabbitMQ. So virtual hosts, permissions, queue types, exchanges and
+//! limits are those of AMQP clients. The connection writes nothing itself: it leaves [`AdaptedAnswer`]s.
+//!
+//! | frame | methods |
+//! |---|---|
+//! | CONNECT, DISCONNECT | the login and channel.open; connection.close |
+//! | SEND | queue.declare, basic.publish |
+//! | SUBSCRIBE | queue.declare, queue.bind, basic.consume |
+//! | UNSUBSCRIBE | basic.cancel, basic.nack, queue.delete |
+//! | ACK, NACK | basic.ack, basic.nack |
+//! | COMMIT | the settlements of the transaction, tx.commit |
+//!
+//! A method that waits for the broker is a step of its frame ([`steps`]). The next frame waits for the last step.
+//!
+//! # Invariants
+//!
+//! - A frame with a `receipt` gets a RECEIPT when its effects are durable, or an ERROR.
+//! - The RECEIPT of a SUBSCRIBE precedes its messages.
+//! - A subscription that the server ends gets an ERROR.
+//! - The client can settle each delivery that its connection holds, or an open transaction names its subscription.
+//!
+//! # Caveats
+//!
+//! A RECEIPT can overtake that of an earlier frame, except for DISCONNECT. If the broker refuses to store a SEND
+//! without a `receipt`, the client is not told.
+
+mod acknowledge;
+mod declaration;
+mod destination;
+mod error;
+mod headers;
+mod jms_message;
+mod liveness;
+mod login;
+mod message_frame;
+mod receipts;
+mod send;
+mod settings;
+mod steps;
+mod subscribe;
+mod subscriptions;
+mod transactions;
+
+use std::collections::VecDeque;
+
+use amqp::{AmqpEvent, ChannelNumber, Method};
+use broker::id::Millis;
+use gateway::frontend::CloseMode;
+use stomp::{StompCommand, StompDecoder, StompFrame, StompLimits, StompWriter};
+
+use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, MethodRef};
+use declaration::{AbandonedQueue, RecentDeclarations};
+use error::{AdapterError, AdapterResult};
+use liveness::StompLiveness;
+use login::StompLogin;
+use receipts::AwaitedReceipts;
+use steps::AdapterStep;
+use subscriptions::AdapterSubscriptions;
+use transactions::AdapterTransactions;
+
+pub use settings::RabbitmqStompSettings;
+pub(crate) use steps::AdaptedAnswer;
+
+const CHANNEL: u16 = 1;
+/// The channel for requests of the broker. No frame shows the ids of a method.
+const AT: MethodRef = MethodRef {
+    channel: CHANNEL,
+    ids: (0, 0),
+};
+/// The largest frame before the login.
+const CONNECT_BYTES_MAX: usize = 6 << 10;
+
+/// Translates the frames of a client, and what its connection answers.
+pub(crate) struct StompAdapter {
+    decoder: StompDecoder,
+    /// A part of each `message-id`; empty before the login.
+    session_name: String,
+    liveness: StompLiveness,
+    /// Set while the password is checked.
+    login: Option<Box<StompLogin>>,
+    /// What is left to do for the current frame.
+    steps: VecDeque<AdapterStep>,
+    /// The `receipt` of the current frame.
+    receipt: Option<Box<str>>,
+    receipts: AwaitedReceipts,
+    subscriptions: AdapterSubscriptions,
+    transactions: AdapterTransactions,
+    declarations: RecentDeclarations,
+    abandoned: Option<AbandonedQueue>,
+    /// The next frame is a SEND whose steps are done.
+    is_prepared: bool,
+    /// The socket is not read, because its next frame waits.
+    is_held: bool,
+    /// Frames after DISCONNECT are discarded.
+    is_disconnecting: bool,
+}
+
+/// Whether the bytes of a frame are still needed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FrameProgress {
+    Consumed,
+    /// The frame is executed again after its steps, or after an alarm.
+    Repeat,
+}
+
+impl StompAdapter {
+    pub fn new(settings: &RabbitmqStompSettings, now: Millis) -> StompAdapter {
+        StompAdapter {
+            decoder: StompDecoder::new(StompLimits {
+                frame_bytes_max: CONNECT_BYTES_MAX,
+                ..StompLimits::default()
+            }),
+            session_name: String::new(),
+            liveness: StompLiveness::new(now, settings.login_limit_ms),
+            login: None,
+            steps: VecDeque::new(),
+            receipt: None,
+            receipts: AwaitedReceipts::default(),
+            subscriptions: AdapterSubscriptions::default(),
+            transactions: AdapterTransactions::default(),
+            declarations: RecentDeclarations::default(),
+            abandoned: None,
+            is_prepared: false,
+            is_held: false,
+            is_disconnecting: false,
+        }
+    }
+
+    /// Executes frames from the front of `bytes`. Returns how many bytes are completed.
+    pub fn read(
+        &mut self,
+        bytes: &[u8],
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> usize {
+        self.count_input(scope.cx.now);
+        let mut at = 0;
+        loop {
+            self.advance(conn, scope);
+            if self.is_over(conn) {
+                return bytes.len();
+            }
+            if self.waits(conn) {
+                // Many clients close the socket right after a SEND. The server must not see that yet.
+                if at < bytes.len() {
+                    self.is_held = true;
+                    scope.cx.connections.pause_reading(conn.session);
+                }
+                return at;
+            }
+            if self.connects_implicitly(&bytes[at..], conn, scope) {
+                continue;
+            }
+            let input = match self.decoder.decode(&bytes[at..]) {
+                Ok(Some(input)) => input,
+                Ok(None) => return at,
+                Err(malformed) => {
+                    self.abort("Bad frame", &malformed.to_string(), conn, scope);
+                    continue;
+                }
+            };
+            let progress = match &input.frame {
+                Some(frame) => self.handle_frame(frame, conn, scope),
+                None => FrameProgress::Consumed,
+            };
+            if progress == FrameProgress::Consumed {
+                at += input.consumed;
+                self.decoder.advance();
+                self.is_prepared = false;
+            }
+        }
+    }
+
+    /// Must follow every call of the connection.
+    pub fn update(&mut self, conn: &mut AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
+        self.advance(conn, scope);
+        if self.is_held && (self.is_over(conn) || !self.waits(conn)) {
+            self.is_held = false;
+            scope.cx.connections.resume_reading(conn.session);
+        }
+    }
+
+    /// The socket is closed. Must precede the end of the session.
+    pub fn closed(&mut self, conn: &mut AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
+        self.delete_abandoned(conn, scope);
+        self.steps.clear();
+        self.liveness.stop();
+        conn.pending.clear();
+        conn.enter(AmqpConnectionPhase::Closed);
+    }
+
+    fn is_over(&self, conn: &AmqpConnection) -> bool {
+        self.is_disconnecting || conn.phase() == AmqpConnectionPhase::Closed
+    }
+
+    fn waits(&self, conn: &AmqpConnection) -> bool {
+        !self.steps.is_empty() || conn.is_paused() || self.receipts.is_full()
+    }
+
+    fn handle_frame(
+        &mut self,
+        frame: &StompFrame<'_>,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> FrameProgress {
+        let progress = self.try_frame(frame, conn, scope);
+        let progress = progress.unwrap_or_else(|error| {
+            // The rest of a transaction must not be committed without this frame.
+            let is_final = conn.phase() != AmqpConnectionPhase::Running
+                || self.transactions.is_named_by(frame);
+            self.refuse(error, is_final, conn, scope);
+            FrameProgress::Consumed
+        });
+        if self.steps.is_empty() && !conn.has_answers() {
+            self.receipt = None;
+        }
+        progress
+    }
+
+    fn try_frame(
+        &mut self,
+        frame: &StompFrame<'_>,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> AdapterResult<FrameProgress> {
+        self.receipt = headers::kept(frame, "receipt")?.map(Box::from);
+        match frame.command {
+            StompCommand::Connect | StompCommand::Stomp => self.connect(frame, conn, scope)?,
+            _ if conn.phase() != AmqpConnectionPhase::Running => {
+                let detail = "You must log in using CONNECT first";
+                return Err(AdapterError::frame("Illegal command", detail));
+            }
+            StompCommand::Send => return self.send(frame, conn, scope),
+            StompCommand::Ack | StompCommand::Nack => self.acknowledge(frame, conn, scope)?,
+            StompCommand::Subscribe => self.subscribe(frame, conn, scope)?,
+            StompCommand::Unsubscribe => self.unsubscribe(frame)?,
+            StompCommand::Begin => self.begin(frame)?,
+            StompCommand::Commit | StompCommand::Abort => {
+                self.end_transaction(frame, conn, scope)?;
+            }
+            StompCommand::Disconnect => {
+                self.is_disconnecting = true;
+                // The answer to the first step completes the frame.
+                (self.steps).extend([AdapterStep::Disconnect, AdapterStep::Finish]);
+            }
+            StompCommand::Message
+            | StompCommand::Receipt
+            | StompCommand::Connected
+            | StompCommand::Error => {
+                let detail = format!("Only a server sends {}", frame.command.name());
+                return Err(AdapterError::frame("Bad command", detail));
+            }
+        }
+        Ok(FrameProgress::Consumed)
+    }
+
+    fn start_frame<'s>(
+        &mut self,
+        command: StompCommand,
+        conn: &AmqpConnection,
+        scope: &'s mut AmqpScope<'_, '_>,
+    ) -> StompWriter<'s> {
+        self.liveness.count_output(scope.cx.now);
+        let out = scope.cx.connections.out(conn.session);
+        StompWriter::new(command, self.decoder.version, out)
+    }
+
+    /// Ends the session, and closes the socket.
+    fn close(&mut self, how: CloseMode, conn: &mut AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
+        self.closed(conn, scope);
+        conn.end(None, scope);
+        scope.cx.connections.close(conn.session, how);
+    }
+}
+
+/// Executes a method on the channel. An error becomes an answer.
+fn call(method: Method<'_>, conn: &mut AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
+    let channel = ChannelNumber(CHANNEL);
+    conn.handle(AmqpEvent::Method { channel, method }, scope);
+}

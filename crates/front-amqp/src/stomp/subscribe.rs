@@ -1,0 +1,374 @@
+//! Opens and closes subscriptions.
+
+use std::sync::Arc;
+
+use amqp::error::SHORT_STRING_MAX;
+use amqp::{AmqpValue, Table, TableRef};
+use broker::command_batch::{AckMode, TakeOver};
+use broker::filter::Predicate;
+use declarations::rabbitmq::names;
+use formats::selector::{self, CONVERTING};
+use jms::map_forms::StompForm;
+use jms::{STOMP_SUBSCRIPTION, stomp_subscription_queue};
+use stomp::StompFrame;
+
+use super::declaration::{AbandonedQueue, QueueHeaders, StompDeclaration, durable_queue};
+use super::destination::{RabbitmqDestination, TEMP_QUEUE};
+use super::error::{AdapterError, AdapterResult};
+use super::headers::{durable, flag, kept, number, too_long};
+use super::steps::AdapterStep;
+use super::subscriptions::{AdapterSubscription, SettledScope, tag_of};
+use super::{AT, CHANNEL, StompAdapter};
+use crate::connection::{AmqpConnection, AmqpScope};
+use crate::consuming::ConsumeRequest;
+
+const OFFSET: &str = "x-stream-offset";
+const FILTER: &str = "x-stream-filter";
+const MATCH_UNFILTERED: &str = "x-stream-match-unfiltered";
+
+/// What a SUBSCRIBE says about its consumer.
+pub(super) struct StompConsumer {
+    mode: AckMode,
+    /// 0 is no limit.
+    prefetch: u16,
+    /// An encoded table.
+    arguments: Vec<u8>,
+    selector: Option<Predicate>,
+    single_active: Option<TakeOver>,
+}
+
+impl StompConsumer {
+    pub fn plain(mode: AckMode) -> StompConsumer {
+        StompConsumer {
+            mode,
+            prefetch: 0,
+            arguments: Vec::new(),
+            selector: None,
+            single_active: None,
+        }
+    }
+
+    /// ActiveMQ's headers for a consumer of a queue apply, too.
+    fn of(frame: &StompFrame<'_>, scope: SettledScope) -> AdapterResult<StompConsumer> {
+        let mut arguments = Table::new();
+        let priority = number::<i32>(frame, "x-priority")?.or(number(frame, "activemq.priority")?);
+        if let Some(priority) = priority {
+            arguments = arguments.with("x-priority", priority);
+        }
+        if let Some(text) = frame.header(OFFSET) {
+            let offset = stream_offset(text.trim());
+            let offset = offset.ok_or_else(|| AdapterError::header(OFFSET, text))?;
+            arguments = arguments.with(OFFSET, offset);
+        }
+        if let Some(text) = frame.header(FILTER) {
+            let values = text.split(',').filter(|value| !value.is_empty());
+            arguments = arguments.with(FILTER, Vec::from_iter(values.map(AmqpValue::from)));
+        }
+        if let Some(value) = flag(frame, MATCH_UNFILTERED)? {
+            arguments = arguments.with(MATCH_UNFILTERED, value);
+        }
+        let size = number::<u32>(frame, "activemq.prefetchSize")?;
+        let size = size.map(|size| u16::try_from(size).unwrap_or(u16::MAX));
+        let is_exclusive = flag(frame, "activemq.exclusive")? == Some(true);
+        Ok(StompConsumer {
+            mode: match scope {
+                SettledScope::Automatic => AckMode::Auto,
+                SettledScope::Cumulative | SettledScope::Individual => AckMode::Manual,
+                SettledScope::Nothing => AckMode::Browse,
+            },
+            prefetch: number(frame, "prefetch-count")?.or(size).unwrap_or(0),
+            arguments: arguments.to_bytes(),
+            selector: selector_of(frame)?,
+            single_active: is_exclusive.then_some(match priority {
+                Some(127) => TakeOver::Always,
+                _ => TakeOver::FromLowerPriority,
+            }),
+        })
+    }
+}
+
+/// The consumer checks a text, such as `first`.
+fn stream_offset(text: &str) -> Option<AmqpValue> {
+    match text.split_once('=') {
+        Some(("offset", number)) => number.parse().ok().map(AmqpValue::I64),
+        Some(("timestamp", seconds)) => seconds.parse().ok().map(AmqpValue::Timestamp),
+        Some(_) => None,
+        None => Some(text.into()),
+    }
+}
+
+fn selector_of(frame: &StompFrame<'_>) -> AdapterResult<Option<Predicate>> {
+    let text = frame
+        .header("selector")
+        .or(frame.header("activemq.selector"));
+    let Some(text) = text.filter(|text| !text.trim().is_empty()) else {
+        return Ok(None);
+    };
+    // All properties of STOMP messages are texts.
+    let parsed = selector::parse(&format!("{CONVERTING}{text}"));
+    parsed.map_err(|_| AdapterError::header("selector", text))
+}
+
+fn settled_scope(frame: &StompFrame<'_>) -> AdapterResult<SettledScope> {
+    let scope = match frame.header("ack") {
+        Some("client") => SettledScope::Cumulative,
+        Some("client-individual") => SettledScope::Individual,
+        Some("auto") | None => SettledScope::Automatic,
+        Some(other) => return Err(AdapterError::header("ack", other)),
+    };
+    match flag(frame, "browser")? {
+        Some(true) => Ok(SettledScope::Nothing),
+        Some(false) | None => Ok(scope),
+    }
+}
+
+/// Refuses ActiveMQ's headers without which the client would get other messages than it expects.
+fn check_obeyed(frame: &StompFrame<'_>, has_own_queue: bool) -> AdapterResult<()> {
+    let names = ["activemq.subscriptionName", "activemq.subcriptionName"];
+    let is_named = names.iter().any(|name| frame.header(name).is_some());
+    let detail = if is_named && has_own_queue && durable(frame)? != Some(true) {
+        "A durable subscription needs durable:true and auto-delete:false"
+    } else if flag(frame, "activemq.noLocal")? == Some(true) {
+        "The header activemq.noLocal needs ActiveMQ's dialect"
+    } else if has_own_queue && selector_of(frame)?.is_some() {
+        // The other messages would stay in its queue.
+        "A subscription to a topic or an exchange cannot select messages"
+    } else {
+        return Ok(());
+    };
+    Err(AdapterError::frame("Invalid header", detail))
+}
+
+/// The header `id`, which is optional.
+fn subscription_id<'f>(frame: &'f StompFrame<'_>) -> AdapterResult<Option<&'f str>> {
+    match kept(frame, "id")? {
+        Some(id) if id.starts_with(TEMP_QUEUE) => {
+            let detail = format!("An id must not begin with {TEMP_QUEUE}");
+            Err(AdapterError::frame("Invalid id", detail))
+        }
+        id => Ok(id),
+    }
+}
+
+fn missing_id() -> AdapterError {
+    let detail = "Header 'id' is required for durable subscriptions";
+    AdapterError::frame("Missing Header", detail)
+}
+
+/// The name of the queue for a subscription to a topic or an exchange, and whether only this client knows it.
+fn own_queue(
+    frame: &StompFrame<'_>,
+    key: &str,
+    scope: &mut AmqpScope<'_, '_>,
+) -> AdapterResult<(String, bool)> {
+    let destination = frame.header("destination").unwrap_or_default();
+    match (
+        frame.header("x-queue-name"),
+        durable(frame)?,
+        frame.header("id"),
+    ) {
+        (Some(name), ..) if name.len() > SHORT_STRING_MAX => {
+            Err(too_long("x-queue-name", SHORT_STRING_MAX))
+        }
+        (Some(name), ..) if !name.is_empty() => Ok((name.into(), false)),
+        (_, Some(true), Some(id)) => Ok((durable_queue(destination, key, id, scope.cx), false)),
+        // Earlier releases have made such subscriptions.
+        (_, Some(true), None) => match stomp_subscription_queue(destination, "") {
+            name if scope.cx.names.queue(&name).is_some() => Ok((name, false)),
+            _ => Err(missing_id()),
+        },
+        _ => Ok((names::generated(STOMP_SUBSCRIPTION, scope.cx.entropy), true)),
+    }
+}
+
+impl StompAdapter {
+    pub(super) fn subscribe(
+        &mut self,
+        frame: &StompFrame<'_>,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> AdapterResult<()> {
+        let destination = RabbitmqDestination::of(frame, conn, scope)?;
+        let written = kept(frame, "destination")?.unwrap_or_default();
+        let tag = tag_of(subscription_id(frame)?, written);
+        if self.subscriptions.tagged(&tag).is_some() {
+            let detail = format!("A subscription identified by '{tag}' already exists.");
+            let message = "Duplicated subscription identifier";
+            return Err(AdapterError::Final(message, detail.into()));
+        }
+        let settled_scope = settled_scope(frame)?;
+        let consumer = StompConsumer::of(frame, settled_scope)?;
+        let form = frame.header("transformation").map(|name| {
+            StompForm::of_subscription(name)
+                .map_err(|_| AdapterError::header("transformation", name))
+        });
+        let form = form.transpose()?.flatten();
+        let queue = self.prepare_queue(frame, &destination, scope)?;
+        let number = self.subscriptions.add(AdapterSubscription {
+            tag: tag.into(),
+            destination: written.into(),
+            queue,
+            is_of_topic: matches!(destination, RabbitmqDestination::Topic(_)),
+            settled_scope,
+            form,
+            ..AdapterSubscription::default()
+        });
+        // A browser must see everything that this connection sent before it.
+        if settled_scope == SettledScope::Nothing {
+            self.steps.push_back(AdapterStep::Barrier);
+        }
+        (self.steps).extend([AdapterStep::Consume(number, consumer), AdapterStep::Finish]);
+        Ok(())
+    }
+
+    /// Adds the steps that declare and bind the queue of a subscription. Returns its name.
+    fn prepare_queue(
+        &mut self,
+        frame: &StompFrame<'_>,
+        destination: &RabbitmqDestination<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> AdapterResult<Arc<str>> {
+        let headers = QueueHeaders::of(frame, durable(frame)?)?;
+        let settings = Arc::clone(&scope.shared.stomp);
+        let (exchange, key) = destination.route(&settings.topic_exchange);
+        check_obeyed(frame, !exchange.is_empty())?;
+        let (name, is_private) = match exchange {
+            "" => (key.to_owned(), false),
+            _ => own_queue(frame, key, scope)?,
+        };
+        let is_durable = headers.durable == Some(true);
+        let declaration = match destination {
+            RabbitmqDestination::ExistingQueue(_) => None,
+            RabbitmqDestination::Queue(_) => headers.of_shared_queue(&name, scope.cx),
+            RabbitmqDestination::Topic(_) => {
+                // Nobody could come back for the queue.
+                let is_exclusive = is_private && headers.auto_delete == Some(false);
+                headers.declaration(&name, (is_durable, true, is_exclusive), scope.cx)
+            }
+            RabbitmqDestination::Exchange { .. } => {
+                headers.declaration(&name, (is_durable, true, !is_durable), scope.cx)
+            }
+        };
+        let queue = Arc::<str>::from(name);
+        let is_left_over =
+            |it: &StompDeclaration| !it.exclusive && (it.auto_delete || !exchange.is_empty());
+        if declaration.as_ref().is_some_and(is_left_over) && scope.cx.names.queue(&queue).is_none()
+        {
+            self.abandoned = Some(AbandonedQueue {
+                name: Arc::clone(&queue),
+                is_private,
+                is_declared: false,
+            });
+        }
+        self.steps.extend(declaration.map(AdapterStep::Declare));
+        if !exchange.is_empty() {
+            self.steps.push_back(AdapterStep::Bind {
+                queue: Arc::clone(&queue),
+                exchange: exchange.into(),
+                key: key.into(),
+            });
+        }
+        Ok(queue)
+    }
+
+    pub(super) fn consume(
+        &mut self,
+        number: u64,
+        consumer: StompConsumer,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let (Some(subscription), Some(channel)) = (
+            self.subscriptions.get_mut(number),
+            conn.channels.find(CHANNEL),
+        ) else {
+            return;
+        };
+        channel.prefetch = consumer.prefetch;
+        let asked = ConsumeRequest {
+            queue: &subscription.queue,
+            tag: &subscription.tag,
+            mode: consumer.mode,
+            exclusive: false,
+            nowait: true,
+            arguments: TableRef::parse(&consumer.arguments).unwrap_or_default(),
+            selector: consumer.selector,
+            single_active: consumer.single_active,
+        };
+        if let Err(error) = conn.consume(AT, &asked, scope) {
+            self.refuse(error.into(), true, conn, scope);
+        }
+    }
+
+    pub(super) fn unsubscribe(&mut self, frame: &StompFrame<'_>) -> AdapterResult<()> {
+        let is_durable = durable(frame)? == Some(true);
+        let (name, found) = match (subscription_id(frame)?, frame.header("destination")) {
+            (Some(id), _) => (id, self.subscriptions.tagged(&tag_of(Some(id), ""))),
+            (None, Some(to)) if !to.starts_with(TEMP_QUEUE) => {
+                (to, self.subscriptions.of_destination(to))
+            }
+            (None, _) => {
+                let detail = "UNSUBSCRIBE needs the header id or destination";
+                return Err(AdapterError::frame("Missing destination or id", detail));
+            }
+        };
+        let (number, subscription) = found.ok_or_else(|| {
+            AdapterError::frame(
+                "No subscription found",
+                format!("There is no subscription '{name}'"),
+            )
+        })?;
+        // Only the subscription's own queue is ever deleted.
+        let deleted = (is_durable && subscription.is_of_topic).then_some(&subscription.queue);
+        if let (Some(queue), Some(named)) = (deleted, frame.header("x-queue-name"))
+            && !named.is_empty()
+            && **queue != *named
+        {
+            return Err(AdapterError::header("x-queue-name", named));
+        }
+        (self.steps).extend([
+            AdapterStep::Cancel(number),
+            AdapterStep::EndSubscription(number),
+        ]);
+        self.steps.extend(deleted.cloned().map(AdapterStep::Delete));
+        if self.receipt.is_some() {
+            self.steps.push_back(AdapterStep::Barrier);
+        }
+        self.steps.push_back(AdapterStep::Finish);
+        Ok(())
+    }
+
+    /// The queue of a consumer was deleted, or its deliveries are overdue.
+    pub(super) fn cancelled(
+        &mut self,
+        tag: &str,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let Some((number, subscription)) = self.subscriptions.tagged(tag) else {
+            return;
+        };
+        let name = subscription
+            .id()
+            .unwrap_or(&subscription.destination)
+            .to_owned();
+        let detail = format!(
+            "No more messages arrive from '{}'",
+            subscription.destination
+        );
+        let named = Some(("subscription", &*name));
+        self.write_error("Server cancelled subscription", &detail, named, conn, scope);
+        self.end_subscription(number, conn, scope);
+    }
+
+    /// The subscription has no consumer any more.
+    pub(super) fn end_subscription(
+        &mut self,
+        number: u64,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        self.subscriptions.end(number);
+        self.release_if_ended(number, conn, scope);
+    }
+}
