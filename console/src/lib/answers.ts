@@ -829,6 +829,8 @@ export interface ListenerStatus {
   /** Its key in the section `[listeners]`. */
   name: string;
   port: number;
+  /** `activemq` or `rabbitmq`, if it serves STOMP. */
+  stomp_dialect?: string;
 }
 
 /** Lines of the log, for the HTTP API. */

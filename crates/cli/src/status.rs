@@ -68,7 +68,7 @@ fn print_status(status: &ServerStatus) {
         .as_ref()
         .is_some_and(|cluster| cluster.role != ClusterRole::Leader)
     {
-        return;
+        return print_dialects(status);
     }
     let totals = [
         ("connections", status.connections),
@@ -85,6 +85,20 @@ fn print_status(status: &ServerStatus) {
     let mut rows = vec![row(&COLUMNS)];
     rows.extend(status.protocols.iter().map(cells));
     table_below(&rows);
+    print_dialects(status);
+}
+
+fn print_dialects(status: &ServerStatus) {
+    let dialects = status.listeners.iter().filter_map(|listener| {
+        let dialect = shown_text(listener.stomp_dialect.as_ref()?);
+        Some(format!("{dialect} at port {}", listener.port))
+    });
+    let mut dialects = Vec::from_iter(dialects);
+    // A listener has an entry for each address.
+    dialects.dedup();
+    if !dialects.is_empty() {
+        say!("dialects of STOMP: {}", dialects.join(", "));
+    }
 }
 
 /// Each port of a server once, as `name=port`.

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 167] = [
+pub(super) const KEYS: [&str; 178] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -112,6 +112,17 @@ pub(super) const KEYS: [&str; 167] = [
     "jolokia.methods",
     "jolokia.networks",
     "jolokia.origins",
+    "stomp.default_vhost",
+    "stomp.default_user",
+    "stomp.default_password",
+    "stomp.implicit_connect",
+    "stomp.ssl_cert_login",
+    "stomp.use_http_auth",
+    "stomp.default_topic_exchange",
+    "stomp.default_nack_requeue",
+    "stomp.hide_server_info",
+    "stomp.max_frame_size",
+    "stomp.login_timeout",
     "activemq.broker_name",
     "activemq.memory_usage",
     "activemq.store_usage",
@@ -382,6 +393,12 @@ impl ConfigValueKind {
             "jolokia.origins" => ConfigValueKind::Origins,
             "jolokia.commands" | "jolokia.methods" => ConfigValueKind::Names,
             _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
+            "stomp.implicit_connect"
+            | "stomp.ssl_cert_login"
+            | "stomp.use_http_auth"
+            | "stomp.default_nack_requeue"
+            | "stomp.hide_server_info" => ConfigValueKind::Choice,
+            "stomp.max_frame_size" | "stomp.login_timeout" => ConfigValueKind::Number,
             "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
             "activemq.statistics_plugin" | "activemq.force_persistent" => ConfigValueKind::Choice,
             "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
@@ -504,7 +521,8 @@ pub(super) fn has_ours(table: &Table) -> bool {
         .into_iter()
         .chain(LISTENER_TABLES)
         .chain(["users", "vhosts", "activemq"]);
-    keys.any(|key| key != "definitions.skip_if_unchanged" && is_set(table, key))
+    let is_theirs = |key: &str| key == "definitions.skip_if_unchanged" || key.starts_with("stomp.");
+    keys.any(|key| !is_theirs(key) && is_set(table, key))
 }
 
 /// Refuses a value of the wrong type. The message must not contain type names of TOML or Rust.

@@ -34,6 +34,7 @@ mod rocketmq;
 mod shared;
 mod sources;
 pub mod spelling;
+mod stomp;
 pub mod text_file;
 mod tls;
 pub mod trust;
@@ -69,6 +70,7 @@ pub use password_rule::PasswordRule;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
 pub use rocketmq::{DelayLevels, NameServerTls, RocketmqConfig};
 pub use sources::ConfigSources;
+pub use stomp::StompConfig;
 pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsCipher, TlsConfig, TlsVersion};
 pub use user::{PasswordConfig, PermissionConfig, SecretKey, UserConfig};
 pub use vhost::{DefaultQueueType, VhostConfig};
@@ -127,6 +129,7 @@ pub struct ServerConfig {
     pub amqp: AmqpConfig,
     pub openwire: OpenwireConfig,
     pub jolokia: JolokiaConfig,
+    pub stomp: StompConfig,
     pub activemq: activemq::ActivemqConfig,
     pub rocketmq: RocketmqConfig,
     pub bridges: BridgesConfig,
@@ -446,6 +449,12 @@ impl ServerConfig {
         trust_sources.has_rabbitmq = node.is_some()
             || !translation.keys.is_empty()
             || conf.as_ref().is_some_and(|conf| conf.is_file());
+        let source = stomp::rabbitmq_source(conf.as_deref(), &environment);
+        let source = source.filter(|_| !keys::is_set(&table, "activemq.file"));
+        let translation = match source.or(node.map(|_| "rabbitmq-server".into())) {
+            Some(place) => translation.with_rabbitmq_stomp(&table, &place),
+            None => translation,
+        };
         foreign.apply(translation, &mut table)?;
         foreign.apply_activemq(&mut table, named_user.is_some())?;
         if let Some(image) = &mut image {
@@ -584,6 +593,7 @@ impl ServerConfig {
         self.broker.check(&self.listeners)?;
         self.openwire.check()?;
         self.jolokia.check()?;
+        self.stomp.check()?;
         self.activemq.check()?;
         self.rocketmq.check()?;
         self.bridges.check()?;

@@ -87,6 +87,12 @@ impl ListenersConfig {
         serves_stomp.then(|| name.spec().dialect.unwrap_or(self.stomp_dialect))
     }
 
+    /// Of the open listeners that serve STOMP.
+    pub fn dialects(&self) -> impl Iterator<Item = (ListenerName, ConfiguredDialect)> {
+        self.open()
+            .filter_map(|(name, _)| Some((name, self.dialect(name)?)))
+    }
+
     /// The open listeners with their ports.
     pub fn open(&self) -> impl Iterator<Item = (ListenerName, u16)> {
         let all = ListenerName::ALL.into_iter();

@@ -209,7 +209,6 @@ impl RabbitmqNode {
         };
         set("listeners", "bind", self.bind.clone().into());
         set("listeners", "amqp", port(self.amqp_port));
-        set("listeners", "stomp_dialect", "rabbitmq".into());
         if !is_image {
             // Its usual port is the management port of the third node on a machine.
             set("listeners", "web_stomp", false.into());

@@ -72,6 +72,8 @@ fn every_listed_key_is_read() {
         "tls.certificate",
         "tls.client_ca",
         "bridges.tls.certificate",
+        "stomp.default_user",
+        "stomp.default_password",
     ]
     .map(|key| ConfigOverride {
         key,
@@ -104,6 +106,8 @@ fn every_listed_key_is_read() {
                 env!("CARGO_MANIFEST_DIR")
             )),
             "activemq.scheduler" => Value::Boolean(false),
+            "stomp.ssl_cert_login" | "stomp.default_nack_requeue" => Value::Boolean(false),
+            "stomp.max_frame_size" => Value::Integer(8192),
             "activemq.discovery_uri" => Value::String("multicast://default".into()),
             "activemq.scheduler_time_zone" => Value::String("Asia/Shanghai".into()),
             "rocketmq.file" => Value::String(format!(

@@ -72,6 +72,8 @@ pub struct ControlState {
     /// `None` outside the container image.
     pub image: Option<ImageData>,
     pub listeners: Vec<(ListenerName, SocketAddr)>,
+    /// Of those that serve STOMP.
+    pub dialects: Vec<(ListenerName, config::ConfiguredDialect)>,
     /// The version that AMQP clients see.
     pub rabbitmq_version: String,
     /// The settings that RabbitMQ has, too.
@@ -151,6 +153,7 @@ impl ControlState {
             data_dir: std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone()),
             image: config.image.clone(),
             listeners: context.addresses.to_vec(),
+            dialects: config.listeners.dialects().collect(),
             rabbitmq_version: config.amqp.version.clone(),
             environment: rabbitmq::environment(config),
             log: Arc::clone(&context.log),

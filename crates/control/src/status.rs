@@ -27,6 +27,8 @@ pub(super) fn status(state: &ControlState) -> Result<ServerStatus, LoopEnded> {
         address: address.ip(),
         port: address.port(),
         is_open: overview.ports.is_open(*name, address.port()),
+        stomp_dialect: (state.dialects.iter())
+            .find_map(|(known, dialect)| (known == name).then(|| dialect.name().to_owned())),
     };
     let mut status = ServerStatus {
         node: format!("{:032x}", overview.identity),

@@ -21,6 +21,8 @@ use super::verdict::CtlVerdict;
 /// In the data directory: a line for each plugin that is only implicitly enabled. The server does not
 /// read it.
 const IMPLICIT_FILE: &str = "disabled_plugins";
+/// In a folder like `/etc/rabbitmq`.
+const ENABLED_FILE: &str = "enabled_plugins";
 
 const SWITCHES: [Switch; 3] = [
     switch("all", SwitchKind::Flag),
@@ -316,9 +318,32 @@ fn warn_of_closed_ports(call: &Call, plugins: &[&str]) {
     }
 }
 
+/// Whoever enables RabbitMQ's plugin expects its dialect, which a server chooses at its start by RabbitMQ's files.
+fn ask_for_dialect(call: &Call, plugins: &[&str]) {
+    if !plugins.iter().any(|plugin| plugin.ends_with("_stomp")) {
+        return;
+    }
+    // The container image names the folder. A file that is there is the operator's.
+    let folder = std::env::var_os("TROIKA__RABBITMQ__FILE");
+    if let Some(Ok(mut file)) = folder.map(|it| File::create_new(Path::new(&it).join(ENABLED_FILE)))
+    {
+        // The server looks only at whether it exists.
+        let _ = writeln!(file, "[{}].", BUILT_IN.join(","));
+    }
+    let listeners = call.status().map(|it| it.listeners).unwrap_or_default();
+    let is_activemqs = |dialect: &Option<String>| dialect.as_deref() == Some("activemq");
+    if (listeners.iter()).any(|it| it.name == "stomp" && is_activemqs(&it.stomp_dialect)) {
+        warn(
+            "the server speaks ActiveMQ's dialect of STOMP: set listeners.stomp_dialect = \"rabbitmq\", and \
+             restart it",
+        );
+    }
+}
+
 fn enable(call: &Call) -> Result<Answer, CtlError> {
     let enabled = available(call)?;
     warn_of_closed_ports(call, &enabled);
+    ask_for_dialect(call, &enabled);
     configure(call, |plugin, was| was && !enabled.contains(&plugin))
 }
 
@@ -332,5 +357,6 @@ fn disable(call: &Call) -> Result<Answer, CtlError> {
 
 fn set(call: &Call) -> Result<Answer, CtlError> {
     let enabled = available(call)?;
+    ask_for_dialect(call, &enabled);
     configure(call, |plugin, _| !enabled.contains(&plugin))
 }

@@ -130,6 +130,12 @@ pub(crate) fn listening(config: &ServerConfig, addresses: &[(ListenerName, Socke
             with_remedy(text, config.remedy_for_closed().as_deref())
         );
     }
+    let dialects = config.listeners.dialects();
+    let dialects = dialects.map(|(name, dialect)| format!("{} at {name}", dialect.name()));
+    let dialects = Vec::from_iter(dialects).join(", ");
+    if !dialects.is_empty() {
+        tracing::info!("dialects of STOMP: {dialects}; see listeners.stomp_dialect");
+    }
     if let Some(notice) = config.listeners.left_defaults_notice() {
         tracing::info!("{notice}");
     }

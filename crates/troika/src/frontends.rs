@@ -6,7 +6,7 @@ use broker::id::NamespaceId;
 use config::networks::Network;
 use config::{AmqpConfig, ListenerName, ListenersConfig, ServerConfig};
 use declarations::activemq::names::ACTIVEMQ_VERSION;
-use front_amqp::{AmqpFrontend, AmqpSettings};
+use front_amqp::{AmqpFrontend, AmqpSettings, RabbitmqStompSettings};
 use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use front_rocketmq::RocketmqFrontend;
 use gateway::frontend::{Frontend, FrontendKind, Protocol};
@@ -31,7 +31,10 @@ struct FrontendSpec {
 fn spec(kind: FrontendKind) -> FrontendSpec {
     match kind {
         FrontendKind::Amqp => FrontendSpec {
-            create: |it, _| Box::new(AmqpFrontend::new(amqp_settings(&it.config.amqp, it.node))),
+            create: |it, jms| {
+                let frontend = AmqpFrontend::new(amqp_settings(&it.config.amqp, it.node));
+                Box::new(frontend.with_stomp(stomp_settings(it.config), jms.clone()))
+            },
             vhost: None,
             websocket: None,
         },
@@ -96,6 +99,28 @@ fn amqp_settings(config: &AmqpConfig, node: &NodeIdentity) -> AmqpSettings {
         message_size_max: config.max_message_size,
         handshake_limit_ms: config.handshake_timeout,
         ..AmqpSettings::default()
+    }
+}
+
+fn stomp_settings(config: &ServerConfig) -> RabbitmqStompSettings {
+    let (table, jms_vhost) = (&config.stomp, &config.listeners.openwire_vhost);
+    let password = table.default_password.clone().map(|it| it.0);
+    // Only a limit that an operator has chosen is lower than that of ActiveMQ's dialect.
+    let limit = Some(config.amqp.max_message_size);
+    let limit = limit.filter(|limit| *limit != AmqpConfig::default().max_message_size);
+    RabbitmqStompSettings {
+        default_vhost: table.default_vhost.as_ref().unwrap_or(jms_vhost).clone(),
+        jms_vhost: jms_vhost.clone(),
+        default_user: table.default_user.clone().zip(password),
+        implicit_connect: table.implicit_connect,
+        cert_login: table.ssl_cert_login,
+        http_login: table.use_http_auth,
+        topic_exchange: table.default_topic_exchange.clone(),
+        nack_requeues: table.default_nack_requeue,
+        hides_server: table.hide_server_info,
+        frame_bytes_max: table.max_frame_size,
+        body_bytes_max: limit.map_or(usize::MAX, |limit| limit as usize),
+        login_limit_ms: table.login_timeout,
     }
 }
 
@@ -202,6 +227,10 @@ mod tests {
         assert_eq!(
             amqp_settings(&AmqpConfig::default(), &NodeIdentity::single()),
             AmqpSettings::default()
+        );
+        assert_eq!(
+            stomp_settings(&ServerConfig::default()),
+            RabbitmqStompSettings::default()
         );
         assert_eq!(
             rocketmq_settings(&ServerConfig::default()),

@@ -73,6 +73,9 @@ pub struct ListenerStatus {
     pub address: IpAddr,
     pub port: u16,
     pub is_open: bool,
+    /// `activemq` or `rabbitmq`, if it serves STOMP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stomp_dialect: Option<String>,
 }
 
 /// The times are unknown if the file cannot be read.

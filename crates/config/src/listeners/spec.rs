@@ -83,6 +83,16 @@ pub enum ConfiguredDialect {
     Rabbitmq,
 }
 
+impl ConfiguredDialect {
+    /// As a value of `listeners.stomp_dialect`.
+    pub fn name(self) -> &'static str {
+        match self {
+            ConfiguredDialect::Activemq => "activemq",
+            ConfiguredDialect::Rabbitmq => "rabbitmq",
+        }
+    }
+}
+
 impl ListenerName {
     /// All listeners, in the order of their keys and flags.
     pub fn in_order_of_keys() -> impl Iterator<Item = ListenerName> {

@@ -98,11 +98,7 @@ const OMITTED: &ReasonedKeys = &[
     ),
     (
         "a handshake may take 10 s, and limits.unauthenticated_connections limits their number",
-        "ssl_handshake_timeout stomp.login_timeout",
-    ),
-    (
-        "STOMP clients send CONNECT, and need a login unless they are in access.anonymous_networks",
-        "stomp.default_user stomp.default_pass stomp.implicit_connect web_stomp.use_http_auth",
+        "ssl_handshake_timeout",
     ),
     (
         "Troika runs only the shovels that are parameters; create them with `troika shovel`, or in definitions",
@@ -125,10 +121,6 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
         "shovel federation",
     ),
     (
-        "STOMP clients that name no virtual host work in listeners.openwire_vhost",
-        "stomp.default_vhost",
-    ),
-    (
         "Troika accepts a WebSocket at any path",
         "web_stomp.ws_path",
     ),
@@ -138,7 +130,7 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
     ),
     (
         "Troika has no such setting for STOMP",
-        "stomp.default_nack_requeue stomp.default_topic_exchange stomp.hide_server_info stomp.max_frame_size* \
+        "stomp.max_frame_size_unauthenticated \
          stomp.num_acceptors stomp.tcp_listen_options stomp.proxy_protocol web_stomp.proxy_protocol \
          web_stomp.cowboy_opts web_stomp.ws_opts web_stomp.num_acceptors web_stomp.tcp.backlog \
          web_stomp.use_file_handle_cache",

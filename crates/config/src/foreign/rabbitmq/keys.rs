@@ -262,8 +262,6 @@ impl<'a> ConfTranslator<'a> {
             other => other,
         };
         match &*line.key {
-            "stomp.ssl_cert_login" => is_on(&line.value)
-                .map(|_| KeyOutcome::Taken("a part of tls.cert_login_listeners".into())),
             // The default ports for WebSocket would take the same logins without TLS.
             "stomp.listeners.tcp" if line.value == "none" => {
                 self.set("listeners.stomp_ws", false, line)?;
@@ -282,9 +280,6 @@ impl<'a> ConfTranslator<'a> {
                 line,
             ),
             "web_stomp.ssl.port" | "web_stomp.ssl.listener" => other,
-            "web_stomp.tcp.ip" | "web_stomp.ssl.ip" if other == Ok(ignored::unknown()) => {
-                as_it_is("it applies together with the port")
-            }
             "web_stomp.ssl.ip" => other,
             key if key.starts_with(tls::WEB_STOMP.prefix) => self.take_tls(tls::WEB_STOMP, line),
             _ => other,

@@ -1,9 +1,34 @@
-//! The keys of RabbitMQ's plugins for STOMP. None stops the start: where a port would be more open than its
-//! operator believes, it stays closed.
+//! The keys of RabbitMQ's plugins for STOMP. Where a port would be more open than its operator believes, it stays
+//! closed.
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::{ConfLine, ConfTranslator, KeyOutcome, KeyResult, ignored, without_effect};
+use toml::{Table, Value};
+
+use super::{
+    ConfLine, ConfTranslator, KeyOutcome, KeyResult, ignored, is_on, number, without_effect,
+};
+use crate::StompConfig;
+
+/// Keys whose value stays as it is.
+const VALUES: [(&str, &str); 5] = [
+    ("stomp.default_vhost", "stomp.default_vhost"),
+    ("stomp.default_user", "stomp.default_user"),
+    ("stomp.default_pass", "stomp.default_password"),
+    (
+        "stomp.default_topic_exchange",
+        "stomp.default_topic_exchange",
+    ),
+    ("stomp.login_timeout", "stomp.login_timeout"),
+];
+const CHOICES: [(&str, &str); 5] = [
+    ("stomp.implicit_connect", "stomp.implicit_connect"),
+    ("stomp.ssl_cert_login", "stomp.ssl_cert_login"),
+    ("stomp.default_nack_requeue", "stomp.default_nack_requeue"),
+    ("stomp.hide_server_info", "stomp.hide_server_info"),
+    ("web_stomp.use_http_auth", "stomp.use_http_auth"),
+];
+const BIND_OF: &str = "listeners.bind_of";
 
 /// The plain listeners of `stomp` and of `web_stomp`.
 const PLAIN: [&str; 2] = ["listeners.stomp", "listeners.web_stomp"];
@@ -11,8 +36,19 @@ const PLAIN: [&str; 2] = ["listeners.stomp", "listeners.web_stomp"];
 impl ConfTranslator<'_> {
     pub(super) fn take_stomp(&mut self, line: &ConfLine) -> KeyResult {
         self.set("listeners.stomp_dialect", "rabbitmq", line)?;
+        let is_named = |(theirs, _): &&(&str, &str)| *theirs == line.key;
+        if let Some((_, ours)) = VALUES.iter().find(is_named) {
+            return self.copy(ours, line);
+        }
+        if let Some((_, ours)) = CHOICES.iter().find(is_named) {
+            return self.set(ours, is_on(&line.value)?, line);
+        }
         let parts: Vec<&str> = line.key.split('.').collect();
         match parts[..] {
+            ["stomp", "max_frame_size"] => {
+                let max = StompConfig::FRAME_BYTES_MAX as i64;
+                self.set_at_most("stomp.max_frame_size", number(&line.value)?, max, line)
+            }
             ["stomp", "listeners", "tcp", ..] => self.take_stomp_port(PLAIN[0], None, line),
             ["stomp", "listeners", "ssl", ..] => {
                 self.take_stomp_port("listeners.stomps", None, line)
@@ -25,8 +61,9 @@ impl ConfTranslator<'_> {
                 self.value("web_stomp.ssl.ip"),
                 line,
             ),
-            ["web_stomp", "tcp", "ip"] if !is_everywhere(&line.value) => {
-                self.keep_closed(PLAIN[1], line)
+            ["web_stomp", "tcp", "ip"] => self.bind_stomp(PLAIN[1], &line.value, line),
+            ["web_stomp", "ssl", "ip"] => {
+                self.bind_stomp("listeners.web_stomp_tls", &line.value, line)
             }
             ["web_stomp", "ssl", "certfile" | "keyfile"] if !self.uses_web_certificate() => {
                 without_effect(
@@ -57,10 +94,15 @@ impl ConfTranslator<'_> {
         if line.value == "none" {
             return self.set(ours, false, line);
         }
-        let address = line.value.parse::<SocketAddr>().ok();
-        let address = address.filter(|address| address.ip().is_unspecified());
-        let port = address.map(|it| it.port()).or(line.value.parse().ok());
-        let Some(port) = port.filter(|_| ip.is_none_or(is_everywhere)) else {
+        let (ip, port) = match (
+            line.value.parse::<SocketAddr>(),
+            line.value.rsplit_once(':'),
+        ) {
+            (Ok(address), _) => (Some(address.ip().to_string()), Ok(address.port())),
+            (Err(_), Some((ip, port))) => (Some(ip.to_owned()), port.parse()),
+            (Err(_), None) => (ip.map(String::from), line.value.parse::<u16>()),
+        };
+        let (Ok(port), true) = (port, ip.iter().all(|ip| ip.parse::<IpAddr>().is_ok())) else {
             return self.keep_closed(ours, line);
         };
         if !PLAIN.contains(&ours) && !self.has_certificate() && !self.uses_web_certificate() {
@@ -74,8 +116,35 @@ impl ConfTranslator<'_> {
             Some(known) if known != i64::from(port) => {
                 without_effect("Troika has one port for each listener")
             }
-            Some(_) | None => self.set(ours, i64::from(port), line),
+            Some(_) | None => {
+                if let Some(ip) = ip {
+                    self.bind_stomp(ours, &ip, line)?;
+                }
+                self.set(ours, i64::from(port), line)
+            }
         }
+    }
+
+    /// Adds an address to those of a listener.
+    fn bind_stomp(&mut self, ours: &'static str, ip: &str, line: &ConfLine) -> KeyResult {
+        match ip.parse::<IpAddr>() {
+            Err(_) => return self.keep_closed(ours, line),
+            Ok(ip) if ip.is_unspecified() => return Ok(KeyOutcome::Taken("listeners.bind".into())),
+            Ok(_) => {}
+        }
+        if self.translation.get(BIND_OF).is_none() {
+            self.translation
+                .set(BIND_OF, Table::new().into(), &line.place);
+        }
+        let mut settings = self.translation.settings.iter_mut();
+        if let Some((_, Value::Table(table), _)) = settings.find(|(key, ..)| *key == BIND_OF)
+            && let Value::Array(hosts) = (table.entry(ours.trim_start_matches("listeners.")))
+                .or_insert(Value::Array(Vec::new()))
+            && self.listed.insert((ours, ip.to_owned()))
+        {
+            hosts.push(ip.into());
+        }
+        Ok(KeyOutcome::Taken(BIND_OF.into()))
     }
 
     fn keep_closed(&mut self, ours: &'static str, line: &ConfLine) -> KeyResult {
@@ -83,7 +152,7 @@ impl ConfTranslator<'_> {
             self.set(ours, false, line)?;
         }
         Ok(KeyOutcome::Changed(format!(
-            "the port stays closed, because all ports have the addresses of listeners.bind; {ours} opens it"
+            "the port stays closed, because this is no IP address or port; {ours} opens it"
         )))
     }
 
@@ -102,15 +171,37 @@ impl ConfTranslator<'_> {
     }
 }
 
-fn is_everywhere(ip: &str) -> bool {
-    ip.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
     use crate::foreign::TranslatedSettings;
+
+    #[test]
+    fn the_keys_about_logins_and_frames_are_taken() {
+        let text = "stomp.default_vhost = shop\nstomp.default_user = ann\nstomp.default_pass = 123\n\
+            stomp.implicit_connect = true\nstomp.ssl_cert_login = true\nweb_stomp.use_http_auth = true\n\
+            stomp.default_topic_exchange = news\nstomp.default_nack_requeue = false\n\
+            stomp.hide_server_info = true\nstomp.max_frame_size = 4096\nstomp.login_timeout = 500";
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("rabbitmq.conf");
+        std::fs::write(&path, text).unwrap();
+        let config = crate::ServerConfig::parse(&path, text, [], []).unwrap();
+        let expected = crate::StompConfig {
+            default_vhost: Some("shop".into()),
+            default_user: Some("ann".into()),
+            default_password: Some(crate::StorePassword("123".into())),
+            implicit_connect: true,
+            ssl_cert_login: true,
+            use_http_auth: true,
+            default_topic_exchange: "news".into(),
+            default_nack_requeue: false,
+            hide_server_info: true,
+            max_frame_size: 4096,
+            login_timeout: 500,
+        };
+        assert_eq!(config.stomp, expected);
+    }
 
     #[test]
     fn the_ports_are_taken_or_stay_closed() {
@@ -121,7 +212,11 @@ mod tests {
                 "stomp = 7",
             ),
             ("stomp.listeners.tcp.1 = 0.0.0.0:7", "stomp = 7"),
-            ("stomp.listeners.tcp.1 = 127.0.0.1:7", "stomp = false"),
+            ("stomp.listeners.tcp.1 = localhost:7", "stomp = false"),
+            (
+                "stomp.listeners.tcp.1 = 127.0.0.1:7\nstomp.listeners.tcp.2 = ::1:7",
+                "bind_of = { stomp = [\"127.0.0.1\",\"::1\"] }",
+            ),
             ("stomp.listeners.tcp = none", "stomp = false"),
             ("stomp.listeners.ssl.1 = 61614", ""),
             (
@@ -134,7 +229,7 @@ mod tests {
             ),
             (
                 "web_stomp.tcp.port = 7\nweb_stomp.tcp.ip = 10.0.0.1",
-                "web_stomp = false",
+                "bind_of = { web_stomp = [\"10.0.0.1\"] }",
             ),
             (
                 "web_stomp.ssl.port = 7\nweb_stomp.ssl.certfile = a.pem",

@@ -1,0 +1,232 @@
+//! `[stomp]`: RabbitMQ's dialect of STOMP, and when a server speaks it unasked. The keys are those of RabbitMQ's
+//! plugins.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
+
+use super::foreign::{TranslatedSettings, activemq, rocketmq};
+use super::keys::is_set;
+use super::{ConfigError, StorePassword};
+
+/// Variables for RabbitMQ's server. Applications on the same machine have others that begin alike.
+const SERVER_VARIABLES: [&str; 11] = [
+    "RABBITMQ_DEFAULT_USER",
+    "RABBITMQ_DEFAULT_PASS",
+    "RABBITMQ_DEFAULT_VHOST",
+    "RABBITMQ_ERLANG_COOKIE",
+    "RABBITMQ_NODENAME",
+    "RABBITMQ_NODE_PORT",
+    "RABBITMQ_CONFIG_FILE",
+    "RABBITMQ_CONFIG_FILES",
+    "RABBITMQ_ENABLED_PLUGINS",
+    "RABBITMQ_ENABLED_PLUGINS_FILE",
+    "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
+];
+/// In a folder like `/etc/rabbitmq`. The image has this folder for the users of all brokers.
+const SERVER_FILES: [&str; 6] = [
+    "rabbitmq.conf",
+    "enabled_plugins",
+    "definitions.json",
+    "advanced.config",
+    "rabbitmq.config",
+    "rabbitmq-env.conf",
+];
+const GUEST: &str = "guest";
+/// What a CONNECT needs.
+const FRAME_BYTES_MIN: usize = 1024;
+
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct StompConfig {
+    /// For a CONNECT without `host`. Default: `listeners.openwire_vhost`.
+    pub default_vhost: Option<String>,
+    /// For a CONNECT without `login`.
+    pub default_user: Option<String>,
+    pub default_password: Option<StorePassword>,
+    /// A client may begin without CONNECT.
+    pub implicit_connect: bool,
+    /// A client without `login` is the user of its certificate.
+    pub ssl_cert_login: bool,
+    /// The credentials of a WebSocket's HTTP request replace those of CONNECT.
+    pub use_http_auth: bool,
+    /// The exchange of `/topic/`.
+    pub default_topic_exchange: String,
+    /// For a NACK without `requeue`.
+    pub default_nack_requeue: bool,
+    /// CONNECTED has no header `server`.
+    pub hide_server_info: bool,
+    /// In bytes.
+    pub max_frame_size: usize,
+    /// In milliseconds.
+    pub login_timeout: u64,
+}
+
+impl Default for StompConfig {
+    fn default() -> StompConfig {
+        StompConfig {
+            default_vhost: None,
+            default_user: None,
+            default_password: None,
+            implicit_connect: false,
+            ssl_cert_login: true,
+            use_http_auth: false,
+            default_topic_exchange: "amq.topic".into(),
+            default_nack_requeue: true,
+            hide_server_info: false,
+            max_frame_size: StompConfig::FRAME_BYTES_MAX,
+            login_timeout: 10_000,
+        }
+    }
+}
+
+impl StompConfig {
+    pub const FRAME_BYTES_MAX: usize = 100 << 20;
+
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        let wrong = |text: &str| Err(ConfigError::Value(format!("stomp.{text}")));
+        if self.default_user.is_some() != self.default_password.is_some() {
+            return wrong("default_user and stomp.default_password need each other");
+        }
+        if self.default_vhost.as_deref() == Some("") {
+            return wrong("default_vhost must not be empty");
+        }
+        if !(1..=255).contains(&self.default_topic_exchange.len()) {
+            return wrong("default_topic_exchange must have 1 to 255 bytes");
+        }
+        let (min, max) = (FRAME_BYTES_MIN, StompConfig::FRAME_BYTES_MAX);
+        if !(min..=max).contains(&self.max_frame_size) {
+            return wrong(&format!("max_frame_size must be from {min} to {max}"));
+        }
+        match self.login_timeout {
+            0 => wrong("login_timeout must not be 0"),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The first file or variable of RabbitMQ's that sets a server up. `conf` is the key `rabbitmq.file`.
+pub(super) fn rabbitmq_source(
+    conf: Option<&Path>,
+    environment: &[(String, String)],
+) -> Option<String> {
+    let file = conf.and_then(|path| {
+        let parts = std::fs::read_dir(path.join("conf.d")).into_iter().flatten();
+        let files = [path.to_owned()].into_iter();
+        let files = files.chain(SERVER_FILES.map(|name| path.join(name)));
+        let mut files = files.chain(parts.flatten().map(|entry| entry.path()));
+        files.find(|file| file.exists() && !file.is_dir())
+    });
+    let mut set = environment.iter().filter(|(_, value)| !value.is_empty());
+    let variable = set.find(|(name, _)| SERVER_VARIABLES.contains(&name.as_str()));
+    let file = file.map(|file| file.display().to_string());
+    file.or(variable.map(|(name, _)| name.clone()))
+}
+
+impl TranslatedSettings {
+    /// Adds what a server would imply for STOMP, if these settings are from a file or folder of RabbitMQ's.
+    pub fn with_stomp_of(self, path: &Path) -> TranslatedSettings {
+        let is_rocketmqs = !path.is_dir() && !rocketmq::find(path).is_empty();
+        let is_other = is_rocketmqs || activemq::find(path).is_some();
+        match rabbitmq_source(Some(path), &[]).filter(|_| !is_other) {
+            Some(place) => self.with_rabbitmq_stomp(&Table::new(), &place),
+            None => self,
+        }
+    }
+
+    /// Adds what RabbitMQ's plugin for STOMP does without any key. `own` is our configuration above these settings.
+    pub(crate) fn with_rabbitmq_stomp(mut self, own: &Table, place: &str) -> TranslatedSettings {
+        let mut implied: Vec<(&'static str, Value)> = vec![
+            ("listeners.stomp_dialect", "rabbitmq".into()),
+            ("stomp.ssl_cert_login", false.into()),
+        ];
+        // These say who a client without a login is.
+        let keys = [
+            "stomp.default_user",
+            "access.anonymous_networks",
+            "access.activemq_anonymous",
+        ];
+        if !keys.iter().any(|key| is_set(own, key)) {
+            implied.push(("stomp.default_user", GUEST.into()));
+            implied.push(("stomp.default_password", GUEST.into()));
+        }
+        for (key, value) in implied {
+            if self.get(key).is_none() {
+                self.set(key, value, place);
+            }
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::{ConfiguredDialect, ServerConfig};
+
+    fn parse(text: &str, environment: &[(&str, &str)]) -> Result<ServerConfig, ConfigError> {
+        let environment = environment.iter();
+        let environment = environment.map(|(name, value)| (name.to_string(), value.to_string()));
+        ServerConfig::parse(Path::new("troika.toml"), text, environment, [])
+    }
+
+    fn is_rabbitmqs(text: &str, environment: &[(&str, &str)]) -> bool {
+        let listeners = parse(text, environment).unwrap().listeners;
+        listeners.stomp_dialect == ConfiguredDialect::Rabbitmq
+    }
+
+    #[test]
+    fn a_file_of_rabbitmq_chooses_its_dialect_and_an_empty_folder_does_not() {
+        for (name, text) in [
+            ("rabbitmq.conf", "heartbeat = 30"),
+            ("enabled_plugins", "[rabbitmq_stomp]."),
+            ("conf.d/10.conf", ""),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            fs::create_dir(folder.path().join("conf.d")).unwrap();
+            let variables = [("TROIKA__RABBITMQ__FILE", folder.path().to_str().unwrap())];
+            assert!(!is_rabbitmqs("", &variables));
+            fs::write(folder.path().join(name), text).unwrap();
+            assert!(is_rabbitmqs("", &variables), "{name}");
+            let explicit = "listeners.stomp_dialect = 'activemq'";
+            assert!(!is_rabbitmqs(explicit, &variables));
+        }
+    }
+
+    #[test]
+    fn a_variable_for_the_server_chooses_it_and_one_for_applications_does_not() {
+        assert!(is_rabbitmqs("", &[("RABBITMQ_DEFAULT_VHOST", "shop")]));
+        assert!(!is_rabbitmqs("", &[("RABBITMQ_DEFAULT_VHOST", "")]));
+        assert!(!is_rabbitmqs("", &[("RABBITMQ_URL", "amqp://a")]));
+    }
+
+    #[test]
+    fn a_client_without_a_login_is_guest_unless_our_settings_name_it() {
+        let user = |text| {
+            let config = parse(text, &[("RABBITMQ_NODENAME", "a")]).unwrap();
+            let password = config.stomp.default_password.map(|it| it.0);
+            config.stomp.default_user.zip(password)
+        };
+        assert_eq!(user(""), Some((GUEST.into(), GUEST.into())));
+        assert_eq!(user("access.anonymous_networks = '10.0.0.0/8'"), None);
+        let named = "[stomp]\ndefault_user = 'a'\ndefault_password = 'b'";
+        assert_eq!(user(named), Some(("a".into(), "b".into())));
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        for (text, expected) in [
+            ("default_user = 'a'", "need each other"),
+            ("default_vhost = ''", "must not be empty"),
+            ("default_topic_exchange = ''", "1 to 255 bytes"),
+            ("max_frame_size = 1", "from 1024"),
+            ("login_timeout = 0", "must not be 0"),
+        ] {
+            let found = parse(&format!("[stomp]\n{text}"), &[]).unwrap_err();
+            assert!(found.to_string().contains(expected), "{found}");
+        }
+    }
+}
