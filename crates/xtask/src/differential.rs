@@ -20,13 +20,14 @@ use crate::peers::install;
 use crate::root;
 
 pub const USAGE: &str =
-    "       cargo xtask differential amqp|http|activemq [--record] [--only TEXT] [--troika FILE]
+    "       cargo xtask differential amqp|http|activemq|stomp|stomp-activemq [--record] [--only TEXT] [--troika FILE]
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
        cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]
        cargo xtask differential rocketmq-migration [--only VERSION] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
+        stomp        compares RabbitMQ's dialect of STOMP, and stomp-activemq the other one
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
         several-brokers  kills two Troikas and Apache's broker in turn, while they serve one topic
@@ -45,6 +46,9 @@ enum ComparedApi {
     Http,
     /// ActiveMQ's.
     Activemq,
+    /// RabbitMQ's dialect.
+    Stomp,
+    StompActivemq,
     /// OpenWire and STOMP, with the same `activemq.xml`.
     ActivemqXml,
     /// Remoting and gRPC.
@@ -73,6 +77,8 @@ impl DifferentialPlan {
             Some((&"amqp", rest)) => (ComparedApi::Amqp, rest),
             Some((&"http", rest)) => (ComparedApi::Http, rest),
             Some((&"activemq", rest)) => (ComparedApi::Activemq, rest),
+            Some((&"stomp", rest)) => (ComparedApi::Stomp, rest),
+            Some((&"stomp-activemq", rest)) => (ComparedApi::StompActivemq, rest),
             Some((&"activemq-xml", rest)) => (ComparedApi::ActivemqXml, rest),
             Some((&"rocketmq", rest)) => (ComparedApi::Rocketmq, rest),
             Some((&"several-brokers", rest)) => (ComparedApi::SeveralBrokers, rest),
@@ -91,7 +97,11 @@ impl DifferentialPlan {
             if word == "--record"
                 && matches!(
                     api,
-                    ComparedApi::Amqp | ComparedApi::Http | ComparedApi::Activemq
+                    ComparedApi::Amqp
+                        | ComparedApi::Http
+                        | ComparedApi::Activemq
+                        | ComparedApi::Stomp
+                        | ComparedApi::StompActivemq
                 )
             {
                 plan.arguments.push("record=true".into());
@@ -128,7 +138,11 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::RocketmqMigration => return rocketmq_migration::run(only, troika),
         ComparedApi::Bridges => return bridges::run(only, troika),
         ComparedApi::Networks => return networks::run(only, troika),
-        ComparedApi::Amqp | ComparedApi::Http => {
+        ComparedApi::StompActivemq => {
+            install::activemq()?;
+            ComparedBroker::ActiveMqWithFeatures
+        }
+        ComparedApi::Amqp | ComparedApi::Http | ComparedApi::Stomp => {
             install::rabbitmq()?;
             ComparedBroker::RabbitMqWithPlugins
         }
@@ -140,7 +154,10 @@ pub fn run(words: &[&str]) -> Result<(), String> {
     install::python()?;
     let binary = troika_binary(troika)?;
     let original = RunningBroker::start(original, &binary)?;
-    let troika = RunningBroker::start(ComparedBroker::Troika, &binary)?;
+    let troika = match plan.api {
+        ComparedApi::Stomp => RunningBroker::troika_as_rabbitmq(&binary)?,
+        _ => RunningBroker::start(ComparedBroker::Troika, &binary)?,
+    };
     println!("{} and Troika", original.broker.name());
     let folder = root().join("crates/conformance/python/differential");
     let mut compare = Command::new("python3");
@@ -154,6 +171,17 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             .arg(folder.join("compare_http.py"))
             .arg(format!("rabbitmq={}", original.ports.management()))
             .arg(format!("rabbitmq_amqp={}", original.ports.amqp()))
+            .arg(format!("management={}", troika.ports.management())),
+        ComparedApi::Stomp | ComparedApi::StompActivemq => compare
+            .arg(folder.join("compare_stomp.py"))
+            .args((plan.api == ComparedApi::StompActivemq).then_some("folder=stomp_activemq"))
+            .arg(format!("original={}", original.ports.stomp()))
+            .arg(format!("original_amqp={}", original.ports.amqp()))
+            .arg(format!(
+                "original_management={}",
+                original.ports.management()
+            ))
+            .arg(format!("stomp={}", troika.ports.stomp()))
             .arg(format!("management={}", troika.ports.management())),
         ComparedApi::ActivemqXml
         | ComparedApi::Rocketmq
@@ -191,7 +219,7 @@ mod tests {
         assert_eq!(plan.api, ComparedApi::Amqp);
         for wrong in [
             &[][..],
-            &["stomp"],
+            &["mqtt"],
             &["amqp", "--only"],
             &["amqp", "--z", "1"],
             &["http", "--random", "1"],

@@ -1,4 +1,4 @@
-"""Plays the scripts of an HTTP API, and compares Troika's answers with those recorded from the original broker."""
+"""Plays the scripts of an HTTP API or of STOMP, and compares Troika's answers with those recorded from the original."""
 
 import sys
 from pathlib import Path
@@ -18,7 +18,7 @@ def comparable(recorded, found):
     return [found[0], *missing] if missing else recorded
 
 
-def compare(api, troika, original, arguments):
+def compare(api, troika, original, arguments, is_exact=False):
     """The scripts are in the folder `api`. `original` is `None` unless it plays them, too. Ends the process."""
     _, known = script.parse((FOLDER / f"explained_{api}.txt").read_text())
     known, failed = {section.title: section for section in known}, 0
@@ -36,7 +36,9 @@ def compare(api, troika, original, arguments):
                     failed += 1
                 for step, lines in zip(section.steps, answers):
                     step.answers = lines
-            answers = [comparable(step.answers, found) for step, found in zip(section.steps, troika.play(section))]
+            answers = troika.play(section)
+            if not is_exact:
+                answers = [comparable(step.answers, found) for step, found in zip(section.steps, answers)]
             verdict, details = Comparison(name, section, answers).verdict(known.get(name))
             print(f"{verdict:9}  {name}", *details.splitlines(), sep="\n           ", flush=True)
             failed += verdict == "different"

@@ -494,6 +494,7 @@ fn by_subject() -> Vec<Case> {
     activemq_xml::activemq_xml(&mut cases);
     cases.push(broker_conf::case());
     cases.extend(stomp::cases());
+    cases.extend(stomp::differential_cases());
     cases.extend(rocketmq_clients::cases());
     cross_protocol::declared_queues(&mut cases);
     cross_protocol::matrix(&mut cases);
@@ -606,10 +607,11 @@ fn differential(api: &str, script: &str) -> Case {
         program: match api {
             "http" => "differential/compare_http",
             "activemq" => "differential/compare_activemq",
+            "stomp" | "stomp_activemq" => "differential/compare_stomp",
             _ => "differential/compare",
         },
         set: "",
-        arguments: vec![format!("script={script}")],
+        arguments: vec![format!("script={script}"), format!("folder={api}")],
     };
     let label = format!("differential {api} {script}");
     Case {

@@ -1,8 +1,24 @@
 //! STOMP clients, alone and with clients of other protocols.
 
+use super::differential;
 use crate::case::{Case, CaseKind, Program, ProgramLanguage, ServerSetup, plain};
 use crate::never_lose::BrokerLoad;
 use crate::toolchain::{ScenarioNeed, system};
+
+/// Scripts of `python/differential/stomp`, whose answers must be those of RabbitMQ.
+pub const OF_RABBITMQ: &[&str] = &["acknowledgements", "destinations", "endings", "headers"];
+/// The same for `python/differential/stomp_activemq`.
+pub const OF_ACTIVEMQ: &[&str] = &["acknowledgements", "endings"];
+
+pub fn differential_cases() -> impl Iterator<Item = Case> {
+    let of_rabbitmq = OF_RABBITMQ.iter().map(|script| Case {
+        // Any variable for RabbitMQ's server chooses its dialect.
+        environment: &[("RABBITMQ_DEFAULT_VHOST", "/")],
+        ..differential("stomp", script)
+    });
+    let of_activemq = OF_ACTIVEMQ.iter();
+    of_rabbitmq.chain(of_activemq.map(|script| differential("stomp_activemq", script)))
+}
 
 pub fn cases() -> [Case; 7] {
     let with_jms = [

@@ -217,6 +217,8 @@ fn every_differential_script_is_run() {
         ("amqp", DIFFERENTIAL),
         ("http", DIFFERENTIAL_HTTP),
         ("activemq", DIFFERENTIAL_ACTIVEMQ),
+        ("stomp", stomp::OF_RABBITMQ),
+        ("stomp_activemq", stomp::OF_ACTIVEMQ),
     ] {
         let folder = paths::crate_dir().join("python/differential").join(folder);
         let found: BTreeSet<String> = files(&folder).iter().map(|path| stem(path)).collect();

@@ -183,9 +183,19 @@ pub struct RunningBroker {
     dir: PathBuf,
     /// Of all nodes of its cluster; empty for a single broker.
     nodes: Vec<BrokerPorts>,
+    /// Of Troika.
+    variables: &'static [(&'static str, &'static str)],
 }
 
 impl RunningBroker {
+    /// A Troika that is set up by a variable of RabbitMQ's, and so speaks its dialect of STOMP.
+    pub fn troika_as_rabbitmq(binary: &Path) -> Result<RunningBroker, String> {
+        let mut running = RunningBroker::new(ComparedBroker::Troika, BrokerPorts::free())?;
+        running.variables = &[("RABBITMQ_DEFAULT_VHOST", "/")];
+        running.troika(binary)?;
+        Ok(running)
+    }
+
     /// Starts a broker with an empty data directory. `troika` is the path of the release build.
     pub fn start(broker: ComparedBroker, troika: &Path) -> Result<RunningBroker, String> {
         let mut running = RunningBroker::new(broker, BrokerPorts::free())?;
@@ -251,6 +261,7 @@ impl RunningBroker {
             children: Vec::new(),
             dir,
             nodes: Vec::new(),
+            variables: &[],
         })
     }
 
@@ -281,6 +292,7 @@ impl RunningBroker {
             command.args([flag, &port.to_string()]);
         }
         command.args(self.troika_cluster_flags());
+        command.envs(self.variables.iter().copied());
         self.spawn(command, "troika")?;
         let text = format!(
             "#!/bin/sh\nexec '{}' rabbitmqctl --data-dir '{}' \"$@\"\n",

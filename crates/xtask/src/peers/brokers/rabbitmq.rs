@@ -7,7 +7,7 @@ use std::process::Command;
 
 use super::{BrokerPorts, ComparedBroker, RunningBroker, guarded};
 
-pub const PLUGINS: [&str; 7] = [
+pub const PLUGINS: [&str; 8] = [
     "rabbitmq_consistent_hash_exchange",
     "rabbitmq_event_exchange",
     "rabbitmq_jms_topic_exchange",
@@ -15,6 +15,7 @@ pub const PLUGINS: [&str; 7] = [
     "rabbitmq_random_exchange",
     "rabbitmq_recent_history_exchange",
     "rabbitmq_sharding",
+    "rabbitmq_stomp",
 ];
 
 impl RunningBroker {
@@ -50,6 +51,9 @@ impl RunningBroker {
         let management = self.ports.management();
         let mut settings =
             format!("management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {management}\n");
+        if plugins.contains(&"rabbitmq_stomp") {
+            settings += &format!("stomp.listeners.tcp.1 = 127.0.0.1:{}\n", self.ports.stomp());
+        }
         if !self.nodes.is_empty() {
             settings += "cluster_formation.peer_discovery_backend = classic_config\n";
             for (number, node) in (1..).zip(&self.nodes) {
