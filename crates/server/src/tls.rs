@@ -87,7 +87,7 @@ impl ServerTls {
     }
 
     /// The TLS of one listener.
-    pub fn at<'a>(self: &'a Arc<ServerTls>, listener: ListenerName) -> &'a Arc<ServerTls> {
+    pub fn at(self: &Arc<ServerTls>, listener: ListenerName) -> &Arc<ServerTls> {
         let own = self.own.iter().find(|(name, _)| *name == listener);
         own.map_or(self, |(_, tls)| tls)
     }

@@ -51,7 +51,7 @@ impl RunningBroker {
         let management = self.ports.management();
         let mut settings =
             format!("management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {management}\n");
-        if plugins.contains(&"rabbitmq_stomp") {
+        if plugins.contains("rabbitmq_stomp") {
             settings += &format!("stomp.listeners.tcp.1 = 127.0.0.1:{}\n", self.ports.stomp());
         }
         if !self.nodes.is_empty() {
