@@ -375,7 +375,7 @@ impl Shard {
             || self.dispatch.has_pending_release(queue)
     }
 
-    /// Whether the publisher of a message is answered only after a sync. That of an intake gives up the only other copy.
+    /// Whether a publisher is answered only after a sync. That of an intake gives up the only other copy.
     pub fn must_sync(&self, head: &MessageHead) -> bool {
         let mut destinations = head.destinations.as_slice().iter();
         head.summary.flags.has(EntryFlags::PERSISTENT)
