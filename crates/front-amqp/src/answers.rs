@@ -249,6 +249,7 @@ impl AmqpConnection {
                 has_messages: _,
             } => self.committed(channel, &settlements, result, scope)?,
             AmqpContinuation::CloseChannel => self.send(channel, &Method::ChannelCloseOk, scope),
+            AmqpContinuation::Checked => drop(result?),
             AmqpContinuation::Barrier | AmqpContinuation::DetachChannel => {}
             AmqpContinuation::CloseConnection => self.finish_close(scope),
         }

@@ -89,6 +89,8 @@ pub(crate) enum AmqpContinuation {
     },
     /// Nothing: the channel only waits.
     Barrier,
+    /// Only a refusal has an effect.
+    Checked,
     /// The client closed a channel; send close-ok.
     CloseChannel,
     /// The front end closed a channel.

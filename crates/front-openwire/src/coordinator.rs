@@ -12,8 +12,8 @@ use gateway::frontend::{Alarms, DiskUsage, ProcessMemory};
 use jms::ConsumerKey;
 use openwire::{DestinationInfo, MessageId, ProducerId, WireFormatOptions};
 
+use crate::advisory::foreign_clients::ForeignClients;
 use crate::connection::cluster_clients::ClusterClients;
-use crate::destination::retained_messages::RetainedMessages;
 use crate::network::Networks;
 use crate::plugins::enqueue_times::EnqueueTimes;
 use crate::settings::OpenwireSettings;
@@ -28,7 +28,7 @@ pub(crate) struct OpenwireCoordinator {
     pub options: WireFormatOptions,
     pub cluster_clients: ClusterClients,
     pub branches: ActiveBranches,
-    pub retained: RetainedMessages,
+    pub foreign_clients: ForeignClients,
     pub networks: Networks,
     /// The commands that have created temporary destinations. New watchers get them unchanged.
     pub temporary_infos: BTreeMap<(SessionId, DestinationName), DestinationInfo>,
@@ -87,7 +87,7 @@ impl OpenwireCoordinator {
             settings,
             options,
             branches: ActiveBranches::default(),
-            retained: RetainedMessages::default(),
+            foreign_clients: ForeignClients::default(),
             followers: BTreeSet::new(),
             sequence: DispatchSequence::default(),
             routing: OpenwireRouting::default(),

@@ -354,6 +354,9 @@ impl Frontend for OpenwireFrontend {
     }
 
     fn finish(&mut self, cx: &mut Context<'_>) {
+        if !self.jms.state().notices.is_empty() {
+            self.scoped(cx, |scope| scope.take_notices());
+        }
         let mut touched = std::mem::take(&mut self.touched);
         for session in touched.drain(..) {
             self.with(session, cx, OpenwireConnection::finish_batch);

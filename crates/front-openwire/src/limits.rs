@@ -25,9 +25,6 @@ pub(crate) const TRANSACTION_STEPS_MAX: usize = 1_000_000;
 /// The global id and the branch qualifier of an Xid, each. The XA specification allows 64.
 pub(crate) const XID_PART_BYTES_MAX: usize = 128;
 
-/// The largest share of a user in the messages retained for retroactive consumers.
-pub(crate) const RETAINED_BYTES_MAX: usize = 16 << 20;
-
 /// Per consumer: the advisories that wait for the acknowledgement of their messages. Further ones are not sent.
 pub(crate) const CONSUMED_ADVISORY_BYTES_MAX: usize = 1 << 20;
 

@@ -67,11 +67,11 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "retained-messages",
         unit: "bytes",
-        usage: |frontend, _| frontend.shared.retained.usage(),
+        usage: |frontend, _| frontend.jms.state().retained.usage(),
         release: TableRelease::Free {
             effect: "drops the retained messages that the user has sent",
             free: |frontend, user, _| {
-                frontend.shared.retained.drop_sent_by(user);
+                frontend.jms.state().retained.drop_sent_by(user);
                 Vec::new()
             },
         },

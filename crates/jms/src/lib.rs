@@ -21,20 +21,22 @@
 //!
 //! # Caveats
 //!
-//! A front end can send an advisory only to its own watchers. With a second one, the others need a queue here, which
-//! their front end empties when it finishes a batch.
+//! Only clients of the host can watch advisories. Other front ends leave it a [`ClientNotice`].
 
 mod advisory;
 mod client_ids;
+mod client_notice;
 mod consumer_shares;
 mod flow_control;
 mod housekeeping;
+mod job_request;
 mod jobs;
 mod limits;
 pub mod map_forms;
 pub mod policy;
 mod recovery_buffers;
 mod redelivery;
+mod retained_messages;
 mod scheduled_job;
 mod settings;
 mod state;
@@ -49,11 +51,14 @@ pub use advisory::messages::{MessageEvent, RoutedJmsMessage, destination_in};
 pub use advisory::{
     Advisory, AdvisorySubject, AdvisoryValue, TEMP_QUEUE, TEMP_TOPIC, consumer_topic, is_followed,
 };
+pub use client_notice::ClientNotice;
 pub use flow_control::system_usage::{SystemLimits, SystemStore};
 pub use flow_control::{SpaceRequest, SpaceVerdict};
 pub use housekeeping::HOUSEKEEPING_SESSION;
+pub use job_request::{JobRequest, is_management};
 pub use limits::ATTACHMENTS_MAX;
 pub use redelivery::{RedeliveryPlugin, RedeliveryPolicy};
+pub use retained_messages::{RETAIN, RetainAction, is_marked};
 pub use scheduled_job::{JobSender, ScheduledJob, set_first_time};
 pub use settings::{ActivemqPlugins, ActivemqSettings, SchedulerSettings};
 pub use state::{JmsState, SharedJms};

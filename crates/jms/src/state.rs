@@ -5,12 +5,14 @@ use std::rc::Rc;
 
 use crate::advisory::watchers::Watchers;
 use crate::client_ids::ClientIds;
+use crate::client_notice::ClientNotice;
 use crate::consumer_shares::ConsumerShares;
 use crate::flow_control::memory_usage::MemoryUsage;
 use crate::flow_control::system_usage::SystemUsage;
 use crate::housekeeping::Housekeeping;
 use crate::policy::PolicySteps;
 use crate::recovery_buffers::RecoveryBuffers;
+use crate::retained_messages::RetainedMessages;
 use crate::settings::ActivemqSettings;
 use crate::temporaries::TemporaryDestinations;
 use crate::topics::KnownTopics;
@@ -31,7 +33,10 @@ pub struct JmsState {
     pub producers: UsageCounts,
     pub consumer_shares: ConsumerShares,
     pub recovery_buffers: RecoveryBuffers,
+    pub retained: RetainedMessages,
     pub system_usage: SystemUsage,
+    /// Those of the current batch.
+    pub notices: Vec<ClientNotice>,
     pub(crate) memory_usage: MemoryUsage,
     pub(crate) housekeeping: Housekeeping,
 }
@@ -54,8 +59,20 @@ impl SharedJms {
             producers: UsageCounts::default(),
             consumer_shares: ConsumerShares::default(),
             recovery_buffers: RecoveryBuffers::default(),
+            retained: RetainedMessages::default(),
+            notices: Vec::new(),
             memory_usage: MemoryUsage::default(),
         })))
+    }
+
+    /// Leaves a notice for the host. Without another front end, nobody would take it.
+    ///
+    /// # Panics
+    /// The state is borrowed already.
+    pub fn notify(&self, notice: ClientNotice) {
+        if Rc::strong_count(&self.0) > 1 {
+            self.state().notices.push(notice);
+        }
     }
 
     /// # Panics

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use broker::id::SessionId;
+use front_amqp::{AmqpFrontend, AmqpSettings, RabbitmqStompSettings};
 use front_openwire::{
     BridgeOptions, ConnectorPeers, NetworkConnector, OpenwireFrontend, OpenwireSettings,
 };
 use gateway::bridges::LinkStatus;
 use gateway::dial::Endpoint;
 use gateway::frontend::{Frontend, Protocol};
+use jms::SharedJms;
 use openwire::{AckType, Destination, OpenwireCommand, body};
 
 use crate::harness::GatewayHarness;
@@ -62,12 +64,14 @@ pub fn duplex() -> BridgeOptions {
 }
 
 fn frontends(settings: &OpenwireSettings) -> Vec<(Protocol, Box<dyn Frontend>)> {
-    let mut frontends = crate::amqp_client::frontends();
-    frontends.push((
-        Protocol::Openwire,
-        Box::new(OpenwireFrontend::new(settings.clone(), Default::default())),
-    ));
-    frontends
+    let jms = SharedJms::default();
+    let amqp = AmqpFrontend::new(AmqpSettings::default());
+    let amqp = amqp.with_stomp(RabbitmqStompSettings::default(), jms.clone());
+    let openwire = OpenwireFrontend::new(settings.clone(), jms);
+    vec![
+        (Protocol::Amqp, Box::new(amqp)),
+        (Protocol::Openwire, Box::new(openwire)),
+    ]
 }
 
 impl BrokerNetwork {

@@ -6,7 +6,7 @@ use broker::topology::{
     ForwardRule, NameAffixes, Pattern, RoutingRules, RulePlace, RuleTarget, SourceKeeps,
     SubscriptionRule,
 };
-use jms::{ActivemqPlugins, RedeliveryPlugin, RedeliveryPolicy};
+use jms::{ActivemqPlugins, RedeliveryPlugin, RedeliveryPolicy, TimeStampingPlugin};
 
 use crate::transcript_words::{TranscriptWords, duration};
 
@@ -63,8 +63,11 @@ pub fn plugins(words: &mut TranscriptWords<'_>) -> ActivemqPlugins {
     });
     ActivemqPlugins {
         statistics: words.has("statistics"),
-        forces_persistence: false,
-        time_stamping: None,
+        forces_persistence: words.has("persistent"),
+        time_stamping: words.value("ttl").map(|time| TimeStampingPlugin {
+            default_ttl_ms: duration(time),
+            ..TimeStampingPlugin::default()
+        }),
         redelivery,
     }
 }

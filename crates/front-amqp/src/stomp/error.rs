@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use declarations::activemq::error::OpenwireError;
 use declarations::forbidden::Forbidden;
 use declarations::rabbitmq::error::AmqpError;
 use gateway::frontend::CloseMode;
@@ -37,6 +38,12 @@ impl AdapterError {
 impl From<AmqpError> for AdapterError {
     fn from(error: AmqpError) -> AdapterError {
         AdapterError::Method(error)
+    }
+}
+
+impl From<OpenwireError> for AdapterError {
+    fn from(error: OpenwireError) -> AdapterError {
+        AdapterError::frame("Invalid header", error.message)
     }
 }
 

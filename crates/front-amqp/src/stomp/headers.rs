@@ -35,6 +35,15 @@ pub(super) fn durable(frame: &StompFrame<'_>) -> AdapterResult<Option<bool>> {
     Ok(flag(frame, "durable")?.or(flag(frame, "persistent")?))
 }
 
+/// ActiveMQ's clients can give a field under its name in JMS. RabbitMQ passes such a header on, so it stays one, too.
+pub(super) fn text_field<'f>(frame: &'f StompFrame<'_>, name: &str) -> Option<&'f str> {
+    frame.header(name).or_else(|| match name {
+        "correlation-id" => frame.header("JMSCorrelationID"),
+        "type" => frame.header("JMSType"),
+        _ => None,
+    })
+}
+
 /// A header whose value the connection keeps.
 pub(super) fn kept<'f>(frame: &'f StompFrame<'_>, name: &str) -> AdapterResult<Option<&'f str>> {
     match frame.header(name) {

@@ -1,28 +1,33 @@
-//! Messages that AMQP's format cannot hold: jobs of ActiveMQ's scheduler, and maps. They are stored as JMS messages.
+//! Messages that need a feature of ActiveMQ are stored as JMS messages: jobs, maps, retained messages, and those to
+//! which its plugins, policies or virtual destinations apply.
 
 use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::Arc;
 
 use amqp::Content;
 use broker::command_batch::Destination as Target;
+use broker::id::Millis;
 use broker::record::Envelope;
-use broker::topology::OtherTargets;
+use broker::topology::{OtherTargets, RulePlace};
 use declarations::activemq::destination::DestinationName;
 use declarations::rabbitmq::error::AmqpError;
-use formats::convert::from_openwire::STOMP_CONNECTION;
 use formats::language::StoredLanguage;
 use jms::map_forms::{self, StompForm};
-use jms::{JobSender, ScheduledJob, set_first_time};
+use jms::{
+    ClientNotice, JobSender, RETAIN, RetainAction, RoutedJmsMessage, ScheduledJob, is_marked,
+    set_first_time,
+};
 use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{
-    Destination, DestinationKind, JavaString, Message, MessageId, MessageKind, ProducerId, body,
-    encode_canonical,
+    Destination, DestinationKind, JavaString, Message, MessageKind, body, encode_canonical,
 };
 use stomp::StompFrame;
 
 use super::CHANNEL;
 use super::error::{AdapterError, AdapterResult};
-use super::headers::number;
+use super::headers::{number, text_field};
+use super::jms_client::JmsIdentity;
 use super::send::{is_jms_topic, is_text, is_user_header};
 use crate::connection::{AmqpConnection, AmqpScope};
 use crate::publish::RoutedMessage;
@@ -35,27 +40,63 @@ const FIELD_PROPERTIES: [&str; 4] = [
     "app-id",
 ];
 
+/// The names of virtual topics begin with it, unless the settings have rules.
+const VIRTUAL_TOPIC: &str = "VirtualTopic.";
+
 /// An encoded JMS message.
 pub(super) struct StoredJmsMessage {
     native: Vec<u8>,
     body: Range<usize>,
+    persistent: bool,
+    expires: Option<Millis>,
+    retain: RetainAction,
     job: Option<Box<ScheduledJob>>,
 }
 
-pub(super) fn is_needed(frame: &StompFrame<'_>) -> bool {
-    let mut names = frame.headers.iter().map(|(name, _)| name);
-    names.any(|name| name.starts_with("AMQ_SCHEDULED_")) || map_form(frame).is_some()
+/// A message that JMS clients may get later, or of which they are advised.
+pub(super) struct SentToTopic {
+    topic: DestinationName,
+    message: StoredJmsMessage,
+    sender: Arc<str>,
+    is_routed: bool,
 }
 
-fn map_form(frame: &StompFrame<'_>) -> Option<StompForm> {
-    match frame
-        .header("transformation")
-        .filter(|_| !frame.is_sized())?
-    {
-        "jms-map-json" => Some(StompForm::Json),
-        "jms-map-xml" => Some(StompForm::Xml),
-        _ => None,
+pub(super) fn is_needed(
+    frame: &StompFrame<'_>,
+    route: (&str, &str),
+    sender: &JmsIdentity,
+    scope: &AmqpScope<'_, '_>,
+) -> bool {
+    let is_asked = frame.headers.iter().any(|(name, _)| match &**name {
+        "transformation" => transformation(frame).is_some(),
+        "JMSTimestamp" => true,
+        RETAIN => sender.is_announced && is_jms_topic(route),
+        name => name.starts_with("AMQ_SCHEDULED_"),
+    });
+    is_asked || sender.has_no_local || (sender.is_announced && settings_apply(route, scope))
+}
+
+/// Whether a plugin or a policy needs the message, or JMS consumers get it with an original destination.
+fn settings_apply(route @ (exchange, key): (&str, &str), scope: &AmqpScope<'_, '_>) -> bool {
+    let (jms, topology) = (scope.shared.jms.state(), scope.cx.topology);
+    let plugins = &jms.settings.plugins;
+    if plugins.forces_persistence || plugins.time_stamping.is_some() {
+        return true;
     }
+    if exchange.is_empty() {
+        return topology.has_rules() && topology.is_forwarded(&RulePlace::Queue(key.into()));
+    }
+    let has_policy = || {
+        let policy = jms.settings.policies.named(DestinationKind::Topic, key);
+        policy.recovery.is_some() || policy.advisories.delivered || policy.advisories.no_consumer
+    };
+    let may_be_virtual = topology.has_rules() || key.starts_with(VIRTUAL_TOPIC);
+    (may_be_virtual || (jms.policy_steps.publishing && has_policy())) && is_jms_topic(route)
+}
+
+fn transformation<'f>(frame: &'f StompFrame<'_>) -> Option<&'f str> {
+    let name = frame.header("transformation");
+    name.filter(|name| !frame.is_sized() && *name != "jms-byte")
 }
 
 fn encoded(entries: &[(JavaString, OpenwireValue)]) -> Cow<'static, [u8]> {
@@ -65,7 +106,7 @@ fn encoded(entries: &[(JavaString, OpenwireValue)]) -> Cow<'static, [u8]> {
 }
 
 /// A message with the body and the properties of a frame.
-fn with_content<'a>(frame: &StompFrame<'a>) -> AdapterResult<Message<'a>> {
+pub(super) fn with_content<'a>(frame: &StompFrame<'a>) -> AdapterResult<Message<'a>> {
     let property = |name: &str, value: &str| (name.into(), OpenwireValue::String(value.into()));
     let headers = frame.headers.iter().filter(|(name, _)| {
         (is_user_header(name) || FIELD_PROPERTIES.contains(&&**name))
@@ -76,8 +117,12 @@ fn with_content<'a>(frame: &StompFrame<'a>) -> AdapterResult<Message<'a>> {
         .then(|| str::from_utf8(frame.body).ok())
         .flatten();
     let map = text
-        .zip(map_form(frame))
-        .map(|(text, form)| map_forms::read(text, form));
+        .zip(transformation(frame))
+        .map(|(text, name)| match name {
+            "jms-map-json" => map_forms::read(text, StompForm::Json),
+            "jms-map-xml" => map_forms::read(text, StompForm::Xml),
+            other => Err(format!("The transformation {other} is not supported")),
+        });
     if let Some(Err(reason)) = &map {
         properties.push(property("transformation-error", reason));
     }
@@ -100,6 +145,7 @@ impl StoredJmsMessage {
         frame: &StompFrame<'_>,
         content: &Content<'_>,
         (exchange, key): (&str, &str),
+        sender: &mut JmsIdentity,
         conn: &AmqpConnection,
         scope: &mut AmqpScope<'_, '_>,
     ) -> AdapterResult<StoredJmsMessage> {
@@ -114,49 +160,84 @@ impl StoredJmsMessage {
             .0
             .saturating_sub(scope.cx.ahead_ms)
             .cast_signed();
-        let producer = ProducerId {
-            connection_id: format!("{STOMP_CONNECTION}{:016x}", (scope.cx.entropy)()).into(),
-            session_id: -1,
-            value: 1,
-        };
+        let id = sender.next_message_id();
         let reply_to = fields.reply_to.map(String::from_utf8_lossy);
         let sent = fields
             .timestamp
             .and_then(|seconds| i64::try_from(seconds).ok());
-        let message = Message {
+        let sent = sent.map(|seconds| seconds.saturating_mul(1000));
+        let mut message = Message {
             destination: Some(place.destination()),
             persistent: fields.delivery_mode.is_some(),
             priority: fields.priority.unwrap_or(0).min(9).cast_signed(),
-            timestamp: sent.map_or(now, |seconds| seconds.saturating_mul(1000)),
+            timestamp: sent.or(number(frame, "JMSTimestamp")?).unwrap_or(now),
             expiration: number::<u32>(frame, "expiration")?.map_or(0, |ms| now + i64::from(ms)),
             broker_in_time: scope.cx.now.0.cast_signed(),
-            correlation_id: frame.header("correlation-id").map(JavaString::from),
-            message_type: frame.header("type").map(JavaString::from),
+            correlation_id: text_field(frame, "correlation-id").map(JavaString::from),
+            message_type: text_field(frame, "type").map(JavaString::from),
             user_id: frame.header("user-id").map(JavaString::from),
             group_id: frame.header("JMSXGroupID").map(JavaString::from),
             group_sequence: number(frame, "JMSXGroupSeq")?.unwrap_or(0),
             reply_to: reply_to.map(|name| Destination::queue(&*name)),
-            producer_id: Some(producer.clone()),
-            message_id: Some(MessageId {
-                producer_id: Some(producer),
-                producer_sequence_id: 1,
-                ..MessageId::default()
-            }),
+            producer_id: id.producer_id.clone(),
+            message_id: Some(id),
             ..with_content(frame)?
         };
-        let refused = |detail: String| AdapterError::frame("Invalid header", detail);
-        let mut sender = JobSender {
+        let jms = scope.shared.jms.state();
+        if sender.is_announced {
+            let plugins = &jms.settings.plugins;
+            message.persistent |= plugins.forces_persistence;
+            if let Some(plugin) = &plugins.time_stamping {
+                let sent = (message.timestamp, message.expiration);
+                (message.timestamp, message.expiration) = plugin.stamp(sent, now);
+            }
+        }
+        let mut scheduling = JobSender {
             rights: conn.client.rights(),
-            settings: &scope.shared.jms.state().settings.scheduler.clone(),
+            settings: &jms.settings.scheduler,
             cx: scope.cx,
         };
-        let job = ScheduledJob::of(&message, &place, 0, &mut sender);
-        let job = job.map_err(|error| refused(error.message))?;
+        let job = ScheduledJob::of(&message, &place, 0, &mut scheduling)?;
+        let refused = |detail: String| AdapterError::frame("Invalid header", detail);
+        if job.is_some() && is_marked(&message, &place) {
+            return Err(refused("A scheduled message cannot be retained".into()));
+        }
+        let user = conn.client.user().map(|user| &user.name);
+        let retain = match sender.is_announced && place.kind == DestinationKind::Topic {
+            true => jms.retained.retain_action(&mut message, &place, user)?,
+            false => RetainAction::Nothing,
+        };
         let mut native = Vec::new();
         let body = encode_canonical(&message, &mut native);
         let body =
             body.map_err(|error| refused(format!("The message cannot be stored: {error}")))?;
-        Ok(StoredJmsMessage { native, body, job })
+        let expires = u64::try_from(message.expiration).ok().filter(|at| *at > 0);
+        Ok(StoredJmsMessage {
+            native,
+            body,
+            persistent: message.persistent,
+            expires: expires.map(|at| Millis(at).plus(scope.cx.ahead_ms)),
+            retain,
+            job,
+        })
+    }
+
+    /// `None` if the message has no effect outside its queues. A job has them when it is due.
+    pub fn sent_to(
+        self,
+        topic: &DestinationName,
+        is_routed: bool,
+        conn: &AmqpConnection,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Option<SentToTopic> {
+        let has_policies = scope.shared.jms.state().policy_steps.publishing;
+        let has_effects = has_policies || self.retain != RetainAction::Nothing;
+        (has_effects && self.job.is_none()).then(|| SentToTopic {
+            topic: topic.clone(),
+            message: self,
+            sender: conn.client.user_name().into(),
+            is_routed,
+        })
     }
 
     /// Stores this message with the route and the permit of its AMQP form. A job is routed when it is due.
@@ -169,6 +250,8 @@ impl StoredJmsMessage {
         let mut envelope = Envelope {
             language: StoredLanguage::Openwire.id(),
             body: self.body.start as u32..self.body.end as u32,
+            persistent: self.persistent,
+            expires: self.expires,
             schedule: self.job.as_ref().map(|job| &*job.schedule),
             ..routed.envelope.clone()
         };
@@ -186,5 +269,31 @@ impl StoredJmsMessage {
             (message.others, message.is_held, message.tag_hash) = (&no_others, false, 0);
         }
         conn.accept(CHANNEL, &message, scope)
+    }
+}
+
+impl SentToTopic {
+    /// Retains the message, and applies the policy of its topic.
+    pub fn apply(&self, scope: &AmqpScope<'_, '_>) {
+        let (mut jms, message) = (scope.shared.jms.state(), &self.message);
+        jms.retained.apply(&self.topic.name, &message.retain);
+        if !jms.policy_steps.publishing {
+            return;
+        }
+        let routed = RoutedJmsMessage {
+            place: &self.topic,
+            record: &message.native,
+            named: &self.topic,
+            body_bytes: message.body.len(),
+            persistent: message.persistent,
+            expires: message.expires,
+            sender: &self.sender,
+            is_routed: self.is_routed,
+        };
+        let advisories = jms.apply_sent_policy(&routed, scope.cx.now);
+        drop(jms);
+        for advisory in advisories {
+            scope.shared.jms.notify(ClientNotice::Advised(advisory));
+        }
     }
 }

@@ -11,6 +11,7 @@ use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
 
 use super::error::{AdapterError, AdapterResult};
 use super::headers::kept;
+use super::jms_client::JmsIdentity;
 use super::{StompAdapter, call};
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope};
 
@@ -165,6 +166,7 @@ impl StompAdapter {
             return;
         }
         self.session_name = names::generated("session-", scope.cx.entropy);
+        self.jms = JmsIdentity::open(&self.session_name, &login.client_id, conn, scope);
         self.decoder.version = login.version;
         self.decoder.limits.frame_bytes_max = scope.shared.stomp.frame_bytes_max;
         let beats = self.liveness.start(login.beats, scope.cx.now);

@@ -12,6 +12,8 @@
 //! | ACK, NACK | basic.ack, basic.nack |
 //! | COMMIT | the settlements of the transaction, tx.commit |
 //!
+//! ActiveMQ's features that these clients have are in `jms_client` and `jms_message`.
+//!
 //! A method that waits for the broker is a step of its frame ([`steps`]). The next frame waits for the last step.
 //!
 //! # Invariants
@@ -31,6 +33,7 @@ mod declaration;
 mod destination;
 mod error;
 mod headers;
+mod jms_client;
 mod jms_message;
 mod liveness;
 mod login;
@@ -53,6 +56,7 @@ use stomp::{StompCommand, StompDecoder, StompFrame, StompLimits, StompWriter};
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, MethodRef};
 use declaration::{AbandonedQueue, RecentDeclarations};
 use error::{AdapterError, AdapterResult};
+use jms_client::JmsIdentity;
 use liveness::StompLiveness;
 use login::StompLogin;
 use receipts::AwaitedReceipts;
@@ -77,6 +81,7 @@ pub(crate) struct StompAdapter {
     decoder: StompDecoder,
     /// A part of each `message-id`; empty before the login.
     session_name: String,
+    jms: JmsIdentity,
     liveness: StompLiveness,
     /// Set while the password is checked.
     login: Option<Box<StompLogin>>,
@@ -113,6 +118,7 @@ impl StompAdapter {
                 ..StompLimits::default()
             }),
             session_name: String::new(),
+            jms: JmsIdentity::default(),
             liveness: StompLiveness::new(now, settings.login_limit_ms),
             login: None,
             steps: VecDeque::new(),
@@ -185,6 +191,7 @@ impl StompAdapter {
     /// The socket is closed. Must precede the end of the session.
     pub fn closed(&mut self, conn: &mut AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
         self.delete_abandoned(conn, scope);
+        self.jms.close(conn, scope);
         self.steps.clear();
         self.liveness.stop();
         conn.pending.clear();
@@ -235,7 +242,7 @@ impl StompAdapter {
             StompCommand::Send => return self.send(frame, conn, scope),
             StompCommand::Ack | StompCommand::Nack => self.acknowledge(frame, conn, scope)?,
             StompCommand::Subscribe => self.subscribe(frame, conn, scope)?,
-            StompCommand::Unsubscribe => self.unsubscribe(frame)?,
+            StompCommand::Unsubscribe => self.unsubscribe(frame, conn, scope)?,
             StompCommand::Begin => self.begin(frame)?,
             StompCommand::Commit | StompCommand::Abort => {
                 self.end_transaction(frame, conn, scope)?;

@@ -10,7 +10,7 @@ use amqp::{
 };
 use broker::record::Envelope;
 use broker::topology::Address;
-use declarations::activemq::destination::is_plain;
+use declarations::activemq::destination::{DestinationName, is_plain};
 use declarations::activemq::names::TOPICS;
 use declarations::activemq::object::JmsObject;
 use declarations::activemq::wildcard::is_wildcard;
@@ -18,14 +18,15 @@ use declarations::rabbitmq::error::AmqpError;
 use formats::convert::from_amqp::body_mark;
 use formats::openwire::message_group::group_of;
 use gateway::guard::SendPermit;
+use openwire::DestinationKind;
 use stomp::{StompCommand, StompFrame};
 
-use super::acknowledge::DeliveryName;
 use super::declaration::{QueueHeaders, StompDeclaration};
 use super::destination::{RabbitmqDestination, TEMP_QUEUE};
 use super::error::{AdapterError, AdapterResult};
-use super::headers::{flag, is_true, kept, number, too_long};
-use super::jms_message::{self, StoredJmsMessage};
+use super::headers::{flag, is_true, kept, number, text_field, too_long};
+use super::jms_client::{JmsIdentity, use_topic};
+use super::jms_message::{self, SentToTopic, StoredJmsMessage};
 use super::steps::AdapterStep;
 use super::subscriptions::{AdapterSubscription, tag_of};
 use super::transactions::within;
@@ -53,7 +54,7 @@ pub(super) fn is_user_header(name: &str) -> bool {
     match name {
         "destination" | "transaction" | "receipt" | "content-length" => false,
         "persistent" | "priority" | "expiration" | "timestamp" | "user-id" => false,
-        // Only the server sets these.
+        // Only the server sets these. A client may send a message on with all its headers.
         "message-id" | "redelivered" | "subscription" | "JMSXUserID" => false,
         _ => TEXT_FIELDS.iter().all(|(field, _)| *field != name),
     }
@@ -61,16 +62,6 @@ pub(super) fn is_user_header(name: &str) -> bool {
 
 /// The encoded properties of a frame's message. `reply_queue` replaces its `reply-to`.
 fn properties(frame: &StompFrame<'_>, reply_queue: Option<&str>) -> AdapterResult<Vec<u8>> {
-    // A client may send a message on with all its headers.
-    let is_received =
-        |id| DeliveryName::parse(id).is_some() || frame.header("subscription").is_some();
-    if frame
-        .header("message-id")
-        .is_some_and(|id| !is_received(id))
-    {
-        let detail = "'message-id' is not allowed on 'SEND'; use amqp-message-id";
-        return Err(AdapterError::frame("Invalid header", detail));
-    }
     let mut headers = Table::new();
     for (name, value) in frame
         .headers
@@ -86,7 +77,7 @@ fn properties(frame: &StompFrame<'_>, reply_queue: Option<&str>) -> AdapterResul
     let fields = TEXT_FIELDS.map(|(name, long_name)| {
         let value = reply_queue
             .filter(|_| name == "reply-to")
-            .or(frame.header(name))?;
+            .or(text_field(frame, name))?;
         if value.len() > SHORT_STRING_MAX {
             headers.set(ShortString::literal(long_name), value.into());
             return None;
@@ -102,13 +93,17 @@ fn properties(frame: &StompFrame<'_>, reply_queue: Option<&str>) -> AdapterResul
         kind,
         app_id,
     ] = fields;
-    let priority = number::<i64>(frame, "priority")?;
+    let priority = number::<i64>(frame, "priority")?.or(number(frame, "JMSPriority")?);
+    let is_persistent = match frame.header("persistent") {
+        Some(value) => is_true(value),
+        None => matches!(frame.header("JMSDeliveryMode"), Some("2" | "PERSISTENT")),
+    };
     let headers = headers.to_bytes();
     let properties = BasicProperties {
         content_type,
         content_encoding,
         headers: TableRef::parse(&headers).ok(),
-        delivery_mode: frame.header("persistent").is_some_and(is_true).then_some(2),
+        delivery_mode: is_persistent.then_some(2),
         priority: priority.map(|priority| priority.clamp(0, 255) as u8),
         correlation_id,
         reply_to,
@@ -159,13 +154,15 @@ fn permit_by_entries(
     Ok(Some((Arc::clone(address), permit)))
 }
 
+/// `topic` is the route as JMS clients know it. Returns what is left to do when the message is committed.
 fn publish(
     frame: &StompFrame<'_>,
-    route: (&str, &str),
+    (route, topic): ((&str, &str), Option<&DestinationName>),
     properties: &[u8],
+    sender: &mut JmsIdentity,
     conn: &mut AmqpConnection,
     scope: &mut AmqpScope<'_, '_>,
-) -> AdapterResult<()> {
+) -> AdapterResult<Option<SentToTopic>> {
     let content = Content {
         channel: ChannelNumber(CHANNEL),
         method: Method::BasicPublish {
@@ -179,8 +176,10 @@ fn publish(
     };
     let sequence = number(frame, "JMSXGroupSeq")?.unwrap_or(0);
     let group = (frame.header("JMSXGroupID")).map(|id| group_of(id.as_bytes(), sequence));
-    let jms = match jms_message::is_needed(frame) {
-        true => Some(StoredJmsMessage::of(frame, &content, route, conn, scope)?),
+    let jms = match jms_message::is_needed(frame, route, sender, scope) {
+        true => Some(StoredJmsMessage::of(
+            frame, &content, route, sender, conn, scope,
+        )?),
         false => None,
     };
     let body = match body_mark(content.properties, frame.body, is_text(frame)?) {
@@ -188,7 +187,9 @@ fn publish(
         None => Cow::Borrowed(frame.body),
     };
     let permitted = permit_by_entries(route, conn, scope)?;
-    let published = conn.publish_as(&content, permitted, scope, |conn, routed, scope| {
+    let mut is_routed = false;
+    conn.publish_as(&content, permitted, scope, |conn, routed, scope| {
+        is_routed = !scope.shared.routing.destinations.is_empty();
         let envelope = Envelope {
             message_group: group,
             ..routed.envelope.clone()
@@ -202,8 +203,10 @@ fn publish(
             Some(jms) => jms.store_in_place_of(&message, conn, scope),
             None => conn.accept(CHANNEL, &message, scope),
         }
-    });
-    Ok(published?)
+    })?;
+    Ok(jms
+        .zip(topic)
+        .and_then(|(jms, topic)| jms.sent_to(topic, is_routed, conn, scope)))
 }
 
 impl StompAdapter {
@@ -234,7 +237,7 @@ impl StompAdapter {
         if let RabbitmqDestination::Queue(name) = &destination {
             self.declare_target(frame, name, scope)?;
         }
-        if let (Some(id), None) = (replies, reply_queue) {
+        if let (Some(id), None) = (replies, &reply_queue) {
             self.subscribe_to_replies(id);
         }
         if !self.steps.is_empty() {
@@ -243,25 +246,45 @@ impl StompAdapter {
         }
         let settings = Arc::clone(&scope.shared.stomp);
         let route = destination.route(&settings.topic_exchange);
+        let topic = (self.jms.is_announced && is_jms_topic(route))
+            .then(|| DestinationName::new(DestinationKind::Topic, route.1));
+        if let Some(topic) = &topic {
+            if self.request_service(frame, topic, reply_queue, conn, scope)? {
+                return Ok(FrameProgress::Consumed);
+            }
+            // A refused sender must leave no topic behind.
+            if (conn.client.rights())
+                .permit_jms_send(&topic.object(), scope.cx)
+                .is_ok()
+            {
+                use_topic(topic, conn, scope)?;
+            }
+        }
+        let (to, sender) = ((route, topic.as_ref()), &mut self.jms);
         if let Some(transaction) = self.transactions.of(frame)? {
-            within(transaction, conn, |conn| {
-                publish(frame, route, &properties, conn, scope)
+            let sent = within(transaction, conn, |conn| {
+                publish(frame, to, &properties, sender, conn, scope)
             })?;
+            transaction.sent.extend(sent);
             self.confirm_now(conn, scope);
             return Ok(FrameProgress::Consumed);
         }
         // Only a message with a receipt gets a confirm.
         let channel = conn.channels.get(CHANNEL)?;
-        if self.receipt.is_some() {
+        let sent = if self.receipt.is_some() {
             channel.confirms.get_or_insert_default();
-            publish(frame, route, &properties, conn, scope)?;
+            let sent = publish(frame, to, &properties, sender, conn, scope)?;
             let id = self.receipt.take().unwrap_or_default();
             self.receipts.add(id, StompCommand::Send);
+            sent
         } else {
             let confirms = channel.confirms.take();
-            let published = publish(frame, route, &properties, conn, scope);
+            let published = publish(frame, to, &properties, sender, conn, scope);
             conn.channels.get(CHANNEL)?.confirms = confirms;
-            published?;
+            published?
+        };
+        if let Some(sent) = sent {
+            sent.apply(scope);
         }
         Ok(FrameProgress::Consumed)
     }

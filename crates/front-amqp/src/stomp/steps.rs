@@ -5,6 +5,7 @@ use std::sync::Arc;
 use amqp::{Method, TableRef};
 use broker::command_batch::{AckMode, Command};
 use gateway::frontend::CloseMode;
+use jms::ClientNotice;
 
 use super::declaration::StompDeclaration;
 use super::subscribe::StompConsumer;
@@ -27,6 +28,8 @@ pub(super) enum AdapterStep {
     /// Follows `Cancel`: no more deliveries arrive.
     EndSubscription(u64),
     Delete(Arc<str>),
+    DeleteUnused(Arc<str>),
+    Notify(ClientNotice),
     /// Waits until all earlier commands are completed.
     Barrier,
     /// Waits for all earlier receipts, then closes the connection.
@@ -128,10 +131,11 @@ impl StompAdapter {
                 }
             }
             AdapterStep::EndSubscription(number) => self.end_subscription(number, conn, scope),
-            AdapterStep::Delete(queue) => {
+            AdapterStep::Notify(notice) => scope.shared.jms.notify(notice),
+            AdapterStep::Delete(ref queue) | AdapterStep::DeleteUnused(ref queue) => {
                 let delete = Method::QueueDelete {
-                    queue: &queue,
-                    if_unused: false,
+                    queue,
+                    if_unused: matches!(step, AdapterStep::DeleteUnused(_)),
                     if_empty: false,
                     nowait: true,
                 };

@@ -5,11 +5,14 @@ use std::sync::Arc;
 use amqp::error::SHORT_STRING_MAX;
 use amqp::{AmqpValue, Table, TableRef};
 use broker::command_batch::{AckMode, TakeOver};
-use broker::filter::Predicate;
+use broker::filter::{Literal, Predicate};
+use declarations::activemq::names::TOPICS;
 use declarations::rabbitmq::names;
+use formats::openwire::view::SENDER;
 use formats::selector::{self, CONVERTING};
 use jms::map_forms::StompForm;
 use jms::{STOMP_SUBSCRIPTION, stomp_subscription_queue};
+use openwire::{ConsumerInfo, DestinationKind};
 use stomp::StompFrame;
 
 use super::declaration::{AbandonedQueue, QueueHeaders, StompDeclaration, durable_queue};
@@ -25,6 +28,9 @@ use crate::consuming::ConsumeRequest;
 const OFFSET: &str = "x-stream-offset";
 const FILTER: &str = "x-stream-filter";
 const MATCH_UNFILTERED: &str = "x-stream-match-unfiltered";
+
+/// What bridges are told of a subscription without a window: ActiveMQ's default for queues.
+const ADVISED_PREFETCH: u16 = 1_000;
 
 /// What a SUBSCRIBE says about its consumer.
 pub(super) struct StompConsumer {
@@ -85,6 +91,31 @@ impl StompConsumer {
             }),
         })
     }
+
+    /// How advisories describe the consumer, without its id and queue.
+    fn info(&self, frame: &StompFrame<'_>) -> AdapterResult<ConsumerInfo> {
+        let priority = number::<i32>(frame, "x-priority")?.or(number(frame, "activemq.priority")?);
+        let prefetch = Some(self.prefetch).filter(|count| *count > 0);
+        Ok(ConsumerInfo {
+            browser: self.mode == AckMode::Browse,
+            prefetch_size: prefetch.unwrap_or(ADVISED_PREFETCH).into(),
+            dispatch_async: true,
+            selector: selector_text(frame).map(|text| format!("{CONVERTING}{text}").into()),
+            no_local: is_no_local(frame)?,
+            exclusive: self.single_active.is_some(),
+            priority: priority.unwrap_or(0).clamp(-128, 127) as i8,
+            ..ConsumerInfo::default()
+        })
+    }
+
+    /// Leaves out the messages of a connection.
+    fn exclude_sender(&mut self, id: &str) {
+        let foreign = Predicate::differs(SENDER, Literal::Text(id.into()));
+        self.selector = Some(match self.selector.take() {
+            Some(selected) => selected.and(foreign),
+            None => foreign,
+        });
+    }
 }
 
 /// The consumer checks a text, such as `first`.
@@ -97,11 +128,19 @@ fn stream_offset(text: &str) -> Option<AmqpValue> {
     }
 }
 
-fn selector_of(frame: &StompFrame<'_>) -> AdapterResult<Option<Predicate>> {
+fn selector_text<'f>(frame: &'f StompFrame<'_>) -> Option<&'f str> {
     let text = frame
         .header("selector")
         .or(frame.header("activemq.selector"));
-    let Some(text) = text.filter(|text| !text.trim().is_empty()) else {
+    text.filter(|text| !text.trim().is_empty())
+}
+
+fn is_no_local(frame: &StompFrame<'_>) -> AdapterResult<bool> {
+    Ok(flag(frame, "activemq.noLocal")? == Some(true))
+}
+
+fn selector_of(frame: &StompFrame<'_>) -> AdapterResult<Option<Predicate>> {
+    let Some(text) = selector_text(frame) else {
         return Ok(None);
     };
     // All properties of STOMP messages are texts.
@@ -128,9 +167,7 @@ fn check_obeyed(frame: &StompFrame<'_>, has_own_queue: bool) -> AdapterResult<()
     let is_named = names.iter().any(|name| frame.header(name).is_some());
     let detail = if is_named && has_own_queue && durable(frame)? != Some(true) {
         "A durable subscription needs durable:true and auto-delete:false"
-    } else if flag(frame, "activemq.noLocal")? == Some(true) {
-        "The header activemq.noLocal needs ActiveMQ's dialect"
-    } else if has_own_queue && selector_of(frame)?.is_some() {
+    } else if has_own_queue && (selector_text(frame).is_some() || is_no_local(frame)?) {
         // The other messages would stay in its queue.
         "A subscription to a topic or an exchange cannot select messages"
     } else {
@@ -150,11 +187,6 @@ fn subscription_id<'f>(frame: &'f StompFrame<'_>) -> AdapterResult<Option<&'f st
     }
 }
 
-fn missing_id() -> AdapterError {
-    let detail = "Header 'id' is required for durable subscriptions";
-    AdapterError::frame("Missing Header", detail)
-}
-
 /// The name of the queue for a subscription to a topic or an exchange, and whether only this client knows it.
 fn own_queue(
     frame: &StompFrame<'_>,
@@ -172,13 +204,24 @@ fn own_queue(
         }
         (Some(name), ..) if !name.is_empty() => Ok((name.into(), false)),
         (_, Some(true), Some(id)) => Ok((durable_queue(destination, key, id, scope.cx), false)),
-        // Earlier releases have made such subscriptions.
-        (_, Some(true), None) => match stomp_subscription_queue(destination, "") {
-            name if scope.cx.names.queue(&name).is_some() => Ok((name, false)),
-            _ => Err(missing_id()),
-        },
+        (_, Some(true), None) => Ok((stomp_subscription_queue(destination, ""), false)),
         _ => Ok((names::generated(STOMP_SUBSCRIPTION, scope.cx.entropy), true)),
     }
+}
+
+/// The queue of the durable subscription to a topic that a frame names by its `destination` and `id`.
+fn stored_queue(
+    frame: &StompFrame<'_>,
+    conn: &AmqpConnection,
+    scope: &AmqpScope<'_, '_>,
+) -> Option<Arc<str>> {
+    let RabbitmqDestination::Topic(key) = RabbitmqDestination::of(frame, conn, scope).ok()? else {
+        return None;
+    };
+    let (destination, id) = (frame.header("destination")?, frame.header("id")?);
+    let name = durable_queue(destination, &key, id, scope.cx);
+    let is_meant = frame.header("x-queue-name").is_none_or(|it| it == name);
+    (is_meant && scope.cx.names.queue(&name).is_some()).then(|| name.into())
 }
 
 impl StompAdapter {
@@ -197,17 +240,29 @@ impl StompAdapter {
             return Err(AdapterError::Final(message, detail.into()));
         }
         let settled_scope = settled_scope(frame)?;
-        let consumer = StompConsumer::of(frame, settled_scope)?;
+        let mut consumer = StompConsumer::of(frame, settled_scope)?;
+        let info = consumer.info(frame)?;
         let form = frame.header("transformation").map(|name| {
             StompForm::of_subscription(name)
                 .map_err(|_| AdapterError::header("transformation", name))
         });
         let form = form.transpose()?.flatten();
         let queue = self.prepare_queue(frame, &destination, scope)?;
+        if info.no_local {
+            self.jms.has_no_local = true;
+            consumer.exclude_sender(&self.jms.id);
+        }
+        let is_of_queue = destination.route(TOPICS).0.is_empty();
+        if is_of_queue && self.jms.is_announced && !info.browser {
+            let policies = &scope.shared.jms.state().settings.policies;
+            if policies.named(DestinationKind::Queue, &queue).is_exclusive {
+                (consumer.single_active).get_or_insert(TakeOver::FromLowerPriority);
+            }
+        }
         let number = self.subscriptions.add(AdapterSubscription {
             tag: tag.into(),
             destination: written.into(),
-            queue,
+            queue: Arc::clone(&queue),
             is_of_topic: matches!(destination, RabbitmqDestination::Topic(_)),
             settled_scope,
             form,
@@ -217,7 +272,11 @@ impl StompAdapter {
         if settled_scope == SettledScope::Nothing {
             self.steps.push_back(AdapterStep::Barrier);
         }
-        (self.steps).extend([AdapterStep::Consume(number, consumer), AdapterStep::Finish]);
+        self.steps.push_back(AdapterStep::Consume(number, consumer));
+        if is_of_queue && let Some(notice) = self.jms.subscribed((number, &queue), info, conn) {
+            self.steps.push_back(AdapterStep::Notify(notice));
+        }
+        self.steps.push_back(AdapterStep::Finish);
         Ok(())
     }
 
@@ -300,7 +359,12 @@ impl StompAdapter {
         }
     }
 
-    pub(super) fn unsubscribe(&mut self, frame: &StompFrame<'_>) -> AdapterResult<()> {
+    pub(super) fn unsubscribe(
+        &mut self,
+        frame: &StompFrame<'_>,
+        conn: &AmqpConnection,
+        scope: &AmqpScope<'_, '_>,
+    ) -> AdapterResult<()> {
         let is_durable = durable(frame)? == Some(true);
         let (name, found) = match (subscription_id(frame)?, frame.header("destination")) {
             (Some(id), _) => (id, self.subscriptions.tagged(&tag_of(Some(id), ""))),
@@ -312,6 +376,13 @@ impl StompAdapter {
                 return Err(AdapterError::frame("Missing destination or id", detail));
             }
         };
+        if found.is_none()
+            && is_durable
+            && let Some(queue) = stored_queue(frame, conn, scope)
+        {
+            (self.steps).extend([AdapterStep::DeleteUnused(queue), AdapterStep::Finish]);
+            return Ok(());
+        }
         let (number, subscription) = found.ok_or_else(|| {
             AdapterError::frame(
                 "No subscription found",
@@ -369,6 +440,7 @@ impl StompAdapter {
         scope: &mut AmqpScope<'_, '_>,
     ) {
         self.subscriptions.end(number);
+        self.jms.unsubscribed(number, conn, scope);
         self.release_if_ended(number, conn, scope);
     }
 }

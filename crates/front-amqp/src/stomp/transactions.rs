@@ -11,6 +11,7 @@ use stomp::{StompCommand, StompFrame};
 use super::acknowledge::NamedSettlement;
 use super::error::{AdapterError, AdapterResult};
 use super::headers::kept;
+use super::jms_message::SentToTopic;
 use super::steps::AdapterStep;
 use super::{CHANNEL, StompAdapter, call};
 use crate::connection::{AmqpConnection, AmqpScope};
@@ -24,6 +25,8 @@ const BAD_TRANSACTION: &str = "Bad transaction";
 pub(super) struct AdapterTransaction {
     /// `None` while the channel has it.
     pub messages: Option<Box<AmqpTransaction>>,
+    /// Copies of the messages that have effects outside their queues.
+    pub sent: Vec<SentToTopic>,
     settlements: Vec<NamedSettlement>,
 }
 
@@ -139,6 +142,10 @@ impl StompAdapter {
                 subscription.enlisted -= 1;
             }
             self.release_if_ended(named.subscription, conn, scope);
+        }
+        // Not after the answer: the client may close its socket before that.
+        if frame.command == StompCommand::Commit {
+            transaction.sent.iter().for_each(|it| it.apply(scope));
         }
         self.steps.push_back(AdapterStep::Finish);
         Ok(())

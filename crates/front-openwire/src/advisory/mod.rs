@@ -1,6 +1,7 @@
 //! The OpenWire form of [`Advisory`]s: messages that carry a command, which describes their subject.
 
 pub(crate) mod advising;
+pub(crate) mod foreign_clients;
 pub(crate) mod messages;
 pub(crate) mod replay;
 

@@ -16,6 +16,7 @@ use super::advising::AdvisoryAudience;
 use super::{OpenwireAdvisory, announced};
 use crate::connection::connections::ServedConnection;
 use crate::consume::consumers::OpenwireConsumers;
+use crate::coordinator::OpenwireCoordinator;
 use crate::limits::ADVISORY_UNSENT_BYTES_MAX;
 use crate::network::Forwarder;
 use crate::produce::sessions::OpenwireSessions;
@@ -66,6 +67,13 @@ fn consumer_advisories<'a>(
     let all = consumers.map(|(place, info)| (jms.advisory_of_consumer(&place), info));
     let wanted = all.filter(|(advisory, _)| wants(&advisory.topic));
     Vec::from_iter(wanted.map(|(advisory, info)| OpenwireAdvisory::of_consumer(advisory, info)))
+}
+
+/// The consumers of other front ends.
+fn foreign_demand(
+    shared: &OpenwireCoordinator,
+) -> impl Iterator<Item = (DestinationName, &ConsumerInfo)> {
+    (shared.networks.local_demand()).chain(shared.foreign_clients.consumers())
 }
 
 impl OpenwireConsumers {
@@ -134,8 +142,9 @@ impl OpenwireConsumers {
                     replayed.extend(wanted.map(|it| OpenwireAdvisory::of_producer(it, info)));
                 }
             }
+            replayed.extend(scope.shared.foreign_clients.connection_advisories());
             if !is_sliced {
-                let demand = scope.shared.networks.local_demand();
+                let demand = foreign_demand(scope.shared);
                 replayed.extend(consumer_advisories(demand, wants, scope.jms));
             }
         }
@@ -180,7 +189,7 @@ impl OpenwireConsumers {
             };
             let wants = |topic: &str| replay.topics.iter().any(|it| it.matches(topic));
             let listed = if session == HOUSEKEEPING_SESSION {
-                consumer_advisories(scope.shared.networks.local_demand(), wants, scope.jms)
+                consumer_advisories(foreign_demand(scope.shared), wants, scope.jms)
             } else if session == scope.session {
                 consumer_advisories(self.with_demand(forwarder), wants, scope.jms)
             } else if let Some(ServedConnection { connection, .. }) = scope.others.get(session) {

@@ -1,154 +1,16 @@
-//! Retained messages: a retroactive consumer gets the last message of a topic that its sender
-//! marked as retained. This is ActiveMQ's default behaviour. The messages of a recovery policy
-//! follow it.
-//!
-//! As in ActiveMQ, retained messages are kept in memory only.
-
-use std::collections::BTreeMap;
-use std::sync::Arc;
+//! Gives a retroactive consumer the retained messages of its topics, and then those of their recovery policies.
 
 use broker::budget::OutOfSteps;
 use broker::exhaustion::MatcherKind;
 use broker::filter::Predicate;
-use broker::shared_table::TableUsage;
 use broker::topology::Pattern;
-use broker::user_shares::UserShares;
-use declarations::activemq::destination::{DestinationName, pattern, split_composite};
-use declarations::activemq::error::OpenwireError;
+use declarations::activemq::destination::{pattern, split_composite};
 use formats::openwire::view::OpenwireView;
 use jms::ConsumerKey;
-use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map};
-use openwire::{Destination, DestinationKind, Message};
+use openwire::{Destination, DestinationKind};
 
 use crate::consume::consumers::OpenwireConsumers;
-use crate::limits::RETAINED_BYTES_MAX;
-use crate::wire::codec::{encode_stored, encoded_map};
 use crate::wire::scope::OpenwireScope;
-
-/// The property set by the sender, and the one set on a retained message when it is delivered.
-const RETAIN: &str = "ActiveMQ.Retain";
-const RETAINED: &str = "ActiveMQ.Retained";
-
-/// How a message changes the retained message of its topic.
-#[derive(Clone, PartialEq, Debug)]
-pub(crate) enum RetainAction {
-    Nothing,
-    /// Retain this record.
-    Keep(Box<RetainedRecord>),
-    /// A message without a body removes the retained one.
-    Clear,
-}
-
-#[derive(Clone, PartialEq, Debug)]
-pub(crate) struct RetainedRecord {
-    bytes: Box<[u8]>,
-    sender: Arc<str>,
-}
-
-#[derive(Default)]
-pub(crate) struct RetainedMessages {
-    records: BTreeMap<Box<str>, RetainedRecord>,
-    /// In bytes.
-    shares: UserShares,
-}
-
-impl RetainedMessages {
-    /// Returns the action that a message requests, and removes the property, which is only for the
-    /// broker.
-    pub fn retain_action(
-        &self,
-        message: &mut Message<'_>,
-        place: &DestinationName,
-        sender: Option<&Arc<str>>,
-    ) -> Result<RetainAction, OpenwireError> {
-        let Some(mut properties) = marked(message, place) else {
-            return Ok(RetainAction::Nothing);
-        };
-
-        properties.retain(|(name, _)| *name != *RETAIN);
-        let without_mark = encoded_map(&properties);
-        if message.content.as_ref().is_none_or(|body| body.is_empty()) {
-            message.marshalled_properties = without_mark;
-            return Ok(RetainAction::Clear);
-        }
-        properties.push((RETAINED.into(), OpenwireValue::Bool(true)));
-        message.marshalled_properties = encoded_map(&properties);
-        let mut record = Vec::new();
-        encode_stored(message, &mut record)?;
-        message.marshalled_properties = without_mark;
-        let record = RetainedRecord {
-            bytes: record.into(),
-            sender: sender.cloned().unwrap_or_default(),
-        };
-        if !self.has_room(&place.name, &record) {
-            let what = "openwire-retained-bytes";
-            return Err(OpenwireError::limit(what, RETAINED_BYTES_MAX));
-        }
-        Ok(RetainAction::Keep(Box::new(record)))
-    }
-
-    /// Applies the action of a message that is being sent. It is not retained if the memory limit
-    /// was reached since the check.
-    pub fn apply(&mut self, topic: &str, retain: &RetainAction) {
-        let record = match retain {
-            RetainAction::Nothing => return,
-            RetainAction::Keep(record) => Some(record).filter(|new| self.has_room(topic, new)),
-            RetainAction::Clear => None,
-        };
-        if let Some(before) = self.records.remove(topic) {
-            self.shares.release(&before.sender, before.bytes.len());
-        }
-        if let Some(record) = record {
-            self.shares.take(&record.sender, record.bytes.len());
-            self.records.insert(topic.into(), (**record).clone());
-        }
-    }
-
-    pub fn usage(&self) -> TableUsage {
-        self.shares.usage(RETAINED_BYTES_MAX)
-    }
-
-    pub fn drop_sent_by(&mut self, user: &str) {
-        self.records.retain(|_, record| *record.sender != *user);
-        self.shares.release(user, self.shares.held_by(user));
-    }
-
-    /// Whether the record fits its sender's share, in place of the topic's present one.
-    fn has_room(&self, topic: &str, record: &RetainedRecord) -> bool {
-        let before = self.records.get(topic);
-        let own = before.filter(|before| before.sender == record.sender);
-        let freed = own.map_or(0, |own| own.bytes.len());
-        let added = record.bytes.len().saturating_sub(freed);
-        self.shares
-            .has_room(&record.sender, added, RETAINED_BYTES_MAX)
-    }
-}
-
-/// Whether the sender wants a message to be retained.
-pub(crate) fn is_marked(message: &Message<'_>, place: &DestinationName) -> bool {
-    marked(message, place).is_some()
-}
-
-/// The properties of a message to be retained; `None` for other messages.
-fn marked(
-    message: &Message<'_>,
-    place: &DestinationName,
-) -> Option<Vec<(openwire::JavaString, OpenwireValue)>> {
-    let bytes = message.marshalled_properties.as_deref()?;
-    // Search the raw bytes first: most messages do not contain the name, and need no decoding.
-    let names = |bytes: &[u8]| bytes == RETAIN.as_bytes();
-    if !place.kind.is_topic() || !bytes.windows(RETAIN.len()).any(names) {
-        return None;
-    }
-    let properties = decode_map(bytes, PrimitiveLimits::default()).ok()?;
-    let (_, value) = properties.iter().find(|(name, _)| *name == *RETAIN)?;
-    let is_true = match value {
-        OpenwireValue::Bool(value) => *value,
-        OpenwireValue::String(text) => text.to_str().eq_ignore_ascii_case("true"),
-        _ => false,
-    };
-    is_true.then_some(properties)
-}
 
 impl OpenwireConsumers {
     /// Sends the retained and the buffered messages of its topics to a new retroactive consumer.
@@ -156,11 +18,11 @@ impl OpenwireConsumers {
         let Some(consumer) = self.get_mut(key).filter(|it| !it.info.browser) else {
             return;
         };
-        let (shared, jms) = (&*scope.shared, &mut *scope.jms);
+        let jms = &mut *scope.jms;
         let mut parts = consumer.attachments.iter();
         let last_missed = parts.find_map(|part| jms.recovery_buffers.take_last_missed(part.queue));
         drop(parts);
-        if shared.retained.records.is_empty() && last_missed.is_none() {
+        if jms.retained.is_empty() && last_missed.is_none() {
             return;
         }
         let policies = &jms.settings.policies;
@@ -194,9 +56,7 @@ impl OpenwireConsumers {
         let is_readable = |topic: &str| {
             subscribed.is_some_and(|it| scope.client.may_receive(it, topic, scope.cx))
         };
-        let retained = shared.retained.records.iter();
-        let retained = retained.filter(|(topic, _)| is_wanted(topic));
-        let retained = retained.map(|(topic, record)| (&**topic, &*record.bytes));
+        let retained = jms.retained.iter().filter(|(topic, _)| is_wanted(topic));
         let buffers = &jms.recovery_buffers;
         let buffered =
             last_missed.map(|last| buffers.missed(last, policies, scope.cx.now, is_wanted));
@@ -208,25 +68,5 @@ impl OpenwireConsumers {
         for (destination, record) in found {
             consumer.send_record(&destination, &record, scope);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_user_leaves_room_for_the_messages_of_others() {
-        let mut retained = RetainedMessages::default();
-        let mut keep = |topic: &str, sender: &str, size: usize| {
-            let (bytes, sender) = (vec![0; size].into(), sender.into());
-            let record = RetainedRecord { bytes, sender };
-            retained.apply(topic, &RetainAction::Keep(Box::new(record)));
-            retained.records.contains_key(topic)
-        };
-        assert!(keep("a", "ann", RETAINED_BYTES_MAX) && !keep("b", "ann", 1));
-        assert!(keep("c", "bob", 1000));
-        assert!(keep("a", "ann", RETAINED_BYTES_MAX), "it replaces her own");
-        assert!(keep("a", "bob", 1) && keep("b", "ann", 1));
     }
 }

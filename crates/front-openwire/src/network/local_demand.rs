@@ -125,6 +125,12 @@ impl CoordinatorScope<'_, '_> {
                 *served.entry(part.queue).or_default() += 1;
             }
         }
+        for (place, _) in self.shared.foreign_clients.consumers() {
+            objects += 1;
+            if let Some(queue) = self.cx.names.queue(&place.name) {
+                *served.entry(queue.id).or_default() += 1;
+            }
+        }
         let mut wanted = self.shared.networks.local.bound_topics.clone();
         for queue in self.cx.names.queues().filter(|it| is_followed(&it.spec)) {
             let consumers = (self.cx.queue_report)(queue.id).map_or(0, |it| it.status.consumers);

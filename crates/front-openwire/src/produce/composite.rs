@@ -10,6 +10,7 @@ use broker::record::Envelope;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
 use gateway::guard::SendPermit;
+use jms::is_marked;
 use openwire::Message;
 
 use super::composite_routes::{CompositeRecord, CompositeRoutes};
@@ -17,7 +18,6 @@ use super::prepared::PreparedMessage;
 use super::send::producer_of_part;
 use super::sessions::OpenwireSessions;
 use crate::consume::consumers::OpenwireConsumers;
-use crate::destination::retained_messages::is_marked;
 use crate::transaction::transactions::OpenwireTransactions;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;

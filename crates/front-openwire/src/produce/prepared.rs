@@ -15,11 +15,10 @@ use formats::openwire::view::OpenwireView;
 use formats::partition::{self, Order};
 use gateway::frontend::Context;
 use gateway::guard::SendPermit;
-use jms::{RoutedJmsMessage, ScheduledJob};
+use jms::{RetainAction, RoutedJmsMessage, ScheduledJob};
 use openwire::{DestinationKind, Message};
 
 use crate::consume::consumers::OpenwireConsumers;
-use crate::destination::retained_messages::RetainAction;
 use crate::transaction::transactions::OpenwireTransactions;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
@@ -122,7 +121,7 @@ impl PreparedMessage {
         let place = &self.destination;
         self.count_sent(place, token.is_some(), scope);
         if !scope.cx.commands.is_preparing() {
-            scope.shared.retained.apply(&place.name, &self.retain);
+            scope.jms.retained.apply(&place.name, &self.retain);
         }
         let object = place.object();
         let (address, key) = object.route();
@@ -219,7 +218,7 @@ impl PreparedMessage {
 
     /// A prepared message is committed: it has the effects outside its queues that others have at once.
     pub fn show_sent(&self, consumers: &mut OpenwireConsumers, scope: &mut OpenwireScope<'_, '_>) {
-        let retained = &mut scope.shared.retained;
+        let retained = &mut scope.jms.retained;
         retained.apply(&self.destination.name, &self.retain);
         let is_routed = !scope.shared.routing.destinations.is_empty();
         for place in self.destinations().filter(|_| self.job.is_none()) {

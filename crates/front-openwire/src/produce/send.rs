@@ -8,6 +8,7 @@ use declarations::activemq::destination::{DestinationName, is_plain, split_compo
 use declarations::activemq::error::OpenwireError;
 use formats::openwire::message_group::message_group;
 use gateway::guard::SendPermit;
+use jms::{RetainAction, is_management};
 use openwire::{Message, OpenwireCommand, ProducerAck};
 
 use super::prepared::PreparedMessage;
@@ -15,10 +16,9 @@ use super::sessions::OpenwireSessions;
 use crate::connection::client::OpenwireClientInfo;
 use crate::connection::commands::no_destination;
 use crate::consume::consumers::OpenwireConsumers;
-use crate::destination::retained_messages::RetainAction;
 use crate::destination::virtual_destinations::missing_target;
 use crate::network::body_bytes;
-use crate::scheduler::{is_management, job_of};
+use crate::scheduler::job_of;
 use crate::transaction::transactions::OpenwireTransactions;
 use crate::wire::codec::encode_stored;
 use crate::wire::scope::OpenwireScope;
@@ -115,7 +115,7 @@ impl OpenwireSessions {
         message.broker_in_time = scope.cx.now.0.cast_signed();
 
         let job = job_of(message, &place, copy, scope)?;
-        let retained = &scope.shared.retained;
+        let retained = &scope.jms.retained;
         let retain = match job {
             Some(_) => RetainAction::Nothing,
             None => retained.retain_action(message, &place, scope.client.user_name())?,

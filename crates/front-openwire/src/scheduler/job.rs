@@ -4,11 +4,10 @@ use broker::command_batch::{Destination, IfDeleted, ProducerSequence, PublishCom
 use broker::id::Token;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
-use jms::{JobSender, ScheduledJob, set_first_time};
+use jms::{JobSender, ScheduledJob, is_marked, set_first_time};
 use openwire::Message;
 
 use super::malformed;
-use crate::destination::retained_messages::is_marked;
 use crate::produce::prepared::PreparedMessage;
 use crate::wire::scope::OpenwireScope;
 

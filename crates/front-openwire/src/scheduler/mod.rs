@@ -12,7 +12,6 @@ mod job;
 mod management;
 
 pub(super) use job::job_of;
-pub(super) use management::is_management;
 
 use declarations::activemq::error::OpenwireError;
 use openwire::ExceptionClass;

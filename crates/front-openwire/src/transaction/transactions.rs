@@ -308,8 +308,8 @@ impl OpenwireTransactions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::destination::retained_messages::RetainAction;
     use declarations::activemq::destination::DestinationName;
+    use jms::RetainAction;
     use openwire::{ConnectionId, DestinationKind, LocalTransactionId};
 
     fn id(value: i64) -> TransactionId {

@@ -28,7 +28,7 @@ use broker::shard_state::TransactionDecision;
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
 use gateway::frontend::Context;
 use gateway::guard::Exception;
-use jms::ConsumerKey;
+use jms::{ConsumerKey, RetainAction};
 use openwire::{
     AnyStructure, BaseCommand, DataArrayResponse, IntegerResponse, OpenwireCommand,
     OpenwireIdentity, TransactionId, TransactionStep, XaTransactionId,
@@ -39,7 +39,6 @@ use super::xa_acks::{BranchAcks, DetachedDeliveries};
 use super::xa_branches::EndedBranch;
 use super::xid::{branch_name, fingerprint, xid_of};
 use crate::consume::consumers::OpenwireConsumers;
-use crate::destination::retained_messages::RetainAction;
 use crate::limits::TRANSACTION_BYTES_MAX;
 use crate::produce::prepared::PreparedMessage;
 use crate::wire::scope::OpenwireScope;

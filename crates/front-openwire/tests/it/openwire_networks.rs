@@ -2,6 +2,7 @@
 
 use amqp::{BasicProperties, Method};
 use front_openwire::BridgeOptions;
+use gateway::frontend::StompDialect;
 use openwire::*;
 
 use testbed::amqp_client::AmqpTestClient;
@@ -361,6 +362,31 @@ fn amqp_consumers_and_bindings_are_demand() {
     let received = rabbit.receive(&mut network.brokers[B]);
     let bodies = Vec::from_iter(received.iter().filter_map(|line| line.rsplit(": ").next()));
     assert_eq!(bodies, ["by-queue", "by-topic", "by-amqp"]);
+}
+
+#[test]
+fn a_subscriber_in_rabbitmqs_stomp_is_demand_with_its_selector() {
+    let mut network = pair(BridgeOptions {
+        conduit_subscriptions: false,
+        ..BridgeOptions::default()
+    });
+    let session = network.brokers[B].connect_stomp(StompDialect::Rabbitmq);
+    let frames = b"CONNECT\nlogin:guest\npasscode:guest\n\n\0\
+        SUBSCRIBE\nid:1\ndestination:/queue/q\nselector:colour = 'red'\n\n\0\
+        SUBSCRIBE\nid:2\ndestination:/queue/all\n\n\0";
+    network.brokers[B].send(session, frames);
+    // The sweep must add no demand without the selector.
+    network.advance_time(300);
+    network.send(A, &queue("q"), "unselected");
+    network.send(A, &queue("all"), "forwarded");
+    network.settle();
+    assert_eq!(network.stored(A, "q"), Some(1));
+    assert_eq!(network.stored(A, "all"), Some(0));
+    network.brokers[B].disconnect(session);
+    network.settle();
+    network.send(A, &queue("all"), "later");
+    network.settle();
+    assert_eq!(network.stored(A, "all"), Some(1));
 }
 
 #[test]

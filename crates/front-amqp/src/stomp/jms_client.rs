@@ -1,0 +1,202 @@
+//! A client in the virtual host of JMS clients counts as one of them: they get advisories about it, and it can manage
+//! the scheduler's jobs.
+
+use std::sync::Arc;
+
+use declarations::activemq::destination::{DestinationName, is_plain};
+use declarations::activemq::names::MANAGEMENT;
+use declarations::activemq::object::JmsObject;
+use declarations::activemq::wildcard::is_wildcard;
+use declarations::rabbitmq::error::AmqpError;
+use formats::convert::from_openwire::STOMP_CONNECTION;
+use gateway::access::Action;
+use gateway::guard::Rights;
+use jms::{ClientNotice, JobRequest, is_management};
+use md5::{Digest, Md5};
+use openwire::{
+    ConnectionId, ConnectionInfo, ConsumerId, ConsumerInfo, DestinationKind, MessageId, ProducerId,
+};
+use stomp::StompFrame;
+
+use super::error::{AdapterError, AdapterResult};
+use super::jms_message::with_content;
+use super::steps::AdapterStep;
+use super::{AT, StompAdapter};
+use crate::connection::{AmqpConnection, AmqpScope};
+use crate::pending::{AmqpContinuation, PendingMethod};
+
+/// The session of a JMS connection that needs no command.
+const SESSION: i64 = -1;
+const STATISTICS: &str = "ActiveMQ.Statistics.";
+
+#[derive(Default)]
+pub(super) struct JmsIdentity {
+    /// The id of the connection; empty before the login.
+    pub id: String,
+    /// The client is in the virtual host of JMS clients.
+    pub is_announced: bool,
+    /// It has subscribed with `activemq.noLocal`, so its messages must name their sender.
+    pub has_no_local: bool,
+    last_message: i64,
+}
+
+impl JmsIdentity {
+    /// The client has logged in. `session_name` is random.
+    pub fn open(
+        session_name: &str,
+        client_id: &str,
+        conn: &AmqpConnection,
+        scope: &AmqpScope<'_, '_>,
+    ) -> JmsIdentity {
+        let number = u128::from_be_bytes(Md5::digest(session_name).into()) >> 64;
+        let id = format!("{STOMP_CONNECTION}{number:016x}");
+        let is_announced = *conn.vhost == *scope.shared.stomp.jms_vhost;
+        if is_announced {
+            let (value, user) = (id.as_str().into(), conn.client.user_name());
+            let info = Box::new(ConnectionInfo {
+                connection_id: Some(ConnectionId { value }),
+                client_id: Some(if client_id.is_empty() { &id } else { client_id }.into()),
+                user_name: Some(user.into()),
+                ..ConnectionInfo::default()
+            });
+            (scope.shared.jms).notify(ClientNotice::Connected(conn.session, user.into(), info));
+        }
+        JmsIdentity {
+            id,
+            is_announced,
+            ..JmsIdentity::default()
+        }
+    }
+
+    pub fn next_message_id(&mut self) -> MessageId {
+        self.last_message += 1;
+        MessageId {
+            producer_id: Some(ProducerId {
+                connection_id: self.id.as_str().into(),
+                session_id: SESSION,
+                value: 1,
+            }),
+            producer_sequence_id: self.last_message,
+            ..MessageId::default()
+        }
+    }
+
+    /// The notice of a new subscription, if JMS clients can name its queue.
+    pub fn subscribed(
+        &self,
+        (number, queue): (u64, &str),
+        info: ConsumerInfo,
+        conn: &AmqpConnection,
+    ) -> Option<ClientNotice> {
+        if !self.is_announced || !is_plain(queue) || is_wildcard(queue) {
+            return None;
+        }
+        let queue = DestinationName::new(DestinationKind::Queue, queue);
+        let info = Box::new(ConsumerInfo {
+            consumer_id: Some(ConsumerId {
+                connection_id: self.id.as_str().into(),
+                session_id: SESSION,
+                value: number.cast_signed(),
+            }),
+            destination: Some(queue.destination()),
+            ..info
+        });
+        Some(ClientNotice::Subscribed(conn.session, number, queue, info))
+    }
+
+    pub fn unsubscribed(&self, number: u64, conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) {
+        if self.is_announced {
+            (scope.shared.jms).notify(ClientNotice::Unsubscribed(conn.session, number));
+        }
+    }
+
+    pub fn close(&mut self, conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) {
+        if std::mem::take(&mut self.is_announced) {
+            (scope.shared.jms).notify(ClientNotice::Disconnected(conn.session));
+        }
+    }
+}
+
+impl StompAdapter {
+    /// Executes a SEND to a topic that names a service of ActiveMQ. Returns whether it does.
+    pub(super) fn request_service(
+        &mut self,
+        frame: &StompFrame<'_>,
+        topic: &DestinationName,
+        reply_queue: Option<Arc<str>>,
+        conn: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> AdapterResult<bool> {
+        let reply_to = reply_queue.as_deref().or(frame.header("reply-to"));
+        if topic.name.starts_with(STATISTICS)
+            && reply_to.is_some()
+            && scope.shared.jms.state().settings.plugins.statistics
+        {
+            let detail = "Statistics need ActiveMQ's dialect: see listeners.stomp_dialect";
+            return Err(AdapterError::frame("Invalid destination", detail));
+        }
+        if !is_management(topic) || !scope.shared.jms.state().settings.scheduler.is_on {
+            return Ok(false);
+        }
+        // The guard has rules for jobs only among those for JMS clients.
+        let user = conn
+            .client
+            .user()
+            .expect("it has logged in to send")
+            .clone();
+        let entries = scope.shared.jms.state().settings.authorization.clone();
+        let rights = &Rights::jms(user, conn.session, entries);
+        let management = JmsObject::Topic(MANAGEMENT);
+        rights.permit_jms_send(&management, scope.cx)?;
+        if !rights.permits_jms(Action::Configure, &management, scope.cx) {
+            return Err(not_permitted("manage", MANAGEMENT, conn));
+        }
+        let message = with_content(frame)?;
+        let is_listing = JobRequest::is_listing(&message)?;
+        let reply = reply_to.filter(|_| is_listing).map(|name| {
+            let name = name.strip_prefix("/queue/").unwrap_or(name);
+            DestinationName::new(DestinationKind::Queue, name)
+        });
+        if let Some(reply) = &reply {
+            rights.permit_jms_send(&reply.object(), scope.cx)?;
+            let queue = scope.cx.names.queue(&reply.name);
+            queue.ok_or_else(|| AmqpError::no_queue(&reply.name))?;
+        }
+        let request = JobRequest::of(&message, reply.as_ref(), rights, scope.cx)?;
+        let token = conn.pending.new_token(AT.channel);
+        let command = rights.permit(request.command(token), scope.cx)?;
+        conn.wait(PendingMethod {
+            first: token,
+            unanswered: 1,
+            method: AT,
+            continuation: AmqpContinuation::Checked,
+        });
+        conn.command(command, scope);
+        self.steps.push_back(AdapterStep::Finish);
+        Ok(true)
+    }
+}
+
+/// Records the use of a topic. With ActiveMQ's authorization, the first use needs the right `admin`.
+pub(super) fn use_topic(
+    topic: &DestinationName,
+    conn: &AmqpConnection,
+    scope: &AmqpScope<'_, '_>,
+) -> AdapterResult<()> {
+    let (mut jms, rights) = (scope.shared.jms.state(), conn.client.rights());
+    if !jms.permits_use(topic, rights, scope.cx) {
+        return Err(not_permitted("create", &topic.name, conn));
+    }
+    let added = (rights.user()).and_then(|user| jms.use_topic(topic, &user.name));
+    jms.topics.count_published(&topic.name);
+    drop(jms);
+    if let Some(advisory) = added {
+        scope.shared.jms.notify(ClientNotice::Advised(advisory));
+    }
+    Ok(())
+}
+
+fn not_permitted(what: &str, topic: &str, conn: &AmqpConnection) -> AdapterError {
+    let user = conn.client.user_name();
+    AmqpError::refused(format!("user '{user}' may not {what} topic '{topic}'")).into()
+}
