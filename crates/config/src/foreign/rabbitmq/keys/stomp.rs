@@ -65,13 +65,6 @@ impl ConfTranslator<'_> {
             ["web_stomp", "ssl", "ip"] => {
                 self.bind_stomp("listeners.web_stomp_tls", &line.value, line)
             }
-            ["web_stomp", "ssl", "certfile" | "keyfile"] if !self.uses_web_certificate() => {
-                without_effect(
-                    "all ports have one certificate, that of ssl_options, with a key that is not encrypted",
-                )
-            }
-            ["web_stomp", "ssl", "certfile"] => self.copy("tls.certificate", line),
-            ["web_stomp", "ssl", "keyfile"] => self.copy("tls.key", line),
             [plugin, "proxy_protocol"] if matches!(&*line.value, "true" | "on") => {
                 let names = match plugin {
                     "stomp" => ["stomp", "stomps"],
@@ -105,7 +98,7 @@ impl ConfTranslator<'_> {
         let (Ok(port), true) = (port, ip.iter().all(|ip| ip.parse::<IpAddr>().is_ok())) else {
             return self.keep_closed(ours, line);
         };
-        if !PLAIN.contains(&ours) && !self.has_certificate() && !self.uses_web_certificate() {
+        if !PLAIN.contains(&ours) && !self.has_certificate() {
             return without_effect("there is no certificate in ssl_options");
         }
         match self
@@ -161,13 +154,9 @@ impl ConfTranslator<'_> {
             "ssl_options.certfile",
             "management.ssl.certfile",
             "management.listener.ssl_opts.certfile",
+            "web_stomp.ssl.certfile",
         ];
         keys.iter().any(|key| self.value(key).is_some())
-    }
-
-    fn uses_web_certificate(&self) -> bool {
-        let has = |key| self.value(key).is_some();
-        !self.has_certificate() && has("web_stomp.ssl.certfile")
     }
 }
 
