@@ -185,6 +185,7 @@ pub(super) fn delete_vhost(
             )));
         }
     }
+    crate::bridges::check_vhost_deletion(handle, topology.scope(namespace), name)?;
     let addresses = topology.scope(namespace).addresses();
     let delaying = addresses.filter(|address| address.spec.delay_property.is_some());
     let delaying: Vec<_> = delaying.map(|address| address.id).collect();

@@ -15,7 +15,7 @@ use gateway::sender::MessageSender;
 use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
-use super::{check, peers, secrets, status};
+use super::{check, migration, peers, secrets, status};
 use crate::author::AuthorRights;
 use crate::changes::change_in;
 use crate::error::ControlError;
@@ -74,9 +74,12 @@ pub(crate) fn change(
         scope: scope(&topology, &change.vhost)?,
         change,
     };
+    bridge.check_migration_rights()?;
     match &change.action {
-        BridgeAction::Set(value) => return bridge.set(&value.0).map(Vec::from_iter),
-        BridgeAction::Delete | BridgeAction::ForceDelete => bridge.delete(),
+        BridgeAction::Set(value) => return bridge.set(&value.0),
+        BridgeAction::Delete | BridgeAction::ForceDelete => {
+            return bridge.delete().map(Vec::from_iter);
+        }
         BridgeAction::Pause | BridgeAction::Resume => {
             return bridge.pause_or_resume().map(Vec::from_iter);
         }
@@ -123,6 +126,31 @@ impl<'a> NamedBridge<'a> {
         rights.restricted().map(|it| it.user_name().to_owned())
     }
 
+    /// The existing shovel that the change may mean.
+    fn shovel(&self) -> Option<&'a ComponentParameter> {
+        let BridgeChange { kind, name, .. } = self.change;
+        let found = (self.scope).component_parameter(BridgeKind::Shovel.name(), name);
+        let found = found.filter(|_| kind.is_none_or(|it| it == BridgeKind::Shovel));
+        found.map(|it| &**it)
+    }
+
+    fn check_migration_rights(&self) -> Result<(), ControlError> {
+        let defines_one =
+            matches!(&self.change.action, BridgeAction::Set(it) if migration::has_record(&it.0));
+        if self.restricted_user().is_some()
+            && (defines_one || self.shovel().is_some_and(migration::is_part))
+        {
+            let text = "only an administrator may define or change the shovel of a migration";
+            return Err(ControlError::Forbidden(text.to_owned()));
+        }
+        Ok(())
+    }
+
+    fn parting_warning(&self) -> Result<Option<String>, ControlError> {
+        let warning = |it| migration::parting_warning(self.handle, self.scope, it);
+        self.shovel().map_or(Ok(None), warning)
+    }
+
     fn check_needs(&self, user: &str, needs: &BridgeNeeds) -> Result<(), String> {
         (needs.local.iter()).try_for_each(|need| need.check(user, self.topology))?;
         let Some(claimed) = needs
@@ -154,7 +182,8 @@ impl<'a> NamedBridge<'a> {
         (restored == *value).then_some(()).ok_or(text.to_owned())
     }
 
-    fn set(&self, value: &Value) -> Result<Option<String>, ControlError> {
+    /// Returns warnings.
+    fn set(&self, value: &Value) -> Result<Vec<String>, ControlError> {
         let BridgeChange {
             vhost, kind, name, ..
         } = self.change;
@@ -179,11 +208,15 @@ impl<'a> NamedBridge<'a> {
             .map_err(ControlError::Invalid)?;
         let checked = self.handle.ask(peers::CheckPeers(endpoints))?;
         checked.map_err(ControlError::Invalid)?;
+        let parting = match migration::has_record(value) {
+            true => None,
+            false => self.parting_warning()?,
+        };
         self.log(
             self.scope.namespace(),
             ComponentChange::Set(planned.parameter),
         )?;
-        Ok(planned.warning)
+        Ok(planned.warning.into_iter().chain(parting).collect())
     }
 
     fn find(&self) -> Result<FoundBridge<'a>, ControlError> {
@@ -239,7 +272,8 @@ impl<'a> NamedBridge<'a> {
         }
     }
 
-    fn delete(&self) -> Result<(), ControlError> {
+    /// Returns a warning.
+    fn delete(&self) -> Result<Option<String>, ControlError> {
         let found = self.find()?;
         found.check_own(&self.change.name)?;
         let Some(definition) = found.definition else {
@@ -254,11 +288,13 @@ impl<'a> NamedBridge<'a> {
             );
             return Err(ControlError::Protected(text));
         }
+        let warning = self.parting_warning()?;
         let (component, name) = (definition.component.clone(), definition.name.clone());
         self.log(
             self.scope.namespace(),
             ComponentChange::Delete { component, name },
-        )
+        )?;
+        Ok(warning)
     }
 
     /// Returns a warning.

@@ -38,7 +38,7 @@ impl LoopQuery for ReportLinks {
     }
 }
 
-struct ReportIntakes(Vec<BookmarkOwner>);
+pub(super) struct ReportIntakes(pub Vec<BookmarkOwner>);
 
 impl LoopQuery for ReportIntakes {
     type Answer = Vec<Option<IntakeReport>>;
@@ -49,7 +49,7 @@ impl LoopQuery for ReportIntakes {
     }
 }
 
-fn intake_counts(report: IntakeReport) -> IntakeCounts {
+pub(super) fn intake_counts(report: IntakeReport) -> IntakeCounts {
     let ledger = report.ledger;
     IntakeCounts {
         moved: report.moved,
