@@ -2,7 +2,9 @@
 
 use api::answer::{SettingRow, SettingSource};
 use api::request::ListRequest;
+use config::activemq::ActivemqConfig;
 use config::{ConfigOrigin, EffectiveSetting, ListenerName, ServerConfig};
+use serde_json::json;
 use server::alarm::AlarmLimits;
 use server::mailbox::{ControlHandle, InAnyRole, LoopEnded, LoopQuery, LoopView, TakeTopology};
 use server::shared_settings::SharedValues;
@@ -49,8 +51,8 @@ fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
     config.access.anonymous_networks = Some(users::anonymous(&config).networks);
     let mut rows: Vec<_> = config.effective_settings().into_iter().map(row).collect();
     if let Some(shared) = SharedValues::in_effect(&handle.ask(InAnyRole(TakeTopology))?) {
-        let in_effect = shared.replace_in(&config).effective_settings();
-        for (row, setting) in rows.iter_mut().zip(in_effect) {
+        config = shared.replace_in(&config);
+        for (row, setting) in rows.iter_mut().zip(config.effective_settings()) {
             if row.value != setting.value {
                 row.value = setting.value;
                 row.source = SettingSource::File;
@@ -71,7 +73,24 @@ fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
             row.place = None;
         }
     }
+    rows.extend(forwarding_rows(&config.activemq));
     Ok(rows)
+}
+
+/// The tables that route the messages of a queue further, if they are set. `troika migrate` reads them.
+fn forwarding_rows(config: &ActivemqConfig) -> impl Iterator<Item = SettingRow> {
+    let composites = Some(&config.composite_destinations).filter(|it| !it.is_empty());
+    let tables = [
+        ("activemq.composite_destinations", json!(composites)),
+        ("activemq.mirrored_queues", json!(config.mirrored_queues)),
+    ];
+    let set = tables.into_iter().filter(|(_, value)| !value.is_null());
+    set.map(|(key, value)| SettingRow {
+        key: key.to_owned(),
+        value,
+        source: SettingSource::File,
+        place: None,
+    })
 }
 
 fn row(setting: EffectiveSetting) -> SettingRow {

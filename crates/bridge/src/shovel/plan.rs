@@ -10,10 +10,10 @@ use declarations::rabbitmq::parameter::cluster_name;
 use gateway::bridges::{EndStatus, LinkStatus};
 use gateway::frontend::Context;
 
-use super::definition::{DeleteAfter, EndDefinition, ShovelDefinition};
+use super::definition::{DeleteAfter, EndDefinition, EndProtocol, ShovelDefinition};
 use super::ends::prepare_topic;
 use crate::calls::{CallAnswer, Calls, SourceConsumer};
-use crate::edit::{prepend_to_header, with_header};
+use crate::edit::{prepend_to_header, with_cc_renamed, with_header};
 use crate::end::{EndResult, LinkFault, Side, Source, Target};
 use crate::plan::{LinkPlan, MessageEdit, SourceMessage};
 
@@ -58,6 +58,14 @@ impl ShovelPlan {
             Side::Source => &self.definition.source,
             Side::Target => &self.definition.target,
         }
+    }
+
+    /// Whether it returns the messages of a migration to RabbitMQ, which routes them by their headers, too.
+    fn is_way_back(&self) -> bool {
+        let it = &self.definition;
+        self.parameter.intake.is_some()
+            && !it.is_migration
+            && it.target.protocol == EndProtocol::Amqp
     }
 
     fn begin_attempt(&mut self, side: Side, attempt: usize, cx: &Context<'_>) {
@@ -220,13 +228,21 @@ impl LinkPlan for ShovelPlan {
 
     fn edits(&self) -> bool {
         let it = &self.definition;
-        it.properties.is_some() || it.adds_forward_headers || it.adds_timestamp_header
+        it.properties.is_some()
+            || it.adds_forward_headers
+            || it.adds_timestamp_header
+            || self.is_way_back()
     }
 
     fn edit(&mut self, message: &SourceMessage<'_>, out: &mut Vec<u8>, now: Millis) -> MessageEdit {
         let mut properties = message.properties.to_properties();
         if let Some(replacements) = &self.definition.properties {
             properties = replacements.applied_to(properties);
+        }
+        let headers = properties.headers.filter(|_| self.is_way_back());
+        let without_cc = headers.and_then(with_cc_renamed);
+        if let Some(headers) = &without_cc {
+            properties.headers = Some(headers.as_table());
         }
         let (with_path, with_time);
         if self.definition.adds_forward_headers {

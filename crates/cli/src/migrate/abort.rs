@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use terminal::say::{complain, say};
 
 use super::moves::{self, Migration, QueueMove};
+use super::source::MigrationSource;
 use super::{Brokers, POLL, mirror, refuse_if_any, suspended};
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
@@ -21,7 +22,7 @@ pub struct AbortOptions {
     /// Also move the messages that are ready in the migrated queues to the source
     #[arg(long)]
     back: bool,
-    /// End a mirror although its queues or subscriptions cannot be removed from the source
+    /// End a mirror that cannot be removed from the source, or move back what the source may drop or copy
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -35,6 +36,9 @@ pub(super) fn abort(options: &AbortOptions) -> Result<(), CommandFailure> {
     if options.back && migration.is_mirror() {
         let text = "--back is not for a mirror: the source has kept its messages";
         return Err(usage(text.to_owned()));
+    }
+    if options.back && !options.force {
+        check_way_back(&*source, server)?;
     }
     let migration = migration.pause(server)?;
     source.abandon(&migration, server)?;
@@ -66,6 +70,28 @@ pub(super) fn abort(options: &AbortOptions) -> Result<(), CommandFailure> {
     Ok(())
 }
 
+/// Fails if the source would remove or multiply messages that wait here.
+fn check_way_back(
+    source: &dyn MigrationSource,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
+    let risks = source.return_risks(&Migration::read(server)?, server)?;
+    let migration = Migration::read(server)?;
+    let lines = risks.iter().filter_map(|(queue, risk)| {
+        let it = migration
+            .moves
+            .get(queue)
+            .filter(|it| way_back(it).is_some())?;
+        let waiting = it.intake.map_or(it.moved, |counts| counts.waiting) + it.unconfirmed;
+        (waiting > 0).then(|| format!("{} of {queue}: {risk}", count(waiting, "message")))
+    });
+    let headline = "the source would not keep these as they are";
+    refuse_if_any(headline, &Vec::from_iter(lines)).map_err(|failure| {
+        let advice = "the migration goes on: consume them here, or change the source; --force moves them back anyway";
+        format!("{}\n{advice}", failure.text).into()
+    })
+}
+
 fn way_back(it: &QueueMove) -> Option<Value> {
     let forth = |key| it.definition.get(key).filter(|_| !it.is_copy());
     let mut back = json!({
@@ -91,21 +117,22 @@ fn way_back(it: &QueueMove) -> Option<Value> {
 /// Turns each shovel into an ordinary one in the other direction, which deletes itself. Its intake lasts
 /// until then.
 fn move_back(migration: &Migration, server: &ServerOptions) -> Result<(), CommandFailure> {
+    let mut staying = Migration::read(server)?;
+    staying.moves.retain(|_, it| way_back(it).is_none());
+    suspended::warn(&staying, server)?;
     for (queue, it) in &migration.moves {
         let Some(definition) = way_back(it) else {
             complain(format_args!(
                 "warning: {queue} is no queue, so its messages stay here"
             ));
-            let deletion =
-                BridgeAction::ForceDelete.of(BridgeKind::Shovel, &queue.vhost, &it.shovel);
-            server.result_of(deletion)?;
+            it.change(queue, BridgeAction::ForceDelete, server)?;
             continue;
         };
         for action in [
             BridgeAction::Set(ParameterValue(definition)),
             BridgeAction::Resume,
         ] {
-            server.result_of(action.of(BridgeKind::Shovel, &queue.vhost, &it.shovel))?;
+            it.change(queue, action, server)?;
         }
     }
     let own = migration.moves.iter();

@@ -31,6 +31,26 @@ pub(super) fn obstacle(it: &QueueMove, source: Option<&SourceGauge>) -> Option<S
     (left > 0).then(|| format!("the source has {}{held}", count(left, "message")))
 }
 
+/// `None` if the source does not tell.
+pub(super) fn has_restarted(it: &QueueMove, source: Option<&SourceGauge>) -> Option<bool> {
+    Some(!it.record.baseline.run?.is_same(source?.run?))
+}
+
+/// Why the counts of this queue prove nothing.
+pub(super) fn doubt(it: &QueueMove, source: Option<&SourceGauge>) -> Option<&'static str> {
+    let (start, Some(now)) = (it.record.baseline, source) else {
+        return Some("it was deleted at the source");
+    };
+    // A stream's length stands for its counters, and falls by retention.
+    let has_fallen = now.published < start.published || now.acknowledged < start.acknowledged;
+    let is_reset = (has_fallen && !it.is_copy()) || now.delivered.is_some_and(|all| all < it.moved);
+    if is_reset && has_restarted(it, source) == Some(false) {
+        return Some("it was declared anew at the source, or its counters were reset");
+    }
+    (start.follows_deletion && !it.is_copy())
+        .then_some("an earlier shovel was deleted here, with its counts")
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(tag = "check", content = "difference", rename_all = "kebab-case")]
 pub(super) enum CountCheck {
@@ -42,6 +62,8 @@ pub(super) enum CountCheck {
     /// The same, but the counters do not tell whether some of these were lost.
     Shared(u64),
     Missing(u64),
+    /// There is a [`doubt`].
+    Unverified,
 }
 
 impl CountCheck {
@@ -90,6 +112,7 @@ impl CountCheck {
                 format!("{fewer} fewer, not verified: the source had other consumers")
             }
             CountCheck::Missing(fewer) => format!("{fewer} missing"),
+            CountCheck::Unverified => "not verified".to_owned(),
         }
     }
 }

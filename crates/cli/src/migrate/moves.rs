@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::POLL;
 use super::activemq::DequeueCounters;
-use super::source::{MoveName, SourceGauge};
+use super::source::{MoveName, SourceGauge, SourceRun};
 use super::url::encoded;
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
@@ -31,6 +31,10 @@ pub(super) struct MoveBaseline {
     #[serde(default)]
     pub drift: u64,
     pub dequeues: Option<DequeueCounters>,
+    pub run: Option<SourceRun>,
+    /// The source had delivered messages, and a deleted shovel of this migration may have moved them.
+    #[serde(default)]
+    pub follows_deletion: bool,
 }
 
 impl MoveBaseline {
@@ -44,6 +48,8 @@ impl MoveBaseline {
             consumers: gauge.consumers,
             drift: (per_s * lag_s as f64).ceil() as u64,
             dequeues: gauge.dequeues,
+            run: gauge.run,
+            follows_deletion: false,
         }
     }
 }
@@ -58,6 +64,9 @@ pub(super) struct MoveRecord {
     pub only: Option<String>,
     #[serde(default)]
     pub is_mirror: bool,
+    /// How many shovels the migration had with this one. Fewer show that one was deleted.
+    #[serde(default)]
+    pub shovels: usize,
     pub baseline: MoveBaseline,
     /// The product's own state.
     pub detail: Value,
@@ -138,6 +147,18 @@ impl QueueMove {
         self.record.detail["added"].as_str()
     }
 
+    /// It prints no warnings: those of the server are for an operator who bypasses the verbs.
+    pub fn change(
+        &self,
+        queue: &MoveName,
+        action: BridgeAction,
+        server: &ServerOptions,
+    ) -> Result<(), CommandFailure> {
+        let change = action.of(BridgeKind::Shovel, &queue.vhost, &self.shovel);
+        server.ask(&question::change(change))?;
+        Ok(())
+    }
+
     pub fn state_with_reason(&self) -> String {
         match &self.reason {
             Some(reason) => format!("{}: {}", self.state.name(), shown_text(reason)),
@@ -178,6 +199,12 @@ impl Migration {
         (self.moves.iter()).filter_map(|(name, it)| Some((name, it, it.added()?)))
     }
 
+    /// How many shovels it has had.
+    pub fn shovels(&self) -> usize {
+        let recorded = self.moves.values().map(|it| it.record.shovels);
+        recorded.fold(self.moves.len(), usize::max)
+    }
+
     pub fn moved(&self) -> u64 {
         self.moves.values().map(|it| it.moved).sum()
     }
@@ -201,10 +228,7 @@ impl Migration {
         server: &ServerOptions,
     ) -> Result<(), CommandFailure> {
         for (queue, it) in &self.moves {
-            let change = action
-                .clone()
-                .of(BridgeKind::Shovel, &queue.vhost, &it.shovel);
-            server.result_of(change)?;
+            it.change(queue, action.clone(), server)?;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use terminal::table::{row, table};
 
 use super::QueueSelections;
 use super::arrivals::ArrivalBalance;
-use super::check::CountCheck;
+use super::check::{CountCheck, doubt, has_restarted};
 use super::moves::Migration;
 use super::source::{Leftover, MigrationSource, MoveName, SourceGauge, SourceMeasure};
 use crate::failure::CommandFailure;
@@ -21,6 +21,9 @@ struct CheckedQueue<'a> {
     moved: u64,
     #[serde(flatten)]
     check: CountCheck,
+    /// Why the counts prove nothing.
+    doubt: Option<&'static str>,
+    source_restarted: bool,
     /// `None` for a topic, and if the server keeps no ledger.
     here: Option<ArrivalBalance>,
     #[serde(skip)]
@@ -58,7 +61,13 @@ impl<'a> CutoverReport<'a> {
         verified: Option<u64>,
     ) -> Result<CutoverReport<'a>, CommandFailure> {
         let queues = migration.moves.iter().map(|(queue, it)| {
-            let check = source.check(it, measure.gauges.get(queue));
+            let gauge = measure.gauges.get(queue);
+            let doubt = doubt(it, gauge);
+            let check = match source.check(it, gauge) {
+                missing @ CountCheck::Missing(_) => missing,
+                _ if doubt.is_some() => CountCheck::Unverified,
+                check => check,
+            };
             let here = it.intake.as_ref().map(ArrivalBalance::of);
             // The source of a mirror has kept its messages.
             let lost_here = here.filter(|_| !it.record.is_mirror);
@@ -67,6 +76,8 @@ impl<'a> CutoverReport<'a> {
                 queue,
                 moved: it.moved,
                 check: check.with_lost_here(lost_here),
+                doubt,
+                source_restarted: has_restarted(it, gauge) == Some(true),
                 here,
                 lost_here,
                 is_lost_at_source: matches!(check, CountCheck::Missing(_)),
@@ -89,7 +100,10 @@ impl<'a> CutoverReport<'a> {
         let at_source = "the source has counted messages that did not arrive: they may have expired, or were \
                          purged, rejected or consumed there.";
         let here = "moved messages were purged, deleted or lost here.";
+        let unknown =
+            "messages may be lost, since a queue or a shovel was deleted with its counts.";
         let losses = [
+            (self.queues.iter().any(|it| it.doubt.is_some())).then_some(unknown),
             (self.queues.iter().any(|it| it.is_lost_at_source)).then_some(at_source),
             (self.queues.iter().any(|it| it.lost_here > 0)).then_some(here),
         ];
@@ -113,10 +127,14 @@ impl<'a> CutoverReport<'a> {
                 ]),
                 None => line.extend(here.iter().map(|_| "-".to_owned())),
             }
-            line.push(match it.here.and_then(|it| it.remarks()) {
-                Some(remarks) => format!("{}; {remarks}", it.check.text()),
-                None => it.check.text(),
-            });
+            let restart = "the source has restarted, so a loss there may be uncounted";
+            let parts = [
+                Some(it.check.text()),
+                it.doubt.map(str::to_owned),
+                it.source_restarted.then(|| restart.to_owned()),
+                it.here.and_then(|it| it.remarks()),
+            ];
+            line.push(Vec::from_iter(parts.into_iter().flatten()).join("; "));
             lines.push(line);
         }
         table(&lines);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::{Duration, UNIX_EPOCH};
 
 use api::answer::ServerStatus;
 use api::bridge::{BridgeKind, BridgeRow};
@@ -88,7 +89,17 @@ pub(super) trait MigrationSource {
         Ok(())
     }
 
-    /// The same for an abort.
+    /// Before `abort --back` changes anything: the queues whose messages the source would remove or multiply, each
+    /// with a reason.
+    fn return_risks(
+        &self,
+        _: &Migration,
+        _: &ServerOptions,
+    ) -> Result<Vec<(MoveName, String)>, CommandFailure> {
+        Ok(Vec::new())
+    }
+
+    /// The same as `hand_over`, for an abort.
     fn abandon(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
         Ok(())
     }
@@ -182,10 +193,50 @@ pub(super) struct SourceGauge {
     pub published_per_s: f64,
     pub acknowledged_per_s: f64,
     pub dequeues: Option<DequeueCounters>,
+    /// All deliveries, also repeated ones. `None` if the source does not count them.
+    pub delivered: Option<u64>,
+    /// `None` if the source does not tell.
+    pub run: Option<SourceRun>,
     /// Whether a `start` would move it. A cutover insists on such a queue.
     pub is_movable: bool,
     /// Why no `start` would move it.
     pub reason_to_leave: Option<&'static str>,
+}
+
+/// Tells one start of the source's processes from the next.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct SourceRun {
+    /// A hash, which a container can keep over a restart.
+    id: u32,
+    /// The bounds of its beginning, in Unix time.
+    began_ms: [u64; 2],
+}
+
+impl SourceRun {
+    /// For an id that changes with each start.
+    pub fn of_id(id: u32) -> SourceRun {
+        SourceRun {
+            id,
+            began_ms: [0, u64::MAX],
+        }
+    }
+
+    /// The source has just answered with an uptime that is at most `age` old.
+    pub fn of_uptime(id: u32, uptime_ms: u64, age: Duration) -> SourceRun {
+        const CLOCK_ERROR_MS: u64 = 50;
+        let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        let latest = now_ms.saturating_sub(uptime_ms);
+        let earliest = latest.saturating_sub(age.as_millis() as u64);
+        SourceRun {
+            id,
+            began_ms: [earliest, latest + CLOCK_ERROR_MS],
+        }
+    }
+
+    pub fn is_same(self, other: SourceRun) -> bool {
+        let ([from, to], [other_from, other_to]) = (self.began_ms, other.began_ms);
+        self.id == other.id && from <= other_to && other_from <= to
+    }
 }
 
 impl SourceGauge {

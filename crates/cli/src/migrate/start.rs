@@ -110,10 +110,7 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
     import.rows.extend(survey.notes.iter().cloned());
     let planned = planned_queues(&survey, &selection, earlier.as_ref(), &import.rows)?;
     let checked = check_plan(options, &planned, &import.rows, &own);
-    let shovels = planned
-        .iter()
-        .filter_map(|it| shovel(it, &url, earlier.as_ref(), options, source.lag_s()));
-    let shovels = Vec::from_iter(shovels);
+    let shovels = shovels(&planned, &url, earlier.as_ref(), options, source.lag_s());
     let moving = shovels.len() as u64;
     if checked.is_ok() && !options.dry_run {
         if moving > 0 {
@@ -278,47 +275,49 @@ fn check_disk(backlog_bytes: u64, own: &ServerStatus) -> Result<(), String> {
     }
 }
 
-/// The parameter that moves a queue, unless it stays.
-fn shovel(
-    planned: &PlannedQueue<'_>,
+/// The parameters that move the queues.
+fn shovels(
+    planned: &[PlannedQueue<'_>],
     url: &SourceUrl,
     earlier: Option<&Migration>,
     options: &StartOptions,
     lag_s: u64,
-) -> Option<Value> {
-    let PlannedQueue {
-        queue, surveyed, ..
-    } = *planned;
-    let definition = (surveyed.shovel.as_ref().ok()).filter(|_| planned.left.is_none())?;
-    let source = url.to_string();
-    let known = earlier.and_then(|it| it.moves.get(queue));
-    let (name, record) = match known {
-        Some(it) => (
-            it.shovel.clone(),
-            MoveRecord {
+) -> Vec<Value> {
+    let known = |queue: &MoveName| earlier.and_then(|it| it.moves.get(queue));
+    let moved = planned.iter().filter(|it| it.left.is_none());
+    let new = moved.clone().filter(|it| known(it.queue).is_none()).count();
+    let (present, ever) = earlier.map_or((0, 0), |it| (it.moves.len(), it.shovels()));
+    let parameters = moved.filter_map(|&PlannedQueue { queue, surveyed, .. }| {
+        let definition = surveyed.shovel.as_ref().ok()?;
+        let (source, known) = (url.to_string(), known(queue));
+        let record = match known {
+            Some(it) => MoveRecord {
                 source,
                 ..it.record.clone()
             },
-        ),
-        None => {
-            let record = MoveRecord {
+            None => MoveRecord {
                 source,
                 name: queue.name.clone(),
                 only: options.only.clone(),
                 is_mirror: options.mirror,
-                baseline: MoveBaseline::of(&surveyed.gauge, lag_s),
+                shovels: ever.max(present + new),
+                baseline: MoveBaseline {
+                    follows_deletion: ever > present && surveyed.gauge.delivered > Some(0),
+                    ..MoveBaseline::of(&surveyed.gauge, lag_s)
+                },
                 detail: surveyed.detail.clone(),
-            };
-            (moves::shovel_name(&queue.name), record)
+            },
+        };
+        let name = known.map_or_else(|| moves::shovel_name(&queue.name), |it| it.shovel.clone());
+        let value = moves::completed(definition.clone(), &record);
+        let mut parameter =
+            json!({ "vhost": queue.vhost, "component": "shovel", "name": name, "value": value });
+        if options.mirror || known.is_none() {
+            parameter["paused"] = true.into();
         }
-    };
-    let value = moves::completed(definition.clone(), &record);
-    let mut parameter =
-        json!({ "vhost": queue.vhost, "component": "shovel", "name": name, "value": value });
-    if options.mirror || known.is_none() {
-        parameter["paused"] = true.into();
-    }
-    Some(parameter)
+        Some(parameter)
+    });
+    parameters.collect()
 }
 
 fn print_plan(queues: &[PlannedQueue<'_>], verb: &str, remarks: &[String]) {

@@ -1,6 +1,7 @@
 //! What a broker holds, by its MBeans: queues, durable subscriptions and scheduled messages.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -11,7 +12,7 @@ use super::losses::DequeueCounters;
 use crate::failure::CommandFailure;
 use crate::migrate::mirror;
 use crate::migrate::moves::short_hash;
-use crate::migrate::source::SourceGauge;
+use crate::migrate::source::{SourceGauge, SourceRun};
 
 const BROKERS: &str = "org.apache.activemq:type=Broker,brokerName=*";
 pub(super) const NAME_BYTES_MAX: usize = 255;
@@ -151,7 +152,11 @@ impl BrokerInventory {
         let queues = api.read(&names(&self.queues), of_queues)?;
         let subscriptions = subscriptions.into_iter().map(|it| self.subscription(it));
         let epoch = short_hash(&self.broker_id) as u32;
-        let queues = queues.into_iter().map(|it| queue(it, epoch));
+        let run = match self.is_troika() {
+            true => troika_run(api, epoch)?,
+            false => Some(SourceRun::of_id(epoch)),
+        };
+        let queues = queues.into_iter().map(|it| queue(it, epoch, run));
         let all = queues.chain(subscriptions);
         let checked = all.map(|(name, mut it)| {
             if name.len() > NAME_BYTES_MAX {
@@ -210,6 +215,15 @@ impl BrokerInventory {
     }
 }
 
+/// A Troika keeps its id over a restart.
+fn troika_run(api: &JolokiaClient, id: u32) -> Result<Option<SourceRun>, CommandFailure> {
+    let (brokers, asked) = (api.search(BROKERS)?, Instant::now());
+    let brokers = Vec::from_iter(brokers.iter().map(String::as_str));
+    let found = api.read::<Value>(&brokers, &["BrokerId", "UptimeMillis"])?;
+    let uptime_ms = found.first().and_then(|it| it["UptimeMillis"].as_u64());
+    Ok(uptime_ms.map(|ms| SourceRun::of_uptime(id, ms, asked.elapsed())))
+}
+
 pub(super) fn names(references: &[MbeanReference]) -> Vec<&str> {
     references.iter().map(|it| &*it.name).collect()
 }
@@ -223,7 +237,7 @@ pub(super) fn is_pattern(name: &str) -> bool {
     name.split('.').any(|word| word == "*" || word == ">") || name.contains([',', '?'])
 }
 
-fn queue(it: QueueAttributes, epoch: u32) -> (String, HeldDestination) {
+fn queue(it: QueueAttributes, epoch: u32, run: Option<SourceRun>) -> (String, HeldDestination) {
     let reason_to_leave = if is_pattern(&it.name) {
         Some("a consumer of this name would get the messages of other queues")
     } else if it.name.starts_with("amq.") {
@@ -240,6 +254,8 @@ fn queue(it: QueueAttributes, epoch: u32) -> (String, HeldDestination) {
             consumers: positive(it.consumer_count),
             published: positive(it.enqueue_count),
             acknowledged: positive(it.dequeue_count),
+            delivered: Some(positive(it.dispatch_count)),
+            run,
             dequeues: Some(DequeueCounters {
                 epoch,
                 expired: positive(it.expired_count),

@@ -5,10 +5,11 @@
 //!
 //! - `jolokia`: the HTTP API. `inventory`: what the broker holds. `place`: the OpenWire port.
 //! - `topics`: what a mirror copies. `losses`: what the counters say about messages that no consumer has got.
-//! - `leftovers`: what stays.
+//! - `leftovers`: what stays. `forwards`: what must not be moved back.
 //!
 //! Caveat: a queue or subscription without an MBean is not seen.
 
+mod forwards;
 mod inventory;
 mod jolokia;
 mod leftovers;
@@ -190,6 +191,14 @@ impl MigrationSource for ActivemqSource {
 
     fn leftovers(&self, _: &Migration) -> Result<Vec<Leftover>, CommandFailure> {
         leftovers::read(&self.api)
+    }
+
+    fn return_risks(
+        &self,
+        migration: &Migration,
+        server: &ServerOptions,
+    ) -> Result<Vec<(MoveName, String)>, CommandFailure> {
+        forwards::risks(migration, server)
     }
 
     fn remove_mirror(

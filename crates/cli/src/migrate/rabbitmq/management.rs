@@ -1,6 +1,7 @@
 //! RabbitMQ's management API. Only a mirror changes something through it.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -10,7 +11,8 @@ use ureq::{Agent, Body};
 
 use crate::failure::CommandFailure;
 use crate::migrate::answer::{read_json, unanswered};
-use crate::migrate::source::{MoveName, URL_FORM};
+use crate::migrate::moves::short_hash;
+use crate::migrate::source::{MoveName, SourceRun, URL_FORM};
 use crate::migrate::url::{SourceAccess, login_advice};
 use crate::output::shown_text;
 use crate::remote::{basic_authorization, http_agent};
@@ -30,6 +32,7 @@ pub(super) struct SampledQueue {
     pub exclusive: bool,
     pub auto_delete: bool,
     pub arguments: Value,
+    pub effective_policy_definition: Value,
     /// Ready or unacknowledged.
     pub messages: Option<u64>,
     pub messages_unacknowledged: Option<u64>,
@@ -53,6 +56,7 @@ impl SampledQueue {
 pub(super) struct SampledCounters {
     pub publish: u64,
     pub ack: u64,
+    pub deliver_get: u64,
     pub deliver_no_ack: u64,
     pub get_no_ack: u64,
     pub publish_details: SampledRate,
@@ -80,6 +84,13 @@ pub(super) struct SourceOverview {
 pub(super) struct SourceListener {
     pub protocol: String,
     pub port: u16,
+}
+
+#[derive(Deserialize)]
+struct SampledNode {
+    os_pid: Option<String>,
+    /// In milliseconds.
+    uptime: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -157,6 +168,18 @@ impl SourceManagement {
             status => format!("/api/{path} has answered with status {status}"),
         };
         Err(format!("{url}: {}", shown_text(&reason)).into())
+    }
+
+    /// `None` if the source collects no statistics.
+    pub fn run(&self) -> Option<SourceRun> {
+        let asked = Instant::now();
+        let nodes: Vec<SampledNode> = self.get("nodes?columns=os_pid,uptime").ok()?;
+        let youngest = nodes.iter().filter_map(|it| it.uptime).min()?;
+        let mut processes = Vec::from_iter(nodes.into_iter().filter_map(|it| it.os_pid));
+        processes.sort();
+        let id = short_hash(&processes.join(" ")) as u32;
+        let age = asked.elapsed() + Duration::from_secs(super::STATISTICS_LAG_S);
+        Some(SourceRun::of_uptime(id, youngest, age))
     }
 
     pub fn exchanges(&self) -> Result<Vec<SampledExchange>, CommandFailure> {

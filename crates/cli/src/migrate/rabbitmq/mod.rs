@@ -3,8 +3,10 @@
 //! - `management`: the HTTP API. `plan`: what is imported, moved and left. `place`: the AMQP port.
 //! - `streams`: they are copied, not emptied. `twins`: the queues that a mirror adds.
 //! - `losses`: what the counters say about messages that no consumer has got. `leftovers`: what stays.
+//! - `limits`: what would remove the messages that are moved back.
 
 mod leftovers;
+mod limits;
 mod losses;
 mod management;
 mod place;
@@ -24,8 +26,8 @@ use terminal::say::complain;
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove, local_uri};
 use super::source::{
-    Leftover, MigrationSource, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest,
-    SurveyedMove, URL_FORM,
+    Leftover, MigrationSource, MoveName, SourceGauge, SourceMeasure, SourceRun, SourceSurvey,
+    SurveyRequest, SurveyedMove, URL_FORM,
 };
 use super::url::SourceAccess;
 use super::{POLL, mirror};
@@ -33,6 +35,7 @@ use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::{count, shown_text};
 use crate::remote::usage;
+use limits::RemovingLimits;
 use management::{SampledQueue, SampledQueues, SourceManagement, SourceOverview};
 use place::AmqpPlace;
 use plan::SourceRights;
@@ -157,14 +160,15 @@ impl MigrationSource for RabbitmqSource {
         let used_streams = streams::used_here(&queues, request)?;
         let bindings = (request.is_mirror).then(|| CopiedBindings::read(&self.api));
         let bindings = bindings.transpose()?;
+        let run = self.api.run();
         let moves = queues.iter().map(|(name, queue)| {
             let uri = place.uri(&login, &name.vhost);
             let mut surveyed = SurveyedMove {
-                gauge: gauge(queue),
+                gauge: gauge(queue, run),
                 shovel: Ok(shovel(queue, &queue.name, &uri)),
                 problem: (!rights.permit("read", &name.vhost, &name.name))
                     .then(|| format!("user \"{user}\" lacks the read permission at the source")),
-                detail: Value::Null,
+                detail: json!({ "limits": RemovingLimits::of(queue) }),
             };
             if let Some(reason) = plan::reason_to_omit(queue) {
                 surveyed.shovel = Err(reason.to_owned());
@@ -174,7 +178,7 @@ impl MigrationSource for RabbitmqSource {
                 let twin = mirror::added_name(request, name);
                 let missing = bindings.missing_right(name, &twin, &rights);
                 surveyed = SurveyedMove {
-                    gauge: SourceGauge::of_new(),
+                    gauge: SourceGauge { run, ..SourceGauge::of_new() },
                     shovel: match bindings.has(name) {
                         true => Ok(shovel(queue, &twin, &uri)),
                         false => Err("it has no binding that can be copied".to_owned()),
@@ -230,8 +234,12 @@ impl MigrationSource for RabbitmqSource {
                 it.name, it.vhost
             ))
         });
+        let overview: Value = self.api.get("overview")?;
+        let counts_deliveries = overview["message_stats"]["deliver_get"].is_u64();
+        let run = self.api.run();
         let gauges = queues.iter().map(|(name, queue)| {
-            let mut gauge = gauge(queue);
+            let mut gauge = gauge(queue, run);
+            gauge.delivered = gauge.delivered.filter(|_| counts_deliveries);
             if let Some(it) = migration.moves.get(name).filter(|_| queue.is_stream()) {
                 gauge.backlog = gauge
                     .backlog
@@ -257,6 +265,14 @@ impl MigrationSource for RabbitmqSource {
         CountCheck::of(it.moved, it.record.baseline, gauge).with_losses(losses)
     }
 
+    fn return_risks(
+        &self,
+        migration: &Migration,
+        server: &ServerOptions,
+    ) -> Result<Vec<(MoveName, String)>, CommandFailure> {
+        limits::risks(&self.api, migration, server)
+    }
+
     fn lag_s(&self) -> u64 {
         STATISTICS_LAG_S
     }
@@ -278,7 +294,7 @@ impl MigrationSource for RabbitmqSource {
     }
 }
 
-fn gauge(queue: &SampledQueue) -> SourceGauge {
+fn gauge(queue: &SampledQueue, run: Option<SourceRun>) -> SourceGauge {
     let held = [queue.messages_dlx, queue.messages_delayed].into_iter();
     let counters = &queue.message_stats;
     let acknowledged = [counters.ack, counters.deliver_no_ack, counters.get_no_ack];
@@ -291,6 +307,8 @@ fn gauge(queue: &SampledQueue) -> SourceGauge {
         published_per_s: counters.publish_details.rate,
         acknowledged_per_s: (counters.ack_details.rate).max(counters.deliver_get_details.rate),
         dequeues: None,
+        delivered: Some(counters.deliver_get),
+        run,
         unacknowledged: queue.messages_unacknowledged.unwrap_or(0),
         reason_to_leave: plan::reason_to_omit(queue),
         is_movable: plan::reason_to_omit(queue).is_none(),

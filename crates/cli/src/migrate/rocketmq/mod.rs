@@ -395,8 +395,8 @@ impl MigrationSource for RocketmqMigration {
     fn check(&self, it: &QueueMove, gauge: Option<&SourceGauge>) -> CountCheck {
         let distance = self.distances.borrow().get(&it.record.name).copied();
         match distance.filter(|_| gauge.is_some()).map(|it| it.removed) {
-            None if it.moved > 0 => CountCheck::Surplus(it.moved),
-            None | Some(0) => CountCheck::Equal,
+            None => CountCheck::Unverified,
+            Some(0) => CountCheck::Equal,
             Some(removed) => CountCheck::Missing(removed),
         }
     }

@@ -1,17 +1,20 @@
 //! `troika migrate` between two servers, of which one stands in for RabbitMQ or ActiveMQ.
 
+mod evidence;
 mod random;
 mod random_definitions;
+mod rights;
+mod way_back;
 
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::bridges::{add_user, once, put, shovel};
+use crate::bridges::{once, shovel};
 use crate::control::{done, fails, json as shown, warnings};
 use crate::holding_consumer::HoldingConsumer;
 use crate::http::{GUEST, call};
@@ -145,14 +148,18 @@ impl MigrationSide {
         format!("activemq://admin:admin@{}", self.ports[3])
     }
 
-    /// Whether it has succeeded, and its report.
-    fn cut_over(&self, password: &str, flags: &str) -> (bool, String) {
+    fn migrate(&self, password: &str, words: &str) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
         command
             .current_dir(self.dir())
             .env("TROIKA_SOURCE_PASSWORD", password);
-        let words = format!("migrate cutover --idle 0 --timeout 120 --data-dir data {flags}");
-        let output = command.args(words.split_whitespace()).output().unwrap();
+        let words = format!("migrate {words} --data-dir data");
+        command.args(words.split_whitespace()).output().unwrap()
+    }
+
+    /// Whether it has succeeded, and its report.
+    fn cut_over(&self, password: &str, flags: &str) -> (bool, String) {
+        let output = self.migrate(password, &format!("cutover --idle 0 --timeout 120 {flags}"));
         let report = String::from_utf8(output.stdout).unwrap();
         assert!(
             !report.is_empty(),
@@ -330,36 +337,4 @@ fn a_used_queue_without_durability_stops_the_start() {
         !has_ended && report.contains("2 missing; 2 vanished here"),
         "{report}"
     );
-}
-
-#[test]
-fn the_way_back_keeps_the_limits_suspended() {
-    let (old, here) = both();
-    old.declare("q", json!({"durable": true}));
-    old.fill("q", 5);
-    here.declare(
-        "q",
-        json!({"durable": true, "arguments": {"x-max-length": 1}}),
-    );
-    done(here.dir(), &format!("migrate start {}", old.as_rabbitmq()));
-    old.await_length("q", Some(0));
-    done(here.dir(), "migrate abort --back");
-    assert_eq!((old.length("q"), here.length("q")), (Some(5), Some(0)));
-}
-
-/// A shovel that is not imported gets its intake like one of an earlier release.
-#[test]
-fn only_a_shovel_without_a_creator_lifts_limits() {
-    let here = MigrationSide::start("[bridges]\nallow = [\"127.0.0.1\"]\n");
-    let login = add_user(here.ports[2], "maker", "policymaker", ".*");
-    let migration = |queue| {
-        let source = format!("amqp://{}", free_address());
-        json!({"src-uri": source, "src-queue": "q", "dest-uri": "amqp://", "dest-queue": queue, "migration": {}})
-    };
-    let reply = put(here.ports[2], &login, "shovel/%2F/theirs", &migration("a"));
-    assert_eq!(reply.status, 201, "{}", reply.body);
-    done(here.dir(), &format!("bridge add own {}", migration("b")));
-    let has_intake = |name| shown(here.dir(), &format!("bridge show {name}"))["intake"].is_object();
-    until("the intake", || has_intake("own"));
-    assert!(!has_intake("theirs"));
 }

@@ -1,0 +1,113 @@
+//! `abort --back` loses and multiplies nothing, unless it is forced.
+
+use serde_json::{Value, json};
+
+use super::{MigrationSide, both};
+use crate::control::{done, fails};
+
+#[test]
+fn the_way_back_keeps_the_limits_suspended() {
+    let (old, here) = both();
+    old.declare("q", json!({"durable": true}));
+    old.fill("q", 5);
+    here.declare(
+        "q",
+        json!({"durable": true, "arguments": {"x-max-length": 1}}),
+    );
+    done(here.dir(), &format!("migrate start {}", old.as_rabbitmq()));
+    old.await_length("q", Some(0));
+    done(here.dir(), "migrate abort --back");
+    assert_eq!((old.length("q"), here.length("q")), (Some(5), Some(0)));
+}
+
+#[test]
+fn a_source_that_would_drop_messages_gets_none() {
+    let (old, here) = both();
+    let queues = [
+        ("bytes", json!({"x-max-length-bytes": 3})),
+        ("fits", json!({"x-max-length": 4})),
+        ("head", json!({"x-max-length": 3})),
+        ("policy", json!({})),
+        ("ttl", json!({"x-message-ttl": 3_600_000})),
+    ];
+    for (queue, arguments) in &queues {
+        old.declare(queue, json!({"durable": true, "arguments": arguments}));
+    }
+    done(here.dir(), &format!("migrate start {}", old.as_rabbitmq()));
+    for length in [2, 4] {
+        for (queue, _) in &queues {
+            old.fill(queue, 2);
+            here.await_length(queue, Some(length));
+            old.await_length(queue, Some(0));
+        }
+    }
+    let policy = json!({"pattern": "^policy$", "definition": {"max-length": 1}});
+    old.http("PUT", "/policies/%2F/late", &policy);
+    // Without the password, only the limits of the start are known.
+    for (password, expected) in [("", "bytes head ttl"), ("guest", "bytes head policy ttl")] {
+        let output = here.migrate(password, "abort --back");
+        let said = String::from_utf8(output.stderr).unwrap();
+        let names = queues.iter().map(|(queue, _)| *queue);
+        let named = names.filter(|it| said.contains(&format!("4 messages of \"{it}\"")));
+        assert_eq!(Vec::from_iter(named).join(" "), expected, "{said}");
+        assert_eq!(output.status.code(), Some(1));
+    }
+    assert!(here.lengths().iter().all(|(_, length)| *length == 4));
+    done(here.dir(), "migrate abort --back --force");
+    assert_eq!((old.length("head"), old.length("fits")), (Some(3), Some(4)));
+}
+
+#[test]
+fn a_header_routes_no_message_again() {
+    let (old, here) = both();
+    for queue in ["first", "copy"] {
+        old.declare(queue, json!({"durable": true}));
+    }
+    old.publish(
+        "amq.default",
+        "first",
+        "x",
+        json!({"headers": {"CC": ["copy"]}}),
+    );
+    done(here.dir(), &format!("migrate start {}", old.as_rabbitmq()));
+    for queue in ["first", "copy"] {
+        old.await_length(queue, Some(0));
+    }
+    done(here.dir(), "migrate abort --back");
+    assert_eq!(
+        (old.length("first"), old.length("copy")),
+        (Some(1), Some(1))
+    );
+}
+
+#[test]
+fn a_queue_that_forwards_gets_no_message_again() {
+    let composite =
+        "activemq.composite_destinations = [{ queue = 'in.*', forward_to = [{ queue = 'copy' }] }]";
+    let old = MigrationSide::start("");
+    for (settings, kind) in [
+        (composite, "composite"),
+        ("[activemq.mirrored_queues]", "mirrored"),
+    ] {
+        let here = MigrationSide::start(settings);
+        for queue in ["in.a", "plain"] {
+            old.declare(queue, json!({"durable": true}));
+            old.fill(queue, 2);
+        }
+        done(here.dir(), &format!("migrate start {}", old.as_activemq()));
+        for queue in ["in.a", "plain"] {
+            old.await_length(queue, Some(0));
+        }
+        let said = fails(here.dir(), "migrate abort --back", 1);
+        assert!(
+            said.contains(&format!("2 messages of \"in.a\" in /: it is a {kind}")),
+            "{said}"
+        );
+        assert_eq!(said.contains("plain"), kind == "mirrored", "{said}");
+        here.http("DELETE", "/queues/%2F/in.a/contents", &Value::Null);
+        if kind == "composite" {
+            done(here.dir(), "migrate abort --back");
+            assert_eq!(old.length("plain"), Some(2));
+        }
+    }
+}
