@@ -80,6 +80,7 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
     found.extend(panics::recent(handle)?);
     found.extend(certificates(&state.tls));
     found.extend(state.image.iter().flat_map(volumes));
+    found.extend((state.proxy_fault)().map(name_servers::no_broker));
     found.extend(blocked(handle, &state.data_dir)?);
     sort(&mut found);
     let status = match found.first().map(|worst| worst.harm) {

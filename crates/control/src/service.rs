@@ -71,6 +71,8 @@ pub struct ControlState {
     pub data_dir: PathBuf,
     /// `None` outside the container image.
     pub image: Option<ImageData>,
+    /// For `mqproxy`: tries its broker, and returns why that fails.
+    pub proxy_fault: fn() -> Option<String>,
     pub listeners: Vec<(ListenerName, SocketAddr)>,
     /// Of those that serve STOMP.
     pub dialects: Vec<(ListenerName, config::ConfiguredDialect)>,
@@ -152,6 +154,7 @@ impl ControlState {
             forwarding: context.forwarding.clone(),
             data_dir: std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone()),
             image: config.image.clone(),
+            proxy_fault: || None,
             listeners: context.addresses.to_vec(),
             dialects: config.listeners.dialects().collect(),
             rabbitmq_version: config.amqp.version.clone(),

@@ -109,6 +109,10 @@ pub(crate) fn trust(trust: &Trust) {
 }
 
 pub(crate) fn listening(config: &ServerConfig, addresses: &[(ListenerName, SocketAddr)]) {
+    // `mqproxy` has its own ports, and logs them.
+    if addresses.is_empty() {
+        return;
+    }
     let mut ips: Vec<IpAddr> = Vec::new();
     for (_, address) in addresses {
         if !ips.contains(&address.ip()) {

@@ -190,7 +190,9 @@ impl Server {
         let forwarding = cluster.as_ref().map(|node| Arc::clone(&node.forwarding));
         let anonymous = users::anonymous(config);
         if cluster.is_none() {
-            report::anonymous(&anonymous.networks);
+            if !ports.is_empty() {
+                report::anonymous(&anonymous.networks);
+            }
             report::trust(&config.trust());
         }
         let mut connections = ConnectionTable::new(config.limits.clone());
@@ -255,7 +257,9 @@ impl Server {
         let is_single = config.cluster.is_none();
         if is_single {
             reactor.begin_first_lead()?;
-            report::users(reactor.topology(), &remote_logins);
+            if !addresses.is_empty() {
+                report::users(reactor.topology(), &remote_logins);
+            }
         }
         report::listening(config, &addresses);
         let http_ports = http_ports.into_iter().map(|port| {

@@ -20,13 +20,20 @@ pub fn server_parts() -> ServerParts {
         check_definitions: check,
         read_definitions: read,
         load_definitions: load,
-        start_services,
+        start_services: |context| start_services(context, || None),
         serve_grpc: grpc::serve,
     }
 }
 
-fn start_services(context: ServiceContext<'_>) -> Result<Box<dyn Any>, ServerError> {
-    let state = ControlState::new(&context);
+/// Starts the control socket and the HTTP API. See [`ControlState::proxy_fault`].
+pub fn start_services(
+    context: ServiceContext<'_>,
+    proxy_fault: fn() -> Option<String>,
+) -> Result<Box<dyn Any>, ServerError> {
+    let state = ControlState {
+        proxy_fault,
+        ..ControlState::new(&context)
+    };
     state.serve_members();
     // Not every data directory can have a socket.
     let control = ControlService::start(state.clone());

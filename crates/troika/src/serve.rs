@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use clap::{Args, Command};
 use config::{ConfigOverride, ServerConfig};
+use server::parts::ServerParts;
 use server::{AnnounceReady, ServerLog};
 use store::FileDisk;
 use toml::Value;
@@ -146,11 +147,12 @@ pub fn serve(flags: &ServeOptions) -> Result<(), String> {
 }
 
 pub fn serve_configured(config: &ServerConfig) -> Result<(), String> {
-    serve_and_announce(config, &|_, _| {})
+    serve_and_announce(config, troika::server_parts(), &|_, _| {})
 }
 
 pub fn serve_and_announce(
     config: &ServerConfig,
+    parts: ServerParts,
     announce: AnnounceReady<'_>,
 ) -> Result<(), String> {
     let warning = container::prepare(config)?;
@@ -175,7 +177,7 @@ pub fn serve_and_announce(
         tracing::warn!("{warning}");
     }
     let disk = Arc::new(FileDisk::new(config.data_dir.0.as_path()));
-    server::serve_and_announce(disk, config, troika::server_parts(), log, announce)
+    server::serve_and_announce(disk, config, parts, log, announce)
         .map_err(|error| error.to_string())
 }
 

@@ -23,6 +23,18 @@ impl LoopQuery for TakeNameServerFaults {
     }
 }
 
+/// The name servers lead `mqproxy` to no broker that answers.
+pub(super) fn no_broker(reason: String) -> RankedFinding {
+    let text = format!("the proxy has no broker, and disconnects its clients: {reason}");
+    RankedFinding {
+        harm: Harm::ClientsBlocked,
+        row: Finding {
+            reason: Some(reason),
+            ..Finding::new(FindingCode::NameServerFault, text)
+        },
+    }
+}
+
 pub(super) fn faults(
     handle: &ControlHandle,
 ) -> Result<(Option<BrokerListing>, Vec<RankedFinding>), ControlError> {

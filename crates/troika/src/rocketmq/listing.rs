@@ -29,7 +29,7 @@ pub(super) fn serve_and_boot(
     boot: impl Fn(&ServerConfig, &[(ListenerName, SocketAddr)]) + Copy + Send + 'static,
 ) -> Result<(), String> {
     let failure = Arc::new(OnceLock::new());
-    serve::serve_and_announce(config, &|addresses, server| {
+    serve::serve_and_announce(config, troika::server_parts(), &|addresses, server| {
         if config.rocketmq.name_servers.is_empty() {
             return boot(config, addresses);
         }

@@ -39,6 +39,8 @@ pub struct SeparateProxy {
     clients: AtomicUsize,
     /// The last answer, for the time that no name server answers.
     known: Mutex<Vec<String>>,
+    /// How many other brokers that answer has.
+    others: AtomicUsize,
     warned: Mutex<Option<Instant>>,
 }
 
@@ -80,6 +82,7 @@ impl SeparateProxy {
             trust,
             clients: AtomicUsize::new(0),
             known: Mutex::default(),
+            others: AtomicUsize::new(0),
             warned: Mutex::default(),
         })
     }
@@ -102,6 +105,11 @@ impl SeparateProxy {
             }
             ready();
         })
+    }
+
+    /// Why a client would not reach the broker.
+    pub fn fault(&self) -> Option<String> {
+        self.dial(ProxyPort::Grpc).err()
     }
 
     fn warn(&self, text: &str) {
@@ -174,12 +182,14 @@ impl SeparateProxy {
             tracing::info!("the proxy serves the broker {name:?} at {addresses:?}");
             known.clone_from(&addresses);
         }
-        if let Some(other) = others.first() {
-            self.warn(&format!(
-                "the name servers also list {}: unless it is in one cluster with {}, this proxy's clients get none of \
-                 its messages",
-                other.broker_name, first.broker_name
-            ));
+        let is_new = self.others.swap(others.len(), Ordering::Relaxed) != others.len();
+        if let Some(other) = others.first().filter(|_| is_new) {
+            tracing::warn!(
+                "the name servers also list {:?}: unless it is in one cluster with {:?}, this proxy's clients get \
+                 none of its messages",
+                other.broker_name,
+                first.broker_name
+            );
         }
         Ok(addresses)
     }

@@ -2,11 +2,12 @@
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use clap::{Args, ValueEnum};
 use config::foreign::rocketmq::{self, PROXY_COMMAND, ProxyFile, RocketmqLaunch, RocketmqPart};
 use config::{ConfigOverride, ListenerName, ServerConfig, TlsMode};
+use server::parts::ServerParts;
 
 use super::proxy::{self, ProxyPort, SeparateProxy};
 use super::running::RunningMark;
@@ -15,6 +16,9 @@ use crate::serve::{self, ServeOptions};
 
 const REMOTING_PORT: u16 = 8080;
 pub(super) const STARTED: &str = "rocketmq-proxy startup successfully";
+
+/// The proxy of this process, for its status.
+static PROXY: OnceLock<Arc<SeparateProxy>> = OnceLock::new();
 
 /// Start a proxy as RocketMQ's script does: it serves gRPC clients for the broker that the name servers list
 ///
@@ -93,6 +97,7 @@ pub fn run(options: MqproxyOptions) -> Result<(), String> {
         ..script.launch(RocketmqPart::NameServer)
     };
     let mut config = script.load(launch, grpc_port(&file, &script.serve)?)?;
+    check_access(&config)?;
     if options.broker_file.is_some() {
         config
             .warnings
@@ -104,8 +109,12 @@ pub fn run(options: MqproxyOptions) -> Result<(), String> {
         let text = format!("mqshutdown will not find this process: {error}");
         config.warnings.push(text);
     });
-    let proxy = SeparateProxy::new(name_servers, config.trust());
-    serve::serve_and_announce(&config, &|_, _| {
+    let proxy = PROXY.get_or_init(|| SeparateProxy::new(name_servers, config.trust()));
+    let parts = ServerParts {
+        start_services: |context| troika::start_services(context, || PROXY.get()?.fault()),
+        ..troika::server_parts()
+    };
+    serve::serve_and_announce(&config, parts, &|_, _| {
         let listeners = std::mem::take(&mut *listeners.lock().expect("this is its only use"));
         for (_, listener) in &listeners {
             if let Ok(at) = listener.local_addr() {
@@ -116,6 +125,29 @@ pub fn run(options: MqproxyOptions) -> Result<(), String> {
             tracing::error!("the proxy cannot start: {error}");
         }
     })
+}
+
+/// The proxy reads no request, so it can enforce no setting about logins.
+fn check_access(config: &ServerConfig) -> Result<(), String> {
+    let access = &config.access;
+    let settings = [
+        ("TROIKA_USER or another user", !config.users.is_empty()),
+        ("definitions.file", config.definitions.file.is_some()),
+        (
+            "access.anonymous_networks",
+            access.anonymous_networks.is_some(),
+        ),
+        ("access.default_users", !access.default_users),
+        ("access.loopback_users", !access.loopback_users.is_empty()),
+        ("tls.client_ca", config.tls.has_client_ca()),
+    ];
+    match settings.into_iter().find(|(_, is_set)| *is_set) {
+        Some((name, _)) => Err(format!(
+            "{name} is refused: the proxy passes clients on, and the broker checks their credentials; set it \
+             for mqbroker, and not for mqproxy"
+        )),
+        None => Ok(()),
+    }
 }
 
 fn name_servers(option: Option<String>, file: &ProxyFile) -> Result<Vec<String>, String> {

@@ -34,8 +34,15 @@ fn a_proxy_serves_the_listed_broker_until_it_is_shut_down() {
         command
     };
     assert!(refusal(troika("mqproxy -pc proxy.json")).contains("needs a name server"));
+    let mut with_user = troika(&format!("mqproxy -pc proxy.json -n {names}"));
+    with_user.envs([("TROIKA_USER", "ops"), ("TROIKA_PASSWORD", "sesame")]);
+    assert!(refusal(with_user).contains("set it for mqbroker"));
+    let status = || {
+        let output = troika("status --data-dir proxy").output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
     let command = troika(&format!(
-        "mqproxy -pm cluster -pc proxy.json -n {};{names}",
+        "mqproxy --data-dir proxy -pm cluster -pc proxy.json -n {};{names}",
         free_address()
     ));
     let mut proxy = OperatorServer::of(command, dir.path().join("proxy.log"));
@@ -54,12 +61,16 @@ fn a_proxy_serves_the_listed_broker_until_it_is_shut_down() {
             .contains("broker-a")
     );
 
+    assert!(status().contains("is healthy"), "{}", status());
+    assert!(!proxy.log().contains("users from"), "{}", proxy.log());
+
     // No client waits for a broker that is gone.
     let mut waiting = GrpcCaller::new(dial(at));
     assert_eq!(waiting.code("SendMessage", &order()), code::OK);
     broker.process.kill();
     let _ = waiting.stream.read_to_end(&mut Vec::new());
     assert_eq!(dial(at).read(&mut [0]).unwrap(), 0);
+    assert!(status().contains("the proxy has no broker"), "{}", status());
     assert!(
         troika("mqshutdown proxy")
             .output()
