@@ -157,6 +157,8 @@ pub struct ForeignSettings {
     places: Vec<(&'static str, String)>,
     /// See [`TranslatedSettings::bound`].
     bound: Vec<ListenerName>,
+    /// See [`TranslatedSettings::store_folders`].
+    store_folders: Vec<(&'static str, PathBuf)>,
     /// The image starts beside another broker's data, and reports it.
     is_in_image: bool,
 }
@@ -309,6 +311,7 @@ impl ForeignSettings {
         found.fill(table);
         self.keys.extend(found.keys);
         self.bound.extend(found.bound);
+        self.store_folders.extend(found.store_folders);
         let settings = found.settings.into_iter();
         self.places
             .extend(settings.map(|(key, _, place)| (key, place)));
@@ -432,7 +435,7 @@ impl ServerConfig {
         let mut image = ContainerImage::of(&environment, &table, is_chosen);
         let (mut unread, mut foreign) = (environment.clone(), ForeignSettings::default());
         if let Some(image) = &mut image {
-            image.read_originals(&mut table, &mut unread, &mut foreign)?;
+            image.read_originals(&mut table, &mut unread, &mut foreign, launch)?;
         }
         unread.retain(|(name, _)| node.is_none_or(|node| !node.reads(name, conf.is_some())));
         let is_image = table
@@ -460,10 +463,12 @@ impl ServerConfig {
         if let Some(image) = &mut image {
             let is_open = image.add_console_users(&mut table, &mut foreign)?;
             trust_sources.has_only_console_users = is_open && named_user.is_none();
-            image.open_ports(&mut table, &foreign);
         }
         warnings.extend(foreign.apply_rocketmq(&mut table, launch, named_user.is_some())?);
-        let image = image.map(|it| it.place_data(&mut table, &environment, &foreign, launch));
+        let image = image.map(|image| {
+            image.open_ports(&mut table, &foreign);
+            image.place_data(&mut table, &environment, &foreign, launch)
+        });
         trust_sources.has_rabbitmq |= image.as_ref().is_some_and(|it| it.is_for_rabbitmq);
         let open = launch.map(|launch| launch.fill(&mut table));
         let is_set = |key| table.get("cluster").is_some_and(|it| it.get(key).is_some());
@@ -474,6 +479,7 @@ impl ServerConfig {
         trust_sources.has_activemq = foreign.activemq_file.is_some();
         trust_sources.has_rocketmq = launch.is_some() || foreign.rocketmq_file.is_some();
         let has_bind = keys::is_set(&table, "listeners.bind");
+        let named_ports = ListenerName::named_in(&table);
         activemq::network_connectors::check_keys(&table)?;
         let turned_off = ListenersConfig::take_turned_off(&mut table);
         let mut config: ServerConfig =
@@ -503,7 +509,7 @@ impl ServerConfig {
         if let Some(open) = open {
             config.listeners.keep_only(&open);
         }
-        config.open_trusted_ports(has_bind);
+        config.open_trusted_ports(has_bind, &named_ports);
         for port in config.broker.further_ports(config.listeners.remoting) {
             config.listeners.close_default_at(port);
             config

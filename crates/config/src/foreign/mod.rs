@@ -21,7 +21,7 @@ pub mod rocketmq;
 
 use std::collections::HashSet;
 use std::fmt::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
@@ -43,6 +43,8 @@ pub struct TranslatedSettings {
     pub(crate) vhosts: Vec<Table>,
     /// The file restricts these listeners to an address that no setting has. Trust does not open them.
     pub(crate) bound: Vec<crate::ListenerName>,
+    /// For the image: the folders that keys or variables name for data, each with that name.
+    pub(crate) store_folders: Vec<(&'static str, PathBuf)>,
     pub keys: Vec<TranslatedKey>,
     /// What the operator should know about them.
     pub warnings: Vec<String>,
@@ -125,6 +127,16 @@ impl TranslatedSettings {
     pub(crate) fn set(&mut self, key: &'static str, value: Value, place: &str) {
         self.settings.retain(|(known, ..)| *known != key);
         self.settings.push((key, value, place.to_owned()));
+    }
+
+    /// Tells the image where a volume may be. Returns the outcome of the key.
+    pub(crate) fn add_store_folder(&mut self, key: &'static str, folder: &str) -> KeyOutcome {
+        if !folder.starts_with('/') || folder.contains('$') {
+            let why = "the image looks for a volume only at an absolute path without variables";
+            return KeyOutcome::Omitted(why.into());
+        }
+        self.store_folders.push((key, folder.into()));
+        KeyOutcome::Taken("a place for data_dir".into())
     }
 
     /// Reports what has become of a key.

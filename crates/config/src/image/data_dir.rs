@@ -3,7 +3,9 @@
 //! A directory that has data comes first, then one on a volume. In a folder that is meant for another broker, the data
 //! is in a subdirectory, so that this broker can be started again.
 //!
-//! Invariant: data that the server does not use, and data that ends with the container, is reported.
+//! Invariants:
+//! - Data that the server does not use, and data that ends with the container, is reported.
+//! - A server whose settings name a directory never takes the data of another from a usual place.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -19,14 +21,17 @@ const INNER_FOLDERS: [&str; 3] = [
 ];
 /// The same for `store` in this one.
 const ROCKETMQ_HOME: &str = "home/rocketmq";
+/// The folder of messages in RocketMQ's store.
+pub(super) const COMMIT_LOG: &str = "commitlog";
 /// A volume with such a path is for a broker's data.
-const ENDINGS: [&str; 6] = [
+const ENDINGS: [&str; 7] = [
     "bitnami",
     "bitnami/rabbitmq",
     "data/activemq",
     "mnesia",
     "kahadb",
     "store",
+    COMMIT_LOG,
 ];
 /// So is one named `data` whose path has one of these.
 const BROKER_NAMES: [&str; 4] = ["rabbitmq", "activemq", "artemis", "rocketmq"];
@@ -43,8 +48,12 @@ pub(super) struct DataPlaces<'a> {
     pub named: Option<PathBuf>,
     /// A variable or an option has set it.
     pub is_chosen: bool,
-    /// What the settings of another broker name for its data.
+    /// The most specific folder that a setting of another broker names for its data.
+    pub explicit: Option<PathBuf>,
+    /// All that such settings name or imply.
     pub folders: Vec<PathBuf>,
+    /// `rabbitmq.volume`.
+    pub rabbitmq: Option<PathBuf>,
     /// RocketMQ's default.
     pub home_store: Option<PathBuf>,
     /// RocketMQ's script, if one is run.
@@ -56,18 +65,28 @@ fn has_data(dir: &Path) -> bool {
     dir.join("node").exists()
 }
 
+/// Whether this is the folder of a node of RabbitMQ.
+fn is_of_node(folder: &Path) -> bool {
+    let name = folder.file_name().unwrap_or_default();
+    folder.parent().is_some_and(|it| it.ends_with("mnesia"))
+        && name.as_encoded_bytes().contains(&b'@')
+}
+
 impl DataPlaces<'_> {
     pub fn choose(&self) -> (PathBuf, ImageData) {
         let folders = self.folders();
         let dirs = self.dirs(&folders);
         // Earlier releases have used the image's volume first.
-        let with_data = [self.own_dir()].into_iter().chain(dirs.iter().cloned());
+        let first = [Some(self.own_dir()), self.stated_dir(), self.released_dir()];
+        let with_data = first.into_iter().flatten().chain(dirs.iter().cloned());
         let mut with_data = Vec::from_iter(with_data.filter(|dir| has_data(dir)));
         let data_dir = match self.named.as_ref().filter(|_| self.is_chosen) {
             Some(named) if named != self.own => named.clone(),
             Some(own) => with_data.first().unwrap_or(own).clone(),
             None => (with_data.first().cloned()).unwrap_or_else(|| self.new_dir(&dirs)),
         };
+        let usual = folders.iter().map(|folder| self.dir_in(folder));
+        with_data.extend(usual.filter(|dir| has_data(dir)));
         let mut known = vec![data_dir.clone()];
         with_data.retain(|dir| {
             let is_new = !known.iter().any(|other| is_same(other, dir));
@@ -121,6 +140,35 @@ impl DataPlaces<'_> {
         }
     }
 
+    /// The directory that the settings ask for.
+    fn stated_dir(&self) -> Option<PathBuf> {
+        let named = self.named.clone().filter(|named| named != self.own);
+        named.or_else(|| Some(self.dir_in(self.explicit.as_ref()?)))
+    }
+
+    /// Where earlier releases have kept the data in a volume for RabbitMQ, whatever the settings name.
+    fn released_dir(&self) -> Option<PathBuf> {
+        let volume = self.rabbitmq.as_deref()?;
+        let databases = volume.join("mnesia");
+        let point = self.mounts.folders().into_iter().find(|point| {
+            *point == volume
+                || *point == databases
+                || point.starts_with(&databases) && is_of_node(point)
+        });
+        Some(self.dir_in(point?))
+    }
+
+    /// The directory in a folder that other servers may share. It is named after the one that the settings ask for,
+    /// and replaces it if that is on no volume.
+    fn substitute_in(&self, folder: &Path) -> PathBuf {
+        let Some(stated) = self.stated_dir().filter(|_| self.side().is_none()) else {
+            return self.dir_in(folder);
+        };
+        let stated = stated.to_string_lossy();
+        let stated = stated.strip_suffix("/troika").unwrap_or(&stated);
+        folder.join(format!("troika{}", stated.replace('/', "-")))
+    }
+
     /// A name server of an earlier release has used the volume itself. A broker marks it with its link.
     fn own_dir(&self) -> PathBuf {
         let is_free = || has_data(self.own) && !self.link(None).is_symlink();
@@ -134,9 +182,7 @@ impl DataPlaces<'_> {
     fn folders(&self) -> Vec<PathBuf> {
         let is_for_broker = |point: &&Path| {
             let text = point.to_string_lossy();
-            let is_of_node = point.parent().is_some_and(|it| it.ends_with("mnesia"))
-                && text.rsplit('/').next().is_some_and(|it| it.contains('@'));
-            is_of_node
+            is_of_node(point)
                 || ENDINGS.iter().any(|ending| point.ends_with(ending))
                 || point.ends_with("data") && BROKER_NAMES.iter().any(|it| text.contains(it))
         };
@@ -171,8 +217,9 @@ impl DataPlaces<'_> {
 
     /// All directories that could be used, except the image's own.
     fn dirs(&self, folders: &[PathBuf]) -> Vec<PathBuf> {
-        let inside = folders.iter().map(|folder| self.dir_in(folder));
-        self.named.iter().cloned().chain(inside).collect()
+        let inside = folders.iter().map(|folder| self.substitute_in(folder));
+        let stated = self.named.iter().cloned().chain(self.stated_dir());
+        stated.chain(inside).collect()
     }
 
     fn new_dir(&self, dirs: &[PathBuf]) -> PathBuf {
@@ -190,7 +237,10 @@ impl DataPlaces<'_> {
                 && self.mounts.kind_of(dir) != MountKind::ReadOnly
         };
         let store = self.home_store.as_deref().filter(|store| store.is_dir());
-        let configured = self.named.clone().or(store.map(|it| self.dir_in(it)));
+        let configured = self
+            .named
+            .clone()
+            .or(store.map(|it| self.substitute_in(it)));
         // An anonymous volume outlasts at least an update of the container.
         let configured = configured.filter(|_| !mounted.contains(&self.own));
         let found = specific.iter().find(is_mounted).cloned();

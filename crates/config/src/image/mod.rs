@@ -19,10 +19,12 @@ use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
 use crate::foreign::TranslatedSettings;
-use crate::foreign::rocketmq::RocketmqLaunch;
+use crate::foreign::activemq::store_folders;
+use crate::foreign::rocketmq::{COMMIT_LOG_KEY, RocketmqLaunch};
+use crate::keys::is_set;
 use crate::{ConfigError, ForeignSettings, ListenerName};
-use data_dir::DataPlaces;
-use mounts::MountTable;
+use data_dir::{COMMIT_LOG, DataPlaces};
+use mounts::{MountKind, MountTable};
 
 /// The image's own volume. Only the image sets it.
 pub const IMAGE_VARIABLE: &str = "TROIKA_IMAGE_VOLUME";
@@ -31,12 +33,13 @@ const EARLIER_DATA_DIR: &str = "/var/lib/troika";
 const ALL_ADDRESSES: &str = "0.0.0.0";
 /// Java's options, which may move RocketMQ's home.
 const JAVA_VARIABLES: [&str; 3] = ["JAVA_OPT", "JAVA_OPTS", "JAVA_OPT_EXT"];
-/// These name a folder for data.
-const FOLDER_VARIABLES: [&str; 4] = [
+/// These name a folder for data, the most specific first.
+const FOLDER_SETTINGS: [&str; 5] = [
     "RABBITMQ_MNESIA_DIR",
     "RABBITMQ_MNESIA_BASE",
     "ACTIVEMQ_DATA",
     "ACTIVEMQ_DATA_DIR",
+    COMMIT_LOG_KEY,
 ];
 
 /// What a server in the image knows about its data directory.
@@ -67,6 +70,8 @@ pub(crate) struct ContainerImage {
     is_chosen: bool,
     /// ActiveMQ's variables, if they ask no client for a password.
     console: Option<TranslatedSettings>,
+    /// Troika's own settings give these a port.
+    named_ports: Vec<ListenerName>,
 }
 
 fn value<'a>(environment: &'a [(String, String)], name: &str) -> Option<&'a str> {
@@ -88,11 +93,13 @@ fn set_default(table: &mut Table, key: &'static str, value: impl Into<Value>) {
 impl ContainerImage {
     /// `None` outside the image. `is_chosen`: a variable or an option has set `data_dir`.
     pub fn of(environment: &[(String, String)], table: &Table, is_chosen: bool) -> Option<Self> {
+        let named_ports = ListenerName::named_in(table);
         if let Some(own) = value(environment, IMAGE_VARIABLE) {
             return Some(ContainerImage {
                 own: own.into(),
                 is_chosen,
                 console: None,
+                named_ports,
             });
         }
         text(table, "rabbitmq", "volume")?;
@@ -100,6 +107,7 @@ impl ContainerImage {
             own: EARLIER_DATA_DIR.into(),
             is_chosen: false,
             console: None,
+            named_ports,
         })
     }
 
@@ -109,6 +117,7 @@ impl ContainerImage {
         table: &mut Table,
         environment: &mut Vec<(String, String)>,
         foreign: &mut ForeignSettings,
+        launch: Option<&RocketmqLaunch>,
     ) -> Result<(), ConfigError> {
         foreign.is_in_image = true;
         // `place_data` reads them.
@@ -118,8 +127,10 @@ impl ContainerImage {
             set_default(table, "activemq.file", &*file.to_string_lossy());
         }
         let has_file = text(table, "activemq", "file").is_some();
-        if !has_file {
-            // `rabbitmq.conf` restricts single ports in the image.
+        let has_broker_conf =
+            is_set(table, "rocketmq.file") || launch.is_some_and(|it| it.file.is_some());
+        if !has_file && !has_broker_conf {
+            // `rabbitmq.conf` restricts single ports in the image. For the other files, see `open_ports`.
             set_default(table, "listeners.bind", ALL_ADDRESSES);
         }
         let found = activemq::translate(environment, has_file);
@@ -140,27 +151,35 @@ impl ContainerImage {
         let Some(found) = self.console.take() else {
             return Ok(false);
         };
-        let is_open =
-            !table.contains_key("users") && !crate::keys::is_set(table, "access.default_users");
+        let is_open = !table.contains_key("users") && !is_set(table, "access.default_users");
         foreign.apply(found, table)?;
         Ok(is_open)
     }
 
-    /// With an `activemq.xml`, only its own connectors serve its protocols to others, because it may let everybody in.
-    /// All other ports are opened.
+    /// With a file of ActiveMQ or RocketMQ, opens the ports that the original has and the file gives no address, and
+    /// those that Troika's own settings name. It must follow the translation of all files.
     pub fn open_ports(&self, table: &mut Table, foreign: &ForeignSettings) {
-        if foreign.activemq_file.is_none() || crate::keys::is_set(table, "listeners.bind") {
+        if is_set(table, "listeners.bind") {
             return;
+        }
+        let mut open = self.named_ports.clone();
+        if foreign.activemq_file.is_some() {
+            // The file may let everybody in, so only its connectors serve its protocols to others.
+            open.retain(|name| !name.is_of_activemq());
+            let console = Some(ListenerName::ActivemqApi);
+            open.extend(console.filter(|it| !foreign.bound.contains(it)));
+        }
+        if foreign.rocketmq_file.is_some() {
+            // gRPC has the addresses of remoting.
+            open.extend(crate::trust::ROCKETMQ_PORTS);
+            open.retain(|name| *name != ListenerName::Grpc);
         }
         set_default(table, "listeners.bind_of", Table::new());
         let hosts = table
             .get_mut("listeners")
             .and_then(|it| it.get_mut("bind_of"));
         if let Some(Value::Table(hosts)) = hosts {
-            for name in ListenerName::ALL
-                .into_iter()
-                .filter(|it| !it.is_of_activemq())
-            {
+            for name in open {
                 hosts.entry(name.as_str()).or_insert(ALL_ADDRESSES.into());
             }
         }
@@ -174,18 +193,29 @@ impl ContainerImage {
         foreign: &ForeignSettings,
         launch: Option<&RocketmqLaunch>,
     ) -> ImageData {
-        let variables = FOLDER_VARIABLES.iter();
-        let mut folders =
-            Vec::from_iter(variables.filter_map(|it| value(environment, it).map(PathBuf::from)));
-        if let Some(file) = &foreign.activemq_file {
-            folders.extend(crate::foreign::activemq::store_folders(file));
-        }
+        let mounts = MountTable::read();
+        let of_setting = |name: &&str| {
+            let in_file = foreign.store_folders.iter().find(|(key, _)| key == name);
+            let in_file = in_file.map(|(_, folder)| folder.as_path());
+            let folder = value(environment, name).map(Path::new).or(in_file)?;
+            // RocketMQ expects only its own files in this folder.
+            let store = folder.parent().filter(|store| {
+                folder.ends_with(COMMIT_LOG) && mounts.kind_of(store) == MountKind::Lasting
+            });
+            Some(store.unwrap_or(folder).to_owned())
+        };
+        let of_xml = foreign.activemq_file.as_deref().map(store_folders);
+        let (own_store, usual_stores) = of_xml.unwrap_or_default();
+        let mut folders = Vec::from_iter(own_store);
+        folders.extend(FOLDER_SETTINGS.iter().filter_map(of_setting));
         let options = JAVA_VARIABLES
             .iter()
             .filter_map(|it| value(environment, it));
         let words = options.flat_map(str::split_whitespace);
         let homes = words.filter_map(|word| word.strip_prefix("-Duser.home="));
         folders.extend(homes.map(|home| Path::new(home).join("store")));
+        let explicit = folders.first().cloned();
+        folders.extend(usual_stores);
         let rabbitmq = text(table, "rabbitmq", "volume").map(PathBuf::from);
         folders.extend(rabbitmq.clone());
         let named = table.get("data_dir").and_then(Value::as_str);
@@ -194,10 +224,12 @@ impl ContainerImage {
             own: &self.own,
             named: named.map(|dir| std::path::absolute(dir).unwrap_or(dir.into())),
             is_chosen: self.is_chosen,
+            explicit,
             folders,
+            rabbitmq: rabbitmq.clone(),
             home_store: home.map(|home| Path::new(&home).join("store")),
             command: launch.map(RocketmqLaunch::command),
-            mounts: MountTable::read(),
+            mounts,
         };
         let (data_dir, mut data) = places.choose();
         data.is_for_rabbitmq = rabbitmq.is_some_and(|volume| data_dir.starts_with(volume));

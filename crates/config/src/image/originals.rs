@@ -20,7 +20,8 @@ fn has_rabbitmq_data(folder: &Path) -> bool {
     let entries = |folder: &Path| folder.read_dir().into_iter().flatten().flatten();
     let is_of_node = |folder: &Path| {
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
-        name.contains('@') && entries(folder).any(|it| it.file_name() != "troika")
+        name.contains('@')
+            && entries(folder).any(|it| !it.file_name().as_encoded_bytes().starts_with(b"troika"))
     };
     is_of_node(folder) || entries(folder).any(|it| is_of_node(&it.path()))
 }

@@ -6,7 +6,7 @@ use tempfile::TempDir;
 use super::data_dir::DataPlaces;
 use super::mounts::MountTable;
 use super::{ImageData, activemq, bitnami};
-use crate::{ListenerName, ServerConfig};
+use crate::ServerConfig;
 
 const OWN: &str = "var/lib/troika";
 
@@ -51,7 +51,9 @@ impl TestContainer {
             own,
             named: None,
             is_chosen: false,
+            explicit: None,
             folders: vec![self.path("var/lib/rabbitmq")],
+            rabbitmq: Some(self.path("var/lib/rabbitmq")),
             home_store: None,
             command: None,
             mounts: MountTable::parse(&mountinfo),
@@ -95,6 +97,8 @@ fn new_data_goes_to_the_mounted_volume() {
         ),
         ("root/store var/lib/rabbitmq:anonymous", "root/store"),
         ("home/rocketmq", "home/rocketmq/store"),
+        ("root/store/commitlog", "root/store/commitlog"),
+        ("root/store/commitlog root/store", "root/store"),
         ("data", "data"),
     ] {
         let (dir, data) = TestContainer::new().choose(mounts, |_| {});
@@ -127,7 +131,7 @@ fn data_on_no_volume_is_reported() {
 fn a_file_names_the_directory_if_that_is_on_a_volume_and_a_variable_always() {
     for (mounts, is_chosen, expected, is_lost) in [
         ("srv root/store", false, "srv/a/troika", false),
-        ("root/store", false, "root/store/troika", false),
+        ("root/store", false, "root/store/troika-srv-a", false),
         ("", false, OWN, true),
         ("root/store", true, "srv/a/troika", true),
     ] {
@@ -135,6 +139,8 @@ fn a_file_names_the_directory_if_that_is_on_a_volume_and_a_variable_always() {
         let (dir, data) = container.choose(mounts, |places| {
             (places.named, places.is_chosen) = (Some(container.path("srv/a/troika")), is_chosen);
         });
+        let root = container.path("").to_string_lossy().replace('/', "-");
+        let dir = dir.replace(&root, "-");
         assert_eq!(
             (&*dir, data.loss.is_some()),
             (expected, is_lost),
@@ -165,6 +171,55 @@ fn existing_data_is_found_and_other_data_is_named() {
     for (line, part) in data.unused.iter().zip(parts) {
         assert!(line.contains(part), "{line}");
     }
+}
+
+#[test]
+fn a_named_store_wins_over_the_data_in_usual_places_but_that_of_a_release() {
+    for (mounts, data, named, expected) in [
+        (
+            "home/rocketmq",
+            "home/rocketmq/store",
+            "home/rocketmq/b",
+            "home/rocketmq/b",
+        ),
+        ("srv data", "data", "srv", "srv"),
+        (
+            "srv var/lib/rabbitmq",
+            "var/lib/rabbitmq",
+            "srv",
+            "var/lib/rabbitmq",
+        ),
+        (
+            "srv var/lib/rabbitmq var/lib/rabbitmq/mnesia",
+            "var/lib/rabbitmq/mnesia",
+            "srv",
+            "srv",
+        ),
+    ] {
+        let container = TestContainer::new();
+        container.write(&format!("{data}/troika/node"), "");
+        let choose = || container.choose(mounts, |it| it.explicit = Some(container.path(named)));
+        let (dir, found) = choose();
+        assert_eq!(dir, format!("{expected}/troika"));
+        assert_eq!(
+            found.unused.len(),
+            usize::from(data != expected),
+            "{mounts}"
+        );
+        container.write(&format!("{named}/troika/node"), "");
+        assert_eq!(choose().0, format!("{named}/troika"));
+    }
+    // A store that is on no volume gets a substitute of its own.
+    let container = TestContainer::new();
+    container.write("data/troika/node", "");
+    let choose = |mounts| {
+        container
+            .choose(mounts, |it| it.explicit = Some("/none/b".into()))
+            .0
+    };
+    assert_eq!(choose("data"), "data/troika-none-b");
+    container.write("data/troika-none-b/node", "");
+    assert_eq!(choose("data root/store"), "data/troika-none-b");
 }
 
 #[test]
@@ -273,12 +328,72 @@ fn a_mounted_activemq_xml_is_found_and_opens_only_its_connectors() {
     let (file, root) = (container.path(file), container.path(""));
     assert_eq!(activemq::find_file(&[], &root), Some(file.clone()));
     let folders = crate::foreign::activemq::store_folders(&file);
-    assert_eq!(folders[0], Path::new("/mnt/a"));
+    assert_eq!(folders.0, Some("/mnt/a".into()));
     let folder = file.parent().unwrap().display();
-    let config = load(&container, &format!("ACTIVEMQ_CONF={folder}")).unwrap();
-    let exposed = Vec::from_iter(config.listeners.exposed().map(|(name, _)| name));
-    assert!(exposed.contains(&ListenerName::ActivemqApi));
-    assert!(!exposed.iter().any(|it| it.is_of_activemq()), "{exposed:?}");
+    for (import, more, expected) in [
+        ("", "", ""),
+        ("", "TROIKA_TRUST=private", ""),
+        ("", "TROIKA__LISTENERS__AMQP=5672", "amqp"),
+        ("<import resource='jetty.xml'/>", "", "activemq_api"),
+    ] {
+        fs::write(&file, format!("<beans>{xml}{import}</beans>")).unwrap();
+        let config = load(&container, &format!("ACTIVEMQ_CONF={folder} {more}")).unwrap();
+        assert_eq!(exposed(&config), expected, "{import} {more}");
+    }
+}
+
+fn exposed(config: &ServerConfig) -> String {
+    Vec::from_iter(config.listeners.exposed().map(|(name, _)| name.as_str())).join(" ")
+}
+
+#[test]
+fn a_broker_conf_opens_only_rocketmqs_ports_and_admits_nobody() {
+    const PORTS: &str = "nameserver remoting remoting_vip grpc";
+    let container = TestContainer::new();
+    let file = format!(
+        "TROIKA__ROCKETMQ__FILE={}",
+        container.path("b.conf").display()
+    );
+    for (text, expected) in [
+        ("brokerName=a", PORTS),
+        ("brokerIP1=10.0.0.1", PORTS),
+        ("bindAddress=127.0.0.1", ""),
+    ] {
+        container.write("b.conf", text);
+        for trust in ["", "private"] {
+            let config = load(&container, &format!("{file} TROIKA_TRUST={trust}")).unwrap();
+            assert_eq!(exposed(&config), expected, "{text}");
+            assert_eq!(config.access.anonymous_networks, None);
+        }
+    }
+    let plain = load(&container, "").unwrap();
+    assert_eq!(
+        plain.listeners.exposed().count(),
+        plain.listeners.open().count()
+    );
+}
+
+#[test]
+fn files_name_folders_for_data() {
+    let container = TestContainer::new();
+    container.write("b.conf", "storePathCommitLog=/mq/a,/mq/b");
+    container.write(
+        "etc/rabbitmq-env.conf",
+        "MNESIA_BASE=/mq/db\nMNESIA_DIR=$HOME/a",
+    );
+    let text = format!(
+        "TROIKA__ROCKETMQ__FILE={} TROIKA__RABBITMQ__FILE={} TROIKA__RABBITMQ__VOLUME=/none",
+        container.path("b.conf").display(),
+        container.path("etc").display()
+    );
+    let expected = [
+        ("RABBITMQ_MNESIA_BASE", "/mq/db".into()),
+        ("storePathCommitLog", "/mq/a".into()),
+    ];
+    assert_eq!(
+        load(&container, &text).unwrap().foreign.store_folders,
+        expected
+    );
 }
 
 #[test]

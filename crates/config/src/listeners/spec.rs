@@ -124,6 +124,13 @@ impl ListenerName {
         }
     }
 
+    /// The listeners to which a configuration gives a port.
+    pub(crate) fn named_in(table: &toml::Table) -> Vec<ListenerName> {
+        let port = |name: &ListenerName| table.get("listeners")?.get(name.as_str())?.as_integer();
+        let all = ListenerName::ALL.into_iter();
+        all.filter(|name| port(name).is_some()).collect()
+    }
+
     pub fn is_http(self) -> bool {
         self.spec().protocol.is_none()
     }

@@ -29,15 +29,15 @@ pub const TRUST_KEY: &str = "access.trust";
 const GUEST: &str = "guest";
 const ADMIN: &str = "admin";
 
-const RABBITMQ_PORTS: [ListenerName; 6] = [
+/// RabbitMQ has these without a setting, and all others only with one.
+const RABBITMQ_PORTS: [ListenerName; 3] = [
     ListenerName::Amqp,
-    ListenerName::Amqps,
     ListenerName::Management,
-    ListenerName::ManagementTls,
     ListenerName::Metrics,
-    ListenerName::MetricsTls,
 ];
-const ROCKETMQ_PORTS: [ListenerName; 4] = [
+/// The same for its plugins for STOMP.
+const RABBITMQ_STOMP_PORTS: [ListenerName; 2] = [ListenerName::Stomp, ListenerName::WebStomp];
+pub(crate) const ROCKETMQ_PORTS: [ListenerName; 4] = [
     ListenerName::Nameserver,
     ListenerName::Remoting,
     ListenerName::RemotingVip,
@@ -162,6 +162,13 @@ impl ServerConfig {
     /// What `access.trust` means beside the other settings.
     pub fn trust(&self) -> Trust {
         let (access, sources) = (&self.access, &self.trust_sources);
+        // `mqproxy` has no listener. It only passes clients on, and the broker decides about them.
+        if self.listeners.open().next().is_none() {
+            return Trust {
+                networks: access.trust.clone(),
+                ..Trust::default()
+            };
+        }
         let has_default_users = self.users.is_empty() && access.default_users;
         // RabbitMQ always needs a login, and ActiveMQ's file decides by itself.
         let needs_no_login = (has_default_users || sources.has_only_console_users)
@@ -206,18 +213,23 @@ impl ServerConfig {
     }
 
     /// Decides which ports trust opens: those of the original that the server stands in for, unless an address is
-    /// set for them. `has_bind`: some source sets `listeners.bind`.
-    pub(crate) fn open_trusted_ports(&mut self, has_bind: bool) {
+    /// set for them. `has_bind`: some source sets `listeners.bind`. `named`: some source sets their ports.
+    pub(crate) fn open_trusted_ports(&mut self, has_bind: bool, named: &[ListenerName]) {
         let bound = &self.foreign.bound;
         let (sources, listeners) = (&self.trust_sources, &self.listeners);
         // RocketMQ's commands open only their own ports, and those that the operator names.
         let opens_all = !listeners.closed.is_empty()
             || !(sources.has_rabbitmq || sources.has_activemq || sources.has_rocketmq);
-        // STOMP must not be a way around the address of AMQP.
+        // STOMP must not be a way around the address of AMQP, nor a default port around that of the other plugin.
         let opens_stomp = !listeners.has_own_hosts(ListenerName::Amqp);
+        let has_usual_stomp = !RABBITMQ_STOMP_PORTS
+            .iter()
+            .any(|it| listeners.has_own_hosts(*it));
         let is_of_original = |name: &ListenerName| {
+            let is_usual = RABBITMQ_PORTS.contains(name)
+                || has_usual_stomp && RABBITMQ_STOMP_PORTS.contains(name);
             let is_of_rabbitmq =
-                RABBITMQ_PORTS.contains(name) || opens_stomp && name.serves_stomp();
+                (is_usual || named.contains(name)) && (opens_stomp || !name.serves_stomp());
             (sources.has_rabbitmq && !sources.has_activemq && is_of_rabbitmq)
                 || (sources.has_activemq && *name == ListenerName::ActivemqApi)
                 || (sources.has_rocketmq && ROCKETMQ_PORTS.contains(name))

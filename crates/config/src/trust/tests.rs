@@ -226,3 +226,52 @@ fn the_remedy_can_be_pasted_and_keeps_what_is_trusted() {
     let pasted = trust_in(line.rsplit('=').next().unwrap()).unwrap();
     assert!(pasted.contains([192, 0, 2, 7].into()) && pasted.contains([10, 0, 0, 1].into()));
 }
+
+#[test]
+fn trust_opens_no_default_port_that_rabbitmq_lacks() {
+    let certificate = "ssl_options.certfile = a.pem\nssl_options.keyfile = a.key\n";
+    for (text, expected) in [
+        ("", "amqp management metrics stomp web_stomp"),
+        (
+            "listeners.ssl.1 = 5671",
+            "amqp management metrics amqps stomp web_stomp",
+        ),
+        (
+            "stomp.listeners.tcp.1 = 127.0.0.1:61613",
+            "amqp management metrics",
+        ),
+        ("web_stomp.tcp.ip = 127.0.0.1", "amqp management metrics"),
+        (
+            "web_stomp.tcp.ip = 127.0.0.1\nstomp.listeners.tcp.1 = 61613",
+            "amqp management metrics stomp",
+        ),
+    ] {
+        let config = load(&[("rabbitmq.conf", &format!("{certificate}{text}"))]);
+        let exposed = Vec::from_iter(config.listeners.exposed().map(|(name, _)| name.as_str()));
+        assert_eq!(exposed.join(" "), expected, "{text}");
+    }
+    // Also where all ports are open without trust.
+    let text = format!(
+        "{certificate}listeners.tcp.1 = 0.0.0.0:5672\nstomp.listeners.tcp.1 = 127.0.0.1:61613"
+    );
+    let config = load(&[("rabbitmq.conf", &text)]);
+    let closed = [ListenerName::StompWs, ListenerName::Stomps];
+    assert!(
+        !config
+            .listeners
+            .exposed()
+            .any(|(name, _)| closed.contains(&name))
+    );
+}
+
+#[test]
+fn trust_narrows_what_an_address_in_broker_conf_admits() {
+    for line in ["brokerIP1=10.9.0.1", "bindAddress=0.0.0.0"] {
+        let config = load(&[("broker.conf", &format!("brokerName=a\n{line}"))]);
+        assert_eq!(config.access.anonymous_networks, None, "{line}");
+        assert_eq!(
+            effects(&config),
+            "anonymous brokers bridges guest admin | nameserver remoting"
+        );
+    }
+}

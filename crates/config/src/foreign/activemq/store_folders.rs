@@ -14,12 +14,15 @@ const ATTRIBUTES: [(&str, &str); 4] = [
     ("broker", "dataDirectory"),
 ];
 
-/// The translation reports a file that cannot be read. `${activemq.data}` comes first, as it contains the usual store.
-pub(crate) fn store_folders(file: &Path) -> Vec<PathBuf> {
+/// The stores of the shipped files, in `${activemq.data}`.
+const USUAL: [&str; 3] = ["", "kahadb", "leveldb"];
+
+/// The store if it is not a usual one, and all folders. The translation reports a file that cannot be read.
+pub(crate) fn store_folders(file: &Path) -> (Option<PathBuf>, Vec<PathBuf>) {
     let surroundings = XmlSurroundings::REAL;
     let bytes = (surroundings.read)(file).unwrap_or_default();
     let Ok(root) = document::parse(file, &bytes) else {
-        return Vec::new();
+        return (None, Vec::new());
     };
     let translator = XmlTranslator::new(file, surroundings);
     let (folders, elements) = (&translator.folders, root.descendants());
@@ -33,7 +36,11 @@ pub(crate) fn store_folders(file: &Path) -> Vec<PathBuf> {
         )
     });
     let mut named = Vec::from_iter(named);
-    let is_usual = named.first().is_none_or(|it| it.starts_with(&folders.data));
-    named.insert(if is_usual { 0 } else { named.len() }, folders.data.clone());
-    named
+    let is_usual = |store: &PathBuf| USUAL.iter().any(|it| *store == folders.data.join(it));
+    let own = named.first().filter(|store| !is_usual(store)).cloned();
+    named.insert(
+        if own.is_none() { 0 } else { named.len() },
+        folders.data.clone(),
+    );
+    (own, named)
 }

@@ -89,6 +89,7 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
         });
     }
     translator.add_addresses();
+    translator.restrict_other_stomp_ports();
     translator.add_http_ports();
     translator.add_vhosts(lines);
     translator.translation.users.extend(translator.user.entry);

@@ -62,6 +62,9 @@ pub(crate) fn translate(
     };
     lines.extend(variables.take_settings());
     let mut translation = keys::translate(&lines, around);
+    if around.is_image {
+        variables.take_store_folders(&mut translation);
+    }
     translation.keys.extend(variables.unread(around.is_image));
     Ok(translation)
 }

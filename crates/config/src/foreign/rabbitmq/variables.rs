@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::sources::ConfLine;
 use super::{env_file, erlang};
-use crate::foreign::{KeyOutcome, TranslatedKey};
+use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
 
 pub(crate) const VARIABLE_PREFIX: &str = "RABBITMQ_";
 pub(super) const DEFAULT_USER: &str = "RABBITMQ_DEFAULT_USER";
@@ -124,6 +124,16 @@ impl RabbitmqVariables {
                 .filter_map(|(name, key)| self.take_line(name, key)),
         );
         lines
+    }
+
+    /// For the image, which looks for a volume there.
+    pub fn take_store_folders(&mut self, found: &mut TranslatedSettings) {
+        for name in DATA_FOLDERS.into_iter().filter(|it| it.contains("MNESIA")) {
+            if let Some((folder, place)) = self.0.remove(name) {
+                let outcome = found.add_store_folder(name, &folder);
+                found.note(&place, name, outcome);
+            }
+        }
     }
 
     /// Outside the image none is refused: it may be meant for another program.

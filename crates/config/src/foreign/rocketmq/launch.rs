@@ -105,11 +105,7 @@ impl RocketmqLaunch {
                 (vec![ListenerName::Nameserver], own_port)
             }
         };
-        open.extend(
-            ListenerName::ALL
-                .into_iter()
-                .filter(|name| port(name.as_str()).is_some()),
-        );
+        open.extend(ListenerName::named_in(table));
         let data_dir = (self.state_folder).join(format!("{}-{own_port}", self.command()));
         defaults.set("data_dir", Value::from(&*data_dir.to_string_lossy()), "");
         defaults.fill(table);

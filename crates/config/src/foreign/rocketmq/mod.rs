@@ -41,7 +41,7 @@ pub use ignored::proxy_key_outcome;
 pub use launch::{PROXY_COMMAND, RocketmqLaunch, name_servers, state_folder};
 pub use printed::properties;
 pub use proxy_file::ProxyFile;
-pub(crate) use store::{check_data_dir, has_rocketmq_data};
+pub(crate) use store::{COMMIT_LOG_KEY, check_data_dir, has_rocketmq_data};
 
 /// Which of RocketMQ's two servers a file or a process is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,11 +59,15 @@ pub(crate) struct SettingsAboveConf {
     /// Whether `access.anonymous_networks` has any. `None`: it is not set.
     has_anonymous: Option<bool>,
     has_bind: bool,
+    /// `access.trust` has a network.
+    has_trust: bool,
+    /// The image opens the ports by itself, and looks for a volume.
+    is_in_image: bool,
 }
 
 impl SettingsAboveConf {
     /// `has_user`: the environment names one.
-    fn of(table: &Table, has_user: bool) -> SettingsAboveConf {
+    fn of(table: &Table, has_user: bool, is_in_image: bool) -> SettingsAboveConf {
         let get = |section: &str, key: &str| table.get(section)?.get(key);
         let length = |value: &Value| match value {
             Value::String(text) => text.split(',').filter(|it| !it.trim().is_empty()).count(),
@@ -76,6 +80,8 @@ impl SettingsAboveConf {
             has_bind: get("listeners", "bind")
                 .or(get("listeners", "bind_of"))
                 .is_some(),
+            has_trust: get("access", "trust").is_some_and(|it| length(it) > 0),
+            is_in_image,
         }
     }
 }
@@ -103,7 +109,7 @@ impl ForeignSettings {
         let Some(file) = file else {
             return Ok(Vec::new());
         };
-        let above = SettingsAboveConf::of(table, has_user);
+        let above = SettingsAboveConf::of(table, has_user, self.is_in_image);
         let mut found = translate(&file, launch.map(|it| it.part), above)?;
         found.check()?;
         let store = found.settings.iter().find(|(key, ..)| *key == "data_dir");

@@ -7,6 +7,9 @@ use crate::ConfigError;
 /// In `storePathRootDir`, which may be the only volume that outlasts a container.
 pub(super) const OWN_FOLDER: &str = "troika";
 
+/// The key for the folder of messages.
+pub(crate) const COMMIT_LOG_KEY: &str = "storePathCommitLog";
+
 /// The data directory for a `storePathRootDir`.
 pub(super) fn data_dir(root: &str) -> Result<String, String> {
     if root.contains(" #") || root.contains(char::is_control) {
@@ -18,10 +21,8 @@ pub(super) fn data_dir(root: &str) -> Result<String, String> {
 /// `storePathCommitLog` may name another folder for the messages, but the other two are always here.
 pub(crate) fn has_rocketmq_data(folder: &Path) -> bool {
     let has_entries = |name: &str| {
-        folder
-            .join(name)
-            .read_dir()
-            .is_ok_and(|mut it| it.next().is_some())
+        let mut entries = folder.join(name).read_dir().into_iter().flatten().flatten();
+        entries.any(|it| !it.file_name().to_string_lossy().starts_with(OWN_FOLDER))
     };
     has_entries("commitlog")
         || has_entries("consumequeue")

@@ -75,7 +75,8 @@ pub(super) fn translate(
         });
     }
     let mut found = translator.found;
-    if part == RocketmqPart::Broker && !above.has_users && above.has_anonymous.is_none() {
+    let is_decided = above.has_users || above.has_anonymous.is_some() || above.has_trust;
+    if part == RocketmqPart::Broker && !is_decided && !above.is_in_image {
         admit_network(&mut found);
     }
     found
@@ -188,6 +189,10 @@ impl BrokerConfTranslator<'_> {
             "listenPort" => self.take("listeners.remoting", within(0, 65_535)?),
             "namesrvAddr" => self.take("rocketmq.name_servers", launch::name_servers(value)?),
             "storePathRootDir" => self.take("data_dir", store::data_dir(value)?),
+            store::COMMIT_LOG_KEY if self.above.is_in_image => {
+                let first = value.split(',').next().unwrap_or(value);
+                self.found.add_store_folder(store::COMMIT_LOG_KEY, first)
+            }
             "autoCreateTopicEnable" => self.take("rocketmq.auto_create_topics", choice(value)?),
             "autoCreateSubscriptionGroup" => {
                 self.take("rocketmq.auto_create_groups", choice(value)?)

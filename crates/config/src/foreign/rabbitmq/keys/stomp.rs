@@ -140,6 +140,26 @@ impl ConfTranslator<'_> {
         Ok(KeyOutcome::Taken(BIND_OF.into()))
     }
 
+    /// The default ports for STOMP that RabbitMQ does not have must not be a way around an address in the file. Must
+    /// be called after all lines.
+    pub(super) fn restrict_other_stomp_ports(&mut self) {
+        let is_bound = |ours: &str| self.listed.iter().any(|(key, _)| *key == ours);
+        let has_stomps = self.translation.get("listeners.stomps").is_some();
+        let others = [
+            ("stomp_ws", PLAIN.into_iter().any(is_bound)),
+            (
+                "stomps",
+                is_bound(PLAIN[0]) && !has_stomps && self.has_certificate(),
+            ),
+        ];
+        let mut settings = self.translation.settings.iter_mut();
+        if let Some((_, Value::Table(table), _)) = settings.find(|(key, ..)| *key == BIND_OF) {
+            for (name, _) in others.into_iter().filter(|(_, is_local)| *is_local) {
+                table.insert(name.into(), crate::ListenHost::LOCALHOST.into());
+            }
+        }
+    }
+
     fn keep_closed(&mut self, ours: &'static str, line: &ConfLine) -> KeyResult {
         if self.translation.get(ours).is_none() {
             self.set(ours, false, line)?;
@@ -204,7 +224,7 @@ mod tests {
             ("stomp.listeners.tcp.1 = localhost:7", "stomp = false"),
             (
                 "stomp.listeners.tcp.1 = 127.0.0.1:7\nstomp.listeners.tcp.2 = ::1:7",
-                "bind_of = { stomp = [\"127.0.0.1\",\"::1\"] }",
+                "bind_of = { stomp = [\"127.0.0.1\",\"::1\"], stomp_ws = \"localhost\" }",
             ),
             ("stomp.listeners.tcp = none", "stomp = false"),
             ("stomp.listeners.ssl.1 = 61614", ""),
@@ -218,7 +238,7 @@ mod tests {
             ),
             (
                 "web_stomp.tcp.port = 7\nweb_stomp.tcp.ip = 10.0.0.1",
-                "bind_of = { web_stomp = [\"10.0.0.1\"] }",
+                "bind_of = { stomp_ws = \"localhost\", web_stomp = [\"10.0.0.1\"] }",
             ),
             (
                 "web_stomp.ssl.port = 7\nweb_stomp.ssl.certfile = a.pem",
