@@ -112,14 +112,15 @@ impl OwnFile {
                 (record, self.hashes())
             }
             earlier => {
-                let topology = lead.take_topology()?;
-                if earlier.is_none() {
-                    let name = first_node(&topology, Some(&rabbitmq_name(&self.node())));
-                    lead.apply_all(in_default(Vec::from_iter(name)))?;
-                }
-                let hashes = self.hashes();
+                let (hashes, is_new) = (self.hashes(), earlier.is_none());
                 let record = self.founding_record(earlier, &hashes);
                 log(&mut lead, &record)?;
+                // Before a change is applied, the topology may still lack the founder's machine version.
+                if is_new {
+                    let own_name = rabbitmq_name(&self.node());
+                    let name = first_node(&lead.take_topology()?, Some(&own_name));
+                    lead.apply_all(in_default(Vec::from_iter(name)))?;
+                }
                 (record, hashes)
             }
         };

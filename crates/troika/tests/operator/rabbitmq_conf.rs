@@ -29,7 +29,9 @@ fn the_files_of_a_container_are_read_and_reported() {
     assert!(works_remotely(api, "guest:guest") && !works_remotely(api, "admin:admin"));
     assert_eq!(
         troika(dir.path(), "import rabbitmq.conf"),
-        "[access]\nremote_users = [\"guest\"]\n\n[definitions]\nfile = \"definitions\"\n\n"
+        "[access]\nremote_users = [\"guest\"]\n\n[definitions]\nfile = \"definitions\"\n\n\
+         [listeners]\nstomp_dialect = \"rabbitmq\"\n\n\
+         [stomp]\ndefault_password = \"guest\"\ndefault_user = \"guest\"\nssl_cert_login = false\n\n"
     );
     server.process.end();
     write("rabbitmq.conf", "auth_backends.1 = ldap");
