@@ -107,7 +107,7 @@ class Broker:
             self.request("PUT", "/vhosts/VHOST", None)
             self.request("PUT", "/permissions/VHOST/guest", '{"configure": ".*", "write": ".*", "read": ".*"}')
         expected = self.expected(section) if self.expected else [None] * len(section.steps)
-        answers = [self.answer(step.command, lines) for step, lines in zip(section.steps, expected)]
+        answers = [self.answer(step.command, lines) for step, lines in zip(section.steps, expected, strict=True)]
         for client in self.clients.values():
             client.close()
         self.clients = {}
@@ -299,7 +299,8 @@ def main():
     original = None
     if "original" in arguments:
         keys = ("original", "original_amqp", "original_management")
-        original = Broker({name: int(arguments.get(key, 0)) for name, key in zip(names, keys)}, is_rabbitmq)
+        ports = {name: int(arguments.get(key, 0)) for name, key in zip(names, keys, strict=True)}
+        original = Broker(ports, is_rabbitmq)
     recorded.compare(api, troika, original, arguments, is_exact=True)
 
 
