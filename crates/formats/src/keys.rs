@@ -81,6 +81,7 @@ impl<'a> SearchKeys<'a> {
             StoredLanguage::Note
             | StoredLanguage::Amqp
             | StoredLanguage::Amqp10
+            | StoredLanguage::Mqtt
             | StoredLanguage::Openwire => (portable(record).keys.unwrap_or_default(), ""),
         };
         SearchKeys { keys, unique, tag }

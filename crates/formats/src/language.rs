@@ -48,4 +48,6 @@ stored_languages! {
     Rocketmq = 3,
     /// It needs machine version 4.
     Amqp10 = 4,
+    /// It needs machine version 4.
+    Mqtt = 5,
 }

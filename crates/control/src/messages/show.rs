@@ -347,7 +347,7 @@ fn protocol(record: &Record<'_>) -> Option<Protocol> {
         StoredLanguage::Openwire => Some(Protocol::Openwire),
         StoredLanguage::Rocketmq => Some(Protocol::Rocketmq),
         StoredLanguage::Amqp10 => Some(Protocol::Amqp10),
-        StoredLanguage::Note => None,
+        StoredLanguage::Mqtt | StoredLanguage::Note => None,
     }
 }
 

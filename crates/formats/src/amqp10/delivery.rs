@@ -67,7 +67,10 @@ pub(super) fn write_before_body<'r>(
     let message = match StoredLanguage::of(record) {
         StoredLanguage::Amqp10 => Message::scan(record.native).ok(),
         StoredLanguage::Amqp => return amqp_to_amqp10::write(record, &head, out),
-        StoredLanguage::Openwire | StoredLanguage::Rocketmq | StoredLanguage::Note => None,
+        StoredLanguage::Openwire
+        | StoredLanguage::Rocketmq
+        | StoredLanguage::Mqtt
+        | StoredLanguage::Note => None,
     };
     let Some(message) = message else {
         return to_amqp10::write(convert::portable(record), &head, out);

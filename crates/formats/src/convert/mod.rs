@@ -105,7 +105,7 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
         StoredLanguage::Openwire => from_openwire::portable(record),
         StoredLanguage::Rocketmq => from_rocketmq::portable(record),
         StoredLanguage::Amqp10 => from_amqp10::portable(record),
-        StoredLanguage::Note => bare_bytes(record),
+        StoredLanguage::Mqtt | StoredLanguage::Note => bare_bytes(record),
     }
 }
 

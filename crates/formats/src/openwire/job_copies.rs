@@ -20,7 +20,10 @@ pub fn copy_of_job(
     match StoredLanguage::of(record) {
         StoredLanguage::Openwire => {}
         StoredLanguage::Amqp10 => return crate::amqp10::job_copies::copy_of_job(record, schedule),
-        StoredLanguage::Amqp | StoredLanguage::Rocketmq | StoredLanguage::Note => return None,
+        StoredLanguage::Amqp
+        | StoredLanguage::Rocketmq
+        | StoredLanguage::Mqtt
+        | StoredLanguage::Note => return None,
     }
     let mut message = decode_canonical(record.native).ok()?;
     let SchedulerProperties(mut properties) = SchedulerProperties::of(&message).ok()?;

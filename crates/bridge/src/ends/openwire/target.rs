@@ -75,6 +75,7 @@ impl OpenwireTarget {
             StoredLanguage::Openwire => self.records.decode(record.native)?,
             StoredLanguage::Amqp
             | StoredLanguage::Amqp10
+            | StoredLanguage::Mqtt
             | StoredLanguage::Rocketmq
             | StoredLanguage::Note => {
                 let unnamed = MessageRef::new(ShardId::LOG, Index(0), 0);
