@@ -17,6 +17,7 @@ fn root() -> PathBuf {
 const MAY_USE: &[(&str, &[&str])] = &[
     ("amqp", &[]),
     ("amqp10", &[]),
+    ("mqtt", &[]),
     ("openwire", &[]),
     ("remoting", &[]),
     ("stomp", &[]),
@@ -259,6 +260,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 const PURE_MAY_USE: &[(&str, &[&str])] = &[
     ("amqp", &["bytes"]),
     ("amqp10", &[]),
+    ("mqtt", &[]),
     ("stomp", &["memchr"]),
     ("openwire", &["bytes", "crc32fast", "flate2"]),
     (
@@ -284,6 +286,7 @@ const PURE_MAY_USE: &[(&str, &[&str])] = &[
 const WITHOUT_IO: &[&str] = &[
     "amqp",
     "amqp10",
+    "mqtt",
     "openwire",
     "remoting",
     "stomp",
