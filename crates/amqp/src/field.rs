@@ -227,9 +227,21 @@ impl<'a> AmqpField<'a> for ReservedBit {
 
 /// Appends a short string. It is cut at 255 octets, so that the frame is always well formed.
 pub(crate) fn write_short(out: &mut Vec<u8>, octets: &[u8]) {
-    let kept = octets.get(..SHORT_STRING_MAX).unwrap_or(octets);
+    let kept = match octets.len() <= SHORT_STRING_MAX {
+        true => octets,
+        false => cut_short(octets),
+    };
     out.push(kept.len() as u8);
     out.extend_from_slice(kept);
+}
+
+/// A text is cut between characters, because clients decode it.
+#[cold]
+fn cut_short(octets: &[u8]) -> &[u8] {
+    let end = str::from_utf8(octets).map_or(SHORT_STRING_MAX, |text| {
+        text.floor_char_boundary(SHORT_STRING_MAX)
+    });
+    octets.get(..end).unwrap_or(octets)
 }
 
 /// Appends a four-octet length and the output of `body`.

@@ -15,6 +15,7 @@ pub mod amqp10;
 pub mod convert;
 pub mod keys;
 pub mod language;
+pub mod mqtt;
 pub mod openwire;
 pub mod partition;
 mod property_index;

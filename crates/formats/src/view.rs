@@ -40,7 +40,8 @@ fn with_own_properties(record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties
         StoredLanguage::Openwire => crate::openwire::view::with_properties,
         StoredLanguage::Rocketmq => crate::rocketmq::view::with_properties,
         StoredLanguage::Amqp10 => return crate::amqp10::view::with_properties(record, look),
-        StoredLanguage::Mqtt | StoredLanguage::Note => return look(&()),
+        StoredLanguage::Mqtt => crate::mqtt::view::with_properties,
+        StoredLanguage::Note => return look(&()),
     };
     with_own(record, &mut |own| {
         crate::amqp10::view::with_sections(record, own, look)

@@ -26,7 +26,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("store", &[]),
     (
         "formats",
-        &["amqp", "amqp10", "broker", "openwire", "remoting"],
+        &["amqp", "amqp10", "broker", "mqtt", "openwire", "remoting"],
     ),
     (
         "declarations",

@@ -6,8 +6,9 @@
 //! exchange holds it again. A message that was returned to a quorum queue gets the numbers of its
 //! returns as headers. A message from a stream gets its offset as a header, and a delivery mode if it
 //! has none. The annotations that an AMQP 1.0 consumer gave a dead letter become headers. Messages
-//! of other protocols are converted.
+//! of other protocols are converted, and a routing key above 255 bytes becomes a header.
 
+use amqp::error::SHORT_STRING_MAX;
 use amqp::{
     AmqpValueRef, BasicProperties, BorrowedTable, EncodedArray, EncodedTable, PropertiesRef,
     TableRef,
@@ -21,11 +22,13 @@ use broker::topology::{QueueType, Topology};
 use super::view::value_of;
 use crate::convert::to_amqp::AmqpMessage;
 use crate::convert::vouched::{ACQUIRED_COUNT, DELIVERY_COUNT};
-use crate::convert::{self, amqp10_to_amqp};
+use crate::convert::{self, amqp10_to_amqp, from_mqtt};
 use crate::language::StoredLanguage;
 
 /// The header with the offset of a message in its stream.
 pub(crate) const STREAM_OFFSET: &str = "x-stream-offset";
+/// The header with a routing key that is too long for a method, which has only its start.
+const LONG_KEY: &str = "x-routing-key";
 /// The delivery mode of messages that are not persistent.
 const TRANSIENT: u8 = 1;
 
@@ -85,6 +88,11 @@ pub fn with_added(record: &Record<'_>, added: AddedHeaders, look: impl FnOnce(&[
     let envelope = &record.envelope;
     let language = StoredLanguage::of(record);
     if language != StoredLanguage::Amqp {
+        if language == StoredLanguage::Mqtt {
+            return from_mqtt::with_amqp(record, |written| {
+                with_converted(written, envelope, added, look)
+            });
+        }
         let direct = (language == StoredLanguage::Amqp10).then(|| amqp10_to_amqp::write(record));
         return match direct.flatten() {
             Some(written) => with_converted(&written, envelope, added, look),
@@ -100,9 +108,13 @@ pub fn with_added(record: &Record<'_>, added: AddedHeaders, look: impl FnOnce(&[
     }
 }
 
-/// The same for STOMP clients and operators, who cannot read a body in the encoding of AMQP 1.0.
+/// The same for STOMP clients and operators, who can read neither a body in the encoding of AMQP 1.0 nor binary
+/// correlation data.
 pub fn with_readable(record: &Record<'_>, added: AddedHeaders, look: impl FnOnce(&[u8], &[u8])) {
-    match StoredLanguage::of(record) == StoredLanguage::Amqp10 {
+    match matches!(
+        StoredLanguage::of(record),
+        StoredLanguage::Amqp10 | StoredLanguage::Mqtt
+    ) {
         true => with_common_form(record, added, look),
         false => with_added(record, added, look),
     }
@@ -123,11 +135,26 @@ fn with_converted(
     added: AddedHeaders,
     look: impl FnOnce(&[u8], &[u8]),
 ) {
-    let properties = changed(&written.properties, envelope, added);
-    look(
-        properties.as_deref().unwrap_or(&written.properties),
-        &written.body,
-    );
+    let with_key = with_long_key(&written.properties, envelope.key);
+    let raw = with_key.as_deref().unwrap_or(&written.properties);
+    let properties = changed(raw, envelope, added);
+    look(properties.as_deref().unwrap_or(raw), &written.body);
+}
+
+/// The properties with the key as a header; `None` if a method can hold the key.
+fn with_long_key(raw: &[u8], key: &str) -> Option<Vec<u8>> {
+    if key.len() <= SHORT_STRING_MAX {
+        return None;
+    }
+    let properties = PropertiesRef::trusted(raw).to_properties();
+    let mut headers = BorrowedTable::from(properties.headers.unwrap_or_default());
+    headers.set(LONG_KEY, text(key));
+    BasicProperties {
+        headers: Some(headers.encode().as_table()),
+        ..properties
+    }
+    .to_bytes()
+    .ok()
 }
 
 /// The properties as consumers see them; `None` if they are unchanged.

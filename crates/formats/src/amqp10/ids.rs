@@ -8,7 +8,7 @@ use amqp10::Value;
 /// The prefixes of Qpid JMS.
 const JMS_UUID: &str = "ID:AMQP_UUID:";
 const JMS_ULONG: &str = "ID:AMQP_ULONG:";
-const JMS_BINARY: &str = "ID:AMQP_BINARY:";
+pub(crate) const JMS_BINARY: &str = "ID:AMQP_BINARY:";
 /// RabbitMQ's prefix.
 const URN: &str = "urn:uuid:";
 

@@ -51,6 +51,7 @@ pub(super) fn of_scanned<'a>(message: &Message<'a>, record: &Record<'a>) -> Port
     let mut portable = PortableMessage {
         body,
         persistent: envelope.persistent,
+        mqtt_qos: None,
         priority: envelope.priority,
         message_id: jms_text(fields.message_id),
         correlation_id: jms_text(fields.correlation_id),

@@ -50,6 +50,7 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     let mut portable = PortableMessage {
         body,
         persistent: envelope.persistent,
+        mqtt_qos: None,
         priority: envelope.priority,
         message_id: message
             .message_id

@@ -10,11 +10,13 @@ pub(crate) mod amqp10_to_amqp;
 pub(crate) mod amqp_to_amqp10;
 pub mod from_amqp;
 pub mod from_amqp10;
+pub mod from_mqtt;
 pub mod from_openwire;
 pub mod from_rocketmq;
 pub mod json;
 pub mod to_amqp;
 pub(crate) mod to_amqp10;
+pub(crate) mod to_mqtt;
 pub mod to_openwire;
 pub mod to_rocketmq;
 pub mod vouched;
@@ -32,6 +34,8 @@ use crate::language::StoredLanguage;
 pub struct PortableMessage<'a> {
     pub body: PortableBody<'a>,
     pub persistent: bool,
+    /// Only JMS clients see it.
+    pub mqtt_qos: Option<u8>,
     pub priority: Option<u8>,
     pub message_id: Option<Cow<'a, str>>,
     pub correlation_id: Option<Cow<'a, str>>,
@@ -105,7 +109,8 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
         StoredLanguage::Openwire => from_openwire::portable(record),
         StoredLanguage::Rocketmq => from_rocketmq::portable(record),
         StoredLanguage::Amqp10 => from_amqp10::portable(record),
-        StoredLanguage::Mqtt | StoredLanguage::Note => bare_bytes(record),
+        StoredLanguage::Mqtt => from_mqtt::portable(record),
+        StoredLanguage::Note => bare_bytes(record),
     }
 }
 

@@ -40,7 +40,9 @@ pub const HEADERS_BYTES_MAX: usize = 64 << 10;
 pub(super) const DEPTH_MAX: usize = 32;
 
 pub(super) const DROPPED: &str = "x-troika-dropped";
-const JSON: &str = "application/json";
+/// Replaces a reply-to that is too long for its field.
+pub(super) const LONG_REPLY_TO: &str = "x-reply-to";
+pub(super) const JSON: &str = "application/json";
 pub(super) const SERIALIZED: &str = "application/x-java-serialized-object";
 
 /// A message in AMQP's format.
@@ -53,6 +55,15 @@ pub struct AmqpMessage<'a> {
 
 /// Never fails: what AMQP cannot represent is dropped.
 pub fn write<'p>(portable: &'p PortableMessage<'_>, envelope: &Envelope<'_>) -> AmqpMessage<'p> {
+    write_with_headers(portable, envelope, &[])
+}
+
+/// The same with further headers, which are long strings of any bytes.
+pub(super) fn write_with_headers<'p>(
+    portable: &'p PortableMessage<'_>,
+    envelope: &Envelope<'_>,
+    further: &[(&str, &[u8])],
+) -> AmqpMessage<'p> {
     let (body, default_type, default_encoding) = match &portable.body {
         PortableBody::None => (Cow::Borrowed(&b""[..]), None, None),
         PortableBody::Text(text) => (
@@ -90,7 +101,7 @@ pub fn write<'p>(portable: &'p PortableMessage<'_>, envelope: &Envelope<'_>) -> 
         borrowed(&portable.content_encoding).or(default_encoding.map(Cow::Borrowed)),
     );
     let correlation_id = field(LONG_CORRELATION_ID, borrowed(&portable.correlation_id));
-    let reply_to = field("x-reply-to", portable.reply_to.as_ref().map(reply));
+    let reply_to = field(LONG_REPLY_TO, portable.reply_to.as_ref().map(reply));
     let message_id = field(LONG_MESSAGE_ID, borrowed(&portable.message_id));
     let kind = field("x-type", borrowed(&portable.kind));
     let user_id = field("x-user-id", borrowed(&portable.user));
@@ -105,7 +116,8 @@ pub fn write<'p>(portable: &'p PortableMessage<'_>, envelope: &Envelope<'_>) -> 
     let expiration = portable
         .expires
         .map(|at| at.since(envelope.received).to_string());
-    let headers = headers(portable, &long).to_bytes();
+    let long = long.iter().map(|(name, text)| (*name, text.as_bytes()));
+    let headers = headers(portable, long.chain(further.iter().copied())).to_bytes();
     fn octets<'t>(text: &'t Option<Cow<'_, str>>) -> Option<&'t [u8]> {
         text.as_deref().map(str::as_bytes)
     }
@@ -144,7 +156,10 @@ pub(super) fn reply<'p>(reply: &'p ReplyDestination<'_>) -> Cow<'p, str> {
     }
 }
 
-fn headers(portable: &PortableMessage<'_>, long: &[(&'static str, Cow<'_, str>)]) -> Table {
+fn headers<'h>(
+    portable: &PortableMessage<'_>,
+    long: impl Iterator<Item = (&'h str, &'h [u8])>,
+) -> Table {
     let mut table = Table::new();
     let mut bytes = 0;
     let mut dropped = 0_i64;
@@ -162,8 +177,8 @@ fn headers(portable: &PortableMessage<'_>, long: &[(&'static str, Cow<'_, str>)]
         bytes += size.len() + name.len() + 1;
         table.push(key, value);
     };
-    for (header, text) in long {
-        push(header, AmqpValue::from(&**text));
+    for (header, octets) in long {
+        push(header, AmqpValue::LongString(octets.into()));
     }
     if let Some(group) = &portable.group {
         push(GROUP, AmqpValue::from(&**group));
@@ -228,6 +243,7 @@ mod tests {
         PortableMessage {
             body: PortableBody::Text("grüße".into()),
             persistent: true,
+            mqtt_qos: None,
             priority: Some(7),
             message_id: Some("id".into()),
             correlation_id: Some("corr".into()),

@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use amqp10::{Amqp10Encoder, Properties, Symbol, Timestamp, Value, descriptor};
 
 use super::from_amqp::KEYS;
+use super::from_mqtt::MQTT_QOS;
 use super::to_amqp::{DROPPED, SERIALIZED};
 use super::vouched::VouchedName;
 use super::{PortableBody, PortableMessage, PortableValue};
@@ -25,6 +26,9 @@ pub(crate) fn write<'r>(
 ) -> ConvertedBody<'r> {
     let (kind, body) = body(std::mem::take(&mut portable.body));
     let to = head.destination();
+    if let Some(qos) = portable.mqtt_qos.filter(|_| to.is_some()) {
+        (portable.properties).push((MQTT_QOS.into(), PortableValue::Int(qos.into())));
+    }
     let reply = portable.reply_to.as_ref().map(|it| head.reply_address(it));
     let content_type = match kind {
         jms_type::OBJECT => Some(SERIALIZED),

@@ -12,6 +12,7 @@
 //! | reply to a temporary queue or topic of AMQP 1.0 | JMSReplyTo, temporary |
 //! | reply to an address | property `TROIKA_REPLY_TO` |
 //! | keys, content type and encoding | `KEYS`, `TROIKA_CONTENT_TYPE`, `TROIKA_CONTENT_ENCODING` |
+//! | MQTT's QoS | property `ActiveMQ.MQTT.QoS` |
 //! | timestamp, else when it was received | JMSTimestamp |
 //! | properties | properties, types kept; a timestamp is a long of milliseconds |
 //!
@@ -27,6 +28,7 @@ use openwire::{
     ProducerId, TIGHT_STRING_BYTES_MAX,
 };
 
+use super::from_mqtt::MQTT_QOS;
 use super::vouched::VouchedName;
 use super::{JMS_PRIORITY_DEFAULT, PortableBody, PortableMessage, PortableValue, ReplyDestination};
 use crate::language::StoredLanguage;
@@ -62,6 +64,9 @@ pub fn message<'a>(
         if let Some(text) = text {
             fields.add(key, OpenwireValue::String((&**text).into()));
         }
+    }
+    if let Some(qos) = portable.mqtt_qos {
+        fields.add(MQTT_QOS, OpenwireValue::Int(qos.into()));
     }
     let is_temporary =
         |name| envelope.language == StoredLanguage::Amqp10.id() && is_temporary_name(name);

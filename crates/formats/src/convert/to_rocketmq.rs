@@ -44,7 +44,7 @@ const DROPPED: &str = "TROIKA_DROPPED";
 const BODY_BYTES: &str = "TROIKA_BODY_BYTES";
 const MESSAGE_ID: &str = "TROIKA_MESSAGE_ID";
 const KIND: &str = "TROIKA_TYPE";
-const REPLY_TO: &str = "TROIKA_REPLY_TO";
+pub(super) const REPLY_TO: &str = "TROIKA_REPLY_TO";
 const CONTENT_TYPE: &str = "TROIKA_CONTENT_TYPE";
 const CONTENT_ENCODING: &str = "TROIKA_CONTENT_ENCODING";
 const GROUP_SEQUENCE: &str = "TROIKA_GROUP_SEQUENCE";
@@ -202,7 +202,7 @@ fn body_bytes<'b>(body: &'b PortableBody<'_>) -> Cow<'b, [u8]> {
     }
 }
 
-fn scalar_text<'s>(scalar: &'s PortableValue<'_>) -> Cow<'s, str> {
+pub(super) fn scalar_text<'s>(scalar: &'s PortableValue<'_>) -> Cow<'s, str> {
     match scalar {
         PortableValue::Null => Cow::Borrowed(""),
         PortableValue::Bool(value) => Cow::Borrowed(if *value { "true" } else { "false" }),
