@@ -50,7 +50,39 @@ pub struct ExhaustedMatch {
 
 /// A clone shares the record.
 #[derive(Clone, Debug, Default)]
-pub struct Exhaustions(Arc<[ExhaustionsOfKind; MatcherKind::ALL.len()]>);
+pub struct Exhaustions(Arc<MatcherRecord>);
+
+#[derive(Debug, Default)]
+struct MatcherRecord {
+    kinds: [ExhaustionsOfKind; MatcherKind::ALL.len()],
+    filter_steps: FilterSteps,
+}
+
+/// The steps that filters have taken in one read from a connection, or in one step of the node.
+#[derive(Debug, Default)]
+pub struct FilterSteps(AtomicU64);
+
+impl FilterSteps {
+    /// About a millisecond.
+    const IN_TURN: u64 = 1 << 18;
+
+    #[inline]
+    pub fn reset(&self) {
+        self.0.store(0, Ordering::Relaxed);
+    }
+
+    pub(crate) fn add(&self, steps: u64) {
+        if steps > 0 {
+            self.0.fetch_add(steps, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether other connections go first. Stays true until the reset.
+    #[inline]
+    pub fn is_turn_over(&self) -> bool {
+        self.0.load(Ordering::Relaxed) >= FilterSteps::IN_TURN
+    }
+}
 
 #[derive(Debug, Default)]
 struct ExhaustionsOfKind {
@@ -67,12 +99,19 @@ impl Exhaustions {
             owner: owner.into(),
             subject: subject.into(),
         });
-        self.0[kind as usize].count.fetch_add(1, Ordering::Release);
+        self.0.kinds[kind as usize]
+            .count
+            .fetch_add(1, Ordering::Release);
     }
 
     #[inline]
     pub fn count(&self, kind: MatcherKind) -> u64 {
-        self.0[kind as usize].count.load(Ordering::Acquire)
+        self.0.kinds[kind as usize].count.load(Ordering::Acquire)
+    }
+
+    #[inline]
+    pub fn filter_steps(&self) -> &FilterSteps {
+        &self.0.filter_steps
     }
 
     pub fn latest(&self, kind: MatcherKind) -> Option<ExhaustedMatch> {
@@ -80,7 +119,7 @@ impl Exhaustions {
     }
 
     fn lock(&self, kind: MatcherKind) -> MutexGuard<'_, Option<ExhaustedMatch>> {
-        let latest = self.0[kind as usize].latest.lock();
+        let latest = self.0.kinds[kind as usize].latest.lock();
         latest.unwrap_or_else(PoisonError::into_inner)
     }
 }

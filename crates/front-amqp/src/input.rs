@@ -78,7 +78,7 @@ impl AmqpInput {
     ) -> usize {
         let mut consumed = 0;
         self.hold = None;
-        while !connection.is_paused() {
+        while !connection.is_paused() && !scope.cx.is_turn_over() {
             let rest = bytes.get(consumed..).unwrap_or_default();
             let admitted = match self.frame_during_alarm(rest, connection, scope) {
                 None => rest,

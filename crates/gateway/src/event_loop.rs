@@ -26,9 +26,12 @@
 //!   get their answers in [`EventLoop::internal_events`]. They take part in the same rounds as
 //!   clients, so that they cannot see or cause another order.
 
+use std::collections::BTreeSet;
+
 use broker::command_batch::CommandBatch;
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
+use broker::exhaustion::FilterSteps;
 use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
 use broker::node::PublisherPace;
 use broker::topology::Topology;
@@ -134,6 +137,10 @@ pub struct EventLoop<E, C, A> {
     pub access: A,
     alarms: Alarms,
     shares: InputShares,
+    /// Connections whose input waits for the next turn: see [`Context::is_turn_over`].
+    interrupted: BTreeSet<SessionId>,
+    /// Those that have gone on in this turn.
+    continued: Vec<SessionId>,
     entropy: Box<dyn FnMut() -> u64>,
     next_consumer: u64,
 }
@@ -160,6 +167,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             access,
             alarms: Alarms::NONE,
             shares: InputShares::default(),
+            interrupted: BTreeSet::new(),
+            continued: Vec::new(),
             entropy: Box::new(entropy),
             next_consumer: 0,
         }
@@ -173,6 +182,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.internal_events.clear();
         self.alarms = Alarms::NONE;
         self.shares = InputShares::default();
+        self.interrupted.clear();
         self.must_advance = true;
     }
 
@@ -188,7 +198,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// When the next turn is due if nothing else happens.
     pub fn deadline(&self) -> Option<Millis> {
-        let own = [self.engine.deadline(), self.shares.deadline()];
+        let interrupted = (!self.interrupted.is_empty()).then_some(self.now);
+        let own = [self.engine.deadline(), self.shares.deadline(), interrupted];
         own.into_iter()
             .flatten()
             .chain(self.frontends.deadline())
@@ -208,7 +219,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.begin_turn(alarms)?;
         let submitted = self.submit()?;
         let committed = self.commit()?;
-        Ok(submitted.or(committed).is_some())
+        Ok(submitted.or(committed).is_some() || !self.interrupted.is_empty())
     }
 
     /// [`EventLoop::now`] must be set before. `alarms` returns those that are raised.
@@ -226,6 +237,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             }
         });
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
+        for session in std::mem::take(&mut self.interrupted) {
+            self.continued.push(session);
+            self.offer_unread(session);
+        }
         Ok(())
     }
 
@@ -246,7 +261,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             messages = Some(messages.unwrap_or(0) + stored);
             self.connections.relieve(&mut self.commands);
             let records = self.internal_events.iter().map(InternalEvent::record_bytes);
-            if records.sum::<usize>() > INTERNAL_RECORDS_BYTES_MAX {
+            if records.sum::<usize>() > INTERNAL_RECORDS_BYTES_MAX
+                || self.filter_steps().is_turn_over()
+            {
                 break;
             }
         }
@@ -289,6 +306,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// How many new bytes of a connection this turn may take. `None`: none, until
     /// [`EventLoop::take_released`] names it.
     pub fn read_bytes_max(&mut self, session: SessionId) -> Option<usize> {
+        if self.interrupted.contains(&session) {
+            return None;
+        }
         let pace = self.engine.publisher_pace(session, self.now);
         self.shares.begin_read(session, pace, self.now)
     }
@@ -301,17 +321,26 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// The connections that were not read, and may be read again. Must be called after each turn.
     pub fn take_released(&mut self) -> Vec<SessionId> {
         let pace = |session| self.engine.publisher_pace(session, self.now);
-        self.shares.release(self.now, pace)
+        let mut released = self.shares.release(self.now, pace);
+        released.append(&mut self.continued);
+        released
     }
 
     /// Passes bytes of a connection to its front end. Returns how many were consumed.
     pub fn received(&mut self, session: SessionId, bytes: &[u8]) -> usize {
+        if self.interrupted.contains(&session) {
+            return 0;
+        }
         let earlier = self.commands.len();
         self.commands.begin_read(bytes.len());
         self.frontends.senders.add(session);
-        let consumed = self.with_frontend(session, |frontend, cx| {
-            frontend.received(session, bytes, cx)
+        let (consumed, is_turn_over) = self.with_frontend(session, |frontend, cx| {
+            cx.topology.exhaustions().filter_steps().reset();
+            (frontend.received(session, bytes, cx), cx.is_turn_over())
         });
+        if is_turn_over {
+            self.interrupted.insert(session);
+        }
         let pace = self.engine.publisher_pace(session, self.now);
         let publishes = self.commands.publishes_after(earlier);
         let frontend = self.frontends.serving(session);
@@ -339,6 +368,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// A connection is closed. Must be called once for each.
     pub fn closed(&mut self, session: SessionId) {
         self.shares.closed(session);
+        self.interrupted.remove(&session);
         self.with_frontend(session, |frontend, cx| frontend.closed(session, cx));
     }
 
@@ -374,10 +404,15 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             return Ok(None);
         }
         self.must_advance = false;
+        self.filter_steps().reset();
         let batch = self.commands.take();
         let messages = self.engine.step(batch, self.now)?;
         self.dispatch();
         Ok(Some(messages))
+    }
+
+    fn filter_steps(&self) -> &FilterSteps {
+        self.engine.topology().exhaustions().filter_steps()
     }
 
     /// Lets the front ends write what they collected.

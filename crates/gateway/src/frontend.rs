@@ -142,6 +142,13 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
+    /// Whether [`Frontend::received`] must stop before the next frame, because routing has taken long. The rest is
+    /// offered again in the next turn, and the socket is not read until then.
+    #[inline]
+    pub fn is_turn_over(&self) -> bool {
+        self.topology.exhaustions().filter_steps().is_turn_over()
+    }
+
     pub fn new_consumer(&mut self) -> ConsumerId {
         *self.next_consumer += 1;
         ConsumerId::new(ReactorId::SINGLE, *self.next_consumer)

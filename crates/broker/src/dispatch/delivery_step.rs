@@ -205,10 +205,19 @@ impl DeliveryStep<'_> {
     }
 
     /// Whether a record of this queue matches the filter of a consumer.
-    pub fn matches(&self, filter: &Predicate, record: &[u8]) -> bool {
-        let of = Destination::Queue(self.id);
-        self.filters
-            .matches_record(filter, of, record, self.records)
+    pub fn matches(&mut self, filter: &Predicate, record: &[u8]) -> bool {
+        let (of, start) = (Destination::Queue(self.id), self.filters.spent());
+        let matches = (self.filters).matches_record(filter, of, record, self.records);
+        self.count_filter_steps(start);
+        matches
+    }
+
+    /// Counts the steps since [`FilterEvaluator::spent`] was `start` like as many delivered bytes.
+    pub fn count_filter_steps(&mut self, start: u64) {
+        self.count_bytes(self.filters.spent() - start);
+        if *self.bytes_left == 0 {
+            self.entries_left = 0;
+        }
     }
 
     /// Counts records that were delivered.

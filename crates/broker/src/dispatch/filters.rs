@@ -1,19 +1,25 @@
 //! Evaluates the filters of consumers and readers.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use crate::budget::OutOfSteps;
 use crate::command_batch::Destination;
 use crate::event::Records;
-use crate::filter::Predicate;
+use crate::filter::{FilterAllowance, Predicate};
 use crate::id::Millis;
 use crate::properties::Properties;
 use crate::record::Record;
 
-/// Keeps where a filter has used up its steps, until the node adds the names.
+/// So many steps of an evaluation are a part of examining a message, and do not count.
+const FREE_STEPS: u64 = 256;
+/// After so many steps of filters, about a millisecond, a scan or the reads of a step let others go first.
+const STEPS_IN_TURN: u64 = 1 << 18;
+
+/// Counts the steps of filters. Keeps where one has used up its steps, until the node adds the names.
 #[derive(Debug, Default)]
 pub(crate) struct FilterEvaluator {
     exhausted: RefCell<Vec<Destination>>,
+    spent: Cell<u64>,
     /// The time of the current step.
     pub now: Option<Millis>,
 }
@@ -21,12 +27,30 @@ pub(crate) struct FilterEvaluator {
 impl FilterEvaluator {
     /// Whether a message of the queue or partition `of` matches.
     pub fn matches(&self, filter: &Predicate, of: Destination, message: &dyn Properties) -> bool {
-        filter
-            .try_matches_at(message, self.now)
-            .unwrap_or_else(|OutOfSteps| {
-                self.exhausted.borrow_mut().push(of);
-                false
-            })
+        let mut steps = 0;
+        let matches =
+            filter.try_matches_within(message, self.now, FilterAllowance::FULL, &mut steps);
+        self.spent
+            .set(self.spent() + steps.saturating_sub(FREE_STEPS));
+        matches.unwrap_or_else(|OutOfSteps| {
+            self.exhausted.borrow_mut().push(of);
+            false
+        })
+    }
+
+    /// The steps that have counted since the last call.
+    pub fn take_spent(&mut self) -> u64 {
+        self.spent.take()
+    }
+
+    /// The steps that have counted so far.
+    pub fn spent(&self) -> u64 {
+        self.spent.get()
+    }
+
+    /// Whether work must pause that began when [`FilterEvaluator::spent`] had this value.
+    pub fn is_turn_over(&self, start: u64) -> bool {
+        self.spent() - start >= STEPS_IN_TURN
     }
 
     /// An undecodable record matches no filter.

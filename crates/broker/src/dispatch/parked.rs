@@ -277,7 +277,13 @@ impl DeliveryStep<'_> {
                     None => break,
                 },
             };
-            let Some(found) = self.matching_filters(queue, position, &mut evaluations) else {
+            let start = self.filters.spent();
+            let found = self.matching_filters(queue, position, &mut evaluations);
+            self.count_filter_steps(start);
+            if self.filters.spent() > start && *self.bytes_left == 0 {
+                evaluations = EVALUATIONS_MAX;
+            }
+            let Some(found) = found else {
                 // The record is not in memory, so each consumer must scan for itself.
                 queue.unpark_all(consumers);
                 break;
@@ -298,7 +304,7 @@ impl DeliveryStep<'_> {
     }
 
     /// The filters of parked consumers that match a message; `None` if the message is not in
-    /// memory.
+    /// memory. Once that has taken too long, the other filters count as matching: their consumers scan in turn.
     fn matching_filters(
         &self,
         queue: &QueueDispatch,
@@ -316,8 +322,11 @@ impl DeliveryStep<'_> {
         let bytes = self.records.record(self.shard_state.message(entry))?;
         if let Ok(record) = Record::decode(bytes) {
             self.records.with_properties(&record, &mut |properties| {
-                let of = Destination::Queue(self.id);
-                let matches = |filter: &Predicate| self.filters.matches(filter, of, properties);
+                let (of, filters) = (Destination::Queue(self.id), self.filters);
+                let start = filters.spent();
+                let matches = |filter: &Predicate| {
+                    filters.is_turn_over(start) || filters.matches(filter, of, properties)
+                };
                 *evaluations += queue.consumers.parked.find(properties, matches, &mut found);
             });
         }

@@ -16,7 +16,7 @@ use super::serve::{has_turn, is_served};
 use super::stream_takeover::UnfinishedReads;
 use super::{QueueDispatch, StallReason};
 use crate::band::Band;
-use crate::command_batch::{AckMode, StreamStart};
+use crate::command_batch::{AckMode, Destination, StreamStart};
 use crate::event::{Delivery, Event, Load};
 use crate::id::{ConsumerId, MessageRef, Millis, Position, SessionId};
 use crate::map::IdMap;
@@ -205,9 +205,11 @@ impl DeliveryStep<'_> {
             tags: None,
         };
         let filter = consumer.options.filter.as_deref();
-        let scanned = scan.run(self.shard_state, self.records, |position, record| {
+        let (filters, records, of) = (self.filters, self.records, Destination::Queue(self.id));
+        let start = filters.spent();
+        let scanned = scan.run(self.shard_state, records, filters, |position, record| {
             !consumer.skips(position, record)
-                && filter.is_none_or(|filter| self.matches(filter, record))
+                && filter.is_none_or(|filter| filters.matches_record(filter, of, record, records))
         });
         let next = match &scanned {
             Ok(found) => found.next,
@@ -216,6 +218,7 @@ impl DeliveryStep<'_> {
         let examined = next.0.saturating_sub(scan.from.0).max(1);
         let examined = u32::try_from(examined).unwrap_or(u32::MAX);
         self.entries_left = self.entries_left.saturating_sub(examined);
+        self.count_filter_steps(start);
         consumer.scan.advance(next);
         match scanned {
             Ok(found) => {

@@ -3,18 +3,39 @@
 use super::arithmetic::{compute, compute_numeric, negate, to_text};
 use super::compare::{compare, matches_header};
 use super::like::{self, SCANNED_BYTES_PER_STEP};
-use super::{Arithmetic, HeaderMatch, HeaderRule, Operand, Predicate};
+use super::{Arithmetic, FilterLimits, HeaderMatch, HeaderRule, Operand, Predicate};
 use crate::budget::{OutOfSteps, StepBudget};
 use crate::id::Millis;
 use crate::properties::{Properties, Value};
 
-/// The steps that every evaluation has for texts: some milliseconds. The rest of its work is bounded by
-/// the number of nodes.
-const STEPS: u64 = 1 << 20;
+/// The usual steps of an evaluation: enough for the nodes of any filter, and some milliseconds for texts.
+const STEPS: u64 = (FilterLimits::STORED.nodes * STEPS_PER_NODE) as u64 + (1 << 20);
 /// Further steps for each byte of the longest value that it reads.
 const STEPS_PER_BYTE: u64 = 16;
+/// What each node costs, apart from its texts.
+const STEPS_PER_NODE: usize = 16;
 /// Reading a shorter value costs no more than a node.
 const FREE_BYTES_MAX: usize = 256;
+
+/// The steps that one evaluation may take.
+#[derive(Clone, Copy, Debug)]
+pub struct FilterAllowance {
+    steps: u64,
+    /// Further steps for each byte of the longest value that it reads.
+    steps_per_byte: u64,
+}
+
+impl FilterAllowance {
+    pub const FULL: FilterAllowance = FilterAllowance {
+        steps: STEPS,
+        steps_per_byte: STEPS_PER_BYTE,
+    };
+    /// Enough for a filter of a few lines.
+    pub const SMALL: FilterAllowance = FilterAllowance {
+        steps: 2048,
+        steps_per_byte: 2,
+    };
+}
 
 /// A text that should be a number is not one, or the steps are used up. The message does not match.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,15 +50,17 @@ impl From<OutOfSteps> for EvaluationFailed {
 /// One evaluation of a predicate.
 struct FilterEvaluation<'a> {
     properties: &'a dyn Properties,
+    allowance: FilterAllowance,
     budget: StepBudget,
     now: Option<Millis>,
 }
 
 impl<'a> FilterEvaluation<'a> {
-    fn new(properties: &'a dyn Properties) -> FilterEvaluation<'a> {
+    fn new(properties: &'a dyn Properties, allowance: FilterAllowance) -> FilterEvaluation<'a> {
         FilterEvaluation {
             properties,
-            budget: StepBudget::new(STEPS),
+            allowance,
+            budget: StepBudget::new(allowance.steps),
             now: None,
         }
     }
@@ -49,8 +72,8 @@ impl<'a> FilterEvaluation<'a> {
         if let Some(bytes) = value.and_then(Value::as_bytes)
             && bytes.len() > FREE_BYTES_MAX
         {
-            self.budget
-                .raise(STEPS + STEPS_PER_BYTE * bytes.len() as u64);
+            let for_bytes = self.allowance.steps_per_byte * bytes.len() as u64;
+            self.budget.raise(self.allowance.steps + for_bytes);
             self.budget.spend(bytes.len() / SCANNED_BYTES_PER_STEP)?;
         }
         Ok(value)
@@ -96,17 +119,31 @@ impl Predicate {
         properties: &dyn Properties,
         now: Option<Millis>,
     ) -> Result<bool, OutOfSteps> {
+        self.try_matches_within(properties, now, FilterAllowance::FULL, &mut 0)
+    }
+
+    /// The same, and adds its steps to `spent`. The event loop uses only this, to know when others must get a turn.
+    pub fn try_matches_within(
+        &self,
+        properties: &dyn Properties,
+        now: Option<Millis>,
+        allowance: FilterAllowance,
+        spent: &mut u64,
+    ) -> Result<bool, OutOfSteps> {
         let mut run = FilterEvaluation {
             now,
-            ..FilterEvaluation::new(properties)
+            ..FilterEvaluation::new(properties, allowance)
         };
-        match self.truth(&mut run) {
+        let truth = self.truth(&mut run);
+        *spent += run.budget.spent();
+        match truth {
             Err(EvaluationFailed) if run.budget.left() == 0 => Err(OutOfSteps),
             truth => Ok(truth == Ok(Some(true))),
         }
     }
 
     fn truth(&self, run: &mut FilterEvaluation<'_>) -> Result<Option<bool>, EvaluationFailed> {
+        run.budget.spend(STEPS_PER_NODE)?;
         match self {
             Predicate::Constant(truth) => Ok(*truth),
             Predicate::Not(inner) => Ok(inner.truth(run)?.map(|truth| !truth)),
@@ -147,7 +184,10 @@ impl Predicate {
                 | Value::Other => Some(false),
             }),
             Predicate::In { operand, texts } => Ok(match operand.evaluate(run)?.value() {
-                Value::Text(text) => Some(texts.iter().any(|member| **member == *text)),
+                Value::Text(text) => {
+                    run.budget.spend(texts.len())?;
+                    Some(texts.iter().any(|member| **member == *text))
+                }
                 Value::Null
                 | Value::Bool(_)
                 | Value::Int(_)
@@ -162,6 +202,7 @@ impl Predicate {
             Predicate::Headers { rule, criteria } => {
                 let deciding = *rule == HeaderRule::Any;
                 for one in criteria {
+                    run.budget.spend(STEPS_PER_NODE)?;
                     if one.is_met(run)? == deciding {
                         return Ok(Some(deciding));
                     }
@@ -195,6 +236,7 @@ impl Operand {
         &'a self,
         run: &mut FilterEvaluation<'p>,
     ) -> Result<EvaluatedValue<'a>, EvaluationFailed> {
+        run.budget.spend(STEPS_PER_NODE)?;
         match self {
             Operand::Literal(literal) => Ok(EvaluatedValue::Value(literal.value())),
             Operand::Property(name) => Ok(EvaluatedValue::Value(
@@ -295,7 +337,7 @@ mod tests {
     }
 
     fn check(predicate: Predicate, truth: Result<Option<bool>, EvaluationFailed>) {
-        let mut run = FilterEvaluation::new(&FilterTestMessage);
+        let mut run = FilterEvaluation::new(&FilterTestMessage, FilterAllowance::FULL);
         assert_eq!(predicate.truth(&mut run), truth, "{predicate:?}");
         assert_eq!(
             predicate.matches(&FilterTestMessage),
@@ -453,7 +495,7 @@ mod tests {
                 (joined(2), Ok(Some(false))),
                 (joined(10), Err(EvaluationFailed)),
             ] {
-                let mut run = FilterEvaluation::new(&message);
+                let mut run = FilterEvaluation::new(&message, FilterAllowance::FULL);
                 assert_eq!(predicate.truth(&mut run), truth);
                 assert!(run.budget.spent() <= STEPS + STEPS_PER_BYTE * bytes as u64);
             }

@@ -25,6 +25,7 @@ mod limits;
 
 use crate::properties::Value;
 
+pub use evaluate::FilterAllowance;
 pub use limits::{FilterLimits, OperandCopies};
 
 /// A condition on the properties of a message.

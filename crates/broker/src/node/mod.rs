@@ -359,6 +359,8 @@ impl Node {
         self.trim(now);
         for shard in self.shards.values_mut() {
             shard.dispatch.advance(&shard.state, now, records, effects);
+            let steps = shard.dispatch.filters.take_spent();
+            self.visible.exhaustions().filter_steps().add(steps);
             while let Some(source) = shard.dispatch.filters.next_exhausted() {
                 self.visible.note_exhausted_consumer(source);
             }

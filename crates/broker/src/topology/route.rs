@@ -9,8 +9,12 @@ use super::spec::{BindingTarget, Router};
 use super::visited_set::VisitedSet;
 use super::{Address, Topology};
 use crate::budget::OutOfSteps;
+use crate::filter::{FilterAllowance, Predicate};
 use crate::id::{AddressId, QueueId};
 use crate::properties::{Properties, Value};
+
+/// The steps that all filters on the way of one message share: some tenths of a second. Beyond, only small ones match.
+const SHARED_FILTER_STEPS_MAX: u64 = 1 << 26;
 
 /// An address that holds a message before it routes it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,6 +41,8 @@ pub struct Route {
     pub differs_per_message: bool,
     /// How many index nodes and bindings were examined.
     pub steps: u64,
+    /// The steps of the filters that this message has met.
+    filter_steps: u64,
     pub(super) by_rules: Option<Box<RuleWalk>>,
     work: Vec<AddressId>,
     visited: VisitedSet<AddressId>,
@@ -59,11 +65,30 @@ impl Route {
         self.deduplicating.clear();
         self.differs_per_message = false;
         self.steps = 0;
+        self.filter_steps = 0;
         self.work.clear();
         self.visited.clear();
         if let Some(walk) = &mut self.by_rules {
             walk.clear();
         }
+    }
+
+    /// Evaluates a filter on the way of this message.
+    pub(super) fn passes(
+        &mut self,
+        topology: &Topology,
+        filter: &Predicate,
+        properties: &dyn Properties,
+    ) -> Result<bool, OutOfSteps> {
+        let allowance = match self.filter_steps < SHARED_FILTER_STEPS_MAX {
+            true => FilterAllowance::FULL,
+            false => FilterAllowance::SMALL,
+        };
+        let mut steps = 0;
+        let passes = filter.try_matches_within(properties, None, allowance, &mut steps);
+        self.filter_steps += steps;
+        topology.exhaustions.filter_steps().add(steps);
+        passes
     }
 
     /// Follows a binding if its filter matches.
@@ -76,7 +101,7 @@ impl Route {
         self.steps += 1;
         if let Some(filter) = &binding.spec.filter {
             self.differs_per_message = true;
-            match filter.try_matches(properties) {
+            match self.passes(topology, filter, properties) {
                 Ok(true) => {}
                 Ok(false) => return false,
                 Err(OutOfSteps) => {

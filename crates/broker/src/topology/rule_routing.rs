@@ -224,7 +224,7 @@ impl Topology {
                     is_finished = false;
                 } else if let BindingTarget::Queue(queue) = binding.spec.target {
                     out.differs_per_message |= rule.needs_consumer;
-                    if !rule.needs_consumer || self.is_taken(index, queue, properties) {
+                    if !rule.needs_consumer || self.is_taken(index, queue, properties, out) {
                         out.queues.push(queue);
                     }
                 }
@@ -240,15 +240,22 @@ impl Topology {
     }
 
     /// Whether an attached consumer of the queue would take the message.
-    fn is_taken(&self, index: &RuleIndex, queue: QueueId, properties: &dyn Properties) -> bool {
+    fn is_taken(
+        &self,
+        index: &RuleIndex,
+        queue: QueueId,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) -> bool {
         let consumers = index.consumers.get(&queue).into_iter();
         let mut filters = consumers.flat_map(|consumers| consumers.values());
         filters.any(|filter| {
             filter.as_ref().is_none_or(|filter| {
-                filter.try_matches(properties).unwrap_or_else(|OutOfSteps| {
-                    self.note_exhausted_consumer(Destination::Queue(queue));
-                    false
-                })
+                out.passes(self, filter, properties)
+                    .unwrap_or_else(|OutOfSteps| {
+                        self.note_exhausted_consumer(Destination::Queue(queue));
+                        false
+                    })
             })
         })
     }
@@ -285,12 +292,17 @@ impl Topology {
             out.steps += 1;
             out.differs_per_message |= target.filter.is_some();
             let matches = target.filter.as_ref().is_none_or(|filter| {
-                filter.try_matches(properties).unwrap_or_else(|OutOfSteps| {
-                    let (source, target) = (rule.source.name(), target.place.name());
-                    self.exhaustions
-                        .note(MatcherKind::Binding, index.namespace, source, target);
-                    false
-                })
+                out.passes(self, filter, properties)
+                    .unwrap_or_else(|OutOfSteps| {
+                        let (source, target) = (rule.source.name(), target.place.name());
+                        self.exhaustions.note(
+                            MatcherKind::Binding,
+                            index.namespace,
+                            source,
+                            target,
+                        );
+                        false
+                    })
             });
             if matches {
                 is_matched = true;

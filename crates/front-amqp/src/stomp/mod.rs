@@ -156,6 +156,9 @@ impl StompAdapter {
                 }
                 return at;
             }
+            if scope.cx.is_turn_over() {
+                return at;
+            }
             if self.connects_implicitly(&bytes[at..], conn, scope) {
                 continue;
             }

@@ -72,7 +72,7 @@ impl Amqp10Connection {
     pub fn read(&mut self, bytes: &[u8], scope: &mut Amqp10Scope<'_, '_>) -> usize {
         scope.client.idle.count_input(scope.cx.now);
         let mut rest = bytes;
-        while !rest.is_empty() && self.phase != Amqp10Phase::Closed {
+        while !rest.is_empty() && self.phase != Amqp10Phase::Closed && !scope.cx.is_turn_over() {
             if self.waits(scope.client) {
                 self.is_read_paused = true;
                 scope.cx.connections.pause_reading(scope.client.session);

@@ -28,6 +28,7 @@ impl OpenwireConnection {
         while !scope.wire.waiting.is_blocked()
             && !scope.wire.lifecycle.is_closing()
             && !self.blocked_sends.is_read_paused()
+            && !scope.cx.is_turn_over()
         {
             // The rest is offered again when the output is sent.
             if !scope.client.is_authenticated()

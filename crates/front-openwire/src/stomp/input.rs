@@ -32,6 +32,9 @@ impl StompConnection {
                 self.set_read_paused(at < bytes.len(), conn, scope);
                 return at;
             }
+            if scope.cx.is_turn_over() {
+                return at;
+            }
             let input = match self.decoder.decode(&bytes[at..]) {
                 Ok(Some(input)) => input,
                 Ok(None) => {

@@ -189,7 +189,9 @@ impl RocketmqConnection {
     /// Processes input from the front; returns the number of bytes processed.
     pub fn receive(&mut self, bytes: &[u8], scope: &mut RocketmqScope<'_, '_>) -> usize {
         let mut rest = bytes;
-        while let Some((size, command)) = self.input.next_frame(rest, &self.caller, scope) {
+        while !scope.cx.is_turn_over()
+            && let Some((size, command)) = self.input.next_frame(rest, &self.caller, scope)
+        {
             let frame;
             (frame, rest) = rest.split_at(size);
             self.handle_command(frame, &command, scope);

@@ -11,6 +11,9 @@ use crate::event::Load;
 use crate::id::{MessageRef, PartitionId, Position};
 use crate::shard_state::{EntryLookup, IndexPages, LeaseTerms, PartitionLeases};
 
+/// So many steps of a filter cost as much as looking at a message.
+const FILTER_STEPS_PER_COST: u64 = 64;
+
 pub(super) struct TakeChoice<'a> {
     take: &'a LeaseTake,
     context: LeaseContext<'a>,
@@ -195,7 +198,8 @@ impl<'a> TakeChoice<'a> {
         let matches = |_, record: &[u8]| {
             filter.is_none_or(|filter| filters.matches_record(filter, of, record, records))
         };
-        let (next, result) = match scan.run(self.context.state, records, matches) {
+        let start = filters.spent();
+        let (next, result) = match scan.run(self.context.state, records, filters, matches) {
             Ok(found) if self.fits(found.bytes) => {
                 self.bytes += found.bytes;
                 self.room -= found.messages.len() as u64;
@@ -212,7 +216,8 @@ impl<'a> TakeChoice<'a> {
             Ok(found) => (found.messages[0].0, Ok(())),
             Err((load, next)) => (next, Err(load)),
         };
-        self.cost += next.0 - untaken.start.0;
+        self.cost +=
+            (next.0 - untaken.start.0).max((filters.spent() - start) / FILTER_STEPS_PER_COST);
         if next > untaken.start {
             self.passed.push((partition, next));
         }

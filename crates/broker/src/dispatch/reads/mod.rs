@@ -217,7 +217,13 @@ impl Reads {
         let mut tasks = std::mem::take(&mut self.loading);
         tasks.append(&mut self.ready);
         let mut is_behind = false;
+        let start = context.filters.spent();
         for (session, token, task) in tasks {
+            let is_filtered = matches!(&task, ReadTask::Read(read) if read.filter.is_some());
+            if is_filtered && context.filters.is_turn_over(start) {
+                self.ready.push((session, token, task));
+                continue;
+            }
             let result = match task.step(context) {
                 ReadStep::Load(load, task) => {
                     match load {

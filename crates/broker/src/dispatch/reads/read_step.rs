@@ -126,7 +126,7 @@ fn read_step(read: PartitionRead, context: ReadContext<'_>) -> ReadStep {
     let matches = |_, record: &[u8]| {
         filter.is_none_or(|filter| filters.matches_record(filter, of, record, records))
     };
-    match scan.run(shard_state, records, matches) {
+    match scan.run(shard_state, records, filters, matches) {
         Err((load, offset)) => {
             ReadStep::Load(load, ReadTask::Read(PartitionRead { offset, ..read }))
         }

@@ -1,5 +1,6 @@
 //! Collects consecutive messages of a partition or stream.
 
+use crate::dispatch::filters::FilterEvaluator;
 use crate::event::{Load, Records};
 use crate::id::{MessageRef, Position};
 use crate::shard_state::{EntryLookup, IndexPages, ShardState};
@@ -33,6 +34,8 @@ impl MessageScan<'_> {
     /// Collects the messages whose record `matches`. If nothing can be returned yet, returns what
     /// must be loaded first, and where to continue then.
     ///
+    /// It ends early if `matches` takes many steps of `filters`.
+    ///
     /// A loaded record is guaranteed to be readable for one step only; then every cache may evict
     /// it. So if a record is missing, the scan returns the messages found so far. If there are
     /// none, its load starts with the first missing message. This way each load makes progress,
@@ -41,6 +44,7 @@ impl MessageScan<'_> {
         &self,
         shard_state: &ShardState,
         records: &dyn Records,
+        filters: &FilterEvaluator,
         matches: impl Fn(Position, &[u8]) -> bool,
     ) -> Result<ScannedMessages, (Load, Position)> {
         let mut messages = Vec::new();
@@ -48,9 +52,13 @@ impl MessageScan<'_> {
         let mut missing_from = self.from;
         let mut bytes = 0u64;
         let mut at = self.from;
+        let start = filters.spent();
         for _ in 0..ENTRIES_MAX {
             let found = messages.len() + missing.len();
-            if at >= self.end || found as u64 >= u64::from(self.messages_max) {
+            if at >= self.end
+                || found as u64 >= u64::from(self.messages_max)
+                || filters.is_turn_over(start)
+            {
                 break;
             }
             let entry = match self.pages.get(at) {
