@@ -168,6 +168,19 @@ impl Case {
         all
     }
 
+    /// The arguments that tell its programs where their tools are installed.
+    pub fn installed_arguments(&self) -> Result<Vec<String>, String> {
+        let named = [
+            ("prometheus", ScenarioNeed::Prometheus),
+            ("ansible", ScenarioNeed::Ansible),
+            ("mosquitto_tools", ScenarioNeed::MosquittoTools),
+        ];
+        let needed = named.iter().filter(|(_, need)| self.needs.contains(need));
+        needed
+            .map(|(name, need)| Ok(format!("{name}={}", need.installed()?.display())))
+            .collect()
+    }
+
     /// Whether the case can run against a peer.
     pub fn suits_peers(&self) -> bool {
         !matches!(

@@ -156,6 +156,7 @@ fn peer_ports(text: &str) -> Result<ServerPorts, String> {
             "openwire" => ports.openwire = port,
             "nameserver" => ports.nameserver = port,
             "stomp" => ports.stomp = port,
+            "mqtt" => ports.mqtt = port,
             "stomp_ws" => ports.stomp_ws = port,
             other => return Err(format!("--peer: there is no protocol \"{other}\"")),
         }

@@ -148,6 +148,9 @@ impl ProgramLaunch<'_> {
             .arg(format!("stomps={}", self.ports.stomps))
             .arg(format!("stomp_wss={}", self.ports.stomp_wss))
             .arg(format!("auto_tls={}", self.ports.auto_tls))
+            .arg(format!("mqtt={}", self.ports.mqtt))
+            .arg(format!("mqtts={}", self.ports.mqtts))
+            .arg(format!("web_mqtt={}", self.ports.web_mqtt))
             .arg(format!("tls={}", self.dir.join("tls").display()))
             .arg(format!("run={}", self.run));
         if let Some(standby) = self.standby {

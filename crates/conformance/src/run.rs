@@ -406,14 +406,7 @@ fn program(run: &str, server: &mut ServerUnderTest, dir: &Path, case: &Case) -> 
         shared.push(format!("troika={}", server.binary()?.display()));
     }
     shared.extend(case.is_through_follower.then(|| "follower=true".to_owned()));
-    for (name, need) in [
-        ("prometheus", ScenarioNeed::Prometheus),
-        ("ansible", ScenarioNeed::Ansible),
-    ] {
-        if case.needs.contains(&need) {
-            shared.push(format!("{name}={}", need.installed()?.display()));
-        }
-    }
+    shared.extend(case.installed_arguments()?);
     let mut running: Vec<RunningProgram> = Vec::new();
     for (index, part) in programs.iter().enumerate() {
         let launch = ProgramLaunch {

@@ -36,12 +36,15 @@ pub struct ServerPorts {
     pub stomp: u16,
     pub stomp_ws: u16,
     pub web_stomp: u16,
+    pub mqtt: u16,
+    pub web_mqtt: u16,
     pub auto: u16,
     /// Only open if the server has a certificate.
     pub amqps: u16,
     pub openwires: u16,
     pub stomps: u16,
     pub stomp_wss: u16,
+    pub mqtts: u16,
     pub auto_tls: u16,
 }
 
@@ -51,7 +54,7 @@ static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
 /// The claims on the ports of the latest servers. Older servers have ended.
 static CLAIMS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
 const CLAIMS_MAX: usize = 128;
-const PORTS_PER_SERVER: u16 = 20;
+const PORTS_PER_SERVER: u16 = 22;
 
 impl ServerPorts {
     pub const WELL_KNOWN: ServerPorts = ServerPorts {
@@ -73,13 +76,16 @@ impl ServerPorts {
         auto: 61618,
         stomp_wss: 61619,
         auto_tls: 61620,
+        mqtt: 1883,
+        mqtts: 8883,
+        web_mqtt: 15675,
     };
 
     /// Free ports. Parallel runs get different ones: each claims the first port for UDP.
     pub fn free() -> ServerPorts {
         static START: std::sync::Once = std::sync::Once::new();
         START.call_once(|| {
-            let offset = (std::process::id() % 600) as u16 * PORTS_PER_SERVER;
+            let offset = (std::process::id() % 550) as u16 * PORTS_PER_SERVER;
             NEXT_PORT.store(20_000 + offset, Ordering::Relaxed);
         });
         loop {
@@ -118,6 +124,9 @@ impl ServerPorts {
                     stomp_wss: base + 16,
                     auto_tls: base + 17,
                     grpc: base + 18,
+                    mqtt: base + 19,
+                    mqtts: base + 20,
+                    web_mqtt: base + 21,
                 };
             }
         }

@@ -18,8 +18,9 @@ pub use error::{CANNOT_RUN, MachineObstacle, PrerequisiteError};
 use system::SystemTool;
 
 /// Python packages with fixed versions.
-const PYTHON: [&str; 7] = [
+const PYTHON: [&str; 8] = [
     "pika==1.5.2",
+    "paho-mqtt==2.2.0",
     "celery==5.7.0",
     "aio-pika==10.2.1",
     "pytest==9.2.0",
@@ -57,6 +58,8 @@ wanted='^lib(glib2|mnl|nftnl|nl-|pci3|perl5|sensors5|snmp[0-9]|wrap|nsl|tirpc[0-
 unpack keepalived $(echo "$needed" | grep -E "$wanted")
 ln -s usr/lib/*-linux-* libraries
 ln -s lib/*-linux-* base"#;
+const MOSQUITTO_TOOLS: &str = "unpack mosquitto-clients libmosquitto1 libcjson1
+ln -s usr/lib/*-linux-* libraries";
 const FAKETIME: &str = "unpack libfaketime
 ln -s usr/lib/*/faketime/libfaketimeMT.so.1 libfaketime.so";
 /// Erlang's launchers have the path of its files. They take it from a variable instead.
@@ -90,9 +93,13 @@ pub const QPID_JMS: &str = "qpid-jms";
 pub const RABBITMQ_AMQP10: &str = "rabbitmq-amqp10";
 pub const GO_AMQP10: &str = "amqp10";
 
+/// The set of jars, and the module below `go`, with the clients of MQTT.
+pub const MQTT_CLIENTS: &str = "mqtt";
+
 /// The Java packages that do not compile with the set `compile`.
 const ROCKETMQ5_SOURCES: &str = "java/src/main/java/troika/rocketmq5";
 const AMQP10_SOURCES: &str = "java/src/main/java/troika/amqp10";
+const MQTT_SOURCES: &str = "java/src/main/java/troika/mqtt";
 
 /// Something that a scenario needs besides the server. What a machine can refuse comes before the downloads.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -114,18 +121,22 @@ pub enum ScenarioNeed {
     NodePackages,
     /// The compiled Go scenarios.
     GoPrograms,
-    /// A Go that can build the clients of AMQP 1.0.
+    /// A Go that can build the clients of AMQP 1.0 and MQTT.
     RecentGo,
     /// The compiled scenarios of the module [`GO_AMQP10`].
     Amqp10GoPrograms,
+    /// Those of the module [`MQTT_CLIENTS`].
+    MqttGoPrograms,
     /// One set of client versions: a profile of the Maven project.
     Jars(&'static str),
-    /// The compiled Java scenarios, except for the packages `rocketmq5` and `amqp10`.
+    /// The compiled Java scenarios, except for the packages `rocketmq5`, `amqp10` and `mqtt`.
     JavaClasses,
     /// Those with `rocketmq5`, which compiles only with the large jars of the gRPC client.
     Rocketmq5Classes,
     /// Those with `amqp10`.
     Amqp10Classes,
+    /// Those with `mqtt`.
+    MqttClasses,
     /// Those in [`JAKARTA_SOURCES`], compiled with `jakarta.jms` in place of `javax.jms`.
     JakartaClasses,
     /// The files of Debian's package `prometheus`.
@@ -134,6 +145,8 @@ pub enum ScenarioNeed {
     Rabbitmq,
     /// The files of Debian's package `haproxy`.
     Haproxy,
+    /// The files of Debian's package `mosquitto-clients`, and its `libraries`.
+    MosquittoTools,
     /// A directory with `libfaketime.so`, which moves the clock of a process.
     Faketime,
 }
@@ -147,6 +160,7 @@ impl ScenarioNeed {
             JAKARTA => ScenarioNeed::JakartaClasses,
             "rocketmq-grpc" | "rocketmq-5.5" => ScenarioNeed::Rocketmq5Classes,
             QPID_JMS | RABBITMQ_AMQP10 => ScenarioNeed::Amqp10Classes,
+            MQTT_CLIENTS => ScenarioNeed::MqttClasses,
             _ => ScenarioNeed::JavaClasses,
         }
     }
@@ -155,6 +169,7 @@ impl ScenarioNeed {
     pub fn go_programs_for(module: &str) -> ScenarioNeed {
         match module {
             GO_AMQP10 => ScenarioNeed::Amqp10GoPrograms,
+            MQTT_CLIENTS => ScenarioNeed::MqttGoPrograms,
             _ => ScenarioNeed::GoPrograms,
         }
     }
@@ -181,19 +196,24 @@ impl ScenarioNeed {
                 vec![system::PYTHON]
             }
             ScenarioNeed::NodePackages => vec![system::NODE, system::NPM],
-            ScenarioNeed::GoPrograms | ScenarioNeed::RecentGo | ScenarioNeed::Amqp10GoPrograms => {
+            ScenarioNeed::GoPrograms
+            | ScenarioNeed::RecentGo
+            | ScenarioNeed::Amqp10GoPrograms
+            | ScenarioNeed::MqttGoPrograms => {
                 vec![system::GO]
             }
             ScenarioNeed::Jars(_)
             | ScenarioNeed::JavaClasses
             | ScenarioNeed::Rocketmq5Classes
             | ScenarioNeed::Amqp10Classes
+            | ScenarioNeed::MqttClasses
             | ScenarioNeed::JakartaClasses => {
                 vec![system::JAVA, system::MAVEN]
             }
             ScenarioNeed::Prometheus
             | ScenarioNeed::Rabbitmq
             | ScenarioNeed::Haproxy
+            | ScenarioNeed::MosquittoTools
             | ScenarioNeed::Keepalived
             | ScenarioNeed::Faketime
             | ScenarioNeed::Vde => Vec::new(),
@@ -217,6 +237,11 @@ impl ScenarioNeed {
                 ScenarioNeed::RecentGo.prepared()?;
                 go_programs(&ours.join("go"), GO_AMQP10)?
             }
+            ScenarioNeed::MqttGoPrograms => {
+                ScenarioNeed::RecentGo.prepared()?;
+                go_programs(&ours.join("go"), MQTT_CLIENTS)?
+            }
+            ScenarioNeed::Jars(MQTT_CLIENTS) => jars(&ours.join("mqtt/pom.xml"), MQTT_CLIENTS)?,
             ScenarioNeed::Jars(set) => jars(&ours.join("java/pom.xml"), set)?,
             ScenarioNeed::JavaClasses => java_classes(&ours.join("java/src"))?,
             ScenarioNeed::Rocketmq5Classes => {
@@ -225,10 +250,12 @@ impl ScenarioNeed {
             ScenarioNeed::Amqp10Classes => {
                 more_classes("amqp10", AMQP10_SOURCES, &[QPID_JMS, RABBITMQ_AMQP10])?
             }
+            ScenarioNeed::MqttClasses => more_classes("mqtt", MQTT_SOURCES, &[MQTT_CLIENTS])?,
             ScenarioNeed::JakartaClasses => jakarta_classes(&ours.join("java/src/main/java"))?,
             ScenarioNeed::Prometheus => debian("prometheus", PROMETHEUS)?,
             ScenarioNeed::Rabbitmq => debian("rabbitmq", RABBITMQ)?,
             ScenarioNeed::Haproxy => debian("haproxy", HAPROXY)?,
+            ScenarioNeed::MosquittoTools => debian("mosquitto-tools", MOSQUITTO_TOOLS)?,
             ScenarioNeed::Keepalived => {
                 rights::check_root("recipe of RabbitMQ")?;
                 debian("keepalived", KEEPALIVED)?
@@ -387,7 +414,7 @@ pub fn jars(pom: &Path, profile: &str) -> Result<PathBuf, String> {
 
 fn java_classes(source: &Path) -> Result<PathBuf, String> {
     let (jars, mut sources) = (ScenarioNeed::Jars("compile").installed()?, sources(source)?);
-    for package in [ROCKETMQ5_SOURCES, AMQP10_SOURCES] {
+    for package in [ROCKETMQ5_SOURCES, AMQP10_SOURCES, MQTT_SOURCES] {
         sources.retain(|path, _| !path.starts_with(paths::crate_dir().join(package)));
     }
     CacheEntry::own("java", (&jars, &sources))
