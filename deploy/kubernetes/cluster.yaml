@@ -27,6 +27,8 @@ spec:
     - {name: stomp, port: 61613}
     - {name: stomp-ws, port: 61614}
     - {name: web-stomp, port: 15674}
+    - {name: mqtt, port: 1883}
+    - {name: web-mqtt, port: 15675}
 ---
 # The names of the nodes, for each other and for Prometheus.
 apiVersion: v1
@@ -128,6 +130,8 @@ spec:
             - {name: stomp, containerPort: 61613}
             - {name: stomp-ws, containerPort: 61614}
             - {name: web-stomp, containerPort: 15674}
+            - {name: mqtt, containerPort: 1883}
+            - {name: web-mqtt, containerPort: 15675}
             - {name: cluster, containerPort: 25672}
           securityContext:
             allowPrivilegeEscalation: false

@@ -22,6 +22,8 @@ spec:
     - {name: stomp, port: 61613}
     - {name: stomp-ws, port: 61614}
     - {name: web-stomp, port: 15674}
+    - {name: mqtt, port: 1883}
+    - {name: web-mqtt, port: 15675}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -69,6 +71,8 @@ spec:
             - {name: stomp, containerPort: 61613}
             - {name: stomp-ws, containerPort: 61614}
             - {name: web-stomp, containerPort: 15674}
+            - {name: mqtt, containerPort: 1883}
+            - {name: web-mqtt, containerPort: 15675}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

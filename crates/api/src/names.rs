@@ -42,6 +42,8 @@ pub fn checked_protocol(name: &str) -> String {
         "http1" | "http1.1" | "http_api" | "management_ui" | "ui" => "http",
         "stomp1.0" | "stomp1.1" | "stomp1.2" | "stomp10" | "stomp11" | "stomp12" => "stomp",
         "web-stomp" | "webstomp" => "http/web-stomp",
+        "mqtt3.1" | "mqtt3.1.1" | "mqtt5" | "mqtt5.0" | "mqtt31" | "mqtt311" | "mqtt50" => "mqtt",
+        "web-mqtt" | "webmqtt" => "http/web-mqtt",
         other => protocol_of_listener(other),
     }
     .to_owned()

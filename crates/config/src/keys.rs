@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use toml::{Table, Value};
 
 use super::activemq::TABLE_KEYS;
-use super::{ConfigError, ConfigOrigin, ListenerName};
+use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 195] = [
+pub(super) const KEYS: [&str; 220] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -49,6 +49,10 @@ pub(super) const KEYS: [&str; 195] = [
     "listeners.stomp_wss",
     "listeners.web_stomp",
     "listeners.web_stomp_tls",
+    "listeners.mqtt",
+    "listeners.mqtts",
+    "listeners.web_mqtt",
+    "listeners.web_mqtt_tls",
     "listeners.auto",
     "listeners.auto_tls",
     "listeners.stomp_dialect",
@@ -132,6 +136,27 @@ pub(super) const KEYS: [&str; 195] = [
     "stomp.hide_server_info",
     "stomp.max_frame_size",
     "stomp.login_timeout",
+    "mqtt.exchange",
+    "mqtt.vhost",
+    "mqtt.dots_separate",
+    "mqtt.allow_anonymous",
+    "mqtt.activemq_anonymous",
+    "mqtt.default_user",
+    "mqtt.default_password",
+    "mqtt.ssl_cert_login",
+    "mqtt.ignore_colons_in_username",
+    "mqtt.disconnect_on_unauthorized",
+    "mqtt.retain_available",
+    "mqtt.max_session_expiry",
+    "mqtt.prefetch",
+    "mqtt.receive_maximum",
+    "mqtt.topic_alias_maximum",
+    "mqtt.max_subscriptions",
+    "mqtt.max_pending",
+    "mqtt.max_packet_size",
+    "mqtt.max_packet_size_unauthenticated",
+    "mqtt.default_keep_alive",
+    "mqtt.login_timeout",
     "activemq.broker_name",
     "activemq.memory_usage",
     "activemq.store_usage",
@@ -416,6 +441,11 @@ impl ConfigValueKind {
             | "stomp.default_nack_requeue"
             | "stomp.hide_server_info" => ConfigValueKind::Choice,
             "stomp.max_frame_size" | "stomp.login_timeout" => ConfigValueKind::Number,
+            "mqtt.exchange" | "mqtt.vhost" | "mqtt.default_user" | "mqtt.default_password" => {
+                ConfigValueKind::Text
+            }
+            _ if MqttConfig::range(key).is_some() => ConfigValueKind::Number,
+            _ if key.starts_with("mqtt.") => ConfigValueKind::Choice,
             "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
             "activemq.statistics_plugin" | "activemq.force_persistent" => ConfigValueKind::Choice,
             "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
@@ -544,7 +574,11 @@ pub(super) fn has_ours(table: &Table) -> bool {
         .into_iter()
         .chain(LISTENER_TABLES)
         .chain(["users", "vhosts", "activemq"]);
-    let is_theirs = |key: &str| key == "definitions.skip_if_unchanged" || key.starts_with("stomp.");
+    let is_theirs = |key: &str| {
+        key == "definitions.skip_if_unchanged"
+            || key.starts_with("stomp.")
+            || key.starts_with("mqtt.")
+    };
     keys.any(|key| !is_theirs(key) && is_set(table, key))
 }
 

@@ -26,6 +26,7 @@ mod limits;
 mod list;
 mod listeners;
 mod mistake;
+mod mqtt;
 pub mod networks;
 mod openwire;
 pub mod password;
@@ -71,6 +72,7 @@ pub use listeners::{
     TlsMode, TransportOpening,
 };
 pub use mistake::toml_mistake;
+pub use mqtt::MqttConfig;
 pub use openwire::OpenwireConfig;
 pub use password_rule::PasswordRule;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
@@ -139,6 +141,7 @@ pub struct ServerConfig {
     pub openwire: OpenwireConfig,
     pub jolokia: JolokiaConfig,
     pub stomp: StompConfig,
+    pub mqtt: MqttConfig,
     pub activemq: activemq::ActivemqConfig,
     pub rocketmq: RocketmqConfig,
     pub replication: ReplicationConfig,
@@ -561,8 +564,9 @@ impl ServerConfig {
                 .listeners
                 .close_default_at(ListenersConfig::vip_beside(port));
         }
-        if config.rocketmq.name_server_only && config.listeners.is_usual(ListenerName::Grpc) {
-            config.listeners.grpc = OptionalPort::Closed;
+        if config.rocketmq.name_server_only {
+            let is_unused = |name: ListenerName| name == ListenerName::Grpc || name.is_of_mqtt();
+            config.listeners.close_defaults(is_unused);
         }
         if let Some(cluster) = &mut config.cluster {
             config.listeners.close_default_at(cluster.listen_port());
@@ -585,6 +589,16 @@ impl ServerConfig {
         }
         let seeks = config.cluster.iter().any(ClusterConfig::seeks_at_start);
         Ok(if seeks { config } else { config.alone() })
+    }
+
+    /// The protocols that `access.activemq_anonymous` does not include, by their names in `gateway`.
+    pub fn uninvited_protocols(&self) -> Vec<&'static str> {
+        let all = [
+            ("AMQP 1.0", self.amqp.activemq_anonymous),
+            ("MQTT", self.mqtt.activemq_anonymous),
+        ];
+        let uninvited = all.into_iter().filter(|(_, is_invited)| !is_invited);
+        uninvited.map(|(name, _)| name).collect()
     }
 
     fn open_access_warning(&self) -> Option<String> {
@@ -647,6 +661,7 @@ impl ServerConfig {
         self.openwire.check()?;
         self.jolokia.check()?;
         self.stomp.check()?;
+        self.mqtt.check()?;
         self.activemq.check()?;
         self.rocketmq.check()?;
         self.bridges.check()?;

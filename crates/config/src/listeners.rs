@@ -23,6 +23,7 @@ pub use table::{ListenerName, ListenersConfig};
 const VIP_DISTANCE: u16 = 2;
 
 pub(crate) const AMQP_PORT: u16 = 5672;
+pub(crate) const MQTT_PORT: u16 = 1883;
 const OPENWIRE_PORT: u16 = 61616;
 
 impl ListenersConfig {

@@ -210,8 +210,9 @@ impl RabbitmqNode {
         set("listeners", "bind", self.bind.clone().into());
         set("listeners", "amqp", port(self.amqp_port));
         if !is_image {
-            // Its usual port is the management port of the third node on a machine.
+            // Their usual ports are the management ports of the third and fourth node on a machine.
             set("listeners", "web_stomp", false.into());
+            set("listeners", "web_mqtt", false.into());
         }
         if self.amqp_port != AMQP_PORT && !is_image {
             let beside = self.amqp_port.checked_add(MANAGEMENT_DISTANCE);

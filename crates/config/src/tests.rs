@@ -74,6 +74,8 @@ fn every_listed_key_is_read() {
         "bridges.tls.certificate",
         "stomp.default_user",
         "stomp.default_password",
+        "mqtt.default_user",
+        "mqtt.default_password",
     ]
     .map(|key| ConfigOverride {
         key,
@@ -109,6 +111,11 @@ fn every_listed_key_is_read() {
             )),
             "activemq.scheduler" => Value::Boolean(false),
             "stomp.ssl_cert_login" | "stomp.default_nack_requeue" => Value::Boolean(false),
+            "mqtt.allow_anonymous"
+            | "mqtt.activemq_anonymous"
+            | "mqtt.ssl_cert_login"
+            | "mqtt.retain_available" => Value::Boolean(false),
+            "mqtt.max_packet_size" | "mqtt.max_packet_size_unauthenticated" => Value::Integer(8192),
             "stomp.max_frame_size" => Value::Integer(8192),
             "activemq.discovery_uri" => Value::String("multicast://default".into()),
             "activemq.scheduler_time_zone" => Value::String("Asia/Shanghai".into()),

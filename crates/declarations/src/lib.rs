@@ -12,6 +12,7 @@
 pub mod activemq;
 pub mod forbidden;
 pub mod implicit_binding;
+pub mod mqtt_queues;
 pub mod predeclared;
 pub mod rabbitmq;
 pub mod resource;

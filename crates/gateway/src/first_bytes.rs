@@ -19,17 +19,13 @@ pub enum DetectedProtocol {
 pub const DETECTION_BYTES_MAX: usize = 16;
 
 const UNKNOWN: DetectedProtocol = DetectedProtocol::Refused {
-    reason: "it speaks neither OpenWire, STOMP nor AMQP",
+    reason: "it speaks neither OpenWire, STOMP, AMQP nor MQTT",
     answer: b"",
 };
-/// The answer is CONNACK with "unacceptable protocol version".
-const MQTT: DetectedProtocol = DetectedProtocol::Refused {
-    reason: "it speaks MQTT, which Troika does not have",
-    answer: b"\x20\x02\x00\x01",
-};
+const MQTT: DetectedProtocol = DetectedProtocol::Served(Protocol::Mqtt);
 
 /// `?` is any byte. The first pattern that can still match decides.
-const BEGINNINGS: [(&[u8], DetectedProtocol); 10] = [
+const BEGINNINGS: [(&[u8], DetectedProtocol); 11] = [
     (
         b"AMQP?\x01\x00\x00",
         DetectedProtocol::Served(Protocol::Amqp10),
@@ -40,9 +36,10 @@ const BEGINNINGS: [(&[u8], DetectedProtocol); 10] = [
     // The end of a line may precede a frame.
     (b"\n", DetectedProtocol::Served(Protocol::Stomp)),
     (b"\r\n", DetectedProtocol::Served(Protocol::Stomp)),
-    // CONNECT, with a length of one or two bytes. Version 3.1 calls itself MQIsdp.
+    // CONNECT, with a length of one to three bytes. Version 3.1 calls itself MQIsdp.
     (b"\x10?\x00?MQ", MQTT),
     (b"\x10??\x00?MQ", MQTT),
+    (b"\x10???\x00?MQ", MQTT),
     (
         b"\x00???\x01ActiveMQ",
         DetectedProtocol::Served(Protocol::Openwire),
@@ -114,6 +111,7 @@ pub fn explain(bytes: &[u8], peer: &Peer) -> Option<String> {
         _ if peer.protocol != Protocol::Stomp && STOMP.iter().any(|it| bytes.starts_with(it)) => {
             "STOMP"
         }
+        _ if peer.protocol != Protocol::Mqtt && detect(bytes) == MQTT => "MQTT",
         _ if HTTP.iter().any(|start| bytes.starts_with(start)) => "HTTP",
         _ => return None,
     };
@@ -137,6 +135,7 @@ mod tests {
             (b"\0\0\x01\x4a\x01ActiveMQ\0\0", served(Protocol::Openwire)),
             (b"\x10\x0c\x00\x04MQTT\x04\x02", MQTT),
             (b"\x10\x90\x01\x00\x06MQIsdp", MQTT),
+            (b"\x10\x90\x80\x01\x00\x04MQTT\x05", MQTT),
             (b"GET / HTTP/1.1", UNKNOWN),
             (b"\0\0\0\x60\0\0\0\x5c{", UNKNOWN),
         ] {
@@ -188,6 +187,12 @@ mod tests {
                 Protocol::Openwire,
                 Some("it speaks STOMP to the OpenWire port"),
             ),
+            (
+                b"\x10\x0c\x00\x04MQTT",
+                Protocol::Amqp,
+                Some("it speaks MQTT to the AMQP port"),
+            ),
+            (b"\x10\x0c\x00\x04MQTT", Protocol::Mqtt, None),
             (b"", Protocol::Amqp, None),
         ] {
             let any = std::net::SocketAddr::from(([127, 0, 0, 1], 1));

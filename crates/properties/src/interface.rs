@@ -50,6 +50,10 @@ impl Interface {
             | ListenerName::StompWs
             | ListenerName::StompWss
             | ListenerName::WebStompTls
+            | ListenerName::Mqtt
+            | ListenerName::Mqtts
+            | ListenerName::WebMqtt
+            | ListenerName::WebMqttTls
             | ListenerName::Nameserver
             | ListenerName::RemotingVip
             | ListenerName::ManagementTls
@@ -67,6 +71,7 @@ impl Interface {
             Protocol::Stomp => &[Interface::Stomp, Interface::WebStomp],
             Protocol::Rocketmq => &[Interface::Remoting, Interface::Grpc],
             Protocol::Amqp10 => &[Interface::Amqp10],
+            Protocol::Mqtt => &[],
         }
     }
 

@@ -74,8 +74,8 @@ pub struct AccessRules {
     /// The connections of web pages of other sites. Trust in their address would not admit them.
     pub(crate) foreign_pages: HashSet<SessionId>,
     pub password_rule: PasswordRule,
-    /// `amqp.activemq_anonymous`: ActiveMQ's anonymous access extends to protocols with RabbitMQ's clients.
-    pub extends_anonymous_access: bool,
+    /// The names of the protocols to which ActiveMQ's anonymous access does not extend.
+    pub uninvited_protocols: Vec<&'static str>,
 }
 
 impl AccessRules {
@@ -95,7 +95,7 @@ impl AccessRules {
             panics: FrontendPanics::default(),
             foreign_pages: HashSet::new(),
             password_rule: PasswordRule::default(),
-            extends_anonymous_access: true,
+            uninvited_protocols: Vec::new(),
         }
     }
 
@@ -256,7 +256,7 @@ impl Authenticator<'_> {
         let anonymous = &self.rules.anonymous;
         let is_invited = anonymous.activemq.is_admitted
             && is_of_activemq(peer)
-            && (self.rules.extends_anonymous_access || !peer.protocol.spec().has_rabbitmq_clients)
+            && !self.rules.uninvited_protocols.contains(&peer.protocol.name())
             // A web page that is not in `listeners.web_origins` has no address.
             && !peer.remote.ip().is_unspecified()
             && (anonymous.has_default_users || matches!(credentials, Credentials::Missing));

@@ -235,7 +235,7 @@ impl Server {
             Some(pending),
         );
         access.password_rule = PasswordRule::of(&config.access);
-        access.extends_anonymous_access = config.amqp.activemq_anonymous;
+        access.uninvited_protocols = config.uninvited_protocols();
         let mut entropy = Entropy::new()?;
         let draw = move || entropy.draw();
         let mut event_loop =

@@ -154,6 +154,7 @@ impl Conversation {
             Protocol::Rocketmq => Box::new(RocketmqTranscriptClient::connect(world)),
             Protocol::Stomp => Box::new(StompTranscriptClient::connect(world, &mut words)),
             Protocol::Amqp10 => panic!("transcripts have no client for AMQP 1.0"),
+            Protocol::Mqtt => panic!("transcripts have no client for MQTT"),
         };
         words.finish();
         let participant = Participant {
@@ -375,6 +376,7 @@ fn folder(protocol: Protocol) -> &'static str {
         Protocol::Rocketmq => "rocketmq",
         Protocol::Stomp => "stomp",
         Protocol::Amqp10 => "amqp10",
+        Protocol::Mqtt => "mqtt",
     }
 }
 

@@ -4,10 +4,11 @@ use api::node::NodeIdentity;
 use bridge::BridgeFrontend;
 use broker::id::NamespaceId;
 use config::networks::Network;
-use config::{AmqpConfig, ListenerName, ListenersConfig, ServerConfig};
+use config::{AmqpConfig, ListenerName, ListenersConfig, MqttConfig, ServerConfig};
 use declarations::activemq::names::ACTIVEMQ_VERSION;
 use front_amqp::{AmqpFrontend, AmqpSettings, RabbitmqStompSettings};
 use front_amqp10::{Amqp10Frontend, Amqp10Settings};
+use front_mqtt::{MqttFrontend, MqttLoginSettings, MqttSettings};
 use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use front_rocketmq::{RemotingTracker, RocketmqFrontend};
 use gateway::frontend::{Frontend, FrontendKind, Protocol, StompDialect};
@@ -55,6 +56,10 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
             },
             vhost: Some(|listeners| &listeners.openwire_vhost),
         },
+        FrontendKind::Mqtt => FrontendSpec {
+            create: |it, jms| Box::new(MqttFrontend::new(mqtt_settings(it.config), jms.clone())),
+            vhost: None,
+        },
         FrontendKind::Bridges => FrontendSpec {
             create: |it, _| Box::new(BridgeFrontend::new(it.config.amqp.max_message_size)),
             vhost: None,
@@ -62,8 +67,8 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
     }
 }
 
-/// What ActiveMQ's WebSocket port serves. RabbitMQ's has only the first.
-static WEBSOCKET_BINDINGS: [WebSocketBinding; 2] = [
+/// What ActiveMQ's WebSocket port serves. RabbitMQ's has only the first, or only the last.
+static WEBSOCKET_BINDINGS: [WebSocketBinding; 3] = [
     WebSocketBinding {
         protocol: Protocol::Stomp,
         subprotocols: &["v12.stomp", "v11.stomp", "v10.stomp", "stomp"],
@@ -76,6 +81,12 @@ static WEBSOCKET_BINDINGS: [WebSocketBinding; 2] = [
         has_text: false,
         frame_length: amqp10_frame_length,
     },
+    WebSocketBinding {
+        protocol: Protocol::Mqtt,
+        subprotocols: &["mqtt", "mqttv3.1"],
+        has_text: false,
+        frame_length: mqtt_frame_length,
+    },
 ];
 
 /// Qpid JMS refuses a WebSocket frame that is larger than its largest frame of AMQP.
@@ -86,6 +97,19 @@ fn amqp10_frame_length(output: &[u8]) -> Option<usize> {
         size => u32::from_be_bytes(*size) as usize,
     };
     (1..=output.len()).contains(&length).then_some(length)
+}
+
+/// The specification lets a message have several packets, but some clients read only the first.
+fn mqtt_frame_length(output: &[u8]) -> Option<usize> {
+    const LENGTH_BYTES_MAX: usize = 4;
+    let mut rest_bytes = 0;
+    for (index, byte) in output.iter().skip(1).take(LENGTH_BYTES_MAX).enumerate() {
+        rest_bytes |= usize::from(byte & 0x7f) << (7 * index);
+        if byte & 0x80 == 0 {
+            return Some(index + 2 + rest_bytes).filter(|length| *length <= output.len());
+        }
+    }
+    None
 }
 
 pub fn create(setup: &FrontendSetup<'_>) -> Frontends {
@@ -105,6 +129,7 @@ pub fn find_websocket(protocol: Protocol, dialect: StompDialect) -> &'static [We
     match (protocol, dialect) {
         (Protocol::Stomp, StompDialect::Activemq) => &WEBSOCKET_BINDINGS,
         (Protocol::Stomp, StompDialect::Rabbitmq) => &WEBSOCKET_BINDINGS[..1],
+        (Protocol::Mqtt, _) => &WEBSOCKET_BINDINGS[2..],
         _ => &[],
     }
 }
@@ -179,6 +204,39 @@ fn stomp_settings(config: &ServerConfig) -> RabbitmqStompSettings {
         frame_bytes_max: table.max_frame_size,
         body_bytes_max: limit.map_or(usize::MAX, |limit| limit as usize),
         login_limit_ms: table.login_timeout,
+    }
+}
+
+/// Settings of the MQTT front end. The configuration has checked that all values fit their types.
+fn mqtt_settings(config: &ServerConfig) -> MqttSettings {
+    let (table, jms_vhost) = (&config.mqtt, &config.listeners.openwire_vhost);
+    let password = table.default_password.clone().map(|it| it.0);
+    let packet_bytes_max = table
+        .max_packet_size
+        .unwrap_or(config.amqp.max_message_size);
+    MqttSettings {
+        exchange: table.exchange.clone(),
+        dots_separate: table.dots_separate,
+        prefetch: table.prefetch as u16,
+        session_expiry_s_max: table.max_session_expiry.map_or(u32::MAX, |it| it as u32),
+        packet_bytes_max: packet_bytes_max.min(MqttConfig::PACKET_BYTES_MAX) as usize,
+        connect_bytes_max: table.max_packet_size_unauthenticated as usize,
+        login_limit_ms: table.login_timeout,
+        topic_aliases_max: table.topic_alias_maximum as u16,
+        receive_max: table.receive_maximum as u16,
+        subscriptions_max: table.max_subscriptions as usize,
+        pending_max: table.max_pending as u32,
+        default_keep_alive_s: table.default_keep_alive as u16,
+        retain_available: table.retain_available,
+        disconnect_on_unauthorized: table.disconnect_on_unauthorized,
+        login: MqttLoginSettings {
+            vhost: table.vhost.as_ref().unwrap_or(jms_vhost).clone(),
+            jms_vhost: jms_vhost.clone(),
+            allow_anonymous: table.allow_anonymous,
+            default_user: table.default_user.clone().zip(password),
+            cert_login: table.ssl_cert_login,
+            ignores_colons: table.ignore_colons_in_username,
+        },
     }
 }
 
@@ -288,6 +346,32 @@ mod tests {
     }
 
     #[test]
+    fn a_websocket_message_has_one_packet_of_mqtt() {
+        let long = [&b"\x30\x80\x01"[..], &[0; 130]].concat();
+        for (output, length) in [
+            (&b"\xd0\x00\xd0\x00"[..], Some(2)),
+            (&long, Some(131)),
+            (&long[..130], None),
+            (b"\x30", None),
+        ] {
+            assert_eq!(mqtt_frame_length(output), length);
+        }
+    }
+
+    #[test]
+    fn the_configuration_knows_protocols_by_their_names() {
+        let mut config = ServerConfig::default();
+        (
+            config.amqp.activemq_anonymous,
+            config.mqtt.activemq_anonymous,
+        ) = (false, false);
+        assert_eq!(
+            config.uninvited_protocols(),
+            [Protocol::Amqp10, Protocol::Mqtt].map(Protocol::name)
+        );
+    }
+
+    #[test]
     fn the_configuration_has_the_defaults_of_the_front_end() {
         assert_eq!(
             amqp_settings(&AmqpConfig::default(), &NodeIdentity::single()),
@@ -300,6 +384,10 @@ mod tests {
         assert_eq!(
             stomp_settings(&ServerConfig::default()),
             RabbitmqStompSettings::default()
+        );
+        assert_eq!(
+            mqtt_settings(&ServerConfig::default()),
+            MqttSettings::default()
         );
         assert_eq!(
             rocketmq_settings(&ServerConfig::default()),

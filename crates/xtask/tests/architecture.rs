@@ -66,6 +66,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "openwire",
         ],
     ),
+    ("front-mqtt", &["broker", "declarations", "gateway", "jms"]),
     (
         "front-openwire",
         &[
@@ -198,6 +199,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "engine",
             "front-amqp",
             "front-amqp10",
+            "front-mqtt",
             "front-openwire",
             "front-rocketmq",
             "gateway",
@@ -298,6 +300,7 @@ const WITHOUT_IO: &[&str] = &[
     "jms",
     "front-amqp",
     "front-amqp10",
+    "front-mqtt",
     "front-openwire",
     "front-rocketmq",
     "bridge",

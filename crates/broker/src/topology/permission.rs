@@ -181,6 +181,19 @@ impl TopicPermission {
         }
     }
 
+    /// The same permission with a text in place of a variable. `None` if it lacks the variable.
+    pub fn with_variable(&self, variable: &str, text: &str) -> Option<TopicPermission> {
+        let expanded =
+            |it: &LazyPattern| LazyPattern::new(with_literal(&it.text, variable, text).into());
+        let has_it = self.write.text.contains(variable) || self.read.text.contains(variable);
+        has_it.then(|| TopicPermission {
+            spec: self.spec.clone(),
+            write: expanded(&self.write),
+            read: expanded(&self.read),
+            exhaustions: self.exhaustions.clone(),
+        })
+    }
+
     pub fn permits(&self, action: Action, key: &str) -> bool {
         let pattern = match action {
             Action::Write => &self.write,

@@ -1,4 +1,4 @@
-//! The listeners that a server can do without: those of STOMP and gRPC, and those that detect the protocol.
+//! The listeners that a server can do without: those of STOMP, MQTT and gRPC, and those that detect the protocol.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -107,27 +107,33 @@ impl ListenersConfig {
         (self.amqp, self.openwire) != (AMQP_PORT, OPENWIRE_PORT)
     }
 
-    /// The protocols that have no port only because the defaults are left to another broker: STOMP, and gRPC.
-    fn left_defaults(&self) -> (bool, bool) {
-        let is_left = |name| self.is_beside_another() && self.is_usual(name);
-        let has_stomp = self.open().any(|(name, _)| name.serves_stomp());
-        let stomp = is_left(ListenerName::Stomp) && !has_stomp;
-        (stomp, is_left(ListenerName::Grpc))
+    /// The protocols that have no port only because the defaults are left to another broker, with their listeners.
+    fn left_defaults(&self) -> Vec<(&'static str, &'static [ListenerName])> {
+        use ListenerName::{Grpc, Mqtt, Stomp, StompWs};
+        let has = |serves: fn(ListenerName) -> bool| self.open().any(|(name, _)| serves(name));
+        let all: [(_, &[_], _); 3] = [
+            ("STOMP", &[Stomp, StompWs], has(ListenerName::serves_stomp)),
+            ("gRPC", &[Grpc], false),
+            ("MQTT", &[Mqtt], has(ListenerName::is_of_mqtt)),
+        ];
+        let left = all.into_iter().filter(|(_, names, is_served)| {
+            self.is_beside_another() && self.is_usual(names[0]) && !is_served
+        });
+        left.map(|(protocol, names, _)| (protocol, names)).collect()
     }
 
     /// The line for the log if defaults are left to another broker.
     pub fn left_defaults_notice(&self) -> Option<String> {
-        let (protocols, keys) = match self.left_defaults() {
-            (true, true) => (
-                "STOMP and gRPC",
-                "listeners.stomp, listeners.stomp_ws and listeners.grpc open",
-            ),
-            (true, false) => ("STOMP", "listeners.stomp and listeners.stomp_ws open"),
-            (false, true) => ("gRPC", "listeners.grpc opens"),
-            (false, false) => return None,
+        let listed = |words: Vec<&str>| match words.split_last()? {
+            (last, []) => Some((*last).to_owned()),
+            (last, others) => Some(format!("{} and {last}", others.join(", "))),
         };
+        let (protocols, names): (Vec<_>, Vec<_>) = self.left_defaults().into_iter().unzip();
+        let keys = Vec::from_iter(names.concat().iter().map(|name| name.spec().key));
+        let verb = if keys.len() == 1 { "opens" } else { "open" };
+        let (protocols, keys) = (listed(protocols)?, listed(keys)?);
         Some(format!(
-            "the default ports of {protocols} stay closed, because AMQP or OpenWire is not at its own; {keys} them"
+            "the default ports of {protocols} stay closed, because AMQP or OpenWire is not at its own; {keys} {verb} them"
         ))
     }
 
@@ -153,6 +159,14 @@ impl ListenersConfig {
     pub(crate) fn close_default_at(&mut self, needed: u16) {
         for name in ListenerName::ALL {
             if self.setting(name) == OptionalPort::Usual(needed) {
+                self.set(name, OptionalPort::Closed);
+            }
+        }
+    }
+
+    pub(crate) fn close_defaults(&mut self, is_unused: impl Fn(ListenerName) -> bool) {
+        for name in ListenerName::ALL {
+            if self.is_usual(name) && is_unused(name) {
                 self.set(name, OptionalPort::Closed);
             }
         }
@@ -236,20 +250,45 @@ mod tests {
     #[test]
     fn grpc_has_its_default_port_unless_another_broker_may_need_it() {
         for (text, port, left) in [
-            ("", Some(8081), (false, false)),
-            ("listeners.amqp = 1", None, (true, true)),
-            ("listeners = { amqp = 1, grpc = 2 }", Some(2), (true, false)),
-            ("listeners = { amqp = 1, stomp = 2 }", None, (false, true)),
-            ("rocketmq.name_server_only = true", None, (false, false)),
+            ("", Some(8081), ""),
+            ("listeners.amqp = 1", None, "STOMP gRPC MQTT"),
+            ("listeners = { amqp = 1, grpc = 2 }", Some(2), "STOMP MQTT"),
+            ("listeners = { amqp = 1, stomp = 2 }", None, "gRPC MQTT"),
+            ("rocketmq.name_server_only = true", None, ""),
             (
                 "rocketmq.name_server_only = true\nlisteners.grpc = 8081",
                 Some(8081),
-                (false, false),
+                "",
             ),
         ] {
             let config = parse(text).unwrap();
-            let found = (config.port(ListenerName::Grpc), config.left_defaults());
+            let protocols = Vec::from_iter(config.left_defaults().iter().map(|it| it.0)).join(" ");
+            let found = (config.port(ListenerName::Grpc), &*protocols);
             assert_eq!(found, (port, left), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_default_ports_of_mqtt_give_way_and_follow_the_demand_for_tls() {
+        let tls = "tls.certificate = 'a.pem'\n";
+        for (text, expected) in [
+            ("", "mqtt=1883 web_mqtt=15675"),
+            ("listeners.amqp = 5673", ""),
+            ("listeners.management = 15675", "mqtt=1883"),
+            ("rocketmq.name_server_only = true", ""),
+            (tls, "mqtt=1883 mqtts=8883! web_mqtt=15675"),
+            (
+                &format!("{tls}listeners.tls_required = 'amqp'"),
+                "mqtt=1883! mqtts=8883! web_mqtt=15675!",
+            ),
+        ] {
+            let config = parse(text).unwrap();
+            let open = config.open().filter(|(name, _)| name.is_of_mqtt());
+            let words = open.map(|(name, port)| {
+                let mark = config.tls_mode(name).map_or("", |_| "!");
+                format!("{name}={port}{mark}")
+            });
+            assert_eq!(Vec::from_iter(words).join(" "), expected, "{text}");
         }
     }
 

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::table::{OPENWIRE, STOMP};
+use super::table::{MQTT, OPENWIRE, STOMP};
 use super::{ListenerName, ListenersConfig};
 use crate::keys::KEYS;
 
@@ -143,6 +143,10 @@ impl ListenerName {
     /// Whether `access.activemq_anonymous` applies to the listener's protocol.
     pub(crate) fn is_of_activemq(self) -> bool {
         [OPENWIRE, STOMP].contains(&self.spec().protocol)
+    }
+
+    pub(crate) fn is_of_mqtt(self) -> bool {
+        self.spec().protocol == MQTT
     }
 
     pub(crate) fn serves_stomp(self) -> bool {

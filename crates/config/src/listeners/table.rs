@@ -11,7 +11,7 @@ use super::per_listener::{ListenHosts, PerListener};
 use super::spec::TlsMode::{Optional, Required};
 use super::spec::TransportOpening::{Detection, Grpc, WebSocket};
 use super::spec::{ConfiguredDialect, ListenerSpec};
-use super::{AMQP_PORT, ListenHost, OPENWIRE_PORT};
+use super::{AMQP_PORT, ListenHost, MQTT_PORT, OPENWIRE_PORT};
 use crate::list::{one_or_more, texts};
 use crate::networks::Network;
 
@@ -19,6 +19,7 @@ const AMQP: Option<&str> = Some("AMQP");
 pub(super) const OPENWIRE: Option<&str> = Some("OpenWire");
 const ROCKETMQ: Option<&str> = Some("RocketMQ");
 pub(super) const STOMP: Option<&str> = Some("STOMP");
+pub(super) const MQTT: Option<&str> = Some("MQTT");
 const HTTP: Option<&str> = None;
 
 listeners! {
@@ -91,12 +92,12 @@ listeners! {
     }
     StompWs(stomp_ws: OptionalPort = Usual(61614), STOMP) {
         opening: WebSocket,
-        help: "Port for STOMP and AMQP 1.0 over WebSocket",
+        help: "Port for STOMP, AMQP 1.0 and MQTT over WebSocket",
         purpose: "STOMP over WebSockets", rabbitmq_name: Some("http/stomp"), activemq_scheme: Some("ws"),
     }
     StompWss(stomp_wss: OptionalPort = Unset, STOMP) {
         tls: Some(Required), opening: WebSocket,
-        help: "Port for STOMP and AMQP 1.0 over WebSocket with TLS",
+        help: "Port for STOMP, AMQP 1.0 and MQTT over WebSocket with TLS",
         purpose: "STOMP over WebSockets with TLS", rabbitmq_name: Some("https/stomp"), activemq_scheme: Some("wss"),
     }
     WebStomp(web_stomp: OptionalPort = Usual(15674), STOMP) {
@@ -111,17 +112,36 @@ listeners! {
     }
     Auto(auto: OptionalPort = Unset, OPENWIRE) {
         opening: Detection,
-        help: "Port for OpenWire, STOMP and AMQP together",
+        help: "Port for OpenWire, STOMP, AMQP and MQTT together",
         purpose: "OpenWire, STOMP and AMQP", activemq_scheme: Some("auto"),
     }
     AutoTls(auto_tls: OptionalPort = Unset, OPENWIRE) {
         tls: Some(Required), opening: Detection,
-        help: "Port for OpenWire, STOMP and AMQP together, over TLS",
+        help: "Port for OpenWire, STOMP, AMQP and MQTT together, over TLS",
         purpose: "OpenWire, STOMP and AMQP over TLS",
         rabbitmq_name: Some("auto/ssl"), activemq_scheme: Some("auto+ssl"),
     }
     Grpc(grpc: OptionalPort = Usual(8081), ROCKETMQ) {
         tls: Some(Optional), opening: Grpc,
         help: "Port for RocketMQ's gRPC clients", purpose: "RocketMQ clients",
+    }
+    Mqtt(mqtt: OptionalPort = Usual(MQTT_PORT), MQTT) {
+        help: "Port for MQTT",
+        purpose: "MQTT", activemq_scheme: Some("mqtt"),
+    }
+    Mqtts(mqtts: OptionalPort = Unset, MQTT) {
+        tls: Some(Required), port_with_certificate: Some(8883),
+        help: "Port for MQTT over TLS",
+        purpose: "MQTT over TLS", rabbitmq_name: Some("mqtt/ssl"), activemq_scheme: Some("mqtt+ssl"),
+    }
+    WebMqtt(web_mqtt: OptionalPort = Usual(15675), MQTT) {
+        opening: WebSocket,
+        help: "Port for MQTT over WebSocket",
+        purpose: "MQTT over WebSockets", rabbitmq_name: Some("http/web-mqtt"),
+    }
+    WebMqttTls(web_mqtt_tls: OptionalPort = Unset, MQTT) {
+        tls: Some(Required), opening: WebSocket,
+        help: "Port for MQTT over WebSocket with TLS",
+        purpose: "MQTT over WebSockets with TLS", rabbitmq_name: Some("https/web-mqtt"),
     }
 }

@@ -1,5 +1,7 @@
 //! Parameters that operators set. Their values are JSON.
 
+use std::collections::BTreeMap;
+
 use amqp::table::TABLE_DEPTH_MAX;
 use amqp::{AmqpValue, ShortString, Table};
 use broker::topology::Topology;
@@ -24,6 +26,15 @@ pub fn cluster_name(topology: &Topology) -> String {
 pub fn given_cluster_name(topology: &Topology) -> Option<String> {
     let json = topology.parameter(CLUSTER_NAME)?;
     from_slice(json.as_bytes()).ok()
+}
+
+/// The members of a parameter's object that are texts.
+pub fn text_members(json: &str) -> BTreeMap<String, String> {
+    let members: BTreeMap<String, serde_json::Value> =
+        serde_json::from_str(json).unwrap_or_default();
+    let texts = members.into_iter();
+    let texts = texts.filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())));
+    texts.collect()
 }
 
 /// The value of a parameter as a field. One that does not fit into a field is text.

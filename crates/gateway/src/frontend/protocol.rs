@@ -18,6 +18,7 @@ pub enum Protocol {
     Stomp,
     /// Shares the ports of AMQP 0-9-1, and those of STOMP over WebSocket.
     Amqp10,
+    Mqtt,
 }
 
 /// One row of the table of protocols.
@@ -57,16 +58,18 @@ pub enum FrontendKind {
     Openwire,
     Rocketmq,
     Amqp10,
+    Mqtt,
     Bridges,
 }
 
 impl Protocol {
-    pub const ALL: [Protocol; 5] = [
+    pub const ALL: [Protocol; 6] = [
         Protocol::Amqp,
         Protocol::Openwire,
         Protocol::Rocketmq,
         Protocol::Stomp,
         Protocol::Amqp10,
+        Protocol::Mqtt,
     ];
 
     #[inline]
@@ -125,6 +128,18 @@ impl Protocol {
                 metric_label: "amqp10",
                 number: 8,
                 frontend: FrontendKind::Amqp10,
+                family: ProtocolFamily::Activemq,
+                has_anonymous_clients: true,
+                has_rabbitmq_clients: true,
+                has_browser_clients: true,
+                has_closing_command: true,
+                has_slaves: false,
+            },
+            Protocol::Mqtt => &ProtocolSpec {
+                name: "MQTT",
+                metric_label: "mqtt",
+                number: 9,
+                frontend: FrontendKind::Mqtt,
                 family: ProtocolFamily::Activemq,
                 has_anonymous_clients: true,
                 has_rabbitmq_clients: true,
@@ -196,11 +211,12 @@ const FRONTEND_BY_NUMBER: [Option<FrontendKind>; 16] = {
 
 impl FrontendKind {
     /// In the order of the variants, in which the event loop calls them.
-    pub const ALL: [FrontendKind; 5] = [
+    pub const ALL: [FrontendKind; 6] = [
         FrontendKind::Amqp,
         FrontendKind::Openwire,
         FrontendKind::Rocketmq,
         FrontendKind::Amqp10,
+        FrontendKind::Mqtt,
         FrontendKind::Bridges,
     ];
 
@@ -227,6 +243,7 @@ impl FrontendKind {
             FrontendKind::Openwire => "OpenWire and STOMP",
             FrontendKind::Rocketmq => "RocketMQ",
             FrontendKind::Amqp10 => "AMQP 1.0",
+            FrontendKind::Mqtt => "MQTT",
             FrontendKind::Bridges => "bridges",
         }
     }

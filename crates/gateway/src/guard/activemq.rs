@@ -10,6 +10,7 @@ use std::sync::Arc;
 use broker::topology::Pattern;
 use declarations::activemq::names::SubscriptionQueue;
 use declarations::activemq::object::JmsObject;
+use declarations::mqtt_queues::MqttQueue;
 use declarations::predeclared::is_reserved_name;
 
 use crate::access::{Action, User};
@@ -65,7 +66,7 @@ impl ActivemqRights {
         }
         // A right for all queues must not open the subscriptions of topics. A reply to an AMQP client is sent.
         let is_reply = action == Action::Write && SubscriptionQueue::of(name).is_none();
-        if is_queue && is_reserved_name(name) && !is_reply {
+        if is_queue && (is_reserved_name(name) && !is_reply || MqttQueue::of(name).is_some()) {
             return false;
         }
         let is_permitted = self.granted(user, action).any(|places| match places {

@@ -10,6 +10,7 @@ use broker::topology::{
 use declarations::activemq::names::{SubscriptionQueue, TOPICS};
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::Forbidden;
+use declarations::mqtt_queues::MqttQueue;
 use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::by_patterns;
 
@@ -141,6 +142,9 @@ impl Rights {
         cx: &Context<'_>,
     ) -> Result<(), Forbidden> {
         use TopologyChange as Change;
+        if let Some(checked) = self.check_mqtt_change(change, cx) {
+            return checked;
+        }
         match change {
             Change::DeclareQueue(spec) => self.check_new_queue(spec, cx),
             Change::ConfigureQueue(QueueSpec { name, .. }) | Change::DeleteQueue { name } => {
@@ -237,6 +241,7 @@ impl Rights {
         let resource = Resource::Queue(name);
         // Otherwise a sender could take the name of a later subscription.
         let may_create = SubscriptionQueue::of(name).is_none()
+            && MqttQueue::of(name).is_none()
             && self.entries_permit(Action::Configure, &JmsObject::Queue(name));
         match may_create {
             true => self.check_any(resource, cx),

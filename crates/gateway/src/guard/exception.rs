@@ -1,8 +1,9 @@
 //! All that is done without a user's right, each with its reason.
 
 use broker::command_batch::{AckMode, BranchCommand, Command};
-use broker::topology::TopologyChange;
+use broker::topology::{QueueSpec, TopologyChange};
 use declarations::forbidden::Forbidden;
+use declarations::mqtt_queues::MqttQueue;
 
 use super::{ChangePermit, PermittedCommand, Rights, SendPermit};
 use crate::frontend::Context;
@@ -34,6 +35,9 @@ pub enum Exception {
     /// Bridges record their progress, remove a shovel that is complete, await the demand of federated queues, and name
     /// the cluster. No definition chooses the objects.
     BridgeState,
+    /// The MQTT front end sets the expiry of sessions, and removes those that have ended and shared subscriptions
+    /// without members. It names only its own queues.
+    SessionUpkeep,
 }
 
 /// Why a user needs no permission for the name of a queue or address. [`Rights`] finds these itself.
@@ -47,6 +51,8 @@ pub enum Waiver {
     OwnQueue,
     /// The broker has named the queue for a durable subscription. The rights for its topics count, and its owner.
     DurableSubscription,
+    /// The broker has named the queue for a shared subscription of MQTT. The right for its filter counts.
+    SharedSubscription,
 }
 
 impl Exception {
@@ -70,6 +76,7 @@ impl Exception {
             | Exception::HeldDelivery
             | Exception::CheckedAnswer
             | Exception::Housekeeping
+            | Exception::SessionUpkeep
             | Exception::NetworkState => panic!("{self:?} is no reason for a send"),
         }
     }
@@ -114,6 +121,17 @@ impl Exception {
                 )
             }
             Exception::Observation => false,
+            Exception::SessionUpkeep => match (command, change) {
+                (Command::DeleteQueue { name, .. }, _)
+                | (
+                    _,
+                    Some(
+                        Change::DeleteQueue { name }
+                        | Change::ConfigureQueue(QueueSpec { name, .. }),
+                    ),
+                ) => MqttQueue::of(name).is_some(),
+                _ => false,
+            },
             Exception::Recovery => {
                 matches!(command, Command::Attach { options, .. } if options.ack_mode == AckMode::Browse)
             }

@@ -10,6 +10,7 @@ use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::resource::Resource;
 use formats::openwire::temporary::is_temporary_name;
 
+use super::activemq::ActivemqRights;
 use super::rights::ProtocolRules;
 use super::{Rights, Waiver};
 use crate::access::Action;
@@ -25,8 +26,8 @@ impl Rights {
     /// What ActiveMQ's authorization alone says. It is asked earlier than the permission, as in ActiveMQ, and also
     /// about advisory topics.
     pub fn entries_permit(&self, action: Action, object: &JmsObject<'_>) -> bool {
-        match (&self.rules, self.user()) {
-            (ProtocolRules::Jms(Some(entries)), Some(user)) => entries.permit(user, action, object),
+        match (self.entries(), self.user()) {
+            (Some(entries), Some(user)) => entries.permit(user, action, object),
             _ => true,
         }
     }
@@ -34,7 +35,18 @@ impl Rights {
     /// Whether ActiveMQ's authorization applies.
     #[inline]
     pub fn has_entries(&self) -> bool {
-        matches!(self.rules, ProtocolRules::Jms(Some(_)))
+        self.entries().is_some()
+    }
+
+    #[inline]
+    fn entries(&self) -> Option<&ActivemqRights> {
+        match &self.rules {
+            ProtocolRules::Jms(entries) => entries.as_ref(),
+            ProtocolRules::Mqtt(rules) => rules.entries.as_ref(),
+            ProtocolRules::Amqp | ProtocolRules::Connector(_) | ProtocolRules::Rocketmq { .. } => {
+                None
+            }
+        }
     }
 
     pub(super) fn check_jms(
@@ -66,7 +78,7 @@ impl Rights {
     pub(super) fn is_jms(&self) -> bool {
         match self.rules {
             ProtocolRules::Jms(_) | ProtocolRules::Connector(_) => true,
-            ProtocolRules::Amqp | ProtocolRules::Rocketmq { .. } => false,
+            ProtocolRules::Amqp | ProtocolRules::Mqtt(_) | ProtocolRules::Rocketmq { .. } => false,
         }
     }
 
@@ -118,9 +130,10 @@ impl Rights {
     fn own_rules_permit(&self, action: Action, object: &JmsObject<'_>) -> bool {
         match &self.rules {
             ProtocolRules::Connector(lists) => lists(object),
-            ProtocolRules::Amqp | ProtocolRules::Jms(_) | ProtocolRules::Rocketmq { .. } => {
-                self.entries_permit(action, object)
-            }
+            ProtocolRules::Amqp
+            | ProtocolRules::Jms(_)
+            | ProtocolRules::Mqtt(_)
+            | ProtocolRules::Rocketmq { .. } => self.entries_permit(action, object),
         }
     }
 

@@ -6,6 +6,7 @@ use broker::topology::{BindingTarget, Queue, QueueSpec};
 use declarations::activemq::names::{SubscriptionQueue, TOPICS};
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
+use declarations::mqtt_queues::MqttQueue;
 use declarations::resource::Resource;
 
 use super::{PermittedCommand, Rights, Waiver};
@@ -78,6 +79,9 @@ impl Rights {
             return Err(self.forbidden(action, ForbiddenObject::Server));
         }
         let name = &*queue.spec.name;
+        if self.mqtt_queue(name) == Some(MqttQueue::Session) {
+            return self.check_session_queue(action, queue, cx);
+        }
         let is_waived = self.queue_waiver(&queue.spec).is_some_and(|waiver| {
             self.is_entitled(cx)
                 && match waiver {
@@ -86,6 +90,7 @@ impl Rights {
                     }
                     Waiver::OwnQueue => true,
                     Waiver::DurableSubscription => self.permits_subscription(action, queue, cx),
+                    Waiver::SharedSubscription => self.may_read_filters(queue, cx),
                 }
         });
         match is_waived {
@@ -98,6 +103,9 @@ impl Rights {
         let is_own = spec.owner == Some(self.session);
         if spec.for_replies {
             return is_own.then_some(Waiver::OwnQueue);
+        }
+        if self.mqtt_queue(&spec.name) == Some(MqttQueue::Shared) {
+            return Some(Waiver::SharedSubscription);
         }
         match SubscriptionQueue::of(&spec.name).filter(|_| self.is_jms()) {
             Some(SubscriptionQueue::Volatile) => is_own.then_some(Waiver::OwnQueue),

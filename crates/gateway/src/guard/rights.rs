@@ -20,6 +20,7 @@ use formats::openwire::temporary::is_temporary_name;
 use remoting::RequestCode;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
+use super::mqtt::MqttRules;
 use crate::access::{Action, NamespaceAccess, User, UserKind};
 use crate::frontend::Context;
 
@@ -46,6 +47,7 @@ pub(super) enum ProtocolRules {
     Jms(Option<ActivemqRights>),
     /// A broker that this one has dialled. The lists take the place of a permission.
     Connector(ConnectorLists),
+    Mqtt(Box<MqttRules>),
     /// The entries of an ACL depend on the address of the client, and on the code of its request.
     Rocketmq {
         source: IpAddr,
@@ -99,7 +101,7 @@ impl Rights {
         Rights::new(user, session, rules)
     }
 
-    fn new(user: Option<User>, session: SessionId, rules: ProtocolRules) -> Rights {
+    pub(super) fn new(user: Option<User>, session: SessionId, rules: ProtocolRules) -> Rights {
         Rights {
             user,
             session,
@@ -216,12 +218,15 @@ impl Rights {
     ) -> bool {
         let user = self.user().filter(|_| self.has_topic_permissions(cx));
         let permission = user.and_then(|user| cx.names.topic_permission(&user.name, address));
-        permission.is_none_or(|permission| permission.permits(action, key))
+        permission.is_none_or(|permission| match self.mqtt_rules() {
+            Some(rules) => rules.permits_key(permission, action, key),
+            None => permission.permits(action, key),
+        })
     }
 
     fn rules_permit(&self, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
         match (&self.rules, resource) {
-            (ProtocolRules::Amqp | ProtocolRules::Jms(None), _) => {
+            (ProtocolRules::Amqp | ProtocolRules::Jms(None) | ProtocolRules::Mqtt(_), _) => {
                 self.permission_permits(action, resource, cx)
             }
             (ProtocolRules::Jms(Some(_)) | ProtocolRules::Connector(_), Resource::Queue(name)) => {
@@ -334,12 +339,7 @@ impl Rights {
         let has_full_access = matches!(access, NamespaceAccess::Full);
         let has_topic_permissions =
             user.is_some_and(|user| cx.names.has_topic_permissions(&user.name));
-        let has_own_rules = match self.rules {
-            ProtocolRules::Jms(Some(_)) | ProtocolRules::Connector(_) => true,
-            ProtocolRules::Amqp | ProtocolRules::Jms(None) | ProtocolRules::Rocketmq { .. } => {
-                false
-            }
-        };
+        let has_own_rules = self.has_entries() || self.is_connector();
         let summary = AccessSummary {
             basis,
             is_unrestricted: has_full_access && !has_topic_permissions && !has_own_rules,
@@ -358,9 +358,10 @@ impl Rights {
     pub(super) fn lacks(&self, action: Action, resource: Resource<'_>) -> Forbidden {
         let (action, resource) = match self.rules {
             ProtocolRules::Rocketmq { .. } => by_patterns(action, resource),
-            ProtocolRules::Amqp | ProtocolRules::Jms(_) | ProtocolRules::Connector(_) => {
-                (action, resource)
-            }
+            ProtocolRules::Amqp
+            | ProtocolRules::Jms(_)
+            | ProtocolRules::Connector(_)
+            | ProtocolRules::Mqtt(_) => (action, resource),
         };
         self.forbidden(action, resource.into())
     }

@@ -137,7 +137,12 @@ impl Rights {
     }
 
     #[inline]
-    fn send_permit(&self, address: &str, key: Option<&str>, cx: &Context<'_>) -> SendPermit {
+    pub(super) fn send_permit(
+        &self,
+        address: &str,
+        key: Option<&str>,
+        cx: &Context<'_>,
+    ) -> SendPermit {
         match self.sends_anywhere(cx) {
             true => SendPermit::ANYWHERE,
             false => SendPermit::to(cx.names.namespace(), address, key),

@@ -9,6 +9,7 @@ use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::by_patterns;
 
 use super::Rights;
+use super::mqtt::MqttRules;
 use super::rights::ProtocolRules;
 use crate::access::Action;
 use crate::frontend::Context;
@@ -85,20 +86,28 @@ impl Rights {
     /// A topic permission is matched against the key of a binding, so `^(?!secret)` permits `#`. Each message of a
     /// wildcard then needs the right for its own topic, unless the permission is written for that wildcard itself.
     pub fn may_receive(&self, keys: &[String], topic: &str, cx: &Context<'_>) -> bool {
-        let may_read = |key: &str| self.permits_key(Action::Read, TOPICS, key, cx);
+        self.may_receive_from(TOPICS, keys.iter().map(String::as_str), topic, cx)
+    }
+
+    pub(super) fn may_receive_from<'k>(
+        &self,
+        address: &str,
+        mut keys: impl Iterator<Item = &'k str>,
+        topic: &str,
+        cx: &Context<'_>,
+    ) -> bool {
+        let may_read = |key: &str| self.permits_key(Action::Read, address, key, cx);
         let is_granted_as_wildcard = |key: &str| {
             let word = |word| match word {
                 "*" | Pattern::MANY => "x",
                 other => other,
             };
-            Pattern::new(key).matches(topic)
+            !self.mqtt_rules().is_some_and(MqttRules::has_wildcard_id)
+                && Pattern::new(key).matches(topic)
                 && may_read(key)
                 && !may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
         };
-        may_read(topic)
-            || keys
-                .iter()
-                .any(|key| key == topic || is_granted_as_wildcard(key))
+        may_read(topic) || keys.any(|key| key == topic || is_granted_as_wildcard(key))
     }
 
     /// Whether [`Rights::may_receive`] can refuse a message.

@@ -146,7 +146,7 @@ fn write_broker(
     let is_ours = |one: &&ProtocolReading| {
         matches!(
             one.protocol,
-            Protocol::Openwire | Protocol::Stomp | Protocol::Amqp10
+            Protocol::Openwire | Protocol::Stomp | Protocol::Amqp10 | Protocol::Mqtt
         )
     };
     let clients = || totals.protocols.iter().filter(is_ours);

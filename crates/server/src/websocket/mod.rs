@@ -32,7 +32,7 @@ pub struct WebSocketBinding {
     pub protocol: Protocol,
     /// The preferred one is the first.
     pub subprotocols: &'static [&'static str],
-    /// A frame that is UTF-8 is sent as a text message.
+    /// A frame that is UTF-8 is sent as a text message. Otherwise a client must send none.
     pub has_text: bool,
     /// The length of the first frame in the output of the front end. `None`: all bytes are one message.
     pub frame_length: fn(&[u8]) -> Option<usize>,
@@ -149,6 +149,9 @@ impl WebSocketStream {
         match opcode {
             _ if first & RESERVED_BITS != 0 => return Err("a frame uses an extension"),
             _ if left_bytes > i64::MAX as u64 => return Err("the length of a frame is negative"),
+            TEXT if self.binding.is_some_and(|it| !it.has_text) => {
+                return Err("the subprotocol has only binary messages");
+            }
             CONTINUATION | TEXT | BINARY if (opcode == CONTINUATION) != self.is_fragmented => {
                 return Err("the frames of a message are out of order");
             }

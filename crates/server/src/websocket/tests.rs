@@ -171,3 +171,13 @@ fn each_stomp_frame_is_one_message() {
     ];
     assert_eq!(out, expected.concat());
 }
+
+#[test]
+fn a_binary_subprotocol_refuses_a_text_message() {
+    for (opcode, length, is_ended) in [(BINARY, 1, false), (TEXT, 0, true)] {
+        let mut stream = WebSocketStream::new(&AMQP, false, 0);
+        let mut frame = [FINAL | opcode, MASKED | 1, 0, 0, 0, 0, b'a'];
+        assert_eq!(stream.decode(&mut frame), length);
+        assert_eq!(stream.violation().is_some(), is_ended);
+    }
+}

@@ -52,8 +52,11 @@ impl DemoNode {
     /// A node at the usual ports plus `shift`. `None` if one of them is in use.
     pub fn new(number: usize, directory: &Path, address: Ipv4Addr, shift: u16) -> Option<DemoNode> {
         let usual = ListenersConfig::default();
-        let grpc = usual.grpc.number().map(|port| port + shift);
-        let grpc = grpc.filter(|port| TcpListener::bind((address, *port)).is_ok());
+        let if_free = |usual: OptionalPort| {
+            let port = usual.number().map(|port| port + shift);
+            let port = port.filter(|port| TcpListener::bind((address, *port)).is_ok());
+            port.map_or(OptionalPort::Closed, OptionalPort::Chosen)
+        };
         let ports = ListenersConfig {
             amqp: usual.amqp + shift,
             openwire: usual.openwire + shift,
@@ -68,8 +71,10 @@ impl DemoNode {
             }),
             stomp_ws: OptionalPort::Closed,
             web_stomp: OptionalPort::Closed,
-            // Many programs use this port, which is no reason to move all others.
-            grpc: grpc.map_or(OptionalPort::Closed, OptionalPort::Chosen),
+            web_mqtt: OptionalPort::Closed,
+            // Many programs use these ports, which is no reason to move all others.
+            grpc: if_free(usual.grpc),
+            mqtt: if_free(usual.mqtt),
             ..usual
         };
         let link_port = CLUSTER_PORT + shift;
@@ -114,9 +119,11 @@ impl DemoNode {
         for (listener, port) in self.ports.open() {
             config += &format!("{listener} = {port}\n");
         }
-        config += "stomp_ws = false\nweb_stomp = false\n";
-        if self.ports.grpc == OptionalPort::Closed {
-            config += "grpc = false\n";
+        config += "stomp_ws = false\nweb_stomp = false\nweb_mqtt = false\n";
+        for (listener, port) in [("grpc", self.ports.grpc), ("mqtt", self.ports.mqtt)] {
+            if port == OptionalPort::Closed {
+                config += &format!("{listener} = false\n");
+            }
         }
         fs::write(self.file("toml"), config)
     }

@@ -19,11 +19,14 @@ const AUTO: &str = "listeners.auto";
 pub(super) const BIND: &str = "listeners.bind_of";
 
 /// These are open by default, but not in a broker whose file does not have them.
-const OPTIONAL_LISTENERS: [&str; 4] = [
+const OPTIONAL_LISTENERS: [&str; 7] = [
     "listeners.stomp",
     "listeners.stomps",
     "listeners.stomp_ws",
     "listeners.web_stomp",
+    "listeners.mqtt",
+    "listeners.mqtts",
+    "listeners.web_mqtt",
 ];
 
 /// The `uri` of a connector.

@@ -1,4 +1,4 @@
-//! STOMP over TLS and WebSocket, and the port that detects protocols: at the leader and through a follower.
+//! STOMP and MQTT over TLS and WebSocket, and the port that detects protocols: at the leader and through a follower.
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
@@ -17,9 +17,13 @@ access.anonymous_networks = ["127.0.0.0/8", "10.0.0.0/8"]
 users = [{ name = "CN=ann" }, { name = "guest", password = "guest" }]
 "#;
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:/\n\n\0";
+/// With a version that does not exist, and its refusal.
+const MQTT_CONNECT: &str = "\x10\x0c\x00\x04MQTT\x02\x02\x00\x3c\x00\x00";
+const MQTT_CONNACK: &str = "\x20\x02\x00\x01";
 const PROXY: &str = "PROXY TCP4 10.1.2.3 10.0.0.1 40000 15674\r\n";
 
 const TEXT: u8 = 0x81;
+const BINARY: u8 = 0x82;
 const CLOSE: u8 = 0x88;
 const PING: u8 = 0x89;
 const PONG: u8 = 0x8a;
@@ -60,12 +64,16 @@ fn read_frame(stream: &mut impl Read) -> (u8, String) {
     (first, String::from_utf8_lossy(&payload).into_owned())
 }
 
+fn upgrade_request(headers: &str) -> String {
+    format!(
+        "GET /ws HTTP/1.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n\
+         Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n{headers}\r\n"
+    )
+}
+
 /// Sends the request and CONNECT in one piece. Returns whether the client is logged in.
 fn log_in(stream: &mut (impl Read + Write), before: &str, headers: &str) -> bool {
-    let request = format!(
-        "{before}GET /ws HTTP/1.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n\
-         Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n{headers}\r\n"
-    );
+    let request = format!("{before}{}", upgrade_request(headers));
     stream
         .write_all(&[request.into_bytes(), frame(TEXT, CONNECT)].concat())
         .unwrap();
@@ -166,10 +174,26 @@ fn check_detection(nodes: &RelayingNodes, node: usize) {
         refusal(at, b"AMQP\x00\x01\x00\x00"),
         b"AMQP\x03\x01\x00\x00"
     );
-    assert_eq!(
-        refusal(at, b"\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"),
-        b"\x20\x02\x00\x01"
-    );
+    check_mqtt(dial(at));
+    assert_eq!(refusal(at, b"HELLO"), b"");
+}
+
+fn check_mqtt(mut stream: impl Read + Write) {
+    stream.write_all(MQTT_CONNECT.as_bytes()).unwrap();
+    assert_eq!(read_until(&mut stream, MQTT_CONNACK), MQTT_CONNACK);
+}
+
+/// The packet spans two messages.
+fn check_web_mqtt(at: SocketAddr, subprotocol: &str) {
+    let header = format!("Sec-WebSocket-Protocol: {subprotocol}\r\n");
+    let (start, end) = MQTT_CONNECT.split_at(5);
+    let request = upgrade_request(&header).into_bytes();
+    let mut socket = dial(at);
+    socket
+        .write_all(&[request, frame(BINARY, start), frame(BINARY, end)].concat())
+        .unwrap();
+    assert!(read_until(&mut socket, "\r\n\r\n").contains(&header));
+    assert_eq!(read_frame(&mut socket), (BINARY, MQTT_CONNACK.into()));
 }
 
 #[test]
@@ -185,8 +209,15 @@ fn all_transports_work_at_the_leader_and_through_a_follower() {
             ));
             check_websocket(&nodes, node);
             check_origins(&nodes, node, leader);
+            check_mqtt(dial(nodes.at(node, "mqtt")));
+            check_mqtt(encrypted(
+                dial(nodes.at(node, "mqtts")),
+                &nodes.root.path().join("tls"),
+            ));
+            check_web_mqtt(nodes.at(node, "web_mqtt"), "mqtt");
+            check_web_mqtt(nodes.at(node, "stomp_ws"), "mqttv3.1");
         }
-        assert!(nodes.log(leader).contains("it speaks MQTT"));
+        assert!(nodes.log(leader).contains("it speaks neither"));
     });
 }
 

@@ -1,0 +1,218 @@
+//! Logs a client in, and lets it enter its virtual host.
+//!
+//! The virtual host is the first that is named, in RabbitMQ's order:
+//!
+//! | client | order |
+//! |---|---|
+//! | with a certificate | `mqtt_default_vhosts`, `mqtt_port_to_vhost_mapping`, `vhost:user`, the setting |
+//! | without | `vhost:user`, `mqtt_port_to_vhost_mapping`, the setting |
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use broker::id::{NamespaceId, SessionId};
+use broker::topology::Topology;
+use declarations::rabbitmq::parameter::text_members;
+use gateway::access::{Credentials, Denied, Login, User, UserKind};
+use gateway::frontend::{Context, EntryRefusal, Peer, TlsIdentity};
+use gateway::guard::{MqttIdentity, Rights};
+use jms::SharedJms;
+
+use crate::settings::{MqttLoginSettings, MqttSettings};
+
+/// Characters of a client's names that are logged.
+const NAME_SHOWN_MAX: usize = 128;
+
+/// What all logins share.
+pub struct MqttLogins {
+    settings: MqttLoginSettings,
+    exchange: Arc<str>,
+    dots_separate: bool,
+    by_certificate: VhostParameter,
+    by_port: VhostParameter,
+}
+
+/// A global parameter that maps names to virtual hosts. It is parsed once for each value.
+struct VhostParameter {
+    name: &'static str,
+    parsed: Option<(Arc<str>, BTreeMap<String, String>)>,
+}
+
+/// What a CONNECT asks for, while its password is checked.
+pub struct MqttClaim {
+    vhost: Box<str>,
+    /// The client has named the virtual host, not an operator.
+    is_chosen: bool,
+}
+
+/// Why CONNACK refuses a login.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MqttLoginRefusal {
+    BadCredentials,
+    NotAuthorized,
+    /// The virtual host or the user has too many connections.
+    QuotaExceeded,
+}
+
+impl MqttLogins {
+    pub fn new(settings: &MqttSettings) -> MqttLogins {
+        let parameter = |name| VhostParameter { name, parsed: None };
+        MqttLogins {
+            settings: settings.login.clone(),
+            exchange: settings.exchange.as_str().into(),
+            dots_separate: settings.dots_separate,
+            by_certificate: parameter("mqtt_default_vhosts"),
+            by_port: parameter("mqtt_port_to_vhost_mapping"),
+        }
+    }
+
+    /// Checks the credentials of a CONNECT. The result, now or later, is for [`MqttLogins::enter`].
+    pub fn begin(
+        &mut self,
+        session: SessionId,
+        peer: &Peer,
+        user_name: Option<&str>,
+        password: Option<&[u8]>,
+        cx: &mut Context<'_>,
+    ) -> (MqttClaim, Login) {
+        let certificate = match cx.connections.tls_identity(session) {
+            TlsIdentity::User(name) => Some(name),
+            TlsIdentity::Plain | TlsIdentity::Unknown => None,
+        };
+        // Many devices send empty fields in place of none.
+        let (user_name, password) = (user_name.unwrap_or_default(), password.unwrap_or_default());
+        let (claim, name) = self.place(user_name, certificate.as_deref(), peer, cx.topology);
+        let settings = &self.settings;
+        let certificate = (certificate.as_deref())
+            .filter(|name| settings.cert_login && cx.topology.user(name).is_some());
+        let credentials = match (certificate, &settings.default_user) {
+            _ if !user_name.is_empty() || !password.is_empty() => {
+                Credentials::Password { name, password }
+            }
+            (Some(name), _) => Credentials::Verified { name },
+            (None, _) if !settings.allow_anonymous => {
+                cx.connections
+                    .set_end_reason(session, "mqtt.allow_anonymous is false");
+                Credentials::Unreadable
+            }
+            (None, Some((name, password))) => Credentials::Password {
+                name,
+                password: password.as_bytes(),
+            },
+            (None, None) => Credentials::Missing,
+        };
+        (claim, cx.access.log_in(session, peer, credentials))
+    }
+
+    /// The virtual host, and the name of the user.
+    fn place<'n>(
+        &mut self,
+        user_name: &'n str,
+        certificate: Option<&str>,
+        peer: &Peer,
+        topology: &Topology,
+    ) -> (MqttClaim, &'n str) {
+        let by_certificate = certificate.and_then(|it| self.by_certificate.find(it, topology));
+        let by_port = self.by_port.find(&peer.local.port().to_string(), topology);
+        let mapped = by_certificate.or(by_port);
+        let may_choose = !self.settings.ignores_colons && certificate.and(mapped).is_none();
+        let chosen = user_name.rsplit_once(':').filter(|_| may_choose);
+        let vhost = chosen.map(|(vhost, _)| vhost).or(mapped);
+        let claim = MqttClaim {
+            vhost: vhost.unwrap_or(&self.settings.vhost).into(),
+            is_chosen: chosen.is_some(),
+        };
+        (claim, chosen.map_or(user_name, |(_, name)| name))
+    }
+
+    /// Ends the login. If it succeeds, the connection is authenticated, and `cx` is in its namespace.
+    pub fn enter(
+        &self,
+        claim: MqttClaim,
+        result: Result<User, Denied>,
+        session: SessionId,
+        client_id: &str,
+        jms: &SharedJms,
+        cx: &mut Context<'_>,
+    ) -> Result<(Rights, NamespaceId), MqttLoginRefusal> {
+        let may_enter =
+            |user: &User| self.settings.allow_anonymous || user.kind == UserKind::Stored;
+        let Some(user) = result.ok().filter(may_enter) else {
+            cx.connections
+                .set_end_reason(session, "the login was refused");
+            return Err(MqttLoginRefusal::BadCredentials);
+        };
+        let shown = |name: &str| String::from_iter(name.chars().take(NAME_SHOWN_MAX));
+        cx.connections
+            .set_client(session, &user.name, &shown(client_id));
+        let namespace = self.enter_vhost(&claim, &user, session, cx);
+        let namespace = namespace.map_err(|(refusal, why)| {
+            let reason = format!("vhost \"{}\" refused: {why}", shown(&claim.vhost));
+            cx.connections.set_end_reason(session, &reason);
+            refusal
+        })?;
+        cx.names = cx.topology.scope(namespace);
+        cx.connections.set_authenticated(session);
+        let identity = MqttIdentity {
+            client_id: client_id.into(),
+            client_key: self.key_of(client_id),
+            exchange: Arc::clone(&self.exchange),
+        };
+        let entries = jms.state().settings.authorization.clone();
+        Ok((Rights::mqtt(user, session, identity, entries), namespace))
+    }
+
+    /// A missing virtual host gets the answer of a forbidden one, so that a user learns no names.
+    fn enter_vhost(
+        &self,
+        claim: &MqttClaim,
+        user: &User,
+        session: SessionId,
+        cx: &mut Context<'_>,
+    ) -> Result<NamespaceId, (MqttLoginRefusal, &'static str)> {
+        use MqttLoginRefusal::{NotAuthorized, QuotaExceeded};
+        // Such a user has all rights, which ActiveMQ's clients get in one virtual host.
+        let is_unknown = user.kind == UserKind::Anonymous && cx.topology.user(&user.name).is_none();
+        let usual = [&*self.settings.vhost, &*self.settings.jms_vhost];
+        if is_unknown && claim.is_chosen && !usual.contains(&&*claim.vhost) {
+            return Err((NotAuthorized, "an anonymous client cannot choose it"));
+        }
+        let namespace = cx.topology.namespace(&claim.vhost);
+        let namespace = namespace.ok_or((NotAuthorized, "it does not exist"))?;
+        match cx.enter_namespace(session, user, namespace) {
+            Ok(()) => Ok(namespace.id),
+            Err(EntryRefusal::NoPermission) => Err((NotAuthorized, "the user has no permission")),
+            Err(EntryRefusal::NamespaceLimit(_)) => {
+                Err((QuotaExceeded, "it has too many connections"))
+            }
+            Err(EntryRefusal::UserLimit(_)) => {
+                Err((QuotaExceeded, "the user has too many connections"))
+            }
+        }
+    }
+
+    /// RabbitMQ compares keys with the id as it is. After a swap, that would not find an id with a dot.
+    fn key_of(&self, client_id: &str) -> Box<str> {
+        let swapped = |character| match character {
+            _ if self.dots_separate => character,
+            '/' => '.',
+            '.' => '/',
+            '+' => '*',
+            '*' => '+',
+            other => other,
+        };
+        client_id.chars().map(swapped).collect()
+    }
+}
+
+impl VhostParameter {
+    fn find(&mut self, key: &str, topology: &Topology) -> Option<&str> {
+        let value = topology.parameter(self.name);
+        self.parsed
+            .take_if(|(known, _)| value.is_none_or(|value| !Arc::ptr_eq(known, value)));
+        let value = value?;
+        let parse = || (Arc::clone(value), text_members(value));
+        let (_, vhosts) = self.parsed.get_or_insert_with(parse);
+        vhosts.get(key).map(String::as_str)
+    }
+}
