@@ -370,6 +370,7 @@ impl TroikaProcess {
             openwires,
             stomps,
             stomp_wss,
+            mqtts,
             auto_tls,
             ..
         } = troika.ports;
@@ -385,6 +386,7 @@ amqps = {amqps}
 openwires = {openwires}
 stomps = {stomps}
 stomp_wss = {stomp_wss}
+mqtts = {mqtts}
 auto_tls = {auto_tls}
 management_tls = 0
 tls_required = ["management"]
@@ -485,6 +487,8 @@ tags = ["management"]
             .args(["--stomp-port", &self.ports.stomp.to_string()])
             .args(["--stomp-ws-port", &self.ports.stomp_ws.to_string()])
             .args(["--web-stomp-port", &self.ports.web_stomp.to_string()])
+            .args(["--mqtt-port", &self.ports.mqtt.to_string()])
+            .args(["--web-mqtt-port", &self.ports.web_mqtt.to_string()])
             .args(["--auto-port", &self.ports.auto.to_string()])
             .args(["--grpc-port", &self.ports.grpc.to_string()])
             .args(flags)
