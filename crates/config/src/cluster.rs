@@ -23,6 +23,7 @@ pub(super) const NO_NODES: &str =
     "a cluster needs cluster.nodes: the names of its nodes, such as [\"a\", \"b\", \"c\"]";
 /// The limit of DNS.
 const HOST_BYTES_MAX: usize = 253;
+const RELAY_PORTS_MAX: u8 = 15;
 const ELECTION_TIMEOUTS_MS: RangeInclusive<u32> = 50..=60_000;
 
 /// The section `[cluster]`. In a configuration that was parsed, `advertise` and `secret_file` are set.
@@ -55,6 +56,8 @@ pub struct ClusterConfig {
     pub election_timeout_ms: u32,
     /// Where the others connect, with the port of `advertise` if it has none. Default: all addresses.
     pub listen: Option<ClusterListenAddress>,
+    /// So many ports behind that of `listen` also take relayed clients. Must be the same on all nodes.
+    pub relay_ports: u8,
     /// Limits what this node sends to a new member that copies its files.
     pub copy_bytes_per_second: u64,
     /// Holds the machine version of the whole cluster back, so that nodes can return to an older program.
@@ -86,6 +89,7 @@ impl Default for ClusterConfig {
             role: ConfiguredRole::Voter,
             election_timeout_ms: 1500,
             listen: None,
+            relay_ports: 0,
             copy_bytes_per_second: 64 << 20,
             machine_version_max: None,
         }
@@ -189,6 +193,12 @@ impl ClusterConfig {
             let (min, max) = ELECTION_TIMEOUTS_MS.into_inner();
             return Err(format!(
                 "cluster.election_timeout_ms must be from {min} to {max}"
+            ));
+        }
+        let last_port = self.listen_port().checked_add(self.relay_ports.into());
+        if self.relay_ports > RELAY_PORTS_MAX || last_port.is_none() {
+            return Err(format!(
+                "cluster.relay_ports must be at most {RELAY_PORTS_MAX}, and the last port at most 65535"
             ));
         }
         if self.copy_bytes_per_second == 0 {
@@ -467,6 +477,7 @@ mod tests {
             ("cluster.role", "arbiter", "witness"),
             ("cluster.election_timeout_ms", "2", "from 50 to 60000"),
             ("cluster.election_timeout_ms", "2s", "a whole number"),
+            ("cluster.relay_ports", "16", "at most 15"),
             ("cluster.copy_bytes_per_second", "0", "must not be 0"),
             ("cluster.machine_version_max", "0", "at least 1"),
             (

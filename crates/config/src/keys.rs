@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 220] = [
+pub(super) const KEYS: [&str; 221] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -23,6 +23,7 @@ pub(super) const KEYS: [&str; 220] = [
     "cluster.role",
     "cluster.election_timeout_ms",
     "cluster.listen",
+    "cluster.relay_ports",
     "cluster.copy_bytes_per_second",
     "cluster.machine_version_max",
     "listeners.bind",
@@ -493,6 +494,7 @@ impl ConfigValueKind {
             | "http.max_body_size"
             | "access.password_min_length"
             | "cluster.election_timeout_ms"
+            | "cluster.relay_ports"
             | "cluster.first_ordinal"
             | "cluster.expected_nodes"
             | "cluster.machine_version_max"

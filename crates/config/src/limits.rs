@@ -9,9 +9,9 @@ use super::ConfigError;
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
-    /// Over all listeners. A new connection above it is closed at once.
-    pub connections: usize,
-    /// Connections that have not logged in. Above this, the address with the most loses its oldest.
+    /// Over all listeners. A new connection above it is closed at once. Default: what the open files allow.
+    pub connections: Option<usize>,
+    /// Connections that have not logged in. At this number, new ones wait.
     pub unauthenticated_connections: usize,
     /// Deliveries to a connection stop while more than this is unsent. Reading from it stops at
     /// twice this.
@@ -41,7 +41,7 @@ pub struct LimitsConfig {
 impl Default for LimitsConfig {
     fn default() -> LimitsConfig {
         LimitsConfig {
-            connections: 10_000,
+            connections: None,
             unauthenticated_connections: 1_000,
             outbox_bytes: 1 << 20,
             unread_bytes: 101 << 20,
@@ -59,7 +59,7 @@ impl Default for LimitsConfig {
 impl LimitsConfig {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         for (key, is_zero) in [
-            ("connections", self.connections == 0),
+            ("connections", self.connections == Some(0)),
             (
                 "unauthenticated_connections",
                 self.unauthenticated_connections == 0,

@@ -6,7 +6,7 @@
 //!
 //! Caveat: RabbitMQ cannot check Argon2id. It imports such a user, who then needs a new password.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+mod turns;
 
 use argon2::password_hash::{self as phc, PasswordHasher, PasswordVerifier, SaltString};
 use argon2::{ARGON2ID_IDENT, Algorithm, Argon2, Params, Version};
@@ -14,6 +14,8 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD as BASE64};
 use md5::Md5;
 use sha2::{Digest, Sha256, Sha512};
+
+use turns::HashingTurns;
 
 /// OWASP's first recommendation for Argon2id with little memory: 19 MB, two passes, one lane.
 const MEMORY_KIB: u32 = 19 << 10;
@@ -29,8 +31,8 @@ const PASSES_MAX: u32 = 8;
 pub const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA\
      $AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
-/// Held while a slow hash is computed: all threads together need the memory of one.
-static SLOW_HASHING: Mutex<()> = Mutex::new(());
+/// Limits the memory that the slow hashes of all threads need together.
+static SLOW_HASHING: HashingTurns = HashingTurns::new();
 
 /// RabbitMQ reads the first four bytes of its hashes as the salt.
 const SALT_BYTES: usize = 4;
@@ -153,7 +155,7 @@ pub fn hash(password: &[u8]) -> Result<String, getrandom::Error> {
     let mut salt = [0; SLOW_SALT_BYTES];
     getrandom::fill(&mut salt)?;
     let salt = SaltString::encode_b64(&salt).expect("the salt has a valid length");
-    let _alone = hash_alone();
+    let _turn = SLOW_HASHING.wait();
     let hash = argon2().hash_password(password, &salt);
     Ok(hash.expect("all parameters are valid").to_string())
 }
@@ -161,7 +163,7 @@ pub fn hash(password: &[u8]) -> Result<String, getrandom::Error> {
 /// Hashes a text with passwords in it slowly. The same salt gives the same hash.
 pub fn salted_hash(text: &[u8], salt: u128) -> String {
     let mut hash = [0; 32];
-    let _alone = hash_alone();
+    let _turn = SLOW_HASHING.wait();
     let hashed = argon2().hash_password_into(text, &salt.to_be_bytes(), &mut hash);
     hashed.expect("all parameters are valid");
     BASE64.encode(hash)
@@ -187,8 +189,9 @@ fn argon2() -> Argon2<'static> {
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
 }
 
-fn hash_alone() -> MutexGuard<'static, ()> {
-    SLOW_HASHING.lock().unwrap_or_else(PoisonError::into_inner)
+/// Lets this process compute so many slow hashes at once, instead of one.
+pub fn allow_at_once(hashes: usize) {
+    SLOW_HASHING.allow(hashes);
 }
 
 /// Whether the text is a hash that [`verify`] can check.
@@ -210,7 +213,7 @@ pub fn verify(password: &[u8], hash: &str) -> bool {
         None => false,
         Some(PasswordHash::Fast(hash)) => hash.verify(password),
         Some(PasswordHash::Slow(hash)) => {
-            let _alone = hash_alone();
+            let _turn = SLOW_HASHING.wait();
             argon2().verify_password(password, &hash).is_ok()
         }
     }

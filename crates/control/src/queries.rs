@@ -209,19 +209,17 @@ pub struct ConnectionDetails {
     pub report: ConnectionReport,
 }
 
+/// Slots that one query visits, also if they have nothing to report.
+const SLOTS_MAX: u32 = 4096;
+
 impl LoopQuery for ReportConnections {
     type Answer = ConnectionSlice;
 
     fn answer(self, view: &mut LoopView<'_>) -> ConnectionSlice {
         let mut connections = Vec::new();
         let mut size = 0;
-        for slot in view
-            .event_loop
-            .connections
-            .slots()
-            .skip(self.from.0 as usize)
-        {
-            if size >= SLICE_MAX {
+        for slot in view.event_loop.connections.slots_from(self.from) {
+            if size >= SLICE_MAX || slot.0 - self.from.0 >= SLOTS_MAX {
                 let next = Some(slot);
                 return ConnectionSlice { connections, next };
             }
@@ -329,7 +327,7 @@ impl LoopQuery for ReportConsumers {
             mut skipped,
         } = self.from;
         let mut consumers = Vec::new();
-        for slot in view.event_loop.connections.slots().skip(first.0 as usize) {
+        for slot in view.event_loop.connections.slots_from(first) {
             let connection = view.event_loop.connections.at(slot);
             if let Some(session) = connection.map(|connection| connection.session) {
                 let frontend = view.event_loop.frontends.of(session);
@@ -339,7 +337,7 @@ impl LoopQuery for ReportConsumers {
                 skipped += found.len();
                 consumers.extend(found.into_iter().map(|consumer| (session, consumer)));
             }
-            if consumers.len() == SLICE_MAX {
+            if consumers.len() == SLICE_MAX || slot.0 - first.0 >= SLOTS_MAX {
                 let next = Some(ConsumerCursor { slot, skipped });
                 return ConsumerSlice { consumers, next };
             }
@@ -393,7 +391,7 @@ impl LoopQuery for TakeOverview {
             usage: view.monitor.measure(),
             ports: view.ports.clone(),
             connections: view.event_loop.connections.count(),
-            connections_max: view.config.limits.connections,
+            connections_max: (view.event_loop.connections).connections_max(&view.config.limits),
             connections_opened: view.event_loop.connections.opened(),
             churn: frontends::rabbitmq(view)
                 .map_or_else(ChurnCounters::default, |frontend| frontend.churn()),

@@ -11,6 +11,7 @@ use gateway::frontend::{CloseMode, EntryRefusal, Protocol};
 
 use crate::client::{AwaitedLogin, ChallengedClient, client_name};
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
+use crate::heartbeats::AmqpHeartbeats;
 use crate::sasl::{self, SaslResponse};
 
 const LOCALES: &[u8] = b"en_US";
@@ -264,6 +265,8 @@ impl AmqpConnection {
                     name: client,
                 });
                 self.enter(AmqpConnectionPhase::Authenticating);
+                // The client waits for the server.
+                self.heartbeats.stop();
             }
         }
     }
@@ -275,6 +278,8 @@ impl AmqpConnection {
         if let Some(AwaitedLogin { mechanism, name }) = login
             && self.phase() == AmqpConnectionPhase::Authenticating
         {
+            let limit_ms = scope.shared.settings.handshake_limit_ms;
+            self.heartbeats = AmqpHeartbeats::new(scope.cx.now, limit_ms);
             self.answer_login(mechanism, &name, result, scope);
             scope.cx.connections.resume(self.session);
         }

@@ -18,6 +18,7 @@ use rustls::{
 };
 
 use crate::error::LinkError;
+use crate::tickets::RelayTickets;
 use crate::wire::{self, LinkDecoder, LinkFrameKind};
 
 const PROTOCOL: &[u8] = b"troika-link";
@@ -47,6 +48,13 @@ static DIALLING: LazyLock<Arc<ClientConfig>> = LazyLock::new(|| {
     Arc::new(config)
 });
 
+/// The settings of a node's relays, which resume sessions. The secret is proven for each session all the same.
+pub(crate) fn relaying() -> Arc<ClientConfig> {
+    let mut config = ClientConfig::clone(&DIALLING);
+    config.resumption = Resumption::store(Arc::new(RelayTickets::default()));
+    Arc::new(config)
+}
+
 /// The settings of a port, with a new key.
 pub(crate) fn accepting() -> io::Result<Arc<ServerConfig>> {
     let key = rcgen::KeyPair::generate().map_err(io::Error::other)?;
@@ -59,7 +67,7 @@ pub(crate) fn accepting() -> io::Result<Arc<ServerConfig>> {
         .with_single_cert(vec![certificate], PrivateKeyDer::from(key))
         .map_err(io::Error::other)?;
     config.alpn_protocols = vec![PROTOCOL.into()];
-    config.send_tls13_tickets = 0;
+    config.send_tls13_tickets = 1;
     Ok(Arc::new(config))
 }
 
@@ -70,9 +78,13 @@ pub(crate) struct LinkChannel {
 
 impl LinkChannel {
     pub fn dial() -> Result<LinkChannel, LinkError> {
+        LinkChannel::dial_with(&DIALLING)
+    }
+
+    pub fn dial_with(config: &Arc<ClientConfig>) -> Result<LinkChannel, LinkError> {
         // With an address in place of a name, no name is sent.
         let nameless = ServerName::from(Ipv4Addr::UNSPECIFIED);
-        LinkChannel::new(ClientConnection::new(DIALLING.clone(), nameless).map(Into::into))
+        LinkChannel::new(ClientConnection::new(config.clone(), nameless).map(Into::into))
     }
 
     pub fn accept(config: &Arc<ServerConfig>) -> Result<LinkChannel, LinkError> {

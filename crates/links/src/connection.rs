@@ -41,6 +41,8 @@ pub(crate) enum LinkRole {
     Relay {
         peer: u64,
         ticket: u64,
+        /// Of the dialled port from the peer's first one.
+        offset: u8,
     },
     /// A lifeline that this node has dialled.
     Watching {

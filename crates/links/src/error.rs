@@ -49,7 +49,7 @@ impl LinkErrorKind {
         }
     }
 
-    pub(crate) fn because(self, text: impl fmt::Display) -> LinkError {
+    pub fn because(self, text: impl fmt::Display) -> LinkError {
         LinkError {
             kind: self,
             text: text.to_string(),

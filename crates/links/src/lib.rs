@@ -37,6 +37,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod tickets;
 pub mod wire;
 
 pub use dialler::{begin_connecting, resolve, resolve_all};

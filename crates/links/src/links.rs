@@ -7,6 +7,7 @@ mod admission;
 mod departure;
 mod lifelines;
 mod peers;
+mod relay_ports;
 mod relays;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -23,6 +24,7 @@ use store::{LogEntry, StoreWaker};
 
 pub use self::admission::FORWARDS_MAX;
 use self::peers::LinkPeer;
+use self::relay_ports::RelayPorts;
 pub use self::relays::{RelayLink, RelayOffer};
 use crate::channel;
 use crate::channel::LinkChannel;
@@ -92,6 +94,8 @@ pub struct Links {
     /// `None`: the secret is enough.
     admit_address: Option<AdmitAddress>,
     tls: Arc<rustls::ServerConfig>,
+    relay_tls: Arc<rustls::ClientConfig>,
+    relay_ports: RelayPorts,
     /// T.
     timeout: Duration,
     registry: Registry,
@@ -156,6 +160,8 @@ impl Links {
             secret,
             admit_address: None,
             tls: channel::accepting()?,
+            relay_tls: channel::relaying(),
+            relay_ports: RelayPorts::default(),
             timeout,
             registry: registry.try_clone()?,
             waker,
@@ -359,10 +365,11 @@ impl Links {
     ) -> Result<usize, LinkError> {
         let (slot, token) = self.free_slot()?;
         let socket = begin_connecting(address, &self.registry, token);
-        let (socket, channel) = (
-            socket.map_err(LinkError::unreachable)?,
-            LinkChannel::dial()?,
-        );
+        let socket = socket.map_err(LinkError::unreachable)?;
+        let channel = match role {
+            LinkRole::Relay { .. } => LinkChannel::dial_with(&self.relay_tls)?,
+            _ => LinkChannel::dial()?,
+        };
         let connection = LinkConnection::new(role, socket, channel, greeting, self.now);
         self.connections[slot] = Some(Box::new(connection));
         Ok(slot)
@@ -402,7 +409,8 @@ impl Links {
                     self.report_peer(peer, why);
                 }
             }
-            LinkRole::Relay { ticket, .. } => {
+            LinkRole::Relay { ticket, offset, .. } => {
+                self.relay_ports.failed(offset, &why, self.now);
                 self.notices.push_back(LinkNotice::RelayFailed(ticket, why));
             }
             LinkRole::Watching { peer } | LinkRole::Watched { peer } => {

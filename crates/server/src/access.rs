@@ -4,7 +4,7 @@
 //! A password that needs a slow hash is checked by another thread (`pending_logins`). Simulations have
 //! none: there, every login is answered at once.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use gateway::access::{ANONYMOUS, Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
 use gateway::frontend::{Peer, ProtocolFamily};
 
+use crate::connection_table::ConnectionTable;
 use crate::frontend_panics::{CAUSED_A_PANIC, FrontendPanics};
 use crate::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
 use crate::password_checker::PasswordChecker;
@@ -70,6 +71,8 @@ pub struct AccessRules {
     remote: Arc<RemoteLogins>,
     /// `None` if every login is answered at once.
     pending: Option<PendingLogins>,
+    /// Whether a user has a `secret_key`, as of an access version of the topology. A fleet has many users.
+    has_signing_users: Cell<Option<(u64, bool)>>,
     pub panics: FrontendPanics,
     /// The connections of web pages of other sites. Trust in their address would not admit them.
     pub(crate) foreign_pages: HashSet<SessionId>,
@@ -92,6 +95,7 @@ impl AccessRules {
             passwords,
             remote,
             pending,
+            has_signing_users: Cell::new(None),
             panics: FrontendPanics::default(),
             foreign_pages: HashSet::new(),
             password_rule: PasswordRule::default(),
@@ -99,10 +103,10 @@ impl AccessRules {
         }
     }
 
-    /// Must be called once per turn.
-    pub fn check_next_password(&self) {
+    /// Must be called before each poll, and before connections are accepted.
+    pub fn check_passwords(&self, connections: &mut ConnectionTable) {
         if let Some(pending) = &self.pending {
-            pending.check_next();
+            pending.check_next(connections);
         }
     }
 
@@ -498,8 +502,16 @@ impl Access for Authenticator<'_> {
     }
 
     fn has_signing_users(&self) -> bool {
-        let mut users = self.topology.users();
-        users.any(|user| user.signing_secret.is_some())
+        let (known, version) = (
+            &self.rules.has_signing_users,
+            self.topology.access_version(),
+        );
+        let found = known.get().filter(|it| it.0 == version).unwrap_or_else(|| {
+            let mut users = self.topology.users();
+            (version, users.any(|user| user.signing_secret.is_some()))
+        });
+        known.set(Some(found));
+        found.1
     }
 }
 

@@ -5,7 +5,6 @@ mod dials;
 mod send;
 
 use std::collections::VecDeque;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,11 +19,12 @@ use gateway::frontend::{CloseMode, Connections, ListenerTraits, Peer, Protocol, 
 use gateway::limited_counts::LimitedCounts;
 use gateway::refused_change::RefusedChange;
 
+use crate::admission::{Entrance, LoginPlaces};
 use crate::audit::RefusedChanges;
 use crate::client_log::ClientLog;
 use crate::connection::{Connection, PendingClose};
 use crate::dialling::rules::DialRules;
-use crate::fair_queue::{FairQueue, displaced};
+use crate::fair_queue::displaced;
 use crate::grpc_clients::{GrpcOrigin, TlsStream};
 use crate::io_threads::{IoReport, IoThreads};
 use crate::throttle::network;
@@ -37,6 +37,8 @@ const GRACE_MAX: Duration = Duration::from_secs(3600);
 const SPARE_BUFFERS_MAX: usize = 64;
 const SPARE_BUFFER_BYTES_MAX: usize = 1 << 20;
 const NEW_BUFFER_BYTES: usize = 4 << 10;
+/// Further connections with output in one turn begin with an empty buffer.
+const PREPARED_BUFFERS_MAX: usize = 256;
 /// The translation has two for each gRPC client.
 const GRPC_DESCRIPTORS: usize = 2;
 
@@ -61,6 +63,8 @@ fn slot_of(session: SessionId) -> ConnectionSlot {
 #[derive(Default)]
 pub struct ConnectionTable {
     limits: LimitsConfig,
+    /// What the limit of open files allows, whatever is configured.
+    descriptors_max: usize,
     /// In a cluster: until when this node may write to clients, by [`engine::clock::since_boot`].
     lease_end: Option<Duration>,
     /// `None` if the reactor reads and writes all sockets itself.
@@ -70,8 +74,9 @@ pub struct ConnectionTable {
     slots: Vec<SlotState>,
     free: Vec<ConnectionSlot>,
     count: usize,
-    /// The further descriptors of connections whose other end is in this process.
+    /// Those of [`LocalClient`](crate::local_client::LocalClient)s, which have two descriptors.
     local_count: usize,
+    grpc_count: usize,
     /// Connections to an [internal](Endpoint::is_internal) endpoint. They are in no other count.
     internal_count: usize,
     /// Connections since the start.
@@ -87,8 +92,8 @@ pub struct ConnectionTable {
     /// Are being closed.
     closing: Vec<SessionId>,
     spare: Vec<Vec<u8>>,
-    /// By the network of their peer.
-    unauthenticated: FairQueue<IpAddr, ConnectionSlot>,
+    /// Of the connections that have not logged in.
+    pub(crate) places: LoginPlaces,
     /// Unauthenticated connections that may send a large frame, oldest first. Some are
     /// authenticated or closed by now.
     large_frames: VecDeque<SessionId>,
@@ -124,16 +129,15 @@ pub struct TransferredBytes {
 struct SlotState {
     generation: u32,
     connection: Option<Connection>,
-    /// Its owner and number in `unauthenticated`.
-    waiting: Option<(IpAddr, u64)>,
     /// The session for which the slot is reserved, while it is dialled.
     dial: Option<SessionId>,
 }
 
 impl ConnectionTable {
-    pub fn new(limits: LimitsConfig) -> ConnectionTable {
+    pub fn new(limits: LimitsConfig, descriptors_max: usize) -> ConnectionTable {
         ConnectionTable {
             limits,
+            descriptors_max,
             ..ConnectionTable::default()
         }
     }
@@ -144,7 +148,20 @@ impl ConnectionTable {
 
     /// The file descriptors of all connections.
     pub fn descriptors(&self) -> usize {
-        self.count + self.local_count
+        self.count + self.local_count + GRPC_DESCRIPTORS * self.grpc_count
+    }
+
+    pub fn descriptors_max(&self) -> usize {
+        self.descriptors_max
+    }
+
+    /// `limits.connections`, or its default.
+    pub fn connections_max(&self, limits: &LimitsConfig) -> usize {
+        limits.connections.unwrap_or(self.descriptors_max)
+    }
+
+    pub fn local_count(&self) -> usize {
+        self.local_count
     }
 
     /// The connection is from within this process, for this user.
@@ -167,7 +184,7 @@ impl ConnectionTable {
         connection.grpc = Some(Box::new(GrpcOrigin { tls }));
         connection.peer_closed = false;
         connection.became_writable();
-        self.local_count += GRPC_DESCRIPTORS;
+        self.grpc_count += 1;
         let socket = std::mem::replace(connection.socket_mut(), local);
         Some((socket, connection.tls.take()))
     }
@@ -177,13 +194,20 @@ impl ConnectionTable {
         self.opened
     }
 
-    pub fn insert(&mut self, peer: Peer, socket: TcpStream) -> (ConnectionSlot, SessionId) {
+    pub fn insert(
+        &mut self,
+        peer: Peer,
+        entrance: Entrance,
+        socket: TcpStream,
+    ) -> (ConnectionSlot, SessionId) {
         let (slot, generation) = self.reserve();
         let session = peer.protocol.session(session_number(slot, generation));
-        self.slots[slot.0 as usize].connection = Some(Connection::new(session, peer, socket));
+        let connection = Connection::new(session, peer, socket);
+        let (from, now) = (peer.remote.ip(), connection.opened_at);
+        self.places.take(slot, entrance, from, now);
+        self.slots[slot.0 as usize].connection = Some(connection);
         self.count += 1;
         self.opened += 1;
-        self.begin_waiting(slot, peer, self.opened);
         (slot, session)
     }
 
@@ -202,17 +226,17 @@ impl ConnectionTable {
         (slot, slot_state.generation)
     }
 
-    fn begin_waiting(&mut self, slot: ConnectionSlot, peer: Peer, number: u64) {
-        let from = network(peer.remote.ip());
-        self.slots[slot.0 as usize].waiting = Some((from, number));
-        self.unauthenticated.insert(&from, number, 1, slot);
+    /// A client that has not logged in waits for the server, so it cannot be stalled.
+    pub(crate) fn pause_login(&mut self, session: SessionId) {
+        if let Some(slot) = self.find(session) {
+            self.places.pause(slot, Instant::now());
+        }
     }
 
-    /// Returns the number of the connection if it was unauthenticated.
-    fn end_waiting(&mut self, slot: ConnectionSlot) -> Option<u64> {
-        let (from, number) = self.slots[slot.0 as usize].waiting.take()?;
-        self.unauthenticated.remove(&from, number);
-        Some(number)
+    pub(crate) fn resume_login(&mut self, session: SessionId) {
+        if let Some(slot) = self.find(session) {
+            self.places.resume(slot, Instant::now());
+        }
     }
 
     /// A proxy has named the client of a connection.
@@ -221,9 +245,7 @@ impl ConnectionTable {
             return;
         };
         connection.peer = peer;
-        if let Some(number) = self.end_waiting(slot_of(session)) {
-            self.begin_waiting(slot_of(session), peer, number);
-        }
+        self.places.set_address(slot_of(session), peer.remote.ip());
     }
 
     /// Changes the protocol of a connection that no front end knows yet. Returns its new session.
@@ -246,28 +268,10 @@ impl ConnectionTable {
         self.set_protocol(session, protocol)
     }
 
-    /// Number of unauthenticated connections.
-    pub fn unauthenticated(&self) -> usize {
-        self.unauthenticated.weight()
-    }
-
-    /// The oldest unauthenticated connection of the network that has the most. It must be closed.
-    pub fn take_oldest_unauthenticated(&mut self) -> Option<ConnectionSlot> {
-        self.unauthenticated.pop()
-    }
-
-    /// Whether another network would have more unauthenticated connections than that of this address,
-    /// even after a new one from there.
-    pub fn is_crowded_out(&self, address: IpAddr) -> bool {
-        self.unauthenticated.heaviest() > self.unauthenticated.weight_of(&network(address)) + 1
-    }
-
     /// If unauthenticated peers hold more than `bytes_max` in large frames, returns the oldest of the
     /// network that holds the most. It must be closed.
     pub fn take_oldest_large_frame(&mut self, bytes_max: usize) -> Option<ConnectionSlot> {
-        let mut expected = std::mem::take(&mut self.large_frames);
-        expected.retain(|session| self.is_unauthenticated(*session));
-        self.large_frames = expected;
+        self.forget_ended_large_frames();
         let frames = || {
             let sessions = self.large_frames.iter().enumerate();
             sessions.filter_map(|(at, session)| {
@@ -285,8 +289,10 @@ impl ConnectionTable {
         self.find(session)
     }
 
-    fn is_unauthenticated(&self, session: SessionId) -> bool {
-        self.get(session).is_some_and(|it| !it.authenticated)
+    fn forget_ended_large_frames(&mut self) {
+        let mut expected = std::mem::take(&mut self.large_frames);
+        expected.retain(|session| self.get(*session).is_some_and(|it| !it.authenticated));
+        self.large_frames = expected;
     }
 
     pub fn remove(&mut self, slot: ConnectionSlot) -> Option<Connection> {
@@ -306,7 +312,7 @@ impl ConnectionTable {
         }
         self.count -= 1;
         self.local_count -= usize::from(connection.local_user.is_some());
-        self.local_count -= GRPC_DESCRIPTORS * usize::from(connection.grpc.is_some());
+        self.grpc_count -= usize::from(connection.grpc.is_some());
         self.closed_bytes.received += connection.received_bytes;
         self.closed_bytes.sent += connection.sent_bytes;
         if let Some(namespace) = &connection.namespace {
@@ -315,7 +321,7 @@ impl ConnectionTable {
         if let Some(user) = &connection.user {
             self.of_users.leave(user);
         }
-        self.end_waiting(slot);
+        self.places.ended(slot, Instant::now());
         Some(connection)
     }
 
@@ -373,7 +379,14 @@ impl ConnectionTable {
     }
 
     pub fn slots(&self) -> impl Iterator<Item = ConnectionSlot> + use<> {
-        (0..self.slots.len() as u32).map(ConnectionSlot)
+        self.slots_from(ConnectionSlot(0))
+    }
+
+    pub fn slots_from(
+        &self,
+        first: ConnectionSlot,
+    ) -> impl Iterator<Item = ConnectionSlot> + use<> {
+        (first.0..self.slots.len() as u32).map(ConnectionSlot)
     }
 
     /// Connections with something to read, each once.
@@ -491,8 +504,9 @@ impl Connections for ConnectionTable {
             .connection
             .as_mut()
             .expect("it was found");
-        // The buffer of an unauthenticated peer grows with its few answers.
-        if connection.authenticated && !connection.has_buffer() {
+        // The buffer of an unauthenticated peer grows with its few answers. So do those of a message to a fleet.
+        let is_among_few = self.dirty.len() <= PREPARED_BUFFERS_MAX;
+        if connection.authenticated && !connection.has_buffer() && is_among_few {
             let spare = self.spare.pop();
             connection.give_buffer(spare.unwrap_or_else(|| Vec::with_capacity(NEW_BUFFER_BYTES)));
         }
@@ -546,7 +560,7 @@ impl Connections for ConnectionTable {
             // `Command::Hold`.
             connection.delivery_paused = false;
         } else {
-            self.end_waiting(slot_of(session));
+            self.places.logged_in(slot_of(session));
         }
     }
 
@@ -647,6 +661,9 @@ impl Connections for ConnectionTable {
         let was_expected = connection.expects_large_frame();
         connection.expect_large_frame(bytes);
         if !was_expected && connection.expects_large_frame() {
+            if self.large_frames.len() > 2 * self.places.len() {
+                self.forget_ended_large_frames();
+            }
             self.large_frames.push_back(session);
         }
     }
@@ -754,12 +771,12 @@ mod tests {
         let listener = mio::net::TcpListener::bind(any).unwrap();
         let mut table = ConnectionTable::default();
         let (socket, peer) = connect(&listener);
-        let (slot, first) = table.insert(peer, socket);
+        let (slot, first) = table.insert(peer, Entrance::Inside, socket);
         table.out(first).extend_from_slice(b"abc");
         assert_eq!((table.unsent(first), table.take_dirty()), (3, vec![slot]));
         table.remove(slot).unwrap();
         let (socket, peer) = connect(&listener);
-        let (again, second) = table.insert(peer, socket);
+        let (again, second) = table.insert(peer, Entrance::Inside, socket);
         assert!(again == slot && first != second && Protocol::of(second) == Some(Protocol::Amqp));
         table.out(first).extend_from_slice(b"lost");
         table.close(first, CloseMode::Now);
@@ -777,7 +794,7 @@ mod tests {
         let listener = mio::net::TcpListener::bind(any).unwrap();
         let mut table = ConnectionTable::default();
         let (socket, peer) = connect(&listener);
-        let (slot, session) = table.insert(peer, socket);
+        let (slot, session) = table.insert(peer, Entrance::Inside, socket);
         table.set_authenticated(session);
         table.at(slot).unwrap().delivery_paused = true;
         table.set_authenticated(session);
@@ -792,18 +809,36 @@ mod tests {
         // All come through one proxy.
         let [_, first, second, known] = [1, 2, 2, 2].map(|host| {
             let (socket, proxy) = connect(&listener);
-            let (slot, session) = table.insert(proxy, socket);
+            let (slot, session) = table.insert(proxy, Entrance::Inside, socket);
             let remote = ([10, 0, 0, host], 50_000).into();
             table.set_peer(session, Peer { remote, ..proxy });
             (slot, session)
         });
         table.set_authenticated(known.1);
-        assert_eq!(table.unauthenticated(), 3);
-        let is_crowded_out = [1, 2, 3].map(|host| table.is_crowded_out([10, 0, 0, host].into()));
-        assert_eq!(is_crowded_out, [false, false, true]);
-        assert_eq!(table.take_oldest_unauthenticated(), Some(first.0));
+        assert_eq!(table.places.len(), 3);
+        let displaced = [1, 2, 3].map(|host| table.places.crowding_out([10, 0, 0, host].into()));
+        assert_eq!(displaced, [None, None, Some(first.0)]);
         table.remove(first.0);
         table.remove(second.0);
-        assert_eq!(table.unauthenticated(), 1);
+        assert_eq!(table.places.len(), 1);
+    }
+
+    #[test]
+    fn an_idle_connection_is_small_and_in_no_list() {
+        let any = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+        let listener = mio::net::TcpListener::bind(any).unwrap();
+        let mut table = ConnectionTable::default();
+        let (socket, peer) = connect(&listener);
+        let (slot, session) = table.insert(peer, Entrance::Inside, socket);
+        table.set_authenticated(session);
+        table.out(session).extend_from_slice(b"welcome");
+        table.keep_unread(session, b"request".into(), 7);
+        table.flush(&mut CommandBatch::default());
+        let connection = table.at(slot).unwrap();
+        assert!(!connection.has_buffer() && connection.take_unread().capacity() == 0);
+        assert!(!table.has_ready() && !table.has_new_output() && !table.has_resumed());
+        assert_eq!((table.places.len(), table.closing_deadline()), (0, None));
+        let bytes = size_of::<SlotState>() + size_of::<crate::client_log::KnownClient>();
+        assert!(bytes <= 512, "{bytes}");
     }
 }

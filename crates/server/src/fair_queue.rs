@@ -93,6 +93,13 @@ impl<K: Clone + Ord, V> FairQueue<K, V> {
         self.remove(owner, oldest)
     }
 
+    /// The entry that [`FairQueue::pop`] would remove.
+    pub fn peek(&self) -> Option<&V> {
+        let (.., owner) = self.ranking.last()?;
+        let (_, (_, value)) = self.owners.get(owner)?.entries.first_key_value()?;
+        Some(value)
+    }
+
     /// Removes the oldest entry of the owner who holds the most.
     pub fn pop(&mut self) -> Option<V> {
         let (.., owner) = self.ranking.last()?.clone();

@@ -24,6 +24,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod access;
+pub mod admission;
 pub mod affiliation;
 pub mod alarm;
 pub mod apply_changes;

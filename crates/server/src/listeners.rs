@@ -19,7 +19,7 @@ use crate::port_offer::{self, PortOffer};
 use crate::transport::ClientTransport;
 
 /// Connections that wait to be accepted. The system may lower it to its own limit.
-const BACKLOG: i32 = 4096;
+const BACKLOG: i32 = 65_535;
 
 /// Attempts to find a port that is free at every address, if the system chooses it.
 const CHOSEN_PORTS_MAX: usize = 16;

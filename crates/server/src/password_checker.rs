@@ -13,10 +13,10 @@ use config::password;
 use config::password::DUMMY_HASH;
 use sha2::{Digest, Sha256};
 
-/// The older half is forgotten if there are more.
-const PROOFS_MAX: usize = 8192;
+/// The older half is forgotten if there are more. A half has room for all users.
+const PROOFS_MAX: usize = 400_000;
 
-type Proof = [u8; 32];
+type Proof = [u8; 16];
 
 /// Shared by all threads that check passwords.
 pub struct PasswordChecker {
@@ -113,7 +113,8 @@ impl PasswordChecker {
         let length = (stored.len() as u64).to_le_bytes();
         let hasher = Sha256::new_with_prefix(self.key);
         let hasher = hasher.chain_update(length).chain_update(stored);
-        hasher.chain_update(password).finalize().into()
+        let digest = hasher.chain_update(password).finalize();
+        std::array::from_fn(|at| digest[at])
     }
 }
 
@@ -144,14 +145,14 @@ mod tests {
 
     #[test]
     fn the_memory_is_limited_and_keeps_what_is_used() {
-        let checker = PasswordChecker::new().unwrap();
-        let password = |number: usize| number.to_le_bytes();
-        for number in 0..3 * PROOFS_MAX {
-            checker.remember(&password(number), "");
-            assert!(checker.remembers(&password(0), ""), "{number}");
+        let mut proofs = RecentProofs::default();
+        let proof = |number: usize| (number as u128).to_le_bytes();
+        for number in 0..=PROOFS_MAX + 1 {
+            proofs.insert(proof(number));
+            assert!(number % 1000 > 0 || proofs.contains(&proof(0)), "{number}");
         }
-        assert!(!checker.remembers(&password(1), ""));
-        let proofs = checker.proofs();
+        assert!(!proofs.contains(&proof(1)));
         assert!(proofs.newer.len() + proofs.older.len() <= PROOFS_MAX);
+        assert!(PROOFS_MAX / 2 >= broker::topology::TopologyLimits::default().users);
     }
 }

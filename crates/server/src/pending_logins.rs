@@ -1,26 +1,45 @@
-//! Logins whose password is checked by another thread, because a slow hash would delay all clients.
+//! Logins whose password is checked by other threads, because a slow hash would delay all clients.
 //!
-//! The event loop keeps the waiting logins, and gives the thread one at a time. Networks take turns,
-//! so that a client that guesses passwords hardly delays those of other networks. There is at most one
-//! login for each unauthenticated connection, whose number is limited.
+//! The event loop keeps the waiting logins, and gives each thread one at a time. Protocols take turns, and within a
+//! protocol networks do. So neither a fleet nor a client that guesses passwords delays the others much. There is at
+//! most one login for each unauthenticated connection, whose number is limited. No time limit runs for it meanwhile.
 //!
-//! Caveat: if clients of hundreds of networks guess at once, other logins time out. Passwords that the
-//! [`PasswordChecker`] remembers do not wait.
+//! Passwords that the [`PasswordChecker`] remembers do not wait.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use broker::id::SessionId;
-use gateway::frontend::Peer;
+use gateway::frontend::{CloseMode, Connections, Peer, Protocol};
 
+use crate::connection_table::ConnectionTable;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 use crate::password_checker::PasswordChecker;
 use crate::throttle::network;
+use crate::usage::usable_memory_bytes;
+
+const THREADS_MAX: usize = 16;
+/// A check needs 19 MB, or up to 64 MB for an imported hash.
+const MEMORY_BYTES_PER_THREAD: u64 = 512 << 20;
+
+/// How many passwords this machine checks at once.
+pub(crate) fn password_threads() -> usize {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    threads_for(cores, usable_memory_bytes().unwrap_or(0))
+}
+
+/// Half of the cores stay with the clients that have logged in.
+fn threads_for(cores: usize, memory_bytes: u64) -> usize {
+    let by_memory = usize::try_from(memory_bytes / MEMORY_BYTES_PER_THREAD);
+    (cores / 2)
+        .min(by_memory.unwrap_or(usize::MAX))
+        .clamp(1, THREADS_MAX)
+}
 
 /// Must not be printed.
 pub struct PendingLogin {
@@ -35,27 +54,40 @@ pub struct PendingLogin {
 /// The event loop's end.
 pub struct PendingLogins {
     queue: RefCell<LoginQueue>,
+    /// Since the last [`PendingLogins::check_next`].
+    added: RefCell<Vec<SessionId>>,
     checks: Sender<PendingLogin>,
-    is_checking: Cell<bool>,
+    idle_threads: Cell<usize>,
 }
 
 impl PendingLogins {
-    /// Starts the thread that checks passwords. It ends with the event loop.
+    /// Starts the threads that check passwords. They end with the event loop.
     pub fn start(
-        passwords: Arc<PasswordChecker>,
-        handle: ControlHandle,
+        threads: usize,
+        passwords: &Arc<PasswordChecker>,
+        handle: &ControlHandle,
     ) -> io::Result<PendingLogins> {
         let (checks, logins) = mpsc::channel();
-        let thread = thread::Builder::new().name("logins".into());
-        thread.spawn(move || check_passwords(&logins, &passwords, &handle))?;
-        Ok(PendingLogins {
+        let logins = Arc::new(Mutex::new(logins));
+        for _ in 0..threads {
+            let (logins, passwords) = (Arc::clone(&logins), Arc::clone(passwords));
+            let (thread, handle) = (thread::Builder::new().name("logins".into()), handle.clone());
+            thread.spawn(move || check_passwords(&logins, &passwords, &handle))?;
+        }
+        Ok(PendingLogins::for_threads(threads, checks))
+    }
+
+    fn for_threads(threads: usize, checks: Sender<PendingLogin>) -> PendingLogins {
+        PendingLogins {
             queue: RefCell::default(),
+            added: RefCell::default(),
             checks,
-            is_checking: Cell::new(false),
-        })
+            idle_threads: Cell::new(threads),
+        }
     }
 
     pub fn add(&self, login: PendingLogin) {
+        self.added.borrow_mut().push(login.session);
         self.queue.borrow_mut().push(login);
     }
 
@@ -64,28 +96,39 @@ impl PendingLogins {
         self.queue.borrow_mut().remove(session);
     }
 
-    /// Gives the thread the next login if it has none.
-    pub fn check_next(&self) {
-        if !self.is_checking.get()
+    /// Gives each idle thread the next login whose client is still there.
+    pub fn check_next(&self, connections: &mut ConnectionTable) {
+        for session in self.added.borrow_mut().drain(..) {
+            connections.pause_login(session);
+        }
+        while self.idle_threads.get() > 0
             && let Some(login) = self.queue.borrow_mut().pop()
         {
-            // The thread ends only after this sender.
-            self.is_checking.set(self.checks.send(login).is_ok());
+            // The end of its input may be behind bytes that are not read before the login.
+            if connections
+                .of(login.session)
+                .is_none_or(|it| it.peer_closed)
+            {
+                connections.close(login.session, CloseMode::Now);
+            } else if self.checks.send(login).is_ok() {
+                self.idle_threads.set(self.idle_threads.get() - 1);
+            }
         }
     }
 
-    /// The thread has answered.
+    /// A thread has answered.
     pub fn checked(&self) {
-        self.is_checking.set(false);
+        self.idle_threads.set(self.idle_threads.get() + 1);
     }
 }
 
 fn check_passwords(
-    logins: &Receiver<PendingLogin>,
+    logins: &Mutex<Receiver<PendingLogin>>,
     passwords: &PasswordChecker,
     handle: &ControlHandle,
 ) {
-    for login in logins {
+    let next = || logins.lock().unwrap_or_else(PoisonError::into_inner).recv();
+    while let Ok(login) = next() {
         let is_right = passwords.check(&login.password, &login.stored_hash);
         if handle.tell(CheckedLogin { login, is_right }).is_err() {
             return;
@@ -93,7 +136,7 @@ fn check_passwords(
     }
 }
 
-/// The thread's answer.
+/// A thread's answer.
 struct CheckedLogin {
     login: PendingLogin,
     is_right: bool,
@@ -111,8 +154,12 @@ impl LoopQuery for CheckedLogin {
         let result = event_loop.access.finish(&login, is_right, topology, now);
         let session = login.session;
         // The connection may have ended with its lead, and so may its front end.
-        if event_loop.connections.find(session).is_none() {
+        let Some(slot) = event_loop.connections.find(session) else {
             return;
+        };
+        event_loop.connections.resume_login(session);
+        if result.is_err() {
+            event_loop.connections.places.password_refused(slot);
         }
         event_loop.with_frontend(session, |frontend, cx| {
             frontend.login_finished(session, result, cx);
@@ -120,41 +167,94 @@ impl LoopQuery for CheckedLogin {
     }
 }
 
-/// Waiting logins, by the network of the client. The first network is next.
+/// A round, in which each network has about one login, and the number of the login.
+type LoginTurn = (u64, u64);
+
 #[derive(Default)]
-struct LoginQueue(VecDeque<(IpAddr, VecDeque<PendingLogin>)>);
+struct LoginQueue {
+    /// The first one is next.
+    protocols: VecDeque<(Protocol, ProtocolLogins)>,
+    turns: HashMap<SessionId, (Protocol, LoginTurn)>,
+    pushed: u64,
+}
+
+#[derive(Default)]
+struct ProtocolLogins {
+    waiting: BTreeMap<LoginTurn, PendingLogin>,
+    /// How many of them each network has.
+    networks: HashMap<IpAddr, u64>,
+    /// That of the last login that has left for a thread.
+    round: u64,
+}
 
 impl LoginQueue {
     fn push(&mut self, login: PendingLogin) {
-        let from = network(login.peer.remote.ip());
-        match self.0.iter_mut().find(|(network, _)| *network == from) {
-            Some((_, logins)) => logins.push_back(login),
-            None => self.0.push_back((from, VecDeque::from([login]))),
-        }
+        self.remove(login.session);
+        let protocol = login.peer.protocol;
+        let at = self.position(protocol).unwrap_or_else(|| {
+            (self.protocols).push_back((protocol, ProtocolLogins::default()));
+            self.protocols.len() - 1
+        });
+        let own = &mut self.protocols[at].1;
+        let count = own.networks.entry(network(login.peer.remote.ip()));
+        let count = count.or_default();
+        *count += 1;
+        self.pushed += 1;
+        let turn = (own.round + *count, self.pushed);
+        self.turns.insert(login.session, (protocol, turn));
+        own.waiting.insert(turn, login);
     }
 
     fn pop(&mut self) -> Option<PendingLogin> {
-        let (network, mut logins) = self.0.pop_front()?;
-        let login = logins.pop_front();
-        if !logins.is_empty() {
-            self.0.push_back((network, logins));
-        }
-        login
+        let (_, own) = self.protocols.front_mut()?;
+        let (turn, login) = own.waiting.first_key_value()?;
+        let session = login.session;
+        own.round = turn.0;
+        self.protocols.rotate_left(1);
+        self.remove(session)
     }
 
-    fn remove(&mut self, session: SessionId) {
-        self.0.retain_mut(|(_, logins)| {
-            logins.retain(|login| login.session != session);
-            !logins.is_empty()
-        });
+    fn remove(&mut self, session: SessionId) -> Option<PendingLogin> {
+        let (protocol, turn) = self.turns.remove(&session)?;
+        let at = self.position(protocol)?;
+        let own = &mut self.protocols[at].1;
+        let login = own.waiting.remove(&turn)?;
+        let from = network(login.peer.remote.ip());
+        match own.networks.get_mut(&from)? {
+            1 => drop(own.networks.remove(&from)),
+            count => *count -= 1,
+        }
+        if own.waiting.is_empty() {
+            self.protocols.remove(at);
+        }
+        Some(login)
+    }
+
+    fn position(&self, protocol: Protocol) -> Option<usize> {
+        self.protocols.iter().position(|it| it.0 == protocol)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use gateway::frontend::Protocol;
+    use std::net::{TcpListener, TcpStream};
 
     use super::*;
+    use crate::admission::Entrance;
+
+    fn login(session: SessionId, protocol: Protocol, address: &str) -> PendingLogin {
+        PendingLogin {
+            session,
+            peer: Peer {
+                protocol,
+                remote: (address.parse::<IpAddr>().unwrap(), 50_000).into(),
+                local: "10.0.0.1:5672".parse().unwrap(),
+            },
+            name: "ann".into(),
+            password: b"sesame".as_slice().into(),
+            stored_hash: "".into(),
+        }
+    }
 
     #[test]
     fn networks_take_turns() {
@@ -167,21 +267,57 @@ mod tests {
             (5, "2001:db8::1"),
             (6, "2001:db8::2"),
         ] {
-            queue.push(PendingLogin {
-                session: SessionId(number),
-                peer: Peer {
-                    protocol: Protocol::Amqp,
-                    remote: (address.parse::<IpAddr>().unwrap(), 50_000).into(),
-                    local: "10.0.0.1:5672".parse().unwrap(),
-                },
-                name: "ann".into(),
-                password: b"sesame".as_slice().into(),
-                stored_hash: "".into(),
-            });
+            queue.push(login(SessionId(number), Protocol::Amqp, address));
         }
-        queue.remove(SessionId(2));
+        queue.remove(SessionId(3));
         queue.remove(SessionId(4));
         let order = std::iter::from_fn(|| queue.pop()).map(|login| login.session.0);
-        assert_eq!(order.collect::<Vec<_>>(), [1, 5, 3, 6]);
+        assert_eq!(order.collect::<Vec<_>>(), [1, 5, 2, 6]);
+        assert!(queue.protocols.is_empty() && queue.turns.is_empty());
+    }
+
+    #[test]
+    fn another_protocol_waits_for_one_login_of_a_fleet() {
+        let mut queue = LoginQueue::default();
+        for number in 0..1000 {
+            let address = format!("10.0.{}.{}", number / 256, number % 256);
+            queue.push(login(SessionId(number), Protocol::Stomp, &address));
+        }
+        queue.push(login(SessionId(5000), Protocol::Amqp, "10.0.0.0"));
+        let order = std::iter::from_fn(|| queue.pop()).map(|login| login.session.0);
+        assert_eq!(order.take(4).collect::<Vec<_>>(), [0, 5000, 1, 2]);
+    }
+
+    #[test]
+    fn each_thread_gets_one_login_and_none_of_a_client_that_has_gone() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (checks, checked) = mpsc::channel();
+        let pending = PendingLogins::for_threads(2, checks);
+        let mut table = ConnectionTable::default();
+        let sessions = [0; 5].map(|_| {
+            let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+            let socket = mio::net::TcpStream::from_std(socket);
+            let login = login(SessionId(0), Protocol::Amqp, "10.0.0.7");
+            let (_, session) = table.insert(login.peer, Entrance::Inside, socket);
+            pending.add(PendingLogin { session, ..login });
+            session
+        });
+        table.of(sessions[0]).unwrap().peer_closed = true;
+        pending.remove(sessions[2]);
+        let mut next = || {
+            pending.check_next(&mut table);
+            Vec::from_iter(checked.try_iter().map(|login| login.session))
+        };
+        assert_eq!([next(), next()], [vec![sessions[1], sessions[3]], vec![]]);
+        pending.checked();
+        assert_eq!(next(), [sessions[4]]);
+        assert_eq!(table.take_closing(), [sessions[0]]);
+    }
+
+    #[test]
+    fn cores_and_memory_limit_the_threads() {
+        let machines = [(1, 8), (2, 8), (8, 8), (8, 1), (8, 0), (128, 512)];
+        let threads = machines.map(|(cores, gigabytes)| threads_for(cores, gigabytes << 30));
+        assert_eq!(threads, [1, 1, 4, 2, 1, THREADS_MAX]);
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! The [`EventLoop`] defines a turn. The reactor adds the system calls:
 //! - before it: answer queries of other threads; wait for readiness
-//! - for its input: accept connections; read each ready socket once, with a large buffer
+//! - for its input: read each ready socket once, with a large buffer; accept connections
 //! - after it: write the unsent bytes of each connection at once, close connections, write a
 //!   checkpoint if one is due
 //!
@@ -23,6 +23,7 @@
 //! thread is unexpectedly slow, it delays all clients once. If a peer disconnects while its front
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
+mod accepting;
 mod changes;
 mod containment;
 mod delegated;
@@ -32,6 +33,7 @@ mod drops;
 mod exhaustions;
 mod grpc;
 mod handshakes;
+mod held_clients;
 mod lead;
 mod lingering;
 mod local_clients;
@@ -158,6 +160,8 @@ pub(crate) struct Reactor {
     listener_places: HashMap<config::ListenerName, Arc<()>>,
     /// Limits log lines about rejected connections.
     rejected_log: LogThrottle,
+    /// Limits log lines about ports that do not accept.
+    full_port_log: LogThrottle,
     /// Limits log lines about clients at the wrong port.
     foreign: SourceThrottle,
     handshakes: HandshakeLimits,
@@ -240,6 +244,7 @@ impl Reactor {
             accept_retry: None,
             listener_places: HashMap::new(),
             rejected_log: LogThrottle::default(),
+            full_port_log: LogThrottle::new(1),
             foreign: SourceThrottle::default(),
             handshakes: HandshakeLimits::default(),
             tls,
@@ -316,10 +321,17 @@ impl Reactor {
         self.add_local_clients();
         self.keep_discovering();
         self.keep_dialling();
+        self.check_passwords();
         self.turn()?;
-        self.event_loop.access.check_next_password();
         self.mailbox.deliver(&mut self.event_loop);
         Ok(())
+    }
+
+    fn check_passwords(&mut self) {
+        let event_loop = &mut self.event_loop;
+        event_loop
+            .access
+            .check_passwords(&mut event_loop.connections);
     }
 
     fn poll(&mut self, timeout: Option<Duration>) -> Result<(), ServerError> {
@@ -358,9 +370,10 @@ impl Reactor {
     fn serve_clients(&mut self, start: Instant) -> Result<TurnWork, ServerError> {
         let applied = self.event_loop.engine.node().applied();
         self.begin_turn(start)?;
-        self.accept();
-        self.time_out_handshakes(start);
         let mut work = self.read_ready();
+        self.time_out_handshakes(start);
+        self.check_passwords();
+        self.accept();
         work.messages = self.submit()?;
         if self.event_loop.connections.has_io_threads() {
             // There are cores to spare, so this thread never waits for the disk.
@@ -392,9 +405,9 @@ impl Reactor {
         check_alarms(&mut self.monitor, &self.event_loop.engine, start);
         self.send_to_peers()?;
         if self.only_greets() {
-            self.accept();
-            self.time_out_handshakes(start);
             self.read_ready();
+            self.time_out_handshakes(start);
+            self.accept();
             self.flush();
             self.close_ended();
             self.linger();
@@ -456,7 +469,6 @@ impl Reactor {
     fn sockets_timeout(&mut self) -> Option<Duration> {
         if self.event_loop.connections.has_ready() && !self.disk_is_behind()
             || self.lingering.has_ready()
-            || self.listeners.iter().any(|listening| listening.ready) && self.accepts_clients()
         {
             return Some(Duration::ZERO);
         }
@@ -466,7 +478,7 @@ impl Reactor {
             .closing_deadline()
             .into_iter()
             .chain(self.lingering.deadline())
-            .chain(self.accept_retry)
+            .chain(self.accept_deadline())
             .chain(self.closures.retry_at)
             .chain(self.handshakes.deadline())
             .chain(self.monitor.deadline())

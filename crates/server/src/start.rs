@@ -34,7 +34,7 @@ use crate::mailbox::mailbox;
 use crate::node_config::rehearse;
 use crate::parts::{HttpPort, ServerParts, ServiceContext};
 use crate::password_checker::PasswordChecker;
-use crate::pending_logins::PendingLogins;
+use crate::pending_logins::{PendingLogins, password_threads};
 use crate::reactor::{LINKS, LeadSettings, OperatedState, Reactor, ReactorRequests, waker};
 use crate::remote_logins::RemoteLogins;
 use crate::replication::Replication;
@@ -134,7 +134,10 @@ impl Server {
         };
         let config = &config;
         let http_count = ports.iter().filter(|port| port.name.is_http()).count();
-        let cluster_files = config.cluster_section().map_or(0, |_| CLUSTER_FILES);
+        let cluster_files = config.cluster_section().map_or(0, |cluster| {
+            // For IPv4 and IPv6.
+            CLUSTER_FILES + 2 * usize::from(cluster.relay_ports)
+        });
         let io_threads = config.io_thread_count();
         let port_files = ports.len() + ChosenPorts::descriptors(&config.listeners, &ports);
         let own_files = port_files + cluster_files + io_threads * FILES_PER_THREAD;
@@ -217,7 +220,7 @@ impl Server {
             }
             report::trust(&config.trust());
         }
-        let mut connections = ConnectionTable::new(config.limits.clone());
+        let mut connections = ConnectionTable::new(config.limits.clone(), descriptors.connections);
         if io_threads > 0 {
             let threads = IoThreads::start(io_threads, &registry, Arc::clone(&waker));
             connections.use_io_threads(threads.map_err(ServerError::Thread)?);
@@ -225,7 +228,9 @@ impl Server {
         let http_ports = ports.iter().filter(|port| port.name.is_http());
         connections.dial_rules = DialRules::new(config, http_ports.map(|port| port.at));
         let passwords = Arc::new(PasswordChecker::new()?);
-        let pending = PendingLogins::start(Arc::clone(&passwords), control.clone());
+        let threads = password_threads();
+        config::password::allow_at_once(threads);
+        let pending = PendingLogins::start(threads, &passwords, &control);
         let pending = pending.map_err(ServerError::PasswordThread)?;
         let remote_logins = Arc::new(RemoteLogins::new(config));
         let mut access = AccessRules::new(
@@ -251,7 +256,7 @@ impl Server {
             config: config.clone(),
             node,
             handle: control.clone(),
-            connections_max: descriptors.connections,
+            operator_connections: descriptors.operator_connections,
         };
         let (http_ports, ports): (Vec<_>, Vec<_>) =
             ports.into_iter().partition(|port| port.name.is_http());

@@ -182,7 +182,7 @@ impl Default for TopologyLimits {
             queues: 1_000_000,
             bindings: 2_000_000,
             groups: 100_000,
-            users: 10_000,
+            users: 200_000,
             namespaces: 10_000,
             policies: 10_000,
             permissions: 1_000_000,

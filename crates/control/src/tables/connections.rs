@@ -15,7 +15,10 @@ pub(super) const TABLES: &[ServerTable] = &[SharedTable {
         let connections = &view.event_loop.connections;
         let users = connections.counts_of_users();
         let users = users.map(|(user, count)| (Arc::clone(user), count as usize));
-        let counts = (connections.count(), view.config.limits.connections);
+        let counts = (
+            connections.count(),
+            connections.connections_max(&view.config.limits),
+        );
         TableUsage::without_shares(counts, HolderKind::User, users)
     },
     release: TableRelease::Free {

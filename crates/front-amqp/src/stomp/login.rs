@@ -137,8 +137,10 @@ impl StompAdapter {
         }));
         conn.enter(AmqpConnectionPhase::Authenticating);
         let login = (scope.cx.access).log_in(conn.session, conn.client.peer(), credentials);
-        if let Login::Finished(result) = login {
-            self.login_finished(result, conn, scope);
+        match login {
+            Login::Finished(result) => self.login_finished(result, conn, scope),
+            // The client waits for the server.
+            Login::Pending => self.liveness.stop(),
         }
         Ok(())
     }

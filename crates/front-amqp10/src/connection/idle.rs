@@ -51,6 +51,11 @@ impl IdleTimer {
         self.timer = None;
     }
 
+    /// Limits the rest of the handshake, if the timer was stopped.
+    pub fn limit_again(&mut self, handshake_deadline: Millis) {
+        self.timer.get_or_insert(handshake_deadline);
+    }
+
     pub fn count_input(&mut self, now: Millis) {
         self.last_received = now;
     }

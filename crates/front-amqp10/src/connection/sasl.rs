@@ -96,8 +96,10 @@ impl Amqp10Connection {
             .cx
             .access
             .log_in(scope.client.session, &scope.client.peer, credentials);
-        if let Login::Finished(result) = login {
-            self.login_finished(result, scope);
+        match login {
+            Login::Finished(result) => self.login_finished(result, scope),
+            // The client waits for the server.
+            Login::Pending => scope.client.idle.stop(),
         }
     }
 
@@ -110,6 +112,8 @@ impl Amqp10Connection {
         if self.phase != Amqp10Phase::Authenticating {
             return;
         }
+        let limit_ms = scope.shared.settings.handshake_limit_ms;
+        scope.client.idle.limit_again(scope.cx.now.plus(limit_ms));
         let code = if result.is_ok() {
             SaslCode::Ok
         } else {

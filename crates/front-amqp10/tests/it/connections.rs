@@ -35,6 +35,7 @@ fn pipelined_frames_wait_for_the_login() {
         peer.log_in(node, "guest", "guest", Open::default()),
         "header 3; mechanisms"
     );
+    node.advance_time(100_000);
     node.finish_logins();
     assert_eq!(peer.read(node), "outcome Ok; header 0; open");
 }

@@ -22,6 +22,8 @@ pub(crate) struct OpenwireClientInfo {
     rights: Rights,
     /// The answer for which the ConnectionInfo has waited.
     pub login: Option<Result<User, Denied>>,
+    /// The client waits for that answer, so no time limit applies to it.
+    pub awaits_login: bool,
     /// Without the password.
     info: ConnectionInfo,
 }
@@ -33,6 +35,7 @@ impl OpenwireClientInfo {
             peer,
             rights: Rights::none(session),
             login: None,
+            awaits_login: false,
             info: ConnectionInfo::default(),
         }
     }
@@ -88,7 +91,10 @@ impl OpenwireClientInfo {
         let begin = || cx.access.log_in(self.session, &self.peer, credentials);
         let result = match self.login.take().map_or_else(begin, Login::Finished) {
             Login::Finished(result) => result,
-            Login::Pending => return Ok(None),
+            Login::Pending => {
+                self.awaits_login = true;
+                return Ok(None);
+            }
         };
         result.map(Some).map_err(|denied| {
             // An unauthenticated peer can send a name of any length; the error quotes only its

@@ -98,7 +98,7 @@ impl OpenwireConnection {
         result: Result<User, Denied>,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
-        scope.client.login = Some(result);
+        (scope.client.login, scope.client.awaits_login) = (Some(result), false);
         self.barrier_removed(scope);
     }
 }

@@ -25,6 +25,9 @@ use crate::wire::keep_alive::KeepAliveCheck;
 use crate::wire::lifecycle::OpenwirePhase;
 use crate::wire::scope::OpenwireScope;
 
+/// Prolongs the time to log in while the password is checked.
+const LOGIN_CHECK_MS: u64 = 10_000;
+
 #[derive(Default)]
 pub(crate) struct OpenwireConnection {
     pub sessions: OpenwireSessions,
@@ -55,7 +58,10 @@ impl OpenwireConnection {
             return;
         }
         if scope.wire.lifecycle.phase() == OpenwirePhase::Negotiating {
-            scope.close_connection(CloseMode::Now);
+            match scope.client.awaits_login {
+                true => scope.wire.keep_alive.check_at(now.plus(LOGIN_CHECK_MS)),
+                false => scope.close_connection(CloseMode::Now),
+            }
             return;
         }
         if is_over {
@@ -71,7 +77,7 @@ impl OpenwireConnection {
         }
         // Silence does not count while reading is paused; an alarm may last long.
         let is_stomp_paused = self.stomp.as_ref().is_some_and(|it| it.is_read_paused());
-        if self.blocked_sends.is_read_paused() || is_stomp_paused {
+        if self.blocked_sends.is_read_paused() || is_stomp_paused || scope.client.awaits_login {
             scope.wire.keep_alive.count_input(now);
         }
         let has_unsent = scope.cx.connections.unsent(scope.session) > 0;

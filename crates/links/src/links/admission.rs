@@ -116,7 +116,7 @@ impl Links {
                 self.lane_opened(peer, lane);
                 Ok(())
             }
-            (LinkRole::Relay { peer, ticket }, LinkPurpose::Relay) => {
+            (LinkRole::Relay { peer, ticket, .. }, LinkPurpose::Relay) => {
                 self.relay_welcomed(slot, (peer, ticket), &hello.from, emit)
             }
             (LinkRole::Watching { peer }, LinkPurpose::Lifeline) => {

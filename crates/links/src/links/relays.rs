@@ -77,11 +77,18 @@ impl Links {
         wire::check_size(header.len(), wire::RELAY_HEADER_BYTES_MAX)?;
         let address = self.peers.get(&to).and_then(|peer| peer.reached_at);
         let address = address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into());
-        let address = address.map_err(LinkError::unreachable)?;
+        let mut address = address.map_err(LinkError::unreachable)?;
+        let offset = self.relay_ports.next(self.now);
+        address.set_port(address.port().saturating_add(offset.into()));
         let hello = LinkHello::new(&self.identity, LinkPurpose::Relay);
         let greeting = LinkGreeting::of_relay(hello, header);
-        let role = LinkRole::Relay { peer: to, ticket };
-        self.begin_link(address, role, greeting).map(drop)
+        let role = LinkRole::Relay {
+            peer: to,
+            ticket,
+            offset,
+        };
+        let begun = self.begin_link(address, role, greeting).map(drop);
+        begun.inspect_err(|why| self.relay_ports.failed(offset, why, self.now))
     }
 
     /// Ends the dials that are under way. They get no event.

@@ -44,6 +44,17 @@ fn a_relay_has_a_header_and_then_bytes_without_frames() {
 }
 
 #[test]
+fn all_relays_but_the_first_resume_a_session() {
+    let mut net = LinkedNodes::pair();
+    let kinds = [0; 20].map(|_| {
+        let _near = offer(&mut net, b"").accept().unwrap();
+        outcome(&mut net, 1).unwrap().session.handshake_kind()
+    });
+    assert_eq!(kinds[0], Some(rustls::HandshakeKind::Full));
+    assert_eq!(kinds[1..], [Some(rustls::HandshakeKind::Resumed); 19]);
+}
+
+#[test]
 fn a_refused_relay_learns_why_and_ends_no_lane() {
     let mut net = LinkedNodes::pair();
     offer(&mut net, b"").refuse(LinkErrorKind::Busy, "it does not lead");

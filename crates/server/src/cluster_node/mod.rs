@@ -622,9 +622,11 @@ pub(crate) fn listen(
     let wake = Arc::new(move || drop(waker.wake()));
     let links = cluster.listen_addresses().and_then(|addresses| {
         let timeout = cluster.election_timeout();
-        Links::listen(
+        let mut links = Links::listen(
             &addresses, secret, identity, timeout, registry, tokens, wake,
-        )
+        )?;
+        links.open_relay_ports(cluster.relay_ports)?;
+        Ok(links)
     });
     let port = cluster.listen_port();
     links.map_err(|source| ServerError::ListenForLinks { port, source })

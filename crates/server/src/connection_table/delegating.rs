@@ -124,7 +124,7 @@ mod tests {
             registry
                 .register(&mut ours, Token(0), Interest::READABLE)
                 .unwrap();
-            let (slot, session) = table.insert(peer, ours);
+            let (slot, session) = table.insert(peer, crate::admission::Entrance::Inside, ours);
             table.at(slot).unwrap().stage = crate::connection::ConnectionStage::Open {
                 may_begin_tls: false,
             };

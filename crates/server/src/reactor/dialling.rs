@@ -60,9 +60,9 @@ impl Reactor {
         let descriptors = connections.descriptors() + 2 * self.relayed_connections();
         if self.closures.is_stopped {
             Some("an operator has stopped this node")
-        } else if connections.count() >= self.lead.config.limits.connections {
+        } else if connections.count() >= self.lead.config.limits.connections.unwrap_or(usize::MAX) {
             Some("this server has as many connections as limits.connections allows")
-        } else if descriptors + self.lingering.len() >= self.lead.connections_max {
+        } else if descriptors + self.lingering.len() >= connections.descriptors_max() {
             Some("this server has as many connections as the limit of open files allows")
         } else {
             None

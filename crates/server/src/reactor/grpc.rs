@@ -12,6 +12,7 @@ use config::{ListenerName, TlsMode, TransportOpening};
 use gateway::frontend::Peer;
 
 use super::Reactor;
+use crate::admission::Entrance;
 use crate::grpc_clients::{GRPC_UPGRADE, GrpcClient};
 
 /// The first bytes of HTTP/2.
@@ -51,7 +52,8 @@ impl Reactor {
         let socket = old.socket_mut().as_fd().try_clone_to_owned().ok()?;
         let mut socket = TcpStream::from_std(socket.into());
         socket.write_all(&[GRPC_UPGRADE]).ok()?;
-        let new = self.add_connection(peer, Some(tls), socket)?;
+        let entrance = old.listener.map_or(Entrance::Inside, Entrance::Listener);
+        let new = self.add_connection(peer, entrance, Some(tls), socket)?;
         // Without the shutdown of an ordinary close, which would end both.
         let mut old = self.event_loop.connections.remove(slot)?;
         let _ = self.poll.registry().deregister(old.socket_mut());

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::id::SessionId;
-use config::{TlsMode, TransportOpening};
+use config::{ListenerName, TlsMode, TransportOpening};
 use gateway::frontend::{CloseMode, Connections};
 
 use super::Reactor;
@@ -20,8 +20,8 @@ use crate::tls::stream::{HANDSHAKE_RECORD, TlsStream};
 /// For a PROXY header and a TLS handshake together.
 pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 
-/// Connections that are read at once during their handshake. A signature with an RSA key takes up to
-/// a millisecond, in which no other client is served.
+/// Connections of one listener that are read at once during their handshake. A signature with an RSA key takes
+/// up to a millisecond, in which no other client is served.
 const HANDSHAKES_AT_ONCE: usize = 4;
 
 const UNFINISHED_TLS: &str = "connection closed: its TLS handshake was not finished in time";
@@ -188,9 +188,17 @@ impl Reactor {
             && limit <= now
         {
             self.handshakes.waiting.pop_front();
-            let Some(connection) = self.event_loop.connections.of(session) else {
+            let connections = &mut self.event_loop.connections;
+            let slot = connections.find(session);
+            let waited = slot.and_then(|slot| connections.places.waited(slot, now));
+            let Some(connection) = connections.of(session) else {
                 continue;
             };
+            // It has waited for the handshakes of others.
+            if connection.is_expensive_to_read() && waited.is_some_and(|it| it < HANDSHAKE_LIMIT) {
+                self.handshakes.limit(session);
+                continue;
+            }
             let remote = connection.peer.remote;
             let reason = match connection.stage {
                 ConnectionStage::ProxyHeader(_) => {
@@ -215,17 +223,24 @@ impl Reactor {
         }
     }
 
-    /// Whether a connection is read later, because enough handshakes were. Counts them.
+    /// Whether a connection is read later, because enough handshakes of its listener were. `handshakes` has the
+    /// listener of each one that was read.
     pub(super) fn defers_handshake(
         &mut self,
         slot: ConnectionSlot,
-        handshakes: &mut usize,
+        handshakes: &mut Vec<Option<ListenerName>>,
     ) -> bool {
-        let connection = self.event_loop.connections.at(slot);
-        if !connection.is_some_and(|connection| connection.is_expensive_to_read()) {
+        let connections = &mut self.event_loop.connections;
+        let Some(connection) = connections.at(slot).filter(|it| it.is_expensive_to_read()) else {
             return false;
+        };
+        let listener = connection.listener;
+        if handshakes.iter().filter(|it| **it == listener).count() >= HANDSHAKES_AT_ONCE {
+            connections.places.pause(slot, Instant::now());
+            return true;
         }
-        *handshakes += 1;
-        *handshakes > HANDSHAKES_AT_ONCE
+        handshakes.push(listener);
+        connections.places.resume(slot, Instant::now());
+        false
     }
 }

@@ -32,8 +32,8 @@ pub(crate) struct LeadSettings {
     pub config: ServerConfig,
     pub node: Arc<NodeIdentity>,
     pub handle: ControlHandle,
-    /// What the limit of open files allows, whatever is configured.
-    pub connections_max: usize,
+    /// Local clients that are admitted beyond the limits of connections.
+    pub operator_connections: usize,
 }
 
 pub(super) enum LeadPhase {

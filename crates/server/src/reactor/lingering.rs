@@ -37,20 +37,16 @@ impl Reactor {
         let (connections, lingering) = (&self.event_loop.connections, self.lingering.len());
         // The leader counts relayed clients for its own limit.
         let relayed = 2 * self.relayed_connections();
-        let has_room = connections.count() + lingering < self.lead.config.limits.connections
-            && connections.descriptors() + lingering + relayed < self.lead.connections_max;
+        let has_room = connections.count() + lingering
+            < connections.connections_max(&self.lead.config.limits)
+            && connections.descriptors() + lingering + relayed < connections.descriptors_max();
         has_room || self.release_oldest() || self.displace_stranger(remote)
     }
 
     fn displace_stranger(&mut self, remote: SocketAddr) -> bool {
-        let connections = &mut self.event_loop.connections;
-        if connections.is_crowded_out(remote.ip())
-            && let Some(slot) = connections.take_oldest_unauthenticated()
-        {
-            self.remove_connection(slot);
-            return true;
-        }
-        false
+        let places = &self.event_loop.connections.places;
+        let displaced = places.crowding_out(remote.ip());
+        displaced.map(|slot| self.remove_connection(slot)).is_some()
     }
 
     /// Closes the socket that lingers longest. `false`: there was none.

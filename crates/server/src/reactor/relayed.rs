@@ -4,6 +4,8 @@ use gateway::frontend::{Connections, Peer};
 use links::{LinkErrorKind, RelayOffer};
 
 use super::Reactor;
+use super::held_clients::LEADER_IS_FULL;
+use crate::admission::{Entrance, Vacancy};
 use crate::connection::{Connection, ConnectionStage};
 use crate::connection_table::ConnectionSlot;
 use crate::relay::RelayOrigin;
@@ -45,7 +47,8 @@ impl Reactor {
         }
     }
 
-    /// Without room, the link is accepted and closed, as a client's own socket is.
+    /// Without a place for its login, the client waits at its member. At the limit of connections, the link is
+    /// accepted and closed, as a client's own socket is.
     fn add_relayed(
         &mut self,
         offer: RelayOffer,
@@ -53,13 +56,19 @@ impl Reactor {
         transport: ClientTransport,
         tls: Option<ClientTls>,
     ) {
+        let entrance = Entrance::Relay(peer.protocol);
+        match self.vacancy(entrance) {
+            Vacancy::Free => {}
+            Vacancy::Displacing(slot) => self.displace(slot),
+            Vacancy::Full(_) => return offer.refuse(LinkErrorKind::Busy, LEADER_IS_FULL),
+        }
         let Some(cluster) = &mut self.cluster else {
             return;
         };
         let member = cluster.relays.member(&offer.from);
         if let Ok(link) = offer.accept()
             && self.admits(peer.remote)
-            && let Some(session) = self.add_connection(peer, None, link.socket)
+            && let Some(session) = self.add_connection(peer, entrance, None, link.socket)
             && let Some(connection) = self.event_loop.connections.of(session)
         {
             connection.tls = Some(Box::new(TlsStream::of_link(link.session)));
@@ -67,7 +76,7 @@ impl Reactor {
             connection.hold();
             let session = (self.event_loop.connections).set_transport(session, transport);
             self.routing.relayed.push(session);
-            self.evict_unauthenticated();
+            self.event_loop.connections.pause_login(session);
         }
     }
 

@@ -7,6 +7,7 @@ use broker::id::SessionId;
 use gateway::resume::Interruption;
 
 use super::Reactor;
+use crate::admission::Entrance;
 use crate::connection::Connection;
 
 impl Reactor {
@@ -45,7 +46,9 @@ impl Reactor {
         if !self.has_way_for_clients() {
             return old.finish_close(&mut self.scratch);
         }
-        let Some(session) = self.add_connection(old.peer, None, old.take_socket()) else {
+        let Some(session) =
+            self.add_connection(old.peer, Entrance::Inside, None, old.take_socket())
+        else {
             return;
         };
         let connections = &mut self.event_loop.connections;

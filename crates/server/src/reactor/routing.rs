@@ -4,16 +4,16 @@
 //! **holds** them: they stay unread in the table, under its limits for unauthenticated connections, until a link
 //! to the leader is greeted or this node serves. So a client loses nothing when a dial fails.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use broker::id::SessionId;
 use config::TransportOpening;
-use gateway::frontend::Connections;
+use gateway::frontend::{Connections, Protocol};
 use gateway::resume::Interruption;
 use links::{LinkError, RelayLink};
 
 use super::handshakes::HANDSHAKE_LIMIT;
+use super::held_clients::HeldClients;
 use super::lead::LeadPhase;
 use super::{Reactor, SHUTDOWN_GRACE};
 use crate::cluster_node::{RelayProspect, RelayTarget};
@@ -25,7 +25,7 @@ use crate::relay::header::RelayHeader;
 const HOLD_TIMEOUTS: u32 = 3;
 /// Within so many T after a link has ended, this node knows whether the lead has ended, too.
 const PATIENCE_TIMEOUTS: u32 = 2;
-/// Further clients wait in the system's queue of the port.
+/// Further clients of a protocol wait in the system's queue of the port.
 const HELD_MAX: usize = 256;
 /// The ticket of a dial without a client. No connection has this session.
 const NO_CLIENT: u64 = 0;
@@ -44,14 +44,9 @@ enum ClientRoute {
 #[derive(Default)]
 pub(super) struct ClientRouting {
     route: ClientRoute,
-    /// Oldest first, with the time at which each was held. Some are closed by now.
-    held: VecDeque<(SessionId, Instant)>,
-    /// Held clients whose link is being dialled.
-    dialling: BTreeMap<SessionId, Instant>,
+    held: HeldClients,
     /// Held clients of other members. They are never relayed again.
     pub relayed: Vec<SessionId>,
-    /// When the next dial may begin, and why the last one has failed.
-    failure: Option<(Instant, LinkError)>,
     pub is_stopping: bool,
 }
 
@@ -62,10 +57,10 @@ impl Reactor {
         self.cluster.is_none() || (is_serving && self.routing.route == ClientRoute::Here)
     }
 
-    /// `false` while so many clients are held that new ones would soon displace them.
-    pub(super) fn accepts_clients(&self) -> bool {
+    /// Leaves half of the places to clients that are not held yet.
+    pub(super) fn may_hold_more(&self, protocol: Protocol) -> bool {
         let held_max = (self.unauthenticated_max() / 2).clamp(1, HELD_MAX);
-        self.routing.held.len() + self.routing.dialling.len() < held_max
+        self.routing.held.count_of(protocol) < held_max
     }
 
     /// Whether a held client may still be served.
@@ -76,7 +71,9 @@ impl Reactor {
     pub(super) fn hold(&mut self, session: SessionId) {
         if let Some(connection) = self.event_loop.connections.of(session) {
             connection.hold();
-            self.routing.held.push_back((session, Instant::now()));
+            let protocol = connection.peer.protocol;
+            self.routing.held.add(protocol, session, Instant::now());
+            self.event_loop.connections.pause_login(session);
         }
     }
 
@@ -124,7 +121,7 @@ impl Reactor {
         }
         if route == ClientRoute::Closed {
             self.disconnect_clients(None, "this node has no leader");
-            self.routing.held.clear();
+            self.routing.held.take_all();
         }
     }
 
@@ -132,11 +129,7 @@ impl Reactor {
         if let Some(links) = self.cluster.as_mut().and_then(|it| it.links_mut()) {
             links.cancel_relay_dials();
         }
-        let routing = &mut self.routing;
-        for client in std::mem::take(&mut routing.dialling) {
-            routing.held.push_front(client);
-        }
-        routing.failure = None;
+        self.routing.held.cancel_dials();
     }
 
     /// Sends the held clients on their way, if there is one.
@@ -154,8 +147,10 @@ impl Reactor {
         }
         self.drop_clients_of_silent_members();
         if self.opens_clients() {
-            let held = self.routing.held.drain(..).map(|(session, _)| session);
-            for session in Vec::from_iter(held.chain(self.routing.relayed.drain(..))) {
+            let mut held = self.routing.held.take_all();
+            held.append(&mut self.routing.relayed);
+            for session in held {
+                self.event_loop.connections.resume_login(session);
                 self.open(session);
                 self.event_loop.connections.resume_reading(session);
                 self.read_opening(session);
@@ -183,14 +178,18 @@ impl Reactor {
             .links_mut()
             .map_or(0, |links| links.free_relay_dials());
         let now = Instant::now();
-        while let Some(&(session, since)) = self.routing.held.front() {
-            let failure = self.routing.failure.as_ref();
-            let may_dial = free > 0 && failure.is_none_or(|(retry_at, _)| *retry_at <= now);
-            if !may_dial && now < since + limit {
-                return;
+        while let Some((session, why)) = self.routing.held.take_overdue(now, limit) {
+            if let Some(remote) = (self.event_loop.connections.of(session)).map(|it| it.peer.remote)
+            {
+                let reason = format!("connection closed: it could not be relayed in time{why}");
+                self.reject(session, remote, &reason);
             }
-            self.routing.held.pop_front();
+        }
+        while free > 0
+            && let Some(session) = self.routing.held.begin_dial(now)
+        {
             let Some(connection) = self.event_loop.connections.of(session) else {
+                self.routing.held.forget_dial(session);
                 continue;
             };
             let (peer, tls, transport) = (
@@ -198,14 +197,7 @@ impl Reactor {
                 connection.client_tls(),
                 connection.transport,
             );
-            if now >= since + limit {
-                let why = failure.map_or(String::new(), |(_, why)| format!(": {why}"));
-                let reason = format!("connection closed: it could not be relayed in time{why}");
-                self.reject(session, peer.remote, &reason);
-                continue;
-            }
             free -= 1;
-            self.routing.dialling.insert(session, since);
             let header = RelayHeader::Client {
                 peer,
                 transport,
@@ -231,26 +223,23 @@ impl Reactor {
     /// Gives the client to the relay thread, or holds it for another dial.
     pub(super) fn relay_dialled(&mut self, ticket: u64, link: Result<Box<RelayLink>, LinkError>) {
         let session = SessionId(ticket);
-        let (Some(since), Some(cluster)) =
-            (self.routing.dialling.remove(&session), &mut self.cluster)
-        else {
+        let Some(cluster) = &mut self.cluster else {
             return;
         };
+        let (held, now) = (&mut self.routing.held, Instant::now());
         let link = match link {
-            Ok(link) => link,
+            Ok(link) if held.dial_succeeded(session, now) => link,
+            Ok(_) => return,
             Err(why) => {
                 tracing::debug!("a client cannot be relayed yet: {why}");
-                let retry_at = Instant::now() + cluster.election_timeout() / 16;
-                self.routing.failure = Some((retry_at, why));
-                return self.routing.held.push_front((session, since));
+                return held.dial_failed(session, why, now, cluster.election_timeout() / 16);
             }
         };
-        self.routing.failure = None;
         let connections = &mut self.event_loop.connections;
-        let Some(mut client) = connections
-            .find(session)
-            .and_then(|slot| connections.remove(slot))
-        else {
+        let Some(mut client) = connections.find(session).and_then(|slot| {
+            connections.places.logged_in(slot);
+            connections.remove(slot)
+        }) else {
             return;
         };
         let removed = self.poll.registry().deregister(client.socket_mut());
@@ -277,7 +266,7 @@ impl Reactor {
     /// Closes the clients that have dialled this node. The leader tells the relayed ones why, if it can be reached.
     fn close_own_clients(&mut self, reason: &str) {
         self.cancel_dials();
-        self.routing.held.clear();
+        self.routing.held.take_all();
         self.interrupt(Interruption::Closing);
         self.disconnect_clients(None, reason);
         if let ClientRoute::Relayed(target) = self.routing.route
@@ -313,7 +302,7 @@ impl Reactor {
     pub(super) fn routing_timeout(&self) -> Option<Duration> {
         let at = match self.routing.route {
             ClientRoute::Held { until } => until,
-            ClientRoute::Relayed(_) => self.routing.failure.as_ref()?.0,
+            ClientRoute::Relayed(_) => self.routing.held.next_retry(Instant::now())?,
             ClientRoute::Here | ClientRoute::Closed => return None,
         };
         at.checked_duration_since(Instant::now())

@@ -1,28 +1,15 @@
-//! Accepts, reads, writes and closes the reactor's sockets.
+//! Reads and closes the reactor's sockets.
 
-use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-use mio::net::TcpStream;
-use mio::{Interest, Token};
+use std::time::Instant;
 
 use broker::id::SessionId;
-use config::{ListenerName, TlsMode};
 use gateway::first_bytes;
-use gateway::frontend::{CloseMode, Peer, Protocol};
+use gateway::frontend::{CloseMode, Peer};
 
 use super::{DISCOVERY, LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER};
 use crate::connection::{Connection, ConnectionStage, SocketRead};
 use crate::connection_table::ConnectionSlot;
 use crate::linger::WriteSide;
-
-/// Maximum number of accepted connections per turn and listener.
-const ACCEPTS_MAX: usize = 256;
-/// Delay before accepting again after the system refused a connection, usually because there are no
-/// more file descriptors.
-const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// Limit of bytes that all unauthenticated peers together have sent in large frames. This allows
 /// four of the largest frames of RocketMQ, whose producers send a signed message first.
@@ -81,175 +68,12 @@ impl Reactor {
         }
     }
 
-    pub(super) fn accept(&mut self) {
-        if self.accept_retry.is_some_and(|at| at <= Instant::now()) {
-            self.accept_retry = None;
-            self.listeners
-                .iter_mut()
-                .for_each(|listening| listening.ready = true);
-        }
-        for number in 0..self.listeners.len() {
-            for _ in 0..ACCEPTS_MAX {
-                if !self.listeners[number].ready || !self.accepts_clients() {
-                    break;
-                }
-                let listening = &mut self.listeners[number];
-                match listening.listener.socket.accept() {
-                    Ok((socket, remote)) => {
-                        let listener = &listening.listener;
-                        let (name, rules) = (listener.name, listener.rules);
-                        let protocol = listener.protocol();
-                        if self.has_room_at(name, remote)
-                            && let Some((session, peer)) =
-                                self.register(protocol, rules.tls, socket, remote)
-                        {
-                            if let Some(connection) = self.event_loop.connections.of(session) {
-                                connection.listener_place =
-                                    self.listener_places.get(&name).cloned();
-                                connection.listener = Some(name);
-                            }
-                            let connections = &mut self.event_loop.connections;
-                            let session = connections.set_transport(session, rules.transport);
-                            if rules.expects_proxy_header {
-                                self.await_proxy_header(session, peer);
-                            } else {
-                                self.open(session);
-                            }
-                            self.evict_unauthenticated();
-                        }
-                    }
-                    Err(e) if e.kind() == io::ErrorKind::WouldBlock => listening.ready = false,
-                    Err(e) if is_peer_error(&e) => {}
-                    // Probably there are no more file descriptors: closing a lingering socket frees
-                    // one.
-                    Err(_) if self.release_oldest() => {}
-                    Err(error) => {
-                        if let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
-                            tracing::error!(suppressed, "cannot accept connections: {error}");
-                        }
-                        self.listeners[number].ready = false;
-                        self.accept_retry = Some(Instant::now() + ACCEPT_RETRY);
-                    }
-                }
-            }
-        }
-    }
-
-    /// Whether a listener is below its own limit. Logs if not.
-    fn has_room_at(&mut self, name: ListenerName, remote: SocketAddr) -> bool {
-        let Some(max) = self.lead.config.listeners.connections_max(name) else {
-            return true;
-        };
-        let has_room = Arc::strong_count(self.listener_places.entry(name).or_default()) <= max;
-        if !has_room && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
-            let what = "connection refused: there are as many as listeners.connections_of";
-            tracing::warn!(%remote, suppressed, "{what}.{name} allows, {max}");
-        }
-        has_room
-    }
-
-    /// Makes room for a new client, or logs that there is none.
-    pub(super) fn admits(&mut self, remote: SocketAddr) -> bool {
-        let has_room = self.has_room_for_a_connection(remote);
-        if !has_room && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
-            let by_files = self
-                .lead
-                .connections_max
-                .saturating_sub(self.relayed_connections());
-            let (max, limit) = match self.lead.config.limits.connections {
-                max if max <= by_files && self.relayed_connections() == 0 => {
-                    (max, "limits.connections")
-                }
-                _ => (by_files, "the limit of open files"),
-            };
-            let what = format!("connection refused: there are as many as {limit} allows");
-            tracing::warn!(%remote, suppressed, "{what}, {max}");
-        }
-        has_room
-    }
-
-    /// Adds a connection to the table. The front end does not know it yet.
-    fn register(
-        &mut self,
-        protocol: Protocol,
-        tls: Option<TlsMode>,
-        socket: TcpStream,
-        remote: SocketAddr,
-    ) -> Option<(SessionId, Peer)> {
-        if !self.admits(remote) {
-            return None;
-        }
-        // Answers are small and clients wait for them; Nagle's algorithm would delay them.
-        let local = socket.set_nodelay(true).and_then(|()| socket.local_addr());
-        let peer = Peer {
-            protocol,
-            remote,
-            local: local.ok()?,
-        };
-        Some((self.add_connection(peer, tls, socket)?, peer))
-    }
-
-    /// Like [`Reactor::register`], without a limit.
-    pub(super) fn add_connection(
-        &mut self,
-        peer: Peer,
-        tls: Option<TlsMode>,
-        socket: TcpStream,
-    ) -> Option<SessionId> {
-        let Peer {
-            protocol, remote, ..
-        } = peer;
-        let (slot, session) = self.event_loop.connections.insert(peer, socket);
-        let connection = self.event_loop.connections.at(slot)?;
-        connection.stage = ConnectionStage::before_tls(tls);
-        let both = Interest::READABLE | Interest::WRITABLE;
-        let token = Token(slot.0 as usize);
-        if let Err(error) = self
-            .poll
-            .registry()
-            .register(connection.socket_mut(), token, both)
-        {
-            tracing::error!(%remote, "connection closed: the system cannot watch it: {error}");
-            self.event_loop.connections.remove(slot);
-            return None;
-        }
-        let protocol = protocol.name();
-        tracing::debug!(%remote, session = session.0, "{protocol} connection accepted");
-        Some(session)
-    }
-
-    pub(super) fn unauthenticated_max(&self) -> usize {
-        // With few file descriptors, strangers must not get them all.
-        let max = self.lead.config.limits.unauthenticated_connections;
-        max.min(self.lead.connections_max / 2)
-    }
-
-    /// Closes unauthenticated connections beyond the limit, so that idle ones cannot block new
-    /// clients.
-    pub(super) fn evict_unauthenticated(&mut self) {
-        let max = self.unauthenticated_max();
-        while self.event_loop.connections.unauthenticated() > max
-            && let Some(slot) = self.event_loop.connections.take_oldest_unauthenticated()
-        {
-            let now = self.event_loop.now;
-            if let Some(connection) = self.event_loop.connections.at(slot)
-                && let Some(suppressed) = self.rejected_log.next_line(now)
-            {
-                let remote = connection.peer.remote;
-                let what = "connection closed before its login: as many as limits.unauthenticated_connections allows \
-                            have not logged in";
-                tracing::warn!(%remote, suppressed, "{what}, {max}");
-            }
-            self.remove_connection(slot);
-        }
-    }
-
     pub(super) fn read_ready(&mut self) -> TurnWork {
         let mut work = TurnWork::default();
         if self.disk_is_behind() {
             return work;
         }
-        let mut handshakes = 0;
+        let mut handshakes = Vec::new();
         for slot in self.event_loop.connections.take_ready() {
             if self.defers_handshake(slot, &mut handshakes) {
                 self.event_loop.connections.read_later(slot);
@@ -512,14 +336,4 @@ impl Reactor {
             self.event_loop.closed(session);
         }
     }
-}
-
-/// The connection failed before it was accepted, which is no error of the listener.
-fn is_peer_error(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::ConnectionAborted
-            | io::ErrorKind::ConnectionReset
-            | io::ErrorKind::Interrupted
-    )
 }

@@ -15,7 +15,8 @@
 //! - A client with a [`PairTracking`] gets only whole frames, and returns to the reactor when the lead ends.
 //!
 //! Caveats: the relay knows no protocol, so only the leader can tell a client why its connection ends. Source ports
-//! limit a node to about 28,000 relayed clients.
+//! limit a node to about 28,000 relayed clients for each port of the leader: see `cluster.relay_ports`. An idle
+//! link keeps the 4 KB that rustls reads into.
 
 pub mod header;
 mod pair;

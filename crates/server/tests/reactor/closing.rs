@@ -57,7 +57,7 @@ fn a_peer_that_was_told_closes_first() {
 fn a_lingering_peer_does_not_block_new_connections() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path());
-    config.limits.connections = 3;
+    config.limits.connections = Some(3);
     let server = TestServer::start(config);
     let mut known = server.connect();
     assert_eq!(known.request("PING"), "PONG");

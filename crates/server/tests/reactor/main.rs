@@ -553,7 +553,7 @@ fn many_connections_and_one_too_many() {
     const MANY: usize = 400;
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path());
-    config.limits.connections = MANY;
+    config.limits.connections = Some(MANY);
     let server = TestServer::start(config);
     let mut clients: Vec<_> = (0..MANY).map(|_| server.connect()).collect();
     for round in 0..3 {

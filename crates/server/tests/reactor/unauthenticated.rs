@@ -156,6 +156,35 @@ fn an_unauthenticated_peer_that_does_not_read_is_paused() {
 }
 
 #[test]
+fn a_fleet_waits_behind_silent_peers_and_another_port_does_not() {
+    const PLACES: usize = 4;
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = config(dir.path());
+    config.limits.unauthenticated_connections = PLACES;
+    let server = TestServer::start_with(config, frontends);
+    let silent = [0; PLACES].map(|_| server.connect());
+    let mut fleet = [0; 100].map(|_| {
+        let mut device = server.connect();
+        device.send("LOGIN");
+        device
+    });
+    let mut other = super::LineClient::connect(server.addresses[1]);
+    assert_eq!(other.request("LOGIN"), "OK");
+    let [opened, closed] = [&server.probe.opened, &server.probe.closed];
+    // On a busy machine, the silent ones may be stalled by now.
+    let has_waited = opened.load(Ordering::SeqCst) <= PLACES + 1;
+    assert!(has_waited || closed.load(Ordering::SeqCst) > 0);
+    drop(silent);
+    for device in &mut fleet {
+        assert_eq!(device.line(), "OK");
+    }
+    wait_until("only the silent ones have gone", || {
+        closed.load(Ordering::SeqCst) == PLACES
+    });
+    server.stop();
+}
+
+#[test]
 fn the_oldest_unauthenticated_connection_is_evicted() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path());

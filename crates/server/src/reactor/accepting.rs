@@ -1,0 +1,225 @@
+//! Accepts connections, as far as the limits and the [places](crate::admission) for their logins allow.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use mio::net::TcpStream;
+use mio::{Interest, Token};
+
+use broker::id::SessionId;
+use config::{ListenerName, TlsMode};
+use gateway::frontend::Peer;
+
+use super::Reactor;
+use crate::admission::{Entrance, Vacancy};
+use crate::connection::ConnectionStage;
+use crate::connection_table::ConnectionSlot;
+use crate::listeners::Listener;
+
+/// Accepted connections per turn and listener. Their logins follow in one turn, too, in which no other client is
+/// served.
+const ACCEPTS_MAX: usize = 32;
+/// Delay before accepting again after the system refused a connection, usually because there are no
+/// more file descriptors.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+impl Reactor {
+    /// Must follow the reads of a turn, so that no client is displaced whose login has arrived.
+    pub(super) fn accept(&mut self) {
+        if self.accept_retry.is_some_and(|at| at <= Instant::now()) {
+            self.accept_retry = None;
+            self.listeners
+                .iter_mut()
+                .for_each(|listening| listening.ready = true);
+        }
+        for number in 0..self.listeners.len() {
+            for _ in 0..ACCEPTS_MAX {
+                if !self.listeners[number].ready {
+                    break;
+                }
+                match self.vacancy_at(&self.listeners[number].listener) {
+                    Vacancy::Free => self.accept_one(number, None),
+                    Vacancy::Displacing(slot) => self.accept_one(number, Some(slot)),
+                    Vacancy::Full(_) => {
+                        self.report_full(self.listeners[number].listener.name);
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    /// When a port with waiting clients can accept the next one, if that depends only on the time.
+    pub(super) fn accept_deadline(&self) -> Option<Instant> {
+        let ready = self.listeners.iter().filter(|listening| listening.ready);
+        let deadlines = ready.filter_map(|listening| match self.vacancy_at(&listening.listener) {
+            Vacancy::Free | Vacancy::Displacing(_) => Some(Instant::now()),
+            Vacancy::Full(until) => until,
+        });
+        deadlines.chain(self.accept_retry).min()
+    }
+
+    fn vacancy_at(&self, listener: &Listener) -> Vacancy {
+        match self.may_hold_more(listener.protocol()) {
+            true => self.vacancy(Entrance::Listener(listener.name)),
+            false => Vacancy::Full(None),
+        }
+    }
+
+    pub(super) fn vacancy(&self, entrance: Entrance) -> Vacancy {
+        let places = &self.event_loop.connections.places;
+        match places.vacancy(entrance, self.unauthenticated_max(), Instant::now()) {
+            // No client is read, so none is to blame.
+            Vacancy::Displacing(_) if self.disk_is_behind() => Vacancy::Full(None),
+            vacancy => vacancy,
+        }
+    }
+
+    pub(super) fn unauthenticated_max(&self) -> usize {
+        // With few file descriptors, strangers must not get them all.
+        let max = self.lead.config.limits.unauthenticated_connections;
+        max.min(self.event_loop.connections.descriptors_max() / 2)
+    }
+
+    fn report_full(&mut self, name: ListenerName) {
+        if self.full_port_log.next_line(self.event_loop.now).is_some() {
+            tracing::info!("new connections at listeners.{name} wait until others have logged in");
+        }
+    }
+
+    fn accept_one(&mut self, number: usize, displaced: Option<ConnectionSlot>) {
+        match self.listeners[number].listener.socket.accept() {
+            Ok((socket, remote)) => {
+                if let Some(slot) = displaced {
+                    self.displace(slot);
+                }
+                self.add_accepted(number, socket, remote);
+            }
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => self.listeners[number].ready = false,
+            Err(e) if is_peer_error(&e) => {}
+            // Probably there are no more file descriptors: closing a lingering socket frees one.
+            Err(_) if self.release_oldest() => {}
+            Err(error) => {
+                if let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
+                    tracing::error!(suppressed, "cannot accept connections: {error}");
+                }
+                self.listeners[number].ready = false;
+                self.accept_retry = Some(Instant::now() + ACCEPT_RETRY);
+            }
+        }
+    }
+
+    /// Closes a connection that has not logged in, because another one needs its place.
+    pub(super) fn displace(&mut self, slot: ConnectionSlot) {
+        let (max, now) = (self.unauthenticated_max(), self.event_loop.now);
+        if let Some(connection) = self.event_loop.connections.at(slot)
+            && let Some(suppressed) = self.rejected_log.next_line(now)
+        {
+            let remote = connection.peer.remote;
+            let what = "connection closed before its login: as many as limits.unauthenticated_connections allows \
+                        have not logged in";
+            tracing::warn!(%remote, suppressed, "{what}, {max}");
+        }
+        self.remove_connection(slot);
+    }
+
+    fn add_accepted(&mut self, number: usize, socket: TcpStream, remote: SocketAddr) -> Option<()> {
+        let listener = &self.listeners[number].listener;
+        let (name, rules, protocol) = (listener.name, listener.rules, listener.protocol());
+        if !self.has_room_at(name, remote) || !self.admits(remote) {
+            return None;
+        }
+        // Answers are small and clients wait for them; Nagle's algorithm would delay them.
+        let local = socket.set_nodelay(true).and_then(|()| socket.local_addr());
+        let peer = Peer {
+            protocol,
+            remote,
+            local: local.ok()?,
+        };
+        let session = self.add_connection(peer, Entrance::Listener(name), rules.tls, socket)?;
+        let connections = &mut self.event_loop.connections;
+        let connection = connections.of(session)?;
+        connection.listener_place = self.listener_places.get(&name).cloned();
+        connection.listener = Some(name);
+        let session = connections.set_transport(session, rules.transport);
+        if rules.expects_proxy_header {
+            self.await_proxy_header(session, peer);
+        } else {
+            self.open(session);
+        }
+        Some(())
+    }
+
+    /// Whether a listener is below its own limit. Logs if not.
+    fn has_room_at(&mut self, name: ListenerName, remote: SocketAddr) -> bool {
+        let Some(max) = self.lead.config.listeners.connections_max(name) else {
+            return true;
+        };
+        let has_room = Arc::strong_count(self.listener_places.entry(name).or_default()) <= max;
+        if !has_room && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
+            let what = "connection refused: there are as many as listeners.connections_of";
+            tracing::warn!(%remote, suppressed, "{what}.{name} allows, {max}");
+        }
+        has_room
+    }
+
+    /// Makes room for a new client, or logs that there is none.
+    pub(super) fn admits(&mut self, remote: SocketAddr) -> bool {
+        let has_room = self.has_room_for_a_connection(remote);
+        if !has_room && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
+            let descriptors_max = self.event_loop.connections.descriptors_max();
+            let by_files = descriptors_max.saturating_sub(self.relayed_connections());
+            let (max, limit) = match self.lead.config.limits.connections {
+                Some(max) if max <= by_files && self.relayed_connections() == 0 => {
+                    (max, "limits.connections")
+                }
+                _ => (by_files, "the limit of open files"),
+            };
+            let what = format!("connection refused: there are as many as {limit} allows");
+            tracing::warn!(%remote, suppressed, "{what}, {max}");
+        }
+        has_room
+    }
+
+    /// Adds a connection to the table, without a limit. The front end does not know it yet.
+    pub(super) fn add_connection(
+        &mut self,
+        peer: Peer,
+        entrance: Entrance,
+        tls: Option<TlsMode>,
+        socket: TcpStream,
+    ) -> Option<SessionId> {
+        let Peer {
+            protocol, remote, ..
+        } = peer;
+        let (slot, session) = self.event_loop.connections.insert(peer, entrance, socket);
+        let connection = self.event_loop.connections.at(slot)?;
+        connection.stage = ConnectionStage::before_tls(tls);
+        let both = Interest::READABLE | Interest::WRITABLE;
+        let token = Token(slot.0 as usize);
+        if let Err(error) = self
+            .poll
+            .registry()
+            .register(connection.socket_mut(), token, both)
+        {
+            tracing::error!(%remote, "connection closed: the system cannot watch it: {error}");
+            self.event_loop.connections.remove(slot);
+            return None;
+        }
+        let protocol = protocol.name();
+        tracing::debug!(%remote, session = session.0, "{protocol} connection accepted");
+        Some(session)
+    }
+}
+
+/// The connection failed before it was accepted, which is no error of the listener.
+fn is_peer_error(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionAborted
+            | io::ErrorKind::ConnectionReset
+            | io::ErrorKind::Interrupted
+    )
+}
