@@ -44,8 +44,32 @@ impl<'a> Amqp10Decoder<'a> {
         Ok(value)
     }
 
+    /// Like [`Self::value`], for the fields of a composite. `None` if the value is no list.
+    #[inline]
+    pub(crate) fn list(&mut self) -> Result<Option<List<'a>>, Amqp10Malformed> {
+        if let [code @ (0xc0 | 0xd0), ref rest @ ..] = *self.rest {
+            self.rest = rest;
+            let items = take_items(code, &mut self.rest)?;
+            self.check_items(items, 1)?;
+            return Ok(Some(List(ListForm::Encoded(items))));
+        }
+        match self.value()? {
+            Value::List(list) => Ok(Some(list)),
+            _ => Ok(None),
+        }
+    }
+
     /// Reads a descriptor. The described value is the next one.
+    #[inline]
     pub fn descriptor(&mut self) -> Result<Descriptor<'a>, Amqp10Malformed> {
+        let [0, 0x53, code, ref rest @ ..] = *self.rest else {
+            return self.long_descriptor();
+        };
+        self.rest = rest;
+        Ok(Descriptor::Code(code.into()))
+    }
+
+    fn long_descriptor(&mut self) -> Result<Descriptor<'a>, Amqp10Malformed> {
         let [0, rest @ ..] = self.rest else {
             return Err(Amqp10Malformed::Expected("a described value"));
         };
@@ -78,14 +102,7 @@ impl<'a> Amqp10Decoder<'a> {
         }
         match value {
             Value::List(List(ListForm::Encoded(items)))
-            | Value::Map(Map(MapForm::Encoded(items))) => {
-                let mut rest = items.bytes;
-                // Each item has at least one byte, so a false count ends early.
-                for _ in 0..items.count {
-                    self.check(take_value(&mut rest)?, depth)?;
-                }
-                expect_end(rest)
-            }
+            | Value::Map(Map(MapForm::Encoded(items))) => self.check_items(items, depth),
             Value::Array(Array(ArrayForm::Encoded(items))) => self.check_array(items, depth),
             Value::Described(Described(DescribedForm::Encoded {
                 mut constructor,
@@ -96,6 +113,22 @@ impl<'a> Amqp10Decoder<'a> {
             }
             _ => Ok(()),
         }
+    }
+
+    fn check_items(
+        &mut self,
+        items: EncodedItems<'a>,
+        depth: usize,
+    ) -> Result<(), Amqp10Malformed> {
+        let mut rest = items.bytes;
+        // Each item has at least one byte, so a false count ends early.
+        for _ in 0..items.count {
+            match skip_plain(rest, depth) {
+                Some(after) => rest = after,
+                None => self.check(take_value(&mut rest)?, depth)?,
+            }
+        }
+        expect_end(rest)
     }
 
     fn check_array(
@@ -170,6 +203,20 @@ pub(crate) fn expect_end(rest: &[u8]) -> Result<(), Amqp10Malformed> {
 /// The part of `whole` that precedes its suffix `rest`.
 pub(crate) fn before<'a>(whole: &'a [u8], rest: &[u8]) -> &'a [u8] {
     whole.get(..whole.len() - rest.len()).unwrap_or_default()
+}
+
+/// Skips a common value that is valid whatever its data. `None` for any other, and for a truncated one.
+#[inline]
+fn skip_plain(input: &[u8], depth: usize) -> Option<&[u8]> {
+    match *input {
+        [0x40..=0x44, ref rest @ ..] | [0x50..=0x55, _, ref rest @ ..] => Some(rest),
+        [0x70..=0x72, ref rest @ ..] => rest.get(4..),
+        [0x80..=0x84, ref rest @ ..] => rest.get(8..),
+        [0xa0, size, ref rest @ ..] => rest.get(size.into()..),
+        // A composite without fields, such as `accepted`.
+        [0, 0x53, _, 0x45, ref rest @ ..] if depth + 2 <= NESTING_MAX => Some(rest),
+        _ => None,
+    }
 }
 
 fn format_code(constructor: &[u8]) -> u8 {
@@ -306,6 +353,7 @@ fn take_undescribed<'a>(code: u8, input: &mut &'a [u8]) -> Result<Value<'a>, Amq
     })
 }
 
+#[inline]
 fn take_items<'a>(code: u8, input: &mut &'a [u8]) -> Result<EncodedItems<'a>, Amqp10Malformed> {
     let mut bytes = take_data(code, input)?;
     let count = take_number(code, &mut bytes)?;

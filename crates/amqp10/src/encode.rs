@@ -6,7 +6,7 @@ use crate::{Descriptor, Value};
 pub(crate) const NULL: u8 = 0x40;
 const EMPTY_LIST: u8 = 0x45;
 /// These codes have sizes of one byte. With `WIDE` added, they have four.
-const BINARY: u8 = 0xa0;
+pub(crate) const BINARY: u8 = 0xa0;
 const STRING: u8 = 0xa1;
 const SYMBOL: u8 = 0xa3;
 pub(crate) const LIST: u8 = 0xc0;
@@ -174,7 +174,8 @@ pub(crate) fn wide(size: usize) -> [u8; 4] {
     size.to_be_bytes()
 }
 
-fn put_variable(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
+#[inline]
+pub(crate) fn put_variable(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
     match u8::try_from(bytes.len()) {
         Ok(small) => put(code, [small], out),
         Err(_) => put(code | WIDE, wide(bytes.len()), out),

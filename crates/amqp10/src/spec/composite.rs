@@ -16,14 +16,23 @@ pub(crate) fn split(value: Value<'_>) -> Option<(u64, List<'_>)> {
     }
 }
 
-#[inline]
+/// Most fields are absent or have a usual encoding, and are read without a [`Value`].
+#[inline(always)]
 pub(crate) fn read_field<'a, T: Field<'a>>(
     items: &mut Items<'a>,
     default: Option<T>,
     composite: &'static str,
     field: &'static str,
 ) -> Result<T, Amqp10Malformed> {
-    match items.next() {
+    if let Some(usual) = items.next_by(T::split_usual) {
+        return Ok(usual);
+    }
+    let split_null = |bytes: &'a [u8]| Some(((), bytes.strip_prefix(&[NULL])?));
+    let value = match items.len() == 0 || items.next_by(split_null).is_some() {
+        true => None,
+        false => items.next(),
+    };
+    match value {
         None | Some(Value::Null) => default
             .or_else(T::absent)
             .ok_or(Amqp10Malformed::MissingField(composite, field)),
@@ -165,12 +174,27 @@ macro_rules! choice {
             $($(#[$variant_meta])* $variant,)*
         }
 
+        // Only some source types have a lifetime.
+        #[allow(clippy::extra_unused_lifetimes)]
+        impl<'a> $name {
+            #[inline]
+            fn of(source: $source) -> Option<Self> {
+                let found = [$(($value, Self::$variant)),*].into_iter().find(|choice| choice.0 == source);
+                found.map(|choice| choice.1)
+            }
+        }
+
         impl<'a> super::field::Field<'a> for $name {
             #[inline]
             fn read(value: $crate::Value<'a>) -> Result<Self, super::field::Misfit> {
                 let source = <$source as super::field::Field<'a>>::read(value)?;
-                let found = [$(($value, Self::$variant)),*].into_iter().find(|choice| choice.0 == source);
-                found.map(|choice| choice.1).ok_or(super::field::Misfit::Type)
+                Self::of(source).ok_or(super::field::Misfit::Type)
+            }
+
+            #[inline]
+            fn split_usual(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
+                let (source, rest) = <$source as super::field::Field<'a>>::split_usual(bytes)?;
+                Some((Self::of(source)?, rest))
             }
 
             #[inline]
@@ -194,17 +218,24 @@ macro_rules! frame_bodies {
         }
 
         impl<'a> $name<'a> {
-            /// Also returns the bytes that follow.
-            fn split(body: &'a [u8]) -> Result<(Self, &'a [u8]), $crate::Amqp10Malformed> {
+            /// Also returns the bytes that follow, if `check_rest` accepts them with the descriptor's code. The
+            /// result is large, so it is built in the place where the caller returns it.
+            #[inline]
+            fn split(
+                body: &'a [u8],
+                check_rest: impl FnOnce(u64, &[u8]) -> Result<(), $crate::Amqp10Malformed>,
+            ) -> Result<(Self, &'a [u8]), $crate::Amqp10Malformed> {
                 let mut decoder = $crate::Amqp10Decoder::new(body);
                 let code = decoder.descriptor()?.code();
-                let decoded = match (code, decoder.value()?) {
-                    $((Some($crate::descriptor::$code), $crate::Value::List(fields)) => {
-                        Self::$variant(<$type>::from_fields(fields)?)
+                let (fields, rest) = (decoder.list()?, decoder.rest());
+                match (code, fields) {
+                    $((Some($crate::descriptor::$code), Some(fields)) => {
+                        let body = <$type>::from_fields(fields)?;
+                        check_rest($crate::descriptor::$code, rest)?;
+                        Ok((Self::$variant(body), rest))
                     })*
-                    _ => return Err($crate::Amqp10Malformed::Expected($text)),
-                };
-                Ok((decoded, decoder.rest()))
+                    _ => Err($crate::Amqp10Malformed::Expected($text)),
+                }
             }
 
             pub fn encode(&self, out: &mut Vec<u8>) {

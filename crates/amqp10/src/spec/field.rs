@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::encode::{NULL, put_bool, put_uint};
+use crate::encode::{BINARY, NULL, put_bool, put_uint, put_variable};
 use crate::{Amqp10Malformed, Array, Map, Value};
 
 /// Why a value does not fit a field.
@@ -14,6 +14,12 @@ pub(crate) enum Misfit {
 
 pub(crate) trait Field<'a>: Sized {
     fn read(value: Value<'a>) -> Result<Self, Misfit>;
+
+    /// A short cut for [`Field::read`]: reads a usual encoding from the start of checked bytes, and returns the rest.
+    #[inline]
+    fn split_usual(_bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        None
+    }
 
     fn write(&self, out: &mut Vec<u8>);
 
@@ -126,6 +132,11 @@ impl<'a, T: Field<'a>> Field<'a> for Option<T> {
     }
 
     #[inline]
+    fn split_usual(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        T::split_usual(bytes).map(|(field, rest)| (Some(field), rest))
+    }
+
+    #[inline]
     fn write(&self, out: &mut Vec<u8>) {
         match self {
             Some(field) => field.write(out),
@@ -179,8 +190,13 @@ impl<'a> Field<'a> for Map<'a> {
 }
 
 macro_rules! primitive {
-    ($type:ty, |$value:ident| $read:expr, |$field:ident, $out:ident| $write:expr) => {
+    ($type:ty, |$value:ident| $read:expr, |$field:ident, $out:ident| $write:expr $(, $split_usual:ident)?) => {
         impl<'a> Field<'a> for $type {
+            $(#[inline]
+            fn split_usual(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
+                $split_usual(bytes)
+            })?
+
             #[inline]
             fn read($value: Value<'a>) -> Result<Self, Misfit> {
                 $read.ok_or(Misfit::Type)
@@ -195,25 +211,64 @@ macro_rules! primitive {
     };
 }
 
-primitive!(bool, |value| value.as_bool(), |it, out| put_bool(it, out));
+primitive!(
+    bool,
+    |value| value.as_bool(),
+    |it, out| put_bool(it, out),
+    split_bool
+);
 primitive!(u8, |value| value.as_integer(), |it, out| Value::Ubyte(it)
     .encode(out));
 primitive!(u16, |value| value.as_integer(), |it, out| Value::Ushort(it)
     .encode(out));
-primitive!(u32, |value| value.as_integer(), |it, out| put_uint(it, out));
+primitive!(
+    u32,
+    |value| value.as_integer(),
+    |it, out| put_uint(it, out),
+    split_uint
+);
 primitive!(u64, |value| value.as_integer(), |it, out| Value::Ulong(it)
     .encode(out));
 primitive!(&'a str, |value| value.as_str(), |it, out| Value::String(it)
     .encode(out));
-primitive!(&'a [u8], |value| value.as_binary(), |it, out| {
-    Value::Binary(it).encode(out)
-});
+primitive!(
+    &'a [u8],
+    |value| value.as_binary(),
+    |it, out| { put_variable(BINARY, it, out) },
+    split_binary
+);
 primitive!(Symbol<'a>, |value| value.as_str().map(Symbol), |it, out| {
     Value::Symbol(it.0).encode(out)
 });
 primitive!(Timestamp, |value| timestamp(value), |it, out| {
     Value::Timestamp(it.0).encode(out)
 });
+
+#[inline]
+fn split_bool(bytes: &[u8]) -> Option<(bool, &[u8])> {
+    match *bytes {
+        [code @ (0x41 | 0x42), ref rest @ ..] => Some((code == 0x41, rest)),
+        _ => None,
+    }
+}
+
+#[inline]
+fn split_uint(bytes: &[u8]) -> Option<(u32, &[u8])> {
+    match *bytes {
+        [0x43, ref rest @ ..] => Some((0, rest)),
+        [0x52, small, ref rest @ ..] => Some((small.into(), rest)),
+        [0x70, a, b, c, d, ref rest @ ..] => Some((u32::from_be_bytes([a, b, c, d]), rest)),
+        _ => None,
+    }
+}
+
+#[inline]
+fn split_binary(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    match *bytes {
+        [BINARY, size, ref rest @ ..] => rest.split_at_checked(size.into()),
+        _ => None,
+    }
+}
 
 fn timestamp(value: Value<'_>) -> Option<Timestamp> {
     match value {

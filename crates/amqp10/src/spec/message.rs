@@ -114,7 +114,10 @@ impl<'a> Message<'a> {
             }
             message.read_section(code, &mut decoder)?;
             next_place = if place == BODY { BODY } else { place + 1 };
-            ends[place..].fill(bytes.len() - decoder.rest().len());
+            ends[place] = bytes.len() - decoder.rest().len();
+        }
+        for place in 1..ends.len() {
+            ends[place] = ends[place].max(ends[place - 1]);
         }
         let [a, b, c, d, e, f, g] = ends;
         message.body.encoded = bytes.get(e..f).unwrap_or_default();
@@ -145,12 +148,10 @@ impl<'a> Message<'a> {
         decoder: &mut Amqp10Decoder<'a>,
     ) -> Result<(), Amqp10Malformed> {
         match code {
-            descriptor::HEADER => self.header = Header::from_fields(list(decoder.value()?)?)?,
+            descriptor::HEADER => self.header = Header::from_fields(list(decoder)?)?,
             descriptor::DELIVERY_ANNOTATIONS => self.delivery_annotations = map(decoder.value()?)?,
             descriptor::MESSAGE_ANNOTATIONS => self.message_annotations = map(decoder.value()?)?,
-            descriptor::PROPERTIES => {
-                self.properties = Properties::from_fields(list(decoder.value()?)?)?
-            }
+            descriptor::PROPERTIES => self.properties = Properties::from_fields(list(decoder)?)?,
             descriptor::APPLICATION_PROPERTIES => {
                 self.application_properties = map(decoder.value()?)?
             }
@@ -161,11 +162,43 @@ impl<'a> Message<'a> {
     }
 }
 
-fn list(value: Value<'_>) -> Result<List<'_>, Amqp10Malformed> {
-    match value {
-        Value::List(list) => Ok(list),
-        _ => Err(Expected("a list in this message section")),
+/// The sections that an intermediary may change.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub struct Amqp10MessageHead<'a> {
+    pub header: Header,
+    pub message_annotations: Map<'a>,
+    /// The bare message and the footer.
+    pub rest: &'a [u8],
+}
+
+impl<'a> Amqp10MessageHead<'a> {
+    /// For a message that [`Message::scan`] has accepted. The rest is not read.
+    pub fn scan(bytes: &'a [u8]) -> Result<Self, Amqp10Malformed> {
+        let mut head = Amqp10MessageHead::default();
+        let mut decoder = Amqp10Decoder::new(bytes);
+        while !decoder.rest().is_empty() {
+            let section = decoder.rest();
+            match decoder.descriptor()?.code() {
+                Some(descriptor::HEADER) => head.header = Header::from_fields(list(&mut decoder)?)?,
+                Some(descriptor::DELIVERY_ANNOTATIONS) => _ = decoder.skip()?,
+                Some(descriptor::MESSAGE_ANNOTATIONS) => {
+                    head.message_annotations = map(decoder.value()?)?
+                }
+                _ => {
+                    head.rest = section;
+                    break;
+                }
+            }
+        }
+        Ok(head)
     }
+}
+
+#[inline]
+fn list<'a>(decoder: &mut Amqp10Decoder<'a>) -> Result<List<'a>, Amqp10Malformed> {
+    decoder
+        .list()?
+        .ok_or(Expected("a list in this message section"))
 }
 
 /// Proton-J writes null for a section without a map.
@@ -198,6 +231,12 @@ impl<'a> Body<'a> {
     pub fn single_data(&self) -> Option<&'a [u8]> {
         if self.kind != BodyKind::Data || self.section_count != 1 {
             return None;
+        }
+        // The size has been checked.
+        if let [0, 0x53, _, 0xa0, _, data @ ..] | [0, 0x53, _, 0xb0, _, _, _, _, data @ ..] =
+            self.encoded
+        {
+            return Some(data);
         }
         Some(
             self.sections()

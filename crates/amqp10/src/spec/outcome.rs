@@ -112,6 +112,12 @@ impl<'a> Field<'a> for DeliveryState<'a> {
         read.map_err(Misfit::Nested)
     }
 
+    #[inline]
+    fn split_usual(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        let rest = bytes.strip_prefix(&[0, 0x53, descriptor::ACCEPTED as u8, 0x45])?;
+        Some((Self::ACCEPTED, rest))
+    }
+
     fn write(&self, out: &mut Vec<u8>) {
         match self {
             Self::Received(received) => received.encode(out),

@@ -21,13 +21,14 @@ frame_bodies! {
 impl<'a> Performative<'a> {
     /// Reads the body of a frame, and also returns the payload. Only a transfer may have one.
     pub fn decode(body: &'a [u8]) -> Result<(Self, &'a [u8]), Amqp10Malformed> {
-        let (performative, payload) = Self::split(body)?;
-        if !payload.is_empty() && !matches!(performative, Self::Transfer(_)) {
-            return Err(Amqp10Malformed::Expected(
-                "no payload after this performative",
-            ));
-        }
-        Ok((performative, payload))
+        Self::split(body, |code, payload| {
+            match payload.is_empty() || code == crate::descriptor::TRANSFER {
+                true => Ok(()),
+                false => Err(Amqp10Malformed::Expected(
+                    "no payload after this performative",
+                )),
+            }
+        })
     }
 
     #[must_use]

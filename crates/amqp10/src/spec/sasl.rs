@@ -15,8 +15,7 @@ frame_bodies! {
 impl<'a> SaslBody<'a> {
     /// Reads the body of a frame.
     pub fn decode(body: &'a [u8]) -> Result<Self, Amqp10Malformed> {
-        let (decoded, rest) = Self::split(body)?;
-        decode::expect_end(rest)?;
+        let (decoded, _) = Self::split(body, |_, rest| decode::expect_end(rest))?;
         Ok(decoded)
     }
 

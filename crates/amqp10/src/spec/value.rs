@@ -247,6 +247,21 @@ impl<'a> Items<'a> {
     fn new(left: usize, source: ItemSource<'a>) -> Self {
         Items { left, source }
     }
+
+    /// Takes the next item of an encoded list, if `split` can read it.
+    #[inline]
+    pub(crate) fn next_by<T>(
+        &mut self,
+        split: impl FnOnce(&'a [u8]) -> Option<(T, &'a [u8])>,
+    ) -> Option<T> {
+        let (1.., ItemSource::Values(bytes)) = (self.left, &mut self.source) else {
+            return None;
+        };
+        let (item, rest) = split(bytes)?;
+        *bytes = rest;
+        self.left -= 1;
+        Some(item)
+    }
 }
 
 impl<'a> Iterator for Items<'a> {

@@ -40,6 +40,9 @@ pub(crate) fn is_vouched_annotation(name: &str) -> bool {
 
 /// The entries of an encoded map of annotations; none if there are no bytes.
 pub(crate) fn annotations_in(encoded: &[u8]) -> Map<'_> {
+    if encoded.is_empty() {
+        return Map::default();
+    }
     Value::decode(encoded)
         .ok()
         .and_then(Value::as_map)
@@ -61,10 +64,8 @@ impl<'a> DeliveryHead<'a> {
             [] => envelope.annotations.unwrap_or_default(),
             newer => newer,
         });
-        let replaced = modified
-            .iter()
-            .filter_map(|(name, _)| name.as_str())
-            .collect();
+        let mut replaced = BTreeSet::new();
+        replaced.extend(modified.iter().filter_map(|(name, _)| name.as_str()));
         DeliveryHead {
             envelope,
             delivery,

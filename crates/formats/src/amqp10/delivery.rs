@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use amqp10::{Amqp10Encoder, Message, Value, descriptor};
+use amqp10::{Amqp10Encoder, Amqp10MessageHead, Value, descriptor};
 use broker::command_batch::AnnotatedOutcome;
 use broker::id::Position;
 use broker::record::Record;
@@ -65,7 +65,7 @@ pub(super) fn write_before_body<'r>(
 ) -> ConvertedBody<'r> {
     let head = DeliveryHead::new(&record.envelope, delivery);
     let message = match StoredLanguage::of(record) {
-        StoredLanguage::Amqp10 => Message::scan(record.native).ok(),
+        StoredLanguage::Amqp10 => Amqp10MessageHead::scan(record.native).ok(),
         StoredLanguage::Amqp => return amqp_to_amqp10::write(record, &head, out),
         StoredLanguage::Openwire
         | StoredLanguage::Rocketmq
@@ -84,7 +84,7 @@ pub(super) fn write_before_body<'r>(
             }
         }
     });
-    ConvertedBody::Encoded(record.native[message.bounds.properties.start..].into())
+    ConvertedBody::Encoded(message.rest.into())
 }
 
 impl DeliveryHead<'_> {

@@ -168,8 +168,10 @@ impl Amqp10Connection {
         if frame.body.is_empty() {
             return Ok(());
         }
-        let (performative, payload) = Performative::decode(frame.body)?;
-        match (self.phase, &performative) {
+        // It is borrowed from the result, because a move would copy the largest performative's size.
+        let decoded = Performative::decode(frame.body);
+        let (performative, payload) = decoded.as_ref().map_err(|malformed| *malformed)?;
+        match (self.phase, performative) {
             (Amqp10Phase::CloseSent, Performative::Close(_)) => self.close_answered(scope),
             (Amqp10Phase::CloseSent, _) => {}
             (Amqp10Phase::Opening, Performative::Open(open)) => self.open(open, scope)?,
@@ -181,7 +183,7 @@ impl Amqp10Connection {
             (_, Performative::Begin(begin)) => self.begin(frame.channel, begin, scope)?,
             _ => {
                 let handled = self.with_session(frame.channel, scope, |session, scope| {
-                    session.frame(&performative, payload, scope);
+                    session.frame(performative, payload, scope);
                 });
                 handled.ok_or_else(|| {
                     let text = format!("channel {} has no session", frame.channel);

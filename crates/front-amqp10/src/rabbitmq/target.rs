@@ -1,9 +1,10 @@
 //! Sends to queues and exchanges. Rights are checked at the attach, and again for each message.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use amqp10::{Attach, Target, TargetOrCoordinator};
-use broker::id::QueueId;
+use broker::id::{AddressId, QueueId};
 use broker::properties::{Properties, Value};
 use broker::record::Envelope;
 use broker::topology::Address;
@@ -32,6 +33,30 @@ struct ExchangeTarget {
     /// `None`: the subject of each message.
     key: Option<Box<str>>,
     queue: Option<QueueId>,
+    found: FoundExchange,
+}
+
+/// The exchange of a link's last message, with the version of the topology in which it was found.
+#[derive(Default)]
+struct FoundExchange(Cell<Option<(u64, AddressId)>>);
+
+impl FoundExchange {
+    fn find<'c>(
+        &self,
+        name: &str,
+        scope: &Amqp10Scope<'_, 'c>,
+    ) -> Result<&'c Address, Amqp10Error> {
+        let topology = scope.cx.topology;
+        if let Some((version, id)) = self.0.get()
+            && version == topology.version()
+            && let Some(address) = topology.address_by_id(id)
+        {
+            return Ok(address);
+        }
+        let address = find_exchange(name, scope)?;
+        self.0.set(Some((topology.version(), address.id)));
+        Ok(address)
+    }
 }
 
 impl TargetNode for ExchangeTarget {
@@ -43,7 +68,7 @@ impl TargetNode for ExchangeTarget {
     ) -> Result<TransferVerdict, Amqp10Error> {
         match ReceivedAmqp10::parse(message.payload) {
             Ok(parsed) => publish(
-                &self.exchange,
+                (&self.exchange, &self.found),
                 self.key.as_deref(),
                 message,
                 &parsed,
@@ -79,6 +104,7 @@ pub(crate) fn attach(
                 exchange: exchange.into(),
                 key: key.map(Box::from),
                 queue: None,
+                found: FoundExchange::default(),
             };
             Ok(attached(target, node))
         }
@@ -94,6 +120,7 @@ pub(crate) fn relay(
     scope: &mut Amqp10Scope<'_, '_>,
 ) -> Result<TransferVerdict, Amqp10Error> {
     let (exchange, key) = route_of(address);
+    let exchange = (exchange, &FoundExchange::default());
     publish(exchange, key, message, parsed, session, scope)
 }
 
@@ -124,6 +151,7 @@ fn attach_to_queue(
             exchange: "".into(),
             key: Some(name.into()),
             queue: Some(queue.id),
+            found: FoundExchange::default(),
         },
     ))
 }
@@ -172,7 +200,7 @@ fn find_exchange<'c>(name: &str, scope: &Amqp10Scope<'_, 'c>) -> Result<&'c Addr
 }
 
 fn publish(
-    exchange: &str,
+    (exchange, found): (&str, &FoundExchange),
     key: Option<&str>,
     message: &ArrivedMessage<'_>,
     parsed: &ReceivedAmqp10<'_>,
@@ -185,7 +213,7 @@ fn publish(
         return Ok(TransferVerdict::Rejected(Amqp10Error::invalid_field(text)));
     }
     check_write(exchange, Some(key), scope)?;
-    let address = find_exchange(exchange, scope)?;
+    let address = found.find(exchange, scope)?;
     let mut envelope = parsed.envelope(exchange, key, scope.cx.now);
     envelope.namespace = scope.client.namespace;
     let permit = permit(address, &envelope, scope)?;
