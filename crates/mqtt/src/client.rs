@@ -101,6 +101,11 @@ impl MqttClient {
         self.session.in_flight
     }
 
+    /// Whether [`Self::publish`] takes a message at QoS 1 or 2.
+    pub fn has_room(&self) -> bool {
+        self.session.in_flight < self.session.receive_maximum && self.session.next_id().is_some()
+    }
+
     /// Sends any packet, and does not follow its answers.
     pub fn send(&mut self, packet: &MqttPacket<'_>) {
         self.session.send(packet);
@@ -201,17 +206,18 @@ impl MqttClientSession {
         packet.encode(self.version, &mut self.output);
     }
 
-    /// Takes the next identifier, unless it is still in use.
-    fn begin(&mut self, awaits: MqttPacketType) -> Option<u16> {
+    /// `None` while the next identifier is still in use, or a new packet would overtake resent ones.
+    fn next_id(&self) -> Option<u16> {
         let id = self.last_id.checked_add(1).unwrap_or(1);
-        if self.is_resuming
-            || self
-                .unfinished
-                .front()
-                .is_some_and(|oldest| oldest.id == id)
-        {
-            return None;
-        }
+        let is_used = self
+            .unfinished
+            .front()
+            .is_some_and(|oldest| oldest.id == id);
+        (!is_used && !self.is_resuming).then_some(id)
+    }
+
+    fn begin(&mut self, awaits: MqttPacketType) -> Option<u16> {
+        let id = self.next_id()?;
         self.last_id = id;
         let copy = Vec::new();
         self.unfinished

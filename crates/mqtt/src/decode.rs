@@ -438,10 +438,10 @@ impl<'a> PacketBody<'a> {
     }
 
     fn auth(&mut self) -> Result<MqttNotice<'a>, MqttMalformed> {
+        let is_empty = self.is_read();
         let auth = self.notice(MqttPacketType::Auth, PropertyOwner::Auth)?;
         require(
-            auth == MqttNotice::new(MqttReason::SUCCESS)
-                || auth.properties.authentication_method().is_some(),
+            is_empty || auth.properties.authentication_method().is_some(),
             protocol_error("an AUTH has no authentication method"),
         )?;
         Ok(auth)

@@ -26,7 +26,7 @@ impl<'a> MqttReader<'a> {
     }
 
     #[inline]
-    pub fn take(&mut self, count: usize) -> Result<&'a [u8], MqttMalformed> {
+    pub(crate) fn take(&mut self, count: usize) -> Result<&'a [u8], MqttMalformed> {
         self.0.split_off(..count).ok_or(CUT)
     }
 
@@ -52,7 +52,7 @@ impl<'a> MqttReader<'a> {
 
     /// A variable byte integer in its shortest form \[MQTT-1.5.5-1\].
     #[inline]
-    pub fn length(&mut self) -> Result<u32, MqttMalformed> {
+    pub(crate) fn length(&mut self) -> Result<u32, MqttMalformed> {
         let (value, size) = read_length(self.0)?.ok_or(CUT)?;
         require(size == length_size(value as usize), PADDED)?;
         self.take(size)?;
@@ -106,7 +106,7 @@ pub(crate) fn length_size(value: usize) -> usize {
 
 /// Appends a variable byte integer.
 #[inline]
-pub fn put_length(mut value: usize, out: &mut Vec<u8>) {
+pub(crate) fn put_length(mut value: usize, out: &mut Vec<u8>) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
         value >>= 7;

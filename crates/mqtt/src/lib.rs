@@ -34,7 +34,7 @@ mod topic;
 
 pub use client::MqttClient;
 pub use decode::{MqttDecoder, MqttSender};
-pub use fields::{FIELD_BYTES_MAX, MqttReader, PACKET_BYTES_MAX, put_length, put_text};
+pub use fields::{FIELD_BYTES_MAX, MqttReader, PACKET_BYTES_MAX, put_text};
 pub use packet::*;
 pub use properties::{MqttProperties, MqttProperty};
 pub use reason::{MqttMalformed, MqttReason};
