@@ -10,7 +10,7 @@ use amqp::{DeliveryTag, Method, encode};
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::record::Record;
-use formats::amqp::rendering::with_native;
+use formats::amqp::rendering::{has_long_key, with_native};
 
 use super::client::{PeerEvent, unexpected};
 use super::connection::{ChannelOutput, MessageChannel, PeerConnection};
@@ -232,7 +232,11 @@ impl Target for AmqpTarget {
             immediate: false,
         };
         with_native(record, |properties, body| {
-            if exchange.len().max(routing_key.len()) > SHORT_STRING_MAX {
+            // A converted message has its long key in a header. The start of a key must not name a queue.
+            let may_cut = || !exchange.is_empty() && has_long_key(properties, routing_key);
+            if exchange.len() > SHORT_STRING_MAX
+                || (routing_key.len() > SHORT_STRING_MAX && !may_cut())
+            {
                 cx.refuse(
                     number,
                     "the exchange or the routing key has more than 255 bytes",

@@ -141,6 +141,12 @@ fn with_converted(
     look(properties.as_deref().unwrap_or(raw), &written.body);
 }
 
+/// Whether the properties of a converted message have this routing key, so that a method may have only its start.
+pub fn has_long_key(raw: &[u8], key: &str) -> bool {
+    let headers = PropertiesRef::trusted(raw).headers().unwrap_or_default();
+    headers.find(LONG_KEY).and_then(|it| it.as_long_string()) == Some(key.as_bytes())
+}
+
 /// The properties with the key as a header; `None` if a method can hold the key.
 fn with_long_key(raw: &[u8], key: &str) -> Option<Vec<u8>> {
     if key.len() <= SHORT_STRING_MAX {

@@ -10,7 +10,7 @@ use openwire::DestinationKind;
 use super::delivery::{MqttDelivery, MqttDeliveryHead};
 use super::stored::{ReceivedMqtt, StoredMqtt};
 use super::topics::TopicMapping::{self, DotsSeparate, Swap};
-use crate::amqp::rendering::{AddedHeaders, with_native, with_readable};
+use crate::amqp::rendering::{AddedHeaders, has_long_key, with_native, with_readable};
 use crate::amqp10::address::TOPICS;
 use crate::amqp10::delivery::Amqp10Delivery;
 use crate::amqp10::received::ReceivedAmqp10;
@@ -375,6 +375,9 @@ fn a_long_key_reaches_the_consumers_of_every_protocol() {
     let (sample, key) = (MqttSample::published(&topic, &[]), Swap.binding_key(&topic));
     let headers = sample.through_amqp().basic().headers.unwrap().to_table();
     assert_eq!(headers, Table::new().with("x-routing-key", &*key));
+    with_native(&sample.record(), |raw, _| {
+        assert!(has_long_key(raw, &key) && !has_long_key(raw, &topic));
+    });
     let (mut frame, long) = (Vec::new(), "é".repeat(128));
     amqp::client::publish("", &long).encode(&mut frame);
     assert!(
