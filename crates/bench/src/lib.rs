@@ -1,4 +1,4 @@
-//! `troika bench`: a load generator for brokers that speak AMQP 0-9-1 or 1.0, OpenWire, STOMP or RocketMQ.
+//! `troika bench`: a load generator for brokers that speak AMQP 0-9-1 or 1.0, MQTT, OpenWire, STOMP or RocketMQ.
 //!
 //! ```text
 //! BenchOptions ─ BenchProtocolClient (one per protocol): prepares queues, connects
@@ -25,7 +25,7 @@
 //!
 //! Caveats: latencies use the process's own clock, so publishers and consumers must be in one
 //! process. The pause between turns (`--pause`) is part of the latencies. On RocketMQ, only the
-//! first broker of a route is used. TLS is for AMQP only.
+//! first broker of a route is used. TLS is for AMQP and MQTT only.
 
 // These macros panic if the stream is closed: see `terminal`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -34,6 +34,7 @@ mod amqp;
 mod amqp10;
 mod churn;
 mod histogram;
+mod mqtt;
 mod openwire;
 mod options;
 mod pacer;
@@ -82,6 +83,11 @@ trait BenchProtocolClient {
     fn clear(&mut self) -> Result<(), String>;
 
     fn cycle(&self, number: usize, churn: Churn) -> Result<ChurnCycle, String>;
+
+    /// Removes what the client has added beside the queues. It is called after every run.
+    fn finish(&mut self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 struct Bench {
@@ -99,6 +105,7 @@ pub fn bench(options: BenchOptions) -> Result<(), String> {
     let wire: Box<dyn BenchProtocolClient> = match options.protocol {
         BenchProtocol::Amqp => Box::new(amqp::BenchAmqp::new(options.clone(), target, run)?),
         BenchProtocol::Amqp10 => Box::new(amqp10::BenchAmqp10::new(options.clone(), target, run)?),
+        BenchProtocol::Mqtt => Box::new(mqtt::BenchMqtt::new(options.clone(), target, run)?),
         BenchProtocol::OpenWire => {
             Box::new(openwire::BenchOpenwire::new(options.clone(), target, run))
         }
@@ -113,7 +120,11 @@ pub fn bench(options: BenchOptions) -> Result<(), String> {
         run,
         client: wire,
     };
-    let mut outcomes = bench.outcomes()?;
+    let outcomes = bench.outcomes();
+    if let Err(error) = bench.client.finish() {
+        complain(format_args!("the ballast could not be removed: {error}"));
+    }
+    let mut outcomes = outcomes?;
     if let Some(delay_ms) = bench.options.delay {
         outcomes
             .iter_mut()
@@ -146,7 +157,7 @@ impl Bench {
             BenchMode::Drain => vec![self.phase("drain", 0, consumers, PhaseGoal::Emptied)?],
             BenchMode::FillDrain(messages) => {
                 let fill = self.phase("fill", producers, 0, PhaseGoal::Sent(messages))?;
-                let filled = PhaseGoal::Received(fill.counts.confirmed);
+                let filled = PhaseGoal::Received(fill.counts.confirmed * self.options.copies());
                 let drain = self.phase("drain", 0, consumers, filled)?;
                 vec![fill, drain]
             }
@@ -214,8 +225,7 @@ impl Bench {
         let jobs = groups.into_iter().map(job).collect();
         let deliveries = match (producers, consumers) {
             (0, _) | (_, 0) => 0,
-            _ if self.options.amqp.fanout => self.options.queues as u64,
-            _ => 1,
+            _ => self.options.copies(),
         };
         Ok(self.run_phase(name, goal, deliveries, jobs))
     }

@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 
 use super::amqp::AmqpWorkload;
+use super::mqtt::workload::{self, MqttWorkload};
 use super::payload::STAMP_BYTES;
 
 /// The highest `--rate`; above it, the gap between two sends is below a nanosecond.
@@ -21,6 +22,7 @@ const WINDOW_MAX: usize = 1 << 20;
 const PULL_MESSAGES: u16 = 32;
 const PREFETCH: u16 = 1000;
 const AMQPS_PORT: u16 = 5671;
+const MQTTS_PORT: u16 = 8883;
 /// More are useless for fill, drain and churn.
 const CONNECTIONS_MAX: usize = 10_000;
 /// The longest `--delay`: ten years.
@@ -37,6 +39,7 @@ pub const SCHEDULED_DELAY: &str = "AMQ_SCHEDULED_DELAY";
 pub enum BenchProtocol {
     Amqp,
     Amqp10,
+    Mqtt,
     #[value(name = "openwire")]
     OpenWire,
     Stomp,
@@ -49,6 +52,7 @@ impl BenchProtocol {
         match self {
             BenchProtocol::Amqp => "amqp",
             BenchProtocol::Amqp10 => "amqp10",
+            BenchProtocol::Mqtt => "mqtt",
             BenchProtocol::OpenWire => "openwire",
             BenchProtocol::Stomp => "stomp",
             BenchProtocol::RocketMq => "rocketmq",
@@ -58,6 +62,7 @@ impl BenchProtocol {
     fn port(self) -> u16 {
         match self {
             BenchProtocol::Amqp | BenchProtocol::Amqp10 => 5672,
+            BenchProtocol::Mqtt => 1883,
             BenchProtocol::OpenWire => 61616,
             BenchProtocol::Stomp => 61613,
             BenchProtocol::RocketMq => 9876,
@@ -66,7 +71,7 @@ impl BenchProtocol {
 
     fn credentials(self) -> &'static str {
         match self {
-            BenchProtocol::Amqp | BenchProtocol::Amqp10 => "guest",
+            BenchProtocol::Amqp | BenchProtocol::Amqp10 | BenchProtocol::Mqtt => "guest",
             BenchProtocol::OpenWire | BenchProtocol::Stomp | BenchProtocol::RocketMq => "admin",
         }
     }
@@ -77,7 +82,7 @@ impl BenchProtocol {
 pub enum Churn {
     /// Connect, open a channel or session, close
     Connections,
-    /// Declare and delete a queue, a temporary queue or a topic
+    /// Declare and delete a queue, a temporary queue or a topic; on MQTT, subscribe and unsubscribe
     Queues,
 }
 
@@ -115,7 +120,8 @@ impl BenchMode {
 /// queues; missing topics are created with 8 message queues and removed at the end. On OpenWire,
 /// --window 1 is the synchronous send of JMS; with a larger window, sends do not wait for their
 /// answers. --window 0 requests no confirms at all. On STOMP, a confirm is a RECEIPT, and queues are
-/// not removed. On AMQP 1.0, only the queues of RabbitMQ and Troika are declared and removed.
+/// not removed. On AMQP 1.0, only the queues of RabbitMQ and Troika are declared and removed. On
+/// MQTT, a "queue" is a group of topics, and each of its consumers gets every message.
 ///
 /// A run ends when --messages have been sent, confirmed and received, or else after --time, when
 /// all messages in flight have arrived. It fails (exit code 1) if a message was refused or a
@@ -128,10 +134,10 @@ pub struct BenchOptions {
     /// The broker's address
     #[arg(long, default_value = "127.0.0.1")]
     pub host: String,
-    /// [default: 5672, 61616, 61613, or 9876, the NameServer]
+    /// [default: 5672, 1883, 61616, 61613, or 9876, the NameServer]
     #[arg(long)]
     pub port: Option<u16>,
-    /// AMQP: use TLS, and trust the authorities in this PEM file; the default port is then 5671
+    /// AMQP and MQTT: use TLS, and trust the authorities in this PEM file; the default port is then 5671 or 8883
     #[arg(long, value_name = "FILE")]
     pub tls_ca: Option<PathBuf>,
     /// [default: guest, or admin on OpenWire and STOMP]
@@ -140,7 +146,7 @@ pub struct BenchOptions {
     /// [default: the default user's name]
     #[arg(long)]
     pub password: Option<String>,
-    /// The virtual host of AMQP and STOMP
+    /// The virtual host of AMQP, MQTT and STOMP
     #[arg(long, default_value = "/")]
     pub vhost: String,
     #[arg(long, default_value_t = 1, value_parser = connections)]
@@ -158,7 +164,7 @@ pub struct BenchOptions {
     /// Send non-persistent messages (RocketMQ stores all messages)
     #[arg(long)]
     pub transient: bool,
-    /// AMQP: declare non-durable queues
+    /// AMQP: declare non-durable queues; MQTT: consume with clean sessions
     #[arg(long)]
     pub volatile_queues: bool,
     /// Unconfirmed sends per producer; 0 requests no confirms
@@ -176,6 +182,8 @@ pub struct BenchOptions {
     pub auto_ack: bool,
     #[command(flatten)]
     pub amqp: AmqpWorkload,
+    #[command(flatten)]
+    pub mqtt: MqttWorkload,
     /// AMQP 1.0: consume over AMQP 0-9-1, so that the broker converts each message
     #[arg(long, conflicts_with = "churn")]
     pub convert: bool,
@@ -240,6 +248,7 @@ const EXAMPLES: &str = "Examples:
   troika bench amqp --producers 8 --consumers 8 --queues 8 --time 20
   troika bench amqp --rate 20000 --warmup 3 --json latency.json
   troika bench amqp10 --argument x-queue-type=quorum
+  troika bench mqtt --qos 0 --size 64 --consumers 1000 --idle 5000
   troika bench openwire --producers 8 --consumers 8 --queues 8 --window 1
   troika bench openwire --xa --window 1 --producers 8 --consumers 8
   troika bench stomp --delay 1000
@@ -282,6 +291,7 @@ impl BenchOptions {
     pub fn check(&self) -> Result<(), String> {
         let amqp10 = self.protocol == BenchProtocol::Amqp10;
         let amqp = amqp10 || self.protocol == BenchProtocol::Amqp;
+        let mqtt = self.protocol == BenchProtocol::Mqtt;
         if self.convert && !amqp10 {
             return Err("--convert is for amqp10 only".into());
         }
@@ -293,11 +303,11 @@ impl BenchOptions {
         if self.auto_ack && !amqp {
             return Err("--auto-ack is for amqp and amqp10 only".into());
         }
-        if self.tls_ca.is_some() && !amqp {
-            return Err("--tls-ca is for amqp and amqp10 only".into());
+        if self.tls_ca.is_some() && !amqp && !mqtt {
+            return Err("--tls-ca is for amqp, amqp10 and mqtt only".into());
         }
-        if self.volatile_queues && !amqp {
-            return Err("--volatile-queues is for amqp and amqp10 only".into());
+        if self.volatile_queues && !amqp && !mqtt {
+            return Err("--volatile-queues is for amqp, amqp10 and mqtt only".into());
         }
         if self.amqp.is_special() && !amqp {
             return Err(
@@ -322,6 +332,12 @@ impl BenchOptions {
         self.check_delay()?;
         if self.ack_every == 0 || self.threads == 0 || self.queues == 0 {
             return Err("--ack-every, --threads and --queues must not be 0".into());
+        }
+        if mqtt {
+            workload::check(self)?;
+        } else if self.mqtt.is_special() {
+            return Err("--qos, --mqtt-version, --backlog, --topics, --shared, --idle, --subscriptions and \
+                        --retained are for mqtt only".into());
         }
         match self.mode() {
             BenchMode::Churn(_) | BenchMode::Fill(_) if self.producers == 0 => {
@@ -371,6 +387,19 @@ impl BenchOptions {
         }
     }
 
+    /// How many consumers get each message.
+    pub fn copies(&self) -> u64 {
+        match self.protocol {
+            BenchProtocol::Mqtt => workload::copies(self) as u64,
+            _ if self.amqp.fanout => self.queues as u64,
+            _ => 1,
+        }
+    }
+
+    pub fn is_persistent(&self) -> bool {
+        !self.transient && self.mqtt.qos() > ::mqtt::Qos::AtMostOnce
+    }
+
     pub fn pops(&self) -> bool {
         self.pop || self.grpc.is_some()
     }
@@ -381,7 +410,10 @@ impl BenchOptions {
     }
 
     pub fn target(&self) -> Result<SocketAddr, String> {
-        let encrypted = self.tls_ca.as_ref().map(|_| AMQPS_PORT);
+        let encrypted = self.tls_ca.as_ref().map(|_| match self.protocol {
+            BenchProtocol::Mqtt => MQTTS_PORT,
+            _ => AMQPS_PORT,
+        });
         let port = self.port.or(encrypted).unwrap_or(self.protocol.port());
         resolve(&self.host, port)
     }
@@ -400,6 +432,7 @@ impl BenchOptions {
         self.prefetch.unwrap_or(match self.protocol {
             BenchProtocol::Amqp
             | BenchProtocol::Amqp10
+            | BenchProtocol::Mqtt
             | BenchProtocol::OpenWire
             | BenchProtocol::Stomp => PREFETCH,
             BenchProtocol::RocketMq => PULL_MESSAGES,
@@ -490,7 +523,19 @@ mod tests {
     #[test]
     fn what_makes_no_sense_is_refused() {
         for line in [
-            "mqtt",
+            "xmpp",
+            "mqtt --qos 3",
+            "mqtt --mqtt-version 4",
+            "mqtt --transient",
+            "mqtt --window 0",
+            "mqtt --mqtt-version 3.1 --prefetch 5",
+            "mqtt --queue a/b",
+            "mqtt --queues 2 --consumers 2",
+            "mqtt --queues 2 --producers 2 --consumers 3",
+            "mqtt --fill 3 --volatile-queues",
+            "mqtt --producers 10000 --consumers 10000",
+            "mqtt --fanout",
+            "amqp --qos 1",
             "openwire --xa",
             "stomp --xa --window 1",
             "openwire --xa --window 1 --ack-every 2",

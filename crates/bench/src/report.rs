@@ -203,7 +203,7 @@ impl Report {
                 consumers: options.consumers,
                 queues: options.queues,
                 size: options.size,
-                persistent: !options.transient,
+                persistent: options.is_persistent(),
                 window: options.window,
                 prefetch: options.prefetch(),
                 rate: options.rate.unwrap_or(0),

@@ -179,7 +179,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "bench",
         &[
-            "amqp", "amqp10", "openwire", "remoting", "stomp", "terminal",
+            "amqp", "amqp10", "mqtt", "openwire", "remoting", "stomp", "terminal",
         ],
     ),
     // The build of `pages` uses it.

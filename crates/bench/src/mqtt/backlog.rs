@@ -1,0 +1,52 @@
+//! Limits the messages between a producer and its slowest consumer.
+//!
+//! MQTT brokers drop what a subscriber does not take in time, and nothing slows a publisher at QoS 0. Each producer has
+//! its own part of the limit, so that the first one cannot take all of it.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// How many messages each consumer has received of each producer.
+pub struct MqttBacklog {
+    copies: usize,
+    /// The limit of one producer.
+    pub messages_max: u64,
+    received: Vec<AtomicU64>,
+}
+
+impl MqttBacklog {
+    pub fn new(producers: usize, copies: usize, messages_max: u64) -> MqttBacklog {
+        MqttBacklog {
+            copies,
+            messages_max,
+            received: (0..producers * copies).map(|_| AtomicU64::new(0)).collect(),
+        }
+    }
+
+    /// `copy` is the consumer's number among those of this producer.
+    pub fn count(&self, producer: usize, copy: usize) {
+        if let Some(received) = self.received.chunks(self.copies).nth(producer) {
+            received[copy].fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// How many messages the producer may have sent by now.
+    pub fn allowance(&self, producer: usize) -> u64 {
+        let received = self.received[producer * self.copies..][..self.copies].iter();
+        let slowest = received.map(|it| it.load(Ordering::Relaxed)).min();
+        slowest.unwrap_or(0) + self.messages_max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_producer_waits_for_its_slowest_consumer() {
+        let backlog = MqttBacklog::new(2, 2, 10);
+        for (producer, copy) in [(1, 0), (1, 0), (1, 1), (0, 0), (2, 0)] {
+            backlog.count(producer, copy);
+        }
+        assert_eq!((backlog.allowance(0), backlog.allowance(1)), (10, 11));
+    }
+}
