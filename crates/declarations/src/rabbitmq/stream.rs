@@ -100,24 +100,24 @@ pub(super) fn filter(table: TableRef<'_>) -> Result<Option<Arc<Predicate>>, Amqp
         let octets = value.as_long_string()?;
         Some(String::from_utf8_lossy(octets).into())
     };
-    let texts: Vec<Box<str>> = match table.find(FILTER) {
+    let mut texts: Vec<Box<str>> = match table.find(FILTER) {
         Some(AmqpValueRef::Array(array)) => array.values().filter_map(text).collect(),
         value => value.and_then(text).into_iter().collect(),
     };
     if texts.is_empty() {
         return Ok(None);
     }
+    let takes_unfiltered = table.find(MATCH_UNFILTERED).and_then(|it| it.as_bool()) == Some(true);
+    // As in RabbitMQ, an empty value counts as none.
+    texts.extend(takes_unfiltered.then(Box::default));
     let operand = Operand::Property(FILTER_VALUE.into());
     let is_one_of_them = Predicate::In {
         operand: operand.clone(),
         texts,
     };
-    let takes_unfiltered = table
-        .find(MATCH_UNFILTERED)
-        .and_then(|value| value.as_bool());
     let predicate = match takes_unfiltered {
-        Some(true) => is_one_of_them.or(Predicate::IsUnknown(operand)),
-        Some(false) | None => is_one_of_them,
+        true => is_one_of_them.or(Predicate::IsUnknown(operand)),
+        false => is_one_of_them,
     };
     predicate.check(FilterLimits::STORED)?;
     Ok(Some(Arc::new(predicate)))

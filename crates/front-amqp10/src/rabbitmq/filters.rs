@@ -4,7 +4,7 @@
 //! The attach that answers has only the filters in effect. As in RabbitMQ, an invalid expression on a stream is left
 //! out. On another queue it refuses the link, which would remove the messages of other consumers.
 
-use amqp::{AmqpValue, ShortString, Table};
+use amqp::Table;
 use amqp10::{Filter, Map, STREAM_FILTER, STREAM_MATCH_UNFILTERED, STREAM_OFFSET_SPEC, Value};
 use broker::filter::{FilterLimits, Predicate};
 use broker::properties::Value as PropertyValue;
@@ -60,24 +60,7 @@ impl<'a> FiltersInEffect<'a> {
                 });
             }
         }
-        in_effect.match_empty_value();
         Ok(in_effect)
-    }
-
-    /// As in RabbitMQ, a message with an empty filter value counts as unfiltered.
-    fn match_empty_value(&mut self) {
-        if self.arguments.find(MATCH_UNFILTERED) != Some(&AmqpValue::Bool(true)) {
-            return;
-        }
-        let mut values = match self.arguments.find(VALUES) {
-            None => return,
-            Some(AmqpValue::Array(values)) if values.is_empty() => return,
-            Some(AmqpValue::Array(values)) => values.clone(),
-            Some(value) => vec![value.clone()],
-        };
-        values.push("".into());
-        self.arguments
-            .set(ShortString::literal(VALUES), values.into());
     }
 
     /// The selectors and expressions, together with `other`.

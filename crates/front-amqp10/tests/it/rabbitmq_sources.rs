@@ -132,6 +132,31 @@ fn a_stream_is_read_from_an_offset_and_by_filter_values() {
 }
 
 #[test]
+fn an_empty_filter_value_counts_as_none() {
+    let (node, mut payload) = (&mut filled("stream"), Vec::new());
+    let empty = [(Value::Symbol("x-stream-filter-value"), Value::String(""))];
+    write_section(
+        descriptor::MESSAGE_ANNOTATIONS,
+        Value::Map(Map::of(&empty)),
+        &mut payload,
+    );
+    write_section(descriptor::DATA, Value::Binary(b"3"), &mut payload);
+    let mut peer = Amqp10Peer::open(node);
+    peer.attach(node, sender(0, "/queues/f"));
+    let transfer = peer.new_transfer(0);
+    peer.transfer(node, transfer, &payload);
+    let (values, unfiltered) = (
+        (STREAM_FILTER, Value::String("order.paid")),
+        (STREAM_MATCH_UNFILTERED, Value::Bool(true)),
+    );
+    assert_eq!(filtered(node, "/queues/f", &[FIRST, values]), "2: 1");
+    assert_eq!(
+        filtered(node, "/queues/f", &[FIRST, values, unfiltered]),
+        "3: 1 2 3"
+    );
+}
+
+#[test]
 fn expressions_work_on_every_queue() {
     let (subject, number) = (
         keyed(&[("subject", Value::String("&p:order."))]),
