@@ -1,10 +1,9 @@
 //! The client of a connection: its address, its user, and what it supports.
 
-use std::net::IpAddr;
-
 use amqp::{SaslMechanism, Table, TableRef};
 use broker::id::SessionId;
 use declarations::rabbitmq::error::AmqpError;
+use declarations::rabbitmq::observation::address_headers;
 use gateway::access::User;
 use gateway::frontend::Peer;
 use gateway::guard::Rights;
@@ -96,13 +95,7 @@ impl AmqpClientInfo {
 
     /// The addresses, as in RabbitMQ's events.
     pub fn address_headers(&self) -> Table {
-        let Peer { remote, local, .. } = &self.peer;
-        Table::new()
-            .with("host", address_term(local.ip()))
-            .with("port", i64::from(local.port()))
-            .with("peer_host", address_term(remote.ip()))
-            .with("peer_port", i64::from(remote.port()))
-            .with("protocol", "{0,9,1}")
+        address_headers(self.peer.remote, self.peer.local, "{0,9,1}")
     }
 
     pub fn properties(&self) -> &[u8] {
@@ -159,15 +152,6 @@ impl AmqpClientInfo {
             user.name
         )))
     }
-}
-
-/// An address as an Erlang term, such as `{127,0,0,1}`.
-fn address_term(address: IpAddr) -> String {
-    let parts: Vec<_> = match address.to_canonical() {
-        IpAddr::V4(address) => address.octets().map(|part| part.to_string()).into(),
-        IpAddr::V6(address) => address.segments().map(|part| part.to_string()).into(),
-    };
-    format!("{{{}}}", parts.join(","))
 }
 
 /// The client's name for the log: product, version and connection name.

@@ -1,17 +1,17 @@
 //! Events for `amq.rabbitmq.event`, with the keys and headers of RabbitMQ's event exchange. An event
 //! costs nothing while the exchange has no bindings. [`topology_events`] has those about the topology.
 //!
-//! Caveat: connections and consumers of other protocols cause no events.
+//! Caveat: connections and consumers of protocols other than AMQP cause no events.
 
-use amqp::{BasicProperties, Table, TableRef};
+use amqp::Table;
 use broker::id::{QueueId, SessionId};
 use broker::topology::{Topology, TopologyFact};
 use declarations::predeclared::EVENTS;
+use declarations::rabbitmq::observation::ObservedMessage;
 use gateway::frontend::Alarms;
 
 use crate::connection::{AmqpConnection, AmqpScope};
 use crate::consumer::AmqpConsumer;
-use crate::own_message::OwnMessage;
 use crate::topology_events;
 
 pub(crate) const CONSUMER_CREATED: &str = "consumer.created";
@@ -31,14 +31,17 @@ impl AmqpScope<'_, '_> {
     pub fn remember_topology(&mut self) {
         let version = self.cx.topology.version();
         if self.shared.known.version != version {
-            let topology = self.is_observed(EVENTS).then(|| self.cx.topology.clone());
+            let topology = self
+                .cx
+                .is_observed(EVENTS)
+                .then(|| self.cx.topology.clone());
             self.shared.known = KnownTopology { version, topology };
         }
     }
 
     /// Publishes the events of a topology change.
     pub fn announce_change(&mut self, fact: &TopologyFact) {
-        if !self.is_observed(EVENTS) {
+        if !self.cx.is_observed(EVENTS) {
             return;
         }
         let before = self.shared.known.topology.as_ref();
@@ -50,7 +53,7 @@ impl AmqpScope<'_, '_> {
 
     /// Publishes the events of alarms that were raised or cleared.
     pub fn announce_alarms(&mut self, before: Alarms, now: Alarms) {
-        if !self.is_observed(EVENTS) {
+        if !self.cx.is_observed(EVENTS) {
             return;
         }
         for (source, was_raised, is_raised) in [
@@ -77,22 +80,15 @@ impl AmqpScope<'_, '_> {
     }
 
     fn publish_event(&mut self, session: SessionId, key: &str, headers: Table) {
-        let now = self.cx.now.0;
-        let mut headers = headers.with("timestamp_in_ms", now as i64);
-        headers.0.sort_by(|(a, _), (b, _)| a.cmp(b));
-        let headers = headers.to_bytes();
-        let message = OwnMessage {
-            exchange: EVENTS,
-            key,
-            properties: BasicProperties {
-                headers: TableRef::parse(&headers).ok(),
-                delivery_mode: Some(2),
-                timestamp: Some(now / 1000),
-                ..BasicProperties::default()
-            },
-            body: &[],
-        };
-        self.publish_own(session, &message);
+        self.publish_observed(session, ObservedMessage::event(key, headers, self.cx.now));
+    }
+
+    pub fn publish_observed(&mut self, session: SessionId, message: Option<ObservedMessage<'_>>) {
+        let (alarms, routing) = (self.shared.alarms, &mut self.shared.routing);
+        if let Some(message) = message {
+            let routing = (&mut routing.cache, &mut routing.chooser);
+            self.cx.publish_observed(session, &message, routing, alarms);
+        }
     }
 }
 
@@ -104,7 +100,7 @@ impl AmqpConnection {
         headers: impl FnOnce(&AmqpConnection) -> Table,
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        if scope.is_observed(EVENTS) {
+        if scope.cx.is_observed(EVENTS) {
             scope.publish_event(self.session, key, headers(self));
         }
     }
@@ -135,7 +131,7 @@ impl AmqpConnection {
 
     /// The session ends, with all its channels.
     pub fn announce_end(&self, scope: &mut AmqpScope<'_, '_>) {
-        if !scope.is_observed(EVENTS) {
+        if !scope.cx.is_observed(EVENTS) {
             return;
         }
         let channels: Vec<u16> = self.channels.iter().map(|(number, _)| number).collect();
@@ -150,7 +146,7 @@ impl AmqpConnection {
 
     /// A channel is closed, with its consumers.
     pub fn announce_channel_closed(&self, number: u16, scope: &mut AmqpScope<'_, '_>) {
-        if !scope.is_observed(EVENTS) {
+        if !scope.cx.is_observed(EVENTS) {
             return;
         }
         let mut consumer_count = 0_i64;
@@ -181,7 +177,7 @@ impl AmqpConnection {
         consumer: &AmqpConsumer,
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        if !scope.is_observed(EVENTS) {
+        if !scope.cx.is_observed(EVENTS) {
             return;
         }
         let mut headers = Table::new()

@@ -4,15 +4,14 @@
 //!
 //! Caveat: messages from and to clients of other protocols are not copied.
 
-use amqp::{AmqpValue, BasicProperties, ShortString, Table, TableRef};
-use broker::command_batch::Destination;
+use amqp::{BasicProperties, Table};
 use broker::event::Delivery;
 use broker::record::{Envelope, Record};
 use declarations::predeclared::TRACE;
+use declarations::rabbitmq::observation::{ObservedMessage, routed_queues, trace_headers};
 use formats::amqp::rendering::{self, AddedHeaders};
 
 use crate::connection::{AmqpConnection, AmqpScope};
-use crate::own_message::OwnMessage;
 
 impl AmqpConnection {
     /// Copies a message from the client. Its destinations are known.
@@ -24,22 +23,16 @@ impl AmqpConnection {
         body: &[u8],
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        if !scope.is_observed(TRACE) {
+        if !scope.cx.is_observed(TRACE) {
             return;
         }
-        let topology = scope.cx.topology;
-        let queues = scope.shared.routing.destinations.iter();
-        let names = queues.filter_map(|destination| match destination {
-            Destination::Queue(id) => Some(&*topology.queue_by_id(*id)?.spec.name),
-            Destination::Partition(_) | Destination::Timer(_) => None,
-        });
-        let names = names.filter(|name| !name.is_empty()).map(AmqpValue::from);
-        let headers = traced(envelope, properties, scope)
+        let queues = routed_queues(&scope.shared.routing.destinations, scope.cx.topology);
+        let headers = trace_headers(envelope, properties, &scope.shared.settings.node_name)
             .with("vhost", &*self.vhost)
             .with("connection", self.client.connection_name())
             .with("channel", i32::from(channel))
             .with("user", self.client.user_name())
-            .with("routed_queues", names.collect::<Vec<_>>());
+            .with("routed_queues", queues);
         let key = format!("publish.{}", envelope.address);
         self.send_trace(&key, &headers, body, scope);
     }
@@ -52,7 +45,7 @@ impl AmqpConnection {
         record: &Record<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        if !scope.is_observed(TRACE) || record.envelope.address == TRACE {
+        if !scope.cx.is_observed(TRACE) || record.envelope.address == TRACE {
             return;
         }
         let queue = scope.cx.topology.queue_by_id(delivery.queue);
@@ -60,7 +53,8 @@ impl AmqpConnection {
         let added = AddedHeaders::of_returns(delivery, scope.cx.topology);
         rendering::with_added(record, added, |properties, body| {
             let properties = amqp::PropertiesRef::trusted(properties).to_properties();
-            let headers = traced(&record.envelope, &properties, scope)
+            let node = &scope.shared.settings.node_name;
+            let headers = trace_headers(&record.envelope, &properties, node)
                 .with("redelivered", i32::from(delivery.redelivered))
                 .with("vhost", &*self.vhost)
                 .with("connection", self.client.connection_name())
@@ -71,69 +65,8 @@ impl AmqpConnection {
     }
 
     fn send_trace(&self, key: &str, headers: &Table, body: &[u8], scope: &mut AmqpScope<'_, '_>) {
-        let headers = headers.to_bytes();
-        let message = OwnMessage {
-            exchange: TRACE,
-            key,
-            properties: BasicProperties {
-                headers: TableRef::parse(&headers).ok(),
-                ..BasicProperties::default()
-            },
-            body,
-        };
-        scope.publish_own(self.session, &message);
+        let place = (scope.cx.names.namespace(), key);
+        let message = ObservedMessage::trace(place, headers, body, scope.cx.now);
+        scope.publish_observed(self.session, message);
     }
-}
-
-/// The headers that both kinds of copies have.
-fn traced(
-    envelope: &Envelope<'_>,
-    properties: &BasicProperties<'_>,
-    scope: &AmqpScope<'_, '_>,
-) -> Table {
-    let keys = envelope.keys().into_iter().map(AmqpValue::from);
-    Table::new()
-        .with("exchange_name", envelope.address)
-        .with("routing_keys", keys.collect::<Vec<_>>())
-        .with("properties", properties_table(properties))
-        .with("node", scope.shared.settings.node_name.as_str())
-}
-
-/// The properties that are set, last field first.
-fn properties_table(properties: &BasicProperties<'_>) -> Table {
-    let text = |octets: &[u8]| AmqpValue::LongString(octets.to_vec());
-    let number = |number: u8| AmqpValue::I32(number.into());
-    let seconds = |seconds: u64| match i32::try_from(seconds) {
-        Ok(seconds) => AmqpValue::I32(seconds),
-        Err(_) => AmqpValue::I64(seconds as i64),
-    };
-    let mut table = Table::new();
-    for (name, value) in [
-        ("cluster_id", properties.cluster_id.map(text)),
-        ("app_id", properties.app_id.map(text)),
-        ("user_id", properties.user_id.map(text)),
-        ("type", properties.kind.map(text)),
-        ("timestamp", properties.timestamp.map(seconds)),
-        ("message_id", properties.message_id.map(text)),
-        ("expiration", properties.expiration.map(text)),
-        ("reply_to", properties.reply_to.map(text)),
-        ("correlation_id", properties.correlation_id.map(text)),
-        ("priority", properties.priority.map(number)),
-        ("delivery_mode", properties.delivery_mode.map(number)),
-        (
-            "headers",
-            properties.headers.map(|headers| {
-                let mut headers = headers.to_table();
-                headers.remove("BCC");
-                headers.into()
-            }),
-        ),
-        ("content_encoding", properties.content_encoding.map(text)),
-        ("content_type", properties.content_type.map(text)),
-    ] {
-        if let Some(value) = value {
-            table.push(ShortString::literal(name), value);
-        }
-    }
-    table
 }

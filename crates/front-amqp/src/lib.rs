@@ -42,7 +42,6 @@ mod handshake;
 mod heartbeats;
 mod input;
 mod operated;
-mod own_message;
 mod parked;
 mod pending;
 mod publish;

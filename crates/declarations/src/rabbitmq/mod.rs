@@ -14,6 +14,7 @@ mod header_match;
 mod jms_selector;
 pub mod message_properties;
 pub mod names;
+pub mod observation;
 pub mod parameter;
 pub mod queue;
 pub mod queue_type;

@@ -1,12 +1,9 @@
 //! Events about logins, connections and consumers for `amq.rabbitmq.event`. As in RabbitMQ, a session is no channel.
 
-use std::net::IpAddr;
-
-use amqp::{BasicProperties, Table};
-use broker::id::NamespaceId;
+use amqp::Table;
 use declarations::predeclared::EVENTS;
+use declarations::rabbitmq::observation::{self, ObservedMessage};
 
-use super::ObservedMessage;
 use crate::outgoing::OutgoingLink;
 use crate::scope::Amqp10Scope;
 
@@ -60,49 +57,16 @@ pub(crate) fn consumer_changed(key: &str, link: &OutgoingLink, scope: &mut Amqp1
     });
 }
 
-/// All events go to the default virtual host.
 fn announce(
     key: &str,
     scope: &mut Amqp10Scope<'_, '_>,
     headers: impl FnOnce(&Amqp10Scope<'_, '_>) -> Table,
 ) {
-    let Some(exchange) = scope.observed(NamespaceId::DEFAULT, EVENTS) else {
-        return;
-    };
-    let now = scope.cx.now.0;
-    let mut headers = headers(scope).with("timestamp_in_ms", now as i64);
-    headers.0.sort_by(|(a, _), (b, _)| a.cmp(b));
-    let properties = BasicProperties {
-        delivery_mode: Some(2),
-        timestamp: Some(now / 1000),
-        ..BasicProperties::default()
-    };
-    scope.publish_observed(
-        exchange,
-        &ObservedMessage {
-            key,
-            headers,
-            properties,
-            body: &[],
-        },
-    );
+    if scope.cx.is_observed(EVENTS) {
+        scope.publish_observed(ObservedMessage::event(key, headers(scope), scope.cx.now));
+    }
 }
 
 fn address_headers(scope: &Amqp10Scope<'_, '_>) -> Table {
-    let (remote, local) = (scope.client.peer.remote, scope.client.peer.local);
-    Table::new()
-        .with("host", erlang_term(local.ip()))
-        .with("port", i64::from(local.port()))
-        .with("peer_host", erlang_term(remote.ip()))
-        .with("peer_port", i64::from(remote.port()))
-        .with("protocol", "{1,0}")
-}
-
-/// Such as `{127,0,0,1}`.
-fn erlang_term(address: IpAddr) -> String {
-    let parts = match address.to_canonical() {
-        IpAddr::V4(address) => address.octets().map(|part| part.to_string()).join(","),
-        IpAddr::V6(address) => address.segments().map(|part| part.to_string()).join(","),
-    };
-    format!("{{{parts}}}")
+    observation::address_headers(scope.client.peer.remote, scope.client.peer.local, "{1,0}")
 }
