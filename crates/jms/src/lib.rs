@@ -26,6 +26,7 @@
 mod advisory;
 mod client_ids;
 mod client_notice;
+mod composite_routes;
 mod consumer_shares;
 mod flow_control;
 mod housekeeping;
@@ -55,6 +56,7 @@ pub use advisory::{
     Advisory, AdvisorySubject, AdvisoryValue, TEMP_QUEUE, TEMP_TOPIC, consumer_topic, is_followed,
 };
 pub use client_notice::ClientNotice;
+pub use composite_routes::{CompositeRecord, CompositeRoutes, RoutedPart};
 pub use flow_control::system_usage::{SystemLimits, SystemStore};
 pub use flow_control::{SpaceRequest, SpaceVerdict};
 pub use housekeeping::HOUSEKEEPING_SESSION;

@@ -1,17 +1,18 @@
 //! Where a permitted message goes. It is routed and stored at once, or when its transaction is committed.
 
-use broker::command_batch::{Destination, IfDeleted};
+use broker::command_batch::{Destination, IfDeleted, MessageCopies};
 use broker::id::Millis;
 use broker::record::{CopyKeys, Envelope, Record};
 use broker::topology::OtherTargets;
 use declarations::activemq::destination::DestinationName;
 use formats::amqp10::received::ReceivedAmqp10;
+use formats::partition::Order;
 use gateway::guard::SendPermit;
-use jms::{ClientNotice, ScheduledJob, set_first_time};
+use jms::{ClientNotice, CompositeRoutes, RoutedPart, ScheduledJob, set_first_time};
 use openwire::DestinationKind;
 
 use crate::error::Amqp10Error;
-use crate::incoming::publish::RoutedTransfer;
+use crate::incoming::publish::{RoutedTransfer, has_route};
 use crate::incoming::{TransferReceipt, TransferVerdict};
 use crate::scope::Amqp10Scope;
 
@@ -65,6 +66,28 @@ impl JmsRoute {
         self.store(&named, receipt, scope)
     }
 
+    /// Sends a message to all parts of its destination, in the open transaction of the command batch. The parts
+    /// share a record, unless each has a job. After an error, the transaction must be refused.
+    pub fn publish_all(
+        routes: &[JmsRoute],
+        (message, payload): (&ReceivedAmqp10<'_>, &[u8]),
+        receipt: TransferReceipt,
+        scope: &mut Amqp10Scope<'_, '_>,
+    ) -> Result<(), Amqp10Error> {
+        if routes.len() == 1 || routes[0].job.is_some() {
+            count_copies(MessageCopies::bytes(routes.len() - 1, payload.len()), scope)?;
+            let publish = |it: &JmsRoute| it.publish((message, payload), receipt, scope).map(drop);
+            return routes.iter().try_for_each(publish);
+        }
+        if !scope.client.jms.has_no_local || !routes.iter().any(|it| it.place.kind.is_topic()) {
+            return JmsRoute::store_shared(routes, message, receipt, scope);
+        }
+        let (connection, mut buffer) = (scope.connection_id(), Vec::new());
+        let mut named = ReceivedAmqp10::parse(payload)?;
+        named.name_sender(&connection, &mut buffer);
+        JmsRoute::store_shared(routes, &named, receipt, scope)
+    }
+
     pub fn is_persistent(message: &ReceivedAmqp10<'_>, scope: &Amqp10Scope<'_, '_>) -> bool {
         let is_forced = scope.shared.jms.state().settings.plugins.forces_persistence;
         is_forced || message.envelope("", "", scope.cx.now).persistent
@@ -116,6 +139,73 @@ impl JmsRoute {
         } else {
             TransferVerdict::Accepted
         })
+    }
+
+    fn store_shared(
+        routes: &[JmsRoute],
+        message: &ReceivedAmqp10<'_>,
+        receipt: TransferReceipt,
+        scope: &mut Amqp10Scope<'_, '_>,
+    ) -> Result<(), Amqp10Error> {
+        let (native, sent) = (
+            message.native(),
+            routes[0].envelope(message, ("", ""), scope),
+        );
+        let envelope_to = |(address, key)| Envelope {
+            address,
+            key,
+            ..sent.clone()
+        };
+        let objects = Vec::from_iter(routes.iter().map(|it| it.place.object()));
+        let order = message.group_id().map_or(Order::Free, Order::Key);
+        let routing = &mut scope.shared.routing;
+        let parts = routes.iter().zip(&objects).map(|(route, object)| {
+            let envelope = envelope_to(object.route());
+            let (view, routing) = (
+                message.view(&envelope),
+                (&mut routing.cache, &mut routing.chooser),
+            );
+            RoutedPart::of(
+                (&route.place, route.permit),
+                (&view, order),
+                routing,
+                scope.cx,
+            )
+        });
+        let composite = CompositeRoutes::of(parts, native[0].len() + native[1].len())
+            .ok_or_else(MessageCopies::refusal)?;
+        count_copies(composite.copied_bytes, scope)?;
+        for record in composite.records() {
+            let (address, key) = record.first.object.route();
+            let envelope = Envelope {
+                address,
+                key,
+                ..sent.clone()
+            };
+            record.publish((envelope, &native), None, scope.client.session, scope.cx);
+        }
+        for ((route, object), part) in routes.iter().zip(&objects).zip(&composite.parts) {
+            let others = part.others.clone();
+            let routed = RoutedTransfer {
+                message,
+                envelope: &envelope_to(object.route()),
+                permit: part.permit,
+                tag_hash: 0,
+                has_route: has_route(&part.destinations, &others),
+                others,
+                if_deleted: IfDeleted::Notify,
+            };
+            scope
+                .shared
+                .routing
+                .destinations
+                .clone_from(&part.destinations);
+            routed.observe(receipt, scope);
+            if part.has_address && scope.is_in_jms_vhost() {
+                route.count(&routed, scope);
+            }
+        }
+        Ok(())
     }
 
     fn envelope<'e>(
@@ -178,5 +268,12 @@ impl JmsRoute {
                 .into_iter()
                 .for_each(|it| scope.notify_host(ClientNotice::Advised(it)));
         }
+    }
+}
+
+fn count_copies(bytes: usize, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
+    match scope.cx.commands.count_copies(scope.client.session, bytes) {
+        true => Ok(()),
+        false => Err(MessageCopies::refusal().into()),
     }
 }

@@ -188,8 +188,10 @@ fn attempt(
         .iter()
         .map(|place| route_to(place, times.as_ref(), scope));
     let mut others = others.collect::<Result<Vec<_>, _>>()?;
-    let copied_bytes = MessageCopies::bytes(others.len(), message.payload.len());
-    if copied_bytes > MessageCopies::BYTES_MAX {
+    // Each part has a job of its own.
+    if times.is_some()
+        && MessageCopies::bytes(others.len(), message.payload.len()) > MessageCopies::BYTES_MAX
+    {
         return Err(MessageCopies::refusal().into());
     }
     if let Some(name) = places.iter().find_map(|it| {
@@ -222,14 +224,12 @@ fn attempt(
     }
     others.insert(0, first);
     let receipt = message.receipt;
-    let token = transactions::atomically(copied_bytes, scope, |scope| {
+    let token = transactions::atomically(scope, |scope| {
         let part = TransferReceipt {
             is_settled: true,
             ..receipt
         };
-        others
-            .iter()
-            .try_for_each(|it| it.publish((parsed, message.payload), part, scope).map(drop))
+        JmsRoute::publish_all(&others, (parsed, message.payload), part, scope)
     });
     token.then(session.channel, scope, move |session, answer, scope| {
         let verdict = answer.map_or_else(

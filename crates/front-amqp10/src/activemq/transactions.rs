@@ -43,8 +43,6 @@ struct LocalTransaction {
     sends: Vec<(HeldPayload, TransactedRoutes)>,
     /// How many of them are in RabbitMQ's dialect.
     exchange_sends: usize,
-    /// What the further parts of composites count toward the limit of [`MessageCopies`].
-    copied_bytes: usize,
     outcomes: Vec<TransactedOutcome>,
     steps: usize,
     failure: Option<Amqp10Error>,
@@ -214,9 +212,7 @@ pub(super) fn send_to_places(
         HELD,
     )?;
     let is_persistent = JmsRoute::is_persistent(parsed, scope);
-    let transaction = find(id, scope)?;
-    transaction.copied_bytes += MessageCopies::bytes(routes.len() - 1, message.payload.len());
-    transaction.add_send(payload, TransactedRoutes::Places(routes, is_persistent))?;
+    find(id, scope)?.add_send(payload, TransactedRoutes::Places(routes, is_persistent))?;
     Ok(accept(id, message.receipt, session, scope))
 }
 
@@ -348,16 +344,16 @@ fn commit(
     Ok(())
 }
 
-/// Makes the commands of `work` one entry of the log. They must not fail, because they were checked.
+/// Makes the commands of `work` one entry of the log. They were checked, so only the limit of
+/// [`MessageCopies`] can fail them.
 pub(super) fn atomically(
-    copied_bytes: usize,
     scope: &mut Amqp10Scope<'_, '_>,
     work: impl FnOnce(&mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error>,
 ) -> SendPause {
     let session = scope.client.session;
     scope.flush_accepted();
     scope.cx.commands.begin(session);
-    if scope.cx.commands.count_copies(session, copied_bytes) && work(scope).is_err() {
+    if work(scope).is_err() {
         // The only way to make the broker refuse the whole entry.
         scope
             .cx
@@ -415,24 +411,19 @@ impl LocalTransaction {
 
     fn write(self, receipt: TransferReceipt, channel: u16, scope: &mut Amqp10Scope<'_, '_>) {
         let LocalTransaction {
-            sends,
-            outcomes,
-            copied_bytes,
-            ..
+            sends, outcomes, ..
         } = self;
         let part = TransferReceipt {
             is_settled: true,
             ..receipt
         };
-        let pause = atomically(copied_bytes, scope, |scope| {
+        let pause = atomically(scope, |scope| {
             for (payload, routes) in &sends {
                 let message = ReceivedAmqp10::parse(&payload.bytes)?;
                 match routes {
                     TransactedRoutes::Exchange(route) => route.publish(&message, part, scope)?,
                     TransactedRoutes::Places(routes, _) => {
-                        for route in routes {
-                            route.publish((&message, &payload.bytes), part, scope)?;
-                        }
+                        JmsRoute::publish_all(routes, (&message, &payload.bytes), part, scope)?;
                     }
                 }
             }

@@ -67,8 +67,7 @@ impl<'a> RoutedTransfer<'a> {
             .chooser
             .add_destinations(route, topology, None, order, &mut routing.destinations);
         let others = route.others.clone();
-        let has_route =
-            routing.destinations.len() > others.histories().len() || !others.holds().is_empty();
+        let has_route = has_route(&routing.destinations, &others);
         let if_deleted = IfDeleted::Notify;
         Ok(RoutedTransfer {
             message,
@@ -87,11 +86,8 @@ impl<'a> RoutedTransfer<'a> {
         receipt: TransferReceipt,
         scope: &mut Amqp10Scope<'_, '_>,
     ) -> TransferVerdict {
-        if scope.is_traced() {
-            scope.trace_publish(receipt.link, self);
-        }
+        self.observe(receipt, scope);
         let native = self.message.native();
-        self.count(native[0].len() + native[1].len(), receipt, scope);
         let token = receipt.token().filter(|_| self.has_route);
         if self.has_route || !scope.shared.routing.destinations.is_empty() {
             if !scope.client.accepted.is_empty() && depends_on_settlements(scope) {
@@ -121,7 +117,13 @@ impl<'a> RoutedTransfer<'a> {
         }
     }
 
-    fn count(&self, bytes: usize, receipt: TransferReceipt, scope: &mut Amqp10Scope<'_, '_>) {
+    /// Traces and counts the message.
+    pub fn observe(&self, receipt: TransferReceipt, scope: &mut Amqp10Scope<'_, '_>) {
+        if scope.is_traced() {
+            scope.trace_publish(receipt.link, self);
+        }
+        let native = self.message.native();
+        let bytes = native[0].len() + native[1].len();
         let shared = &mut *scope.shared;
         shared
             .producers
@@ -134,6 +136,11 @@ impl<'a> RoutedTransfer<'a> {
             }
         }
     }
+}
+
+/// See [`RoutedTransfer::has_route`].
+pub(crate) fn has_route(destinations: &[Destination], others: &OtherTargets) -> bool {
+    destinations.len() > others.histories().len() || !others.holds().is_empty()
 }
 
 /// Whether earlier settlements decide if the current message is a duplicate.

@@ -1,19 +1,19 @@
 //! Sends a message to the parts of a composite destination; to all or to none.
 //!
-//! The message is encoded once, and the parts [share a record](super::composite_routes). It is encoded for each part
+//! The message is encoded once, and the parts [share a record](CompositeRoutes). It is encoded for each part
 //! if it is scheduled or retained, because each part then has its own job or properties, and while a cluster lacks
 //! machine version 4. These copies have the limit of [`MessageCopies`].
 
-use broker::command_batch::{IfDeleted, MessageCopies, ProducerSequence, PublishCommand};
+use broker::command_batch::{MessageCopies, ProducerSequence};
 use broker::node::MACHINE_VERSION_FOURTH;
-use broker::record::Envelope;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
+use formats::openwire::view::OpenwireView;
+use formats::partition::Order;
 use gateway::guard::SendPermit;
-use jms::is_marked;
+use jms::{CompositeRecord, CompositeRoutes, RoutedPart, is_marked};
 use openwire::Message;
 
-use super::composite_routes::{CompositeRecord, CompositeRoutes};
 use super::prepared::PreparedMessage;
 use super::send::producer_of_part;
 use super::sessions::OpenwireSessions;
@@ -43,7 +43,7 @@ impl OpenwireSessions {
         }
         let routes = match &copies[..] {
             [shared] if !shared.further_parts.is_empty() => {
-                Some(CompositeRoutes::of(shared, scope).ok_or_else(too_many_copies)?)
+                Some(shared.route_parts(scope).ok_or_else(too_many_copies)?)
             }
             _ => None,
         };
@@ -110,12 +110,22 @@ impl PreparedMessage {
         consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
-        let Some(routes) = CompositeRoutes::of(self, scope) else {
+        let Some(routes) = self.route_parts(scope) else {
             let too_many = MessageCopies::BYTES_MAX + 1;
             return scope.cx.commands.count_copies(scope.session, too_many);
         };
         self.publish_routed(&routes, consumers, scope);
         true
+    }
+
+    fn route_parts(&self, scope: &mut OpenwireScope<'_, '_>) -> Option<CompositeRoutes<'_>> {
+        let (view, routing) = (OpenwireView::new(&self.record), &mut scope.shared.routing);
+        let order = self.group.as_deref().map_or(Order::Free, Order::Key);
+        let parts = self.parts().map(|part| {
+            let routing = (&mut routing.cache, &mut routing.chooser);
+            RoutedPart::of(part, (&view, order), routing, scope.cx)
+        });
+        CompositeRoutes::of(parts, self.record.len())
     }
 
     fn publish_routed(
@@ -144,45 +154,19 @@ impl PreparedMessage {
     }
 
     fn publish_record(&self, record: &CompositeRecord<'_>, scope: &mut OpenwireScope<'_, '_>) {
-        let first = record.first;
         let producer = self.producer.clone();
         let producer =
             producer.map(|(name, at)| (producer_of_part(name, record.producer_part), at));
-        let publish = PublishCommand {
-            token: None,
-            envelope: &Envelope {
-                parts: Some(&record.parts),
-                ..self.envelope(first.object.route(), scope.cx)
-            },
-            destinations: &record.destinations,
-            tag_hash: first.tag_hash,
-            producer: producer.as_ref().map(|(name, sequence)| ProducerSequence {
-                name,
-                sequence: *sequence,
-            }),
-            if_deleted: match first.is_alone {
-                true => first.place.if_deleted(),
-                false => IfDeleted::CreateQueuesOfParts,
-            },
-        };
-        let (commands, native) = (&mut scope.cx.commands, &[&self.record[..]]);
-        match first.is_alone {
-            true => commands.publish_and_hold(
-                scope.session,
-                first.permit,
-                publish,
-                first.others.holds(),
-                native,
-            ),
-            false => commands.publish_parts(scope.session, &record.permits, publish, native),
-        }
+        let producer = producer.as_ref().map(|(name, sequence)| ProducerSequence {
+            name,
+            sequence: *sequence,
+        });
+        let envelope = self.envelope(record.first.object.route(), scope.cx);
+        record.publish(
+            (envelope, &[&self.record]),
+            producer,
+            scope.session,
+            scope.cx,
+        );
     }
-}
-
-pub(crate) fn label_of(place: &DestinationName) -> Vec<u8> {
-    [
-        &[place.kind.code()],
-        place.destination().physical_name.as_bytes(),
-    ]
-    .concat()
 }

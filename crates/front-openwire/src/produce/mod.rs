@@ -3,7 +3,6 @@
 pub(crate) mod blocked_sends;
 mod claims;
 mod composite;
-mod composite_routes;
 mod flow_control;
 mod open;
 pub(crate) mod prepared;

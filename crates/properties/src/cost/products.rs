@@ -39,7 +39,7 @@ const ALLOCATIONS_MAX: [usize; 3] = [0, 200, 5_000];
 const PAIRS_BYTES_MAX: usize = 64 << 20;
 const PAIRED_QUEUES: usize = 150;
 
-/// What the manual allows the copies of one message. See [`LimitProduct::has_copies`].
+/// What the manual allows the copies of one message.
 const COPIED_BYTES_MAX: usize = 64 << 20;
 
 /// A topic of RocketMQ, and an exchange. All queues are bound to both.
@@ -67,12 +67,6 @@ enum LimitProduct {
 }
 
 impl LimitProduct {
-    /// Whether the manual gives each destination a copy, which then counts as output.
-    fn has_copies(self, interface: Interface) -> bool {
-        let is_composite = matches!(self, Self::Queues | Self::Transaction);
-        self == Self::Jobs || interface == Interface::Amqp10 && is_composite
-    }
-
     fn is_delayed(self) -> bool {
         matches!(self, Self::Jobs | Self::RefusedJobs)
     }
@@ -140,7 +134,7 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
                 expected,
                 "{interface:?} {product:?}"
             );
-            let copied = if product.has_copies(interface) {
+            let copied = if product == LimitProduct::Jobs {
                 count * body.len()
             } else {
                 0

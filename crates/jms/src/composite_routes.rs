@@ -11,21 +11,21 @@
 
 use std::collections::BTreeMap;
 
-use broker::command_batch::{Destination, MessageCopies};
-use broker::id::{Durability, QueueId};
+use broker::command_batch::{
+    Destination, IfDeleted, MessageCopies, ProducerSequence, PublishCommand,
+};
+use broker::id::{Durability, QueueId, SessionId};
+use broker::properties::Properties;
+use broker::record::Envelope;
 use broker::record_parts::RecordPart;
-use broker::topology::OtherTargets;
+use broker::topology::{OtherTargets, RouteCache};
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::object::JmsObject;
-use formats::openwire::view::OpenwireView;
-use formats::partition::{Order, tag_hash};
+use formats::partition::{Order, PartitionChooser, tag_hash};
+use gateway::frontend::Context;
 use gateway::guard::SendPermit;
 
-use super::composite::label_of;
-use super::prepared::PreparedMessage;
-use crate::wire::scope::OpenwireScope;
-
-pub(crate) struct CompositeRoutes<'a> {
+pub struct CompositeRoutes<'a> {
     pub parts: Vec<RoutedPart<'a>>,
     /// For each shared record, the queues of each part, by its number.
     shared: Vec<BTreeMap<usize, Vec<QueueId>>>,
@@ -33,7 +33,7 @@ pub(crate) struct CompositeRoutes<'a> {
     pub copied_bytes: usize,
 }
 
-pub(crate) struct RoutedPart<'a> {
+pub struct RoutedPart<'a> {
     pub place: &'a DestinationName,
     pub object: JmsObject<'a>,
     pub permit: SendPermit,
@@ -41,45 +41,44 @@ pub(crate) struct RoutedPart<'a> {
     pub has_address: bool,
     pub destinations: Vec<Destination>,
     pub others: OtherTargets,
-    pub tag_hash: u32,
+    tag_hash: u32,
     /// The part has a record of its own.
-    pub is_alone: bool,
+    is_alone: bool,
 }
 
 /// A record to store.
-pub(crate) struct CompositeRecord<'r> {
+pub struct CompositeRecord<'r> {
     /// The envelope has its address and key.
     pub first: &'r RoutedPart<'r>,
-    /// For [`Envelope::parts`](broker::record::Envelope::parts).
-    pub parts: Vec<u8>,
+    /// For [`Envelope::parts`].
+    parts: Vec<u8>,
     /// The permits of the parts that share the record.
-    pub permits: Vec<SendPermit>,
-    pub destinations: Vec<Destination>,
+    permits: Vec<SendPermit>,
+    destinations: Vec<Destination>,
     /// The number of the part whose producer name it has.
     pub producer_part: usize,
 }
 
 impl<'a> RoutedPart<'a> {
-    fn of(
+    pub fn of(
         (place, permit): (&'a DestinationName, SendPermit),
-        (message, view): (&PreparedMessage, &OpenwireView<'_>),
-        scope: &mut OpenwireScope<'_, '_>,
+        (view, order): (&dyn Properties, Order<'_>),
+        (cache, chooser): (&mut RouteCache, &mut PartitionChooser),
+        cx: &Context<'_>,
     ) -> RoutedPart<'a> {
         let object = place.object();
         let (address, key) = object.route();
-        let (topology, routing) = (scope.cx.topology, &mut scope.shared.routing);
         let (mut destinations, mut others) = (Vec::new(), OtherTargets::default());
-        let source = scope.cx.names.address(address);
+        let source = cx.names.address(address);
         if let Some(source) = source {
-            let route = routing.cache.route(topology, source, key, view);
-            let order = message.group.as_deref().map_or(Order::Free, Order::Key);
-            (routing.chooser).add_destinations(route, topology, None, order, &mut destinations);
+            let route = cache.route(cx.topology, source, key, view);
+            chooser.add_destinations(route, cx.topology, None, order, &mut destinations);
             others = route.others.clone();
         }
         let has_partition = matches!(destinations.first(), Some(Destination::Partition(_)));
         let is_volatile = |to: &Destination| to.shard().durability() == Durability::Volatile;
         let is_routed_after_commit =
-            scope.cx.commands.is_preparing() && destinations.iter().any(is_volatile);
+            cx.commands.is_preparing() && destinations.iter().any(is_volatile);
         RoutedPart {
             place,
             has_address: source.is_some(),
@@ -120,15 +119,13 @@ impl<'a> RoutedPart<'a> {
 impl<'a> CompositeRoutes<'a> {
     /// `None` if the message would exceed the limit of [`MessageCopies`].
     pub fn of(
-        message: &'a PreparedMessage,
-        scope: &mut OpenwireScope<'_, '_>,
+        routed: impl Iterator<Item = RoutedPart<'a>>,
+        message_bytes: usize,
     ) -> Option<CompositeRoutes<'a>> {
-        let view = OpenwireView::new(&message.record);
         let (mut parts, mut shared) = (Vec::new(), Vec::<BTreeMap<_, Vec<_>>>::new());
         let mut reached = BTreeMap::<QueueId, usize>::new();
         let (mut own_records, mut further_holds, mut destination_bytes) = (0, 0, 0);
-        for (number, place) in message.parts().enumerate() {
-            let part = RoutedPart::of(place, (message, &view), scope);
+        for (number, part) in routed.enumerate() {
             destination_bytes += part.destinations.len() * MessageCopies::DESTINATION_BYTES;
             if destination_bytes > MessageCopies::BYTES_MAX {
                 return None;
@@ -149,7 +146,7 @@ impl<'a> CompositeRoutes<'a> {
             parts.push(part);
         }
         let copies = (shared.len() + own_records).saturating_sub(1);
-        let bytes = |copies| MessageCopies::bytes(copies, message.record.len());
+        let bytes = |copies| MessageCopies::bytes(copies, message_bytes);
         let fits = bytes(copies + further_holds) + destination_bytes <= MessageCopies::BYTES_MAX;
         fits.then(|| CompositeRoutes {
             parts,
@@ -202,4 +199,44 @@ impl<'a> CompositeRoutes<'a> {
             producer_part,
         })
     }
+}
+
+impl CompositeRecord<'_> {
+    /// Stores the record, in the open transaction of the command batch. `envelope` is that of its first part.
+    pub fn publish(
+        &self,
+        (envelope, native): (Envelope<'_>, &[&[u8]]),
+        producer: Option<ProducerSequence<'_>>,
+        session: SessionId,
+        cx: &mut Context<'_>,
+    ) {
+        let first = self.first;
+        let publish = PublishCommand {
+            token: None,
+            envelope: &Envelope {
+                parts: Some(&self.parts),
+                ..envelope
+            },
+            destinations: &self.destinations,
+            tag_hash: first.tag_hash,
+            producer,
+            if_deleted: match first.is_alone {
+                true => first.place.if_deleted(),
+                false => IfDeleted::CreateQueuesOfParts,
+            },
+        };
+        let (commands, holds) = (&mut cx.commands, first.others.holds());
+        match first.is_alone {
+            true => commands.publish_and_hold(session, first.permit, publish, holds, native),
+            false => commands.publish_parts(session, &self.permits, publish, native),
+        }
+    }
+}
+
+fn label_of(place: &DestinationName) -> Vec<u8> {
+    [
+        &[place.kind.code()],
+        place.destination().physical_name.as_bytes(),
+    ]
+    .concat()
 }
