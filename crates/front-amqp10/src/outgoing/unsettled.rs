@@ -1,6 +1,7 @@
 //! The deliveries of a session that the client has not settled.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use broker::id::{Position, QueueId};
@@ -19,8 +20,21 @@ pub(crate) struct SentDelivery {
 /// It allocates once for about six deliveries.
 #[derive(Default)]
 pub(crate) struct SentDeliveries {
-    next_id: u32,
+    /// How many ids were used. The next one is its lower half.
+    ids_used: u64,
     by_id: BTreeMap<u32, SentDelivery>,
+    by_link: LinkDeliveryIds,
+}
+
+/// The ids of each link. Only the end of a link updates it, so that a delivery pays nothing for it.
+#[derive(Default)]
+struct LinkDeliveryIds {
+    /// By handle. Some of these deliveries have been settled since.
+    ids: BTreeMap<u32, Vec<u32>>,
+    /// The ids that were added since it was empty.
+    added: usize,
+    /// [`SentDeliveries::ids_used`] at the last update.
+    ids_used: u64,
 }
 
 impl SentDeliveries {
@@ -29,9 +43,8 @@ impl SentDeliveries {
     }
 
     pub fn new_id(&mut self) -> u32 {
-        let id = self.next_id;
-        self.next_id = id.wrapping_add(1);
-        id
+        self.ids_used += 1;
+        (self.ids_used - 1) as u32
     }
 
     pub fn insert(&mut self, id: u32, delivery: SentDelivery) {
@@ -79,6 +92,36 @@ impl SentDeliveries {
         ids
     }
 
+    /// The deliveries of one link, which got their ids here. Those of other links are visited once, not for each call.
+    pub fn take_of_link(&mut self, handle: u32) -> Vec<SentDelivery> {
+        self.update_links();
+        let mut ids = self.by_link.ids.remove(&handle).unwrap_or_default();
+        ids.sort_unstable_by_key(|id| id.wrapping_sub(self.ids_used as u32));
+        let take = |id| match self.by_id.entry(id) {
+            Entry::Occupied(it) if it.get().handle == handle => Some(it.remove()),
+            Entry::Occupied(_) | Entry::Vacant(_) => None,
+        };
+        Vec::from_iter(ids.into_iter().filter_map(take))
+    }
+
+    fn update_links(&mut self) {
+        let links = &mut self.by_link;
+        let mut new_ids = self.ids_used - links.ids_used;
+        if links.added > 2 * self.by_id.len() || new_ids > u32::MAX.into() {
+            (*links, new_ids) = (LinkDeliveryIds::default(), u64::MAX);
+        }
+        links.ids_used = self.ids_used;
+        let next = self.ids_used as u32;
+        let (recent, wrapped) = (self.by_id.range(..next), self.by_id.range(next..));
+        for (id, delivery) in recent.rev().chain(wrapped.rev()) {
+            if u64::from(next.wrapping_sub(*id)) > new_ids {
+                break;
+            }
+            links.ids.entry(delivery.handle).or_default().push(*id);
+            links.added += 1;
+        }
+    }
+
     pub fn take_where(&mut self, is_taken: impl Fn(&SentDelivery) -> bool) -> Vec<SentDelivery> {
         Vec::from_iter(
             self.by_id
@@ -92,29 +135,66 @@ impl SentDeliveries {
 mod tests {
     use super::*;
 
+    fn send(deliveries: &mut SentDeliveries, handle: u32) {
+        let position = Position(deliveries.ids_used);
+        let (id, queue) = (deliveries.new_id(), QueueId(1));
+        deliveries.insert(
+            id,
+            SentDelivery {
+                handle,
+                queue,
+                position,
+                redeliveries: 0,
+                annotations: None,
+            },
+        );
+    }
+
+    fn before_the_wrap(ids_left: u64) -> SentDeliveries {
+        SentDeliveries {
+            ids_used: (1 << 32) - ids_left,
+            ..SentDeliveries::default()
+        }
+    }
+
     #[test]
     fn a_range_of_ids_can_wrap_but_not_run_backwards() {
-        let mut deliveries = SentDeliveries {
-            next_id: u32::MAX - 1,
-            ..SentDeliveries::default()
-        };
-        for handle in 0..4 {
-            let id = deliveries.new_id();
-            let (queue, position) = (QueueId(1), Position(0));
-            deliveries.insert(
-                id,
-                SentDelivery {
-                    handle,
-                    queue,
-                    position,
-                    redeliveries: 0,
-                    annotations: None,
-                },
-            );
-        }
+        let mut deliveries = before_the_wrap(2);
+        (0..4).for_each(|handle| send(&mut deliveries, handle));
         let mut taken = Vec::new();
         deliveries.take_range(1, 0, |it| taken.push(it.handle));
         deliveries.take_range(u32::MAX, 0, |it| taken.push(it.handle));
         assert_eq!(taken, [1, 2]);
+    }
+
+    #[test]
+    fn a_link_takes_all_its_deliveries_in_order_and_no_others() {
+        let (mut deliveries, mut dice) = (before_the_wrap(1000), 49_u32);
+        for _ in 0..5000 {
+            dice = dice.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+            let (handle, next) = (dice >> 29, deliveries.ids_used as u32);
+            match (dice >> 16) % 16 {
+                0 => {
+                    let own = deliveries.by_id.values().filter(|it| it.handle == handle);
+                    let mut own = Vec::from_iter(own.map(|it| it.position));
+                    own.sort_unstable();
+                    let taken = deliveries.take_of_link(handle);
+                    assert_eq!(Vec::from_iter(taken.iter().map(|it| it.position)), own);
+                }
+                1 => deliveries.take_range(next.wrapping_sub(20), next.wrapping_sub(handle), drop),
+                _ => send(&mut deliveries, handle),
+            }
+        }
+    }
+
+    #[test]
+    fn links_that_end_visit_the_deliveries_of_another_once() {
+        let mut deliveries = SentDeliveries::default();
+        (0..1000).for_each(|_| send(&mut deliveries, 0));
+        for _ in 0..100 {
+            send(&mut deliveries, 1);
+            assert_eq!(deliveries.take_of_link(1).len(), 1);
+        }
+        assert_eq!(deliveries.by_link.added, 1100);
     }
 }

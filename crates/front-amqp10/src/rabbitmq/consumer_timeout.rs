@@ -23,15 +23,15 @@ pub(crate) fn timed_out(
     let ids = session.unsettled.move_where(&mut session.overdue, |sent| {
         sent.handle == handle && positions.contains(&sent.position)
     });
+    if let Some(link) = session.outgoing.get_mut(&handle) {
+        link.credit.overdue += ids.len() as u32;
+        session.stale_credit.push(handle);
+    }
     // One that waits for the session's window cannot be released: the client does not know it yet.
     if ids.len() < positions.len() || !session.backlog.is_empty() {
         let text =
             format!("a delivery was not settled within the consumer timeout of {timeout_ms} ms");
         return session.fail_link(handle, &Amqp10Error::limit(text), scope);
-    }
-    if let Some(link) = session.outgoing.get_mut(&handle) {
-        link.credit.overdue += ids.len() as u32;
-        session.stale_credit.push(handle);
     }
     for first in ids {
         let released = Disposition {

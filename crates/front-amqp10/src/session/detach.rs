@@ -7,7 +7,6 @@ use super::Amqp10Session;
 use crate::error::Amqp10Error;
 use crate::node::LinkEnding;
 use crate::observation::events;
-use crate::outgoing::unsettled::SentDelivery;
 use crate::scope::Amqp10Scope;
 
 impl Amqp10Session {
@@ -117,7 +116,7 @@ impl Amqp10Session {
         }
     }
 
-    /// `is_ending` says whether a handle is one of `handles`. The deliveries are walked once for all of them.
+    /// `is_ending` says whether a handle is one of `handles`.
     fn end_outgoing_where(
         &mut self,
         handles: &[u32],
@@ -128,7 +127,9 @@ impl Amqp10Session {
         let links = handles
             .iter()
             .filter_map(|handle| self.outgoing.get(handle));
-        let has_unsettled = links.clone().any(|link| link.credit.unsettled() > 0);
+        if links.clone().any(|link| link.credit.overdue > 0) {
+            self.overdue.take_where(|sent| is_ending(sent.handle));
+        }
         for consumer in links.filter_map(|link| link.consumer.as_ref()) {
             scope.client.links.by_consumer.remove(&consumer.id);
             let token = scope.client.answers.new_token();
@@ -138,12 +139,15 @@ impl Amqp10Session {
             });
         }
         self.discard_backlog(&is_ending, scope);
-        if has_unsettled {
-            self.overdue.take_where(|sent| is_ending(sent.handle));
-            let deliveries = self
-                .unsettled
-                .take_where(|sent: &SentDelivery| is_ending(sent.handle));
-            self.apply_default_outcomes(deliveries, scope);
+        for handle in handles {
+            if self
+                .outgoing
+                .get(handle)
+                .is_some_and(|link| link.credit.unsettled() > 0)
+            {
+                let deliveries = self.unsettled.take_of_link(*handle);
+                self.apply_default_outcomes(deliveries, scope);
+            }
         }
         for link in handles
             .iter()
