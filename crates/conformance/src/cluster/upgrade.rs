@@ -9,7 +9,9 @@ use super::nodes::{NODES, TestCluster, expect};
 use super::status::SeenCluster;
 use super::{ClusterCase, ClusterTrial, at_path};
 use crate::cache::CacheEntry;
-use crate::{paths, process};
+use crate::case::ProgramLanguage;
+use crate::toolchain::ScenarioNeed;
+use crate::{paths, process, program};
 
 /// The last commit whose program has only machine version 1.
 const PREVIOUS_COMMIT: &str = "7ddd63be";
@@ -33,6 +35,7 @@ pub const SCENARIOS: &[ClusterCase] = &[
     },
     ClusterCase {
         is_long: true,
+        needs: &[ScenarioNeed::NodePackages],
         ..ClusterCase::new(
             "upgrade of three nodes of the last release",
             three_of_release,
@@ -123,12 +126,33 @@ fn three_of_release(trial: &mut ClusterTrial) -> Result<String, String> {
     trial.cluster.make_leader(0)?;
     restart(trial, 2, Some(&new), "")?;
     // Each program follows the other.
-    lead(trial, 2)?;
-    lead(trial, 0)?;
+    // The leader refuses AMQP 1.0: the last release by naming the version that it speaks.
+    for (leader, refusal) in [(2, "must be upgraded first"), (0, "0-9-1")] {
+        lead(trial, leader)?;
+        expect_of_amqp10(&trial.cluster, refusal)?;
+    }
     for node in [1, 0] {
         restart(trial, node, Some(&new), "")?;
     }
-    wait_for_equal_digests(trial)
+    wait_for_equal_digests(trial)?;
+    trial.wait_for_clients()?;
+    expect_of_amqp10(&trial.cluster, "served")?;
+    Ok(String::new())
+}
+
+/// Connects an AMQP 1.0 client to each node. Its outcome must have these words.
+fn expect_of_amqp10(cluster: &TestCluster, words: &str) -> Result<(), String> {
+    for node in NODES {
+        let mut client =
+            program::command(ProgramLanguage::Node, "amqp10_upgrade", "", &cluster.dir)?;
+        client.arg(format!("host={}", cluster.nodes[node].address));
+        let outcome = process::output(&mut cluster.at_clients(&client))?;
+        expect(
+            outcome.contains(words),
+            format!("AMQP 1.0 at node {node}: {outcome}"),
+        )?;
+    }
+    Ok(())
 }
 
 /// The second node has no vote, and gets one with the machine version.
