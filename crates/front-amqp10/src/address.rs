@@ -4,8 +4,9 @@ use std::rc::Rc;
 
 use amqp10::{Attach, Role, Source, Target, TargetOrCoordinator};
 use formats::amqp10::received::ReceivedAmqp10;
+use openwire::DestinationKind;
 
-use crate::activemq;
+use crate::activemq::{self, named_kind};
 use crate::error::Amqp10Error;
 use crate::incoming::{ArrivedMessage, TransferVerdict};
 use crate::node::{AttachAnswer, AttachStep, TargetNode};
@@ -45,7 +46,7 @@ fn attach_source(
     }
     match source.address.filter(|_| !source.dynamic) {
         Some(management::ADDRESS) => management::attach(attach, scope),
-        Some(text) => match in_rabbitmq_dialect(text)? {
+        Some(text) => match in_rabbitmq_dialect(text, || named_kind(source.capabilities))? {
             Some(address) => rabbitmq::source::attach(attach, address, scope),
             None => activemq::attach_source(attach, source, scope),
         },
@@ -68,7 +69,7 @@ fn attach_target(
             Ok(AttachStep::Target(Rc::new(AnonymousRelay), answer))
         }
         Some(management::ADDRESS) => management::attach(attach, scope),
-        Some(text) => match in_rabbitmq_dialect(text)? {
+        Some(text) => match in_rabbitmq_dialect(text, || named_kind(target.capabilities))? {
             Some(address) => rabbitmq::target::attach(target, address, scope),
             None => activemq::attach_target(attach, target, scope),
         },
@@ -83,12 +84,25 @@ pub(crate) fn plain_target<'a>(asked: &Target<'a>) -> Target<'a> {
     }
 }
 
-/// `None` for an address of ActiveMQ's dialect.
-fn in_rabbitmq_dialect(text: &str) -> Result<Option<RabbitmqAddress<'_>>, Amqp10Error> {
+/// `None` for an address of ActiveMQ's dialect. `jms_kind` is the kind of destination that the client has named.
+///
+/// A plain name with commas is one queue in RabbitMQ, and a composite in ActiveMQ. With a space after a comma it is
+/// one queue, unless the client follows the JMS mapping.
+fn in_rabbitmq_dialect(
+    text: &str,
+    jms_kind: impl FnOnce() -> Option<DestinationKind>,
+) -> Result<Option<RabbitmqAddress<'_>>, Amqp10Error> {
     let unprefixed = text
         .strip_prefix(QUEUE_PREFIX)
         .or_else(|| text.strip_prefix(TOPIC_PREFIX));
-    RabbitmqAddress::parse(unprefixed.unwrap_or(text))
+    let phrase = || {
+        let is_phrase = unprefixed.is_none()
+            && text.contains(", ")
+            && !text.contains("://")
+            && jms_kind().is_none();
+        is_phrase.then(|| RabbitmqAddress::DeclaredQueue(text.into()))
+    };
+    Ok(RabbitmqAddress::parse(unprefixed.unwrap_or(text))?.or_else(phrase))
 }
 
 /// The target of a link without an address. A message that it cannot pass on is rejected, and the link continues.
@@ -118,7 +132,7 @@ fn relay(
             text,
         ));
     };
-    match in_rabbitmq_dialect(to)? {
+    match in_rabbitmq_dialect(to, || parsed.jms_destination_kind())? {
         Some(address) => rabbitmq::target::relay(&address, message, &parsed, session, scope),
         None => activemq::relay(to, message, &parsed, session, scope),
     }

@@ -11,26 +11,49 @@ use gateway::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
 use gateway::report::{AmqpSessionReport, ConnectionReport, ConsumerReport, TrafficReport};
 
 use crate::Amqp10Frontend;
+use crate::client::Amqp10ClientState;
 use crate::error::Amqp10Error;
 use crate::session::Amqp10Session;
 
-const TABLES: &[FrontendTable<Amqp10Frontend>] = &[SharedTable {
-    name: "amqp10-links",
-    unit: "links",
-    usage: |frontend, _| frontend.shared.links.usage(),
-    release: TableRelease::Free {
-        effect: "closes the user's AMQP 1.0 connections that have links; their temporary queues are lost",
-        free: |frontend, user, cx| {
-            frontend.disconnect_all(cx, |client| {
-                let holds = *client.user_name() == *user && client.links.len() > 0;
-                holds.then(|| TABLE_FREED.to_owned())
-            });
-            Vec::new()
+const TABLES: &[FrontendTable<Amqp10Frontend>] = &[
+    SharedTable {
+        name: "amqp10-links",
+        unit: "links",
+        usage: |frontend, _| frontend.shared.links.usage(),
+        release: TableRelease::Free {
+            effect: "closes the user's AMQP 1.0 connections that have links; their temporary queues are lost",
+            free: |frontend, user, cx| frontend.free(user, cx, |client| client.links.len()),
         },
     },
-}];
+    SharedTable {
+        name: "amqp10-unfinished",
+        unit: "bytes",
+        usage: |frontend, _| {
+            let shared = &frontend.shared;
+            shared.unfinished.usage(shared.settings.unfinished_share())
+        },
+        release: TableRelease::Free {
+            effect: "closes the user's AMQP 1.0 connections with unfinished messages; their temporary queues are lost",
+            free: |frontend, user, cx| frontend.free(user, cx, |client| client.unfinished_bytes),
+        },
+    },
+];
 
 impl Amqp10Frontend {
+    /// Closes the connections of a user that hold entries of a table.
+    fn free(
+        &mut self,
+        user: &str,
+        cx: &mut Context<'_>,
+        held: fn(&Amqp10ClientState) -> usize,
+    ) -> Vec<Command> {
+        self.disconnect_all(cx, |client| {
+            let holds = *client.user_name() == *user && held(client) > 0;
+            holds.then(|| TABLE_FREED.to_owned())
+        });
+        Vec::new()
+    }
+
     fn sessions_of(&self, session: SessionId) -> impl Iterator<Item = &Amqp10Session> {
         let slot = self.connections.get(&session);
         slot.into_iter().flat_map(|slot| slot.connection.sessions())

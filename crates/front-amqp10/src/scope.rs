@@ -5,6 +5,7 @@ use broker::command_batch::{Command, DeliveryOutcome, Positions};
 use broker::id::{QueueId, Token};
 use gateway::frontend::Context;
 use gateway::guard::{PermittedCommand, SessionCommand};
+use gateway::refused_change::{ChangeKind, RefusedChange};
 
 use crate::client::Amqp10ClientState;
 use crate::error::Amqp10Error;
@@ -69,6 +70,15 @@ impl Amqp10Scope<'_, '_> {
         let command = self.client.rights.permit(command(token), self.cx)?;
         self.command(command);
         Ok(token)
+    }
+
+    /// Reports a change that the front end has refused. The broker reports those that reach it.
+    pub fn audit_refusal(&mut self, kind: ChangeKind, name: &str, error: &Amqp10Error) {
+        let (name, reason) = (name.to_owned(), error.description(&self.client.vhost));
+        let refused = RefusedChange { kind, name, reason };
+        self.cx
+            .connections
+            .change_refused(self.client.session, refused);
     }
 
     /// Returns a token that is answered when all earlier commands are durable.

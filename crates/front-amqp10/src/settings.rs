@@ -50,6 +50,8 @@ pub struct Amqp10Settings {
     pub transaction_messages_max: usize,
     /// In bytes, with all sections.
     pub message_size_max: u64,
+    /// A user's share of the unfinished messages of all connections, unless a single message may be larger.
+    pub user_unfinished_bytes_max: usize,
     /// Time limit from the connect to `open`.
     pub handshake_limit_ms: u64,
 }
@@ -71,6 +73,7 @@ impl Default for Amqp10Settings {
             consumer_timeout_ms: 30 * 60 * 1000,
             transaction_messages_max: 10_000,
             message_size_max: 16 << 20,
+            user_unfinished_bytes_max: 1 << 30,
             handshake_limit_ms: 10_000,
         }
     }
@@ -79,6 +82,11 @@ impl Default for Amqp10Settings {
 impl Amqp10Settings {
     pub(crate) fn highest_channel(&self) -> u16 {
         self.channel_max.wrapping_sub(1)
+    }
+
+    pub(crate) fn unfinished_share(&self) -> usize {
+        self.user_unfinished_bytes_max
+            .max(self.message_size_max as usize)
     }
 
     pub(crate) fn highest_handle(&self) -> u32 {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use broker::counters::{ClientCounters, ProducerCounters};
 use broker::id::{NamespaceId, QueueId, SessionId};
 use broker::topology::QueueType;
-use broker::user_shares::ClaimedShares;
+use broker::user_shares::{ClaimedShares, UserShares};
 use gateway::frontend::Alarms;
 use gateway::limited_counts::LimitedCounts;
 use jms::SharedJms;
@@ -28,6 +28,8 @@ pub(crate) struct Amqp10Shared {
     /// Connections that have entered a virtual host.
     pub open_connections: usize,
     pub links: ClaimedShares,
+    /// The received parts of unfinished messages, in bytes.
+    pub unfinished: UserShares,
     pub queue_senders: QueueSenders,
     pub queue_followers: QueueFollowers,
     pub space_timers: SpaceTimers,
@@ -51,6 +53,7 @@ impl Amqp10Shared {
             user_sessions: LimitedCounts::default(),
             open_connections: 0,
             links: ClaimedShares::new(USER_LINKS_MAX),
+            unfinished: UserShares::default(),
             queue_senders: QueueSenders::default(),
             queue_followers: QueueFollowers::new(),
             space_timers: SpaceTimers::default(),

@@ -134,7 +134,8 @@ pub const ALL: &[PackageSuite] = &[
         version: "v1.7.0",
         registry: Registry::Go,
         build: &[],
-        // The others have no broker.
+        // The others have no broker. ReceiverModeSecond, SenderExactlyOnce and SenderNullValue fail on RabbitMQ 4.2.5
+        // and ActiveMQ 5.18.3, which never settle second. Many steps have a time limit of one second.
         selection: &[
             "-test.run=^Test(Integration.*|(Multiple|Concurrent)SessionsOpenClose|.*WithCancelledContext|\
              ReceiverModeFirst|SenderExactlyOnce|ReceivingLotsOfSettledMessages|MultipleSendersSharedSession|\

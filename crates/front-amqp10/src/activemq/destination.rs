@@ -9,6 +9,7 @@ use broker::id::Token;
 use broker::refusal::Refusal;
 use broker::topology::TopologyChange;
 use declarations::activemq::destination::{DestinationName, split_composite};
+use gateway::refused_change::ChangeKind;
 use openwire::{Destination, DestinationKind};
 
 use crate::error::Amqp10Error;
@@ -25,12 +26,17 @@ const KINDS: [(&str, DestinationKind); 4] = [
     ("queue", DestinationKind::Queue),
 ];
 
-/// The kind that the capabilities of a terminus name; a queue without any.
-pub(super) fn kind_of(capabilities: Symbols<'_>) -> DestinationKind {
+/// The kind that the capabilities of a terminus name.
+pub(crate) fn named_kind(capabilities: Symbols<'_>) -> Option<DestinationKind> {
     let named = KINDS
         .into_iter()
         .find(|(name, _)| capabilities.contains(name));
-    named.map_or(DestinationKind::Queue, |(_, kind)| kind)
+    named.map(|(_, kind)| kind)
+}
+
+/// The same; a queue without any.
+pub(super) fn kind_of(capabilities: Symbols<'_>) -> DestinationKind {
+    named_kind(capabilities).unwrap_or(DestinationKind::Queue)
 }
 
 /// A prefix of the address outranks `kind`. It also applies to the later parts of a composite.
@@ -86,12 +92,15 @@ impl Amqp10Scope<'_, '_> {
             .settings
             .policies
             .implicit_queue(name);
-        self.change_topology(TopologyChange::DeclareQueue(spec), refusal)
+        let change = TopologyChange::DeclareQueue(spec);
+        self.change_topology(change, (ChangeKind::DeclareQueue, name), refusal)
     }
 
+    /// The audit log shows a refused change as `kind` and `name`.
     pub(super) fn change_topology(
         &mut self,
         mut change: TopologyChange,
+        (kind, name): (ChangeKind, &str),
         refusal: Option<Refusal>,
     ) -> Result<Token, Amqp10Error> {
         refusal.map_or(Ok(()), Err)?;
@@ -100,6 +109,7 @@ impl Amqp10Scope<'_, '_> {
         }
         let command = self.cx.change(change);
         self.request(command)
+            .inspect_err(|error| self.audit_refusal(kind, name, error))
     }
 
     pub(super) fn delete_queue(
@@ -111,8 +121,9 @@ impl Amqp10Scope<'_, '_> {
         self.request(|token| Command::DeleteQueue {
             token,
             namespace,
-            name,
+            name: Arc::clone(&name),
             condition,
         })
+        .inspect_err(|error| self.audit_refusal(ChangeKind::DeleteQueue, &name, error))
     }
 }

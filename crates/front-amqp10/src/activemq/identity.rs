@@ -24,7 +24,7 @@ pub(crate) struct JmsClient {
     connection_id: Option<Rc<str>>,
     /// The client has asked for a client id as those of the JMS mapping do.
     follows_mapping: bool,
-    has_client_id: bool,
+    client_id: ClientIdClaim,
     is_announced: bool,
     last_number: u64,
     /// A subscriber excludes the messages of this connection, so they must name it.
@@ -36,13 +36,22 @@ pub(crate) struct JmsClient {
     pub(super) transactions: LocalTransactions,
 }
 
+/// Whether the container id is the client id of this connection alone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ClientIdClaim {
+    None,
+    /// For the attach that is under way. The connection's input waits for it, so there is only one.
+    Provisional,
+    Final,
+}
+
 impl JmsClient {
     pub fn new(home: NamespaceId) -> JmsClient {
         JmsClient {
             home,
             connection_id: None,
             follows_mapping: false,
-            has_client_id: false,
+            client_id: ClientIdClaim::None,
             is_announced: false,
             last_number: 0,
             has_no_local: false,
@@ -50,6 +59,13 @@ impl JmsClient {
             recent: RecentAddress::default(),
             waiting: WaitingSends::default(),
             transactions: LocalTransactions::default(),
+        }
+    }
+
+    /// The request that may have claimed the client id has succeeded.
+    pub(super) fn keep_client_id(&mut self) {
+        if self.client_id == ClientIdClaim::Provisional {
+            self.client_id = ClientIdClaim::Final;
         }
     }
 
@@ -64,6 +80,7 @@ impl JmsClient {
 pub(crate) fn opened(open: &Open<'_>, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
     if open.desired_capabilities.contains(SOLE_CONNECTION) {
         scope.claim_client_id()?;
+        scope.client.jms.keep_client_id();
         scope.client.jms.follows_mapping = true;
         scope.announce_connection();
     }
@@ -72,18 +89,19 @@ pub(crate) fn opened(open: &Open<'_>, scope: &mut Amqp10Scope<'_, '_>) -> Result
 
 /// The connection ends, also if [`opened`] has refused it. Its links have ended.
 pub(crate) fn ended(scope: &mut Amqp10Scope<'_, '_>) {
-    let session = scope.client.session;
-    if scope.client.jms.has_client_id {
-        let (connection, client) = (scope.registered_connection(), scope.registered_client());
-        scope
-            .shared
-            .jms
-            .state()
-            .client_ids
-            .unregister(&connection, Some(&client), session);
+    if scope.client.jms.client_id != ClientIdClaim::None {
+        scope.release_client_id();
     }
     if scope.client.jms.is_announced {
+        let session = scope.client.session;
         scope.shared.jms.notify(ClientNotice::Disconnected(session));
+    }
+}
+
+/// A durable subscriber that is refused leaves its client id to other connections.
+pub(crate) fn attach_refused(scope: &mut Amqp10Scope<'_, '_>) {
+    if scope.client.jms.client_id == ClientIdClaim::Provisional {
+        scope.release_client_id();
     }
 }
 
@@ -112,7 +130,7 @@ impl Amqp10Scope<'_, '_> {
 
     /// Makes the container id the client id of this connection alone.
     pub(super) fn claim_client_id(&mut self) -> Result<(), Amqp10Error> {
-        if self.client.jms.has_client_id {
+        if self.client.jms.client_id != ClientIdClaim::None {
             return Ok(());
         }
         let (connection, client) = (self.registered_connection(), self.registered_client());
@@ -130,8 +148,15 @@ impl Amqp10Scope<'_, '_> {
             self.client.session,
             self.client.peer.remote,
         );
-        self.client.jms.has_client_id = true;
+        self.client.jms.client_id = ClientIdClaim::Provisional;
         Ok(())
+    }
+
+    fn release_client_id(&mut self) {
+        let (connection, client) = (self.registered_connection(), self.registered_client());
+        let ids = &mut self.shared.jms.state().client_ids;
+        ids.unregister(&connection, Some(&client), self.client.session);
+        self.client.jms.client_id = ClientIdClaim::None;
     }
 
     /// No Java string has the byte 0xff, so no OpenWire client can claim to be this connection.

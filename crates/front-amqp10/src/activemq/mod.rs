@@ -34,7 +34,8 @@ use openwire::ExceptionClass;
 
 use crate::error::Amqp10Error;
 
-pub(crate) use identity::{JmsClient, ended, opened};
+pub(crate) use destination::named_kind;
+pub(crate) use identity::{JmsClient, attach_refused, ended, opened};
 pub(crate) use source::attach_source;
 pub(crate) use subscription::attach_without_source;
 pub(crate) use target::{attach_target, relay};

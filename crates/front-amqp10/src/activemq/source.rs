@@ -496,6 +496,7 @@ impl SourceNode for JmsSource {
     }
 
     fn attached(&self, scope: &mut Amqp10Scope<'_, '_>) {
+        scope.client.jms.keep_client_id();
         scope.announce_connection();
         self.is_announced.set(true);
         for (number, place) in self.request.numbered_places() {

@@ -10,9 +10,10 @@ use broker::command_batch::DeleteCondition;
 use broker::filter::Predicate;
 use broker::id::{QueueId, Token};
 use broker::refusal::Refusal;
-use broker::topology::{BindingTarget, Pattern};
+use broker::topology::{BindingTarget, Pattern, TopologyChange};
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::names::subscription_queue;
+use gateway::refused_change::ChangeKind;
 use jms::{SubscriptionStep, TopicSubscription};
 use openwire::{ConsumerInfo, Destination, DestinationKind};
 
@@ -138,7 +139,12 @@ pub(super) fn prepare(
                 Err(scope.delete_queue(subscription.queue(), IF_UNUSED)?)
             }
             SubscriptionStep::Create(mut changes) | SubscriptionStep::Bind(mut changes) => {
-                Err(scope.change_topology(changes.swap_remove(0), refusal)?)
+                let (change, queue) = (changes.swap_remove(0), subscription.queue());
+                let kind = match change {
+                    TopologyChange::DeclareQueue(_) => ChangeKind::DeclareQueue,
+                    _ => ChangeKind::Bind,
+                };
+                Err(scope.change_topology(change, (kind, &queue), refusal)?)
             }
         },
     )

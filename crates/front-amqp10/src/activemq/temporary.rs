@@ -5,6 +5,7 @@ use broker::command_batch::DeleteCondition;
 use broker::topology::{TopologyChange, UnusedCondition};
 use declarations::activemq::destination::DestinationName;
 use gateway::access::Action;
+use gateway::refused_change::ChangeKind;
 use jms::{ClientNotice, JmsRights};
 use openwire::{ConnectionId, DestinationInfo, DestinationKind};
 
@@ -32,16 +33,15 @@ pub(super) fn create(
         scope.client.jms.new_number()
     );
     let place = DestinationName::new(kind, &name);
-    JmsRights(&scope.client.rights).check_entries(Action::Configure, &place, "create")?;
     let (session, user) = (scope.client.session, scope.client.user_name());
-    let creation = scope
-        .shared
-        .jms
-        .state()
-        .temporaries
-        .prepare(session, &user, &place, scope.cx)?;
+    let audited = match kind.is_topic() {
+        true => ChangeKind::DeclareTopic,
+        false => ChangeKind::DeclareQueue,
+    };
+    let creation =
+        prepare(&place, scope).inspect_err(|it| scope.audit_refusal(audited, &name, it))?;
     let token = match creation {
-        Some(change) => scope.change_topology(change, None)?,
+        Some(change) => scope.change_topology(change, (audited, &name), None)?,
         None => scope.barrier(),
     };
     Ok(AttachStep::after(token, move |attach, answer, scope| {
@@ -57,6 +57,17 @@ pub(super) fn create(
     }))
 }
 
+/// Checks the rights and the limits.
+fn prepare(
+    place: &DestinationName,
+    scope: &mut Amqp10Scope<'_, '_>,
+) -> Result<Option<TopologyChange>, Amqp10Error> {
+    JmsRights(&scope.client.rights).check_entries(Action::Configure, place, "create")?;
+    let (session, user) = (scope.client.session, scope.client.user_name());
+    let temporaries = &mut scope.shared.jms.state().temporaries;
+    Ok(temporaries.prepare(session, &user, place, scope.cx)?)
+}
+
 pub(super) fn remove(place: &DestinationName, scope: &mut Amqp10Scope<'_, '_>) {
     scope
         .shared
@@ -70,7 +81,8 @@ pub(super) fn remove(place: &DestinationName, scope: &mut Amqp10Scope<'_, '_>) {
     let _ = match place.kind.is_topic() {
         true => {
             let condition = UnusedCondition::NotRequired;
-            scope.change_topology(TopologyChange::DeleteAddress { name, condition }, None)
+            let change = TopologyChange::DeleteAddress { name, condition };
+            scope.change_topology(change, (ChangeKind::DeleteAddress, &place.name), None)
         }
         false => scope.delete_queue(
             name,

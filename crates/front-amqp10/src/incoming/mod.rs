@@ -5,9 +5,11 @@ mod credit;
 pub(crate) mod publish;
 mod transfer;
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 
-use amqp10::{Attach, SenderSettleMode};
+use amqp10::{Attach, ReceiverSettleMode, SenderSettleMode};
 use broker::id::Token;
 use gateway::report::IncomingLinkReport;
 
@@ -25,12 +27,16 @@ pub(crate) struct IncomingLink {
     pub node: Rc<dyn TargetNode>,
     pub credit: SenderCredit,
     settle_mode: SenderSettleMode,
+    /// `Some` if the server settles second: the deliveries whose outcomes are to be sent unsettled.
+    settled_second: Option<BTreeSet<u32>>,
     unfinished: Option<UnfinishedMessage>,
 }
 
 /// A message whose last frame is missing.
 pub(crate) struct UnfinishedMessage {
     receipt: TransferReceipt,
+    /// The payload counts toward the share of this user.
+    user: Arc<str>,
     transaction: Option<Box<[u8]>>,
     payload: Vec<u8>,
 }
@@ -90,6 +96,8 @@ impl IncomingLink {
             node,
             credit: SenderCredit::new(attach.initial_delivery_count.unwrap_or(0), credit_max),
             settle_mode: attach.snd_settle_mode,
+            settled_second: (attach.rcv_settle_mode == ReceiverSettleMode::Second)
+                .then(BTreeSet::new),
             unfinished: None,
         }
     }
@@ -99,7 +107,9 @@ impl IncomingLink {
         scope: &mut Amqp10Scope<'_, '_>,
     ) -> Option<UnfinishedMessage> {
         let unfinished = self.unfinished.take()?;
-        scope.client.unfinished_bytes -= unfinished.payload.len();
+        let bytes = unfinished.payload.len();
+        scope.client.unfinished_bytes -= bytes;
+        scope.shared.unfinished.release(&unfinished.user, bytes);
         Some(unfinished)
     }
 

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use amqp10::{
-    DeliveryState, Disposition, Flow, Outcome, Performative, Role, SenderSettleMode, Transfer,
-    condition, write_disposition,
+    DeliveryState, Disposition, Flow, Outcome, Performative, ReceiverSettleMode, Role,
+    SenderSettleMode, Transfer, condition,
 };
 
 use super::{ArrivedMessage, IncomingLink, TransferReceipt, TransferVerdict, UnfinishedMessage};
@@ -111,7 +111,7 @@ impl Amqp10Session {
             }
             TransferVerdict::Rejected(error) => self.fail_link(place.handle, &error, scope),
             TransferVerdict::Accepted | TransferVerdict::Released => {
-                self.count_verdict(place.handle)
+                self.count_verdict(place.handle, receipt.delivery_id);
             }
         }
     }
@@ -125,33 +125,28 @@ impl Amqp10Session {
         scope: &mut Amqp10Scope<'_, '_>,
     ) {
         match verdict {
-            TransferVerdict::Pending => return,
+            TransferVerdict::Pending => {}
             TransferVerdict::Accepted => {
-                self.confirms.add(id);
+                match self.count_verdict(handle, id) {
+                    ReceiverSettleMode::First => self.confirms.add(id),
+                    mode @ ReceiverSettleMode::Second => {
+                        scope.send(self.channel, &answer(id, mode, DeliveryState::ACCEPTED));
+                    }
+                }
                 scope.client.counters.confirmed += 1;
                 scope.shared.published.confirmed += 1;
             }
             TransferVerdict::Released => {
-                write_disposition(
-                    self.channel,
-                    Role::Receiver,
-                    id,
-                    id,
-                    DeliveryState::RELEASED,
-                    scope.out(),
-                );
+                let mode = self.count_verdict(handle, id);
+                scope.send(self.channel, &answer(id, mode, DeliveryState::RELEASED));
             }
-            TransferVerdict::Rejected(error) => scope.send_error(self.channel, &error, |error| {
-                Performative::Disposition(Disposition {
-                    role: Role::Receiver,
-                    first: id,
-                    settled: true,
-                    state: Some(Outcome::rejected(error).into()),
-                    ..Disposition::default()
-                })
-            }),
+            TransferVerdict::Rejected(error) => {
+                let mode = self.count_verdict(handle, id);
+                scope.send_error(self.channel, &error, |error| {
+                    answer(id, mode, Outcome::rejected(error).into())
+                });
+            }
         }
-        self.count_verdict(handle);
     }
 
     /// Like [`Amqp10Session::conclude`], with any state: `declared`, or one in a transaction.
@@ -164,22 +159,40 @@ impl Amqp10Session {
         let Some(place) = scope.client.links.find(receipt.link) else {
             return;
         };
+        let mode = self.count_verdict(place.handle, receipt.delivery_id);
         if !receipt.is_settled {
-            let id = receipt.delivery_id;
-            write_disposition(self.channel, Role::Receiver, id, id, state, scope.out());
+            scope.send(self.channel, &answer(receipt.delivery_id, mode, state));
         }
-        self.count_verdict(place.handle);
     }
 
-    fn count_verdict(&mut self, handle: u32) {
-        if self
-            .incoming
-            .get_mut(&handle)
-            .is_some_and(|link| link.credit.conclude())
-        {
+    /// Returns when the server settles this delivery.
+    #[inline]
+    fn count_verdict(&mut self, handle: u32, id: u32) -> ReceiverSettleMode {
+        let Some(link) = self.incoming.get_mut(&handle) else {
+            return ReceiverSettleMode::First;
+        };
+        if link.credit.conclude() {
             self.stale_credit.push(handle);
         }
+        match link
+            .settled_second
+            .as_mut()
+            .is_some_and(|it| it.remove(&id))
+        {
+            true => ReceiverSettleMode::Second,
+            false => ReceiverSettleMode::First,
+        }
     }
+}
+
+fn answer(id: u32, mode: ReceiverSettleMode, state: DeliveryState<'_>) -> Performative<'_> {
+    Performative::Disposition(Disposition {
+        role: Role::Receiver,
+        first: id,
+        settled: mode == ReceiverSettleMode::First,
+        state: Some(state),
+        ..Disposition::default()
+    })
 }
 
 impl IncomingLink {
@@ -216,8 +229,9 @@ impl IncomingLink {
             return Ok(TransferStage::Whole(receipt));
         }
 
-        let mut message = earlier.unwrap_or(UnfinishedMessage {
+        let mut message = earlier.unwrap_or_else(|| UnfinishedMessage {
             receipt,
+            user: scope.client.user_name(),
             transaction: None,
             payload: Vec::new(),
         });
@@ -241,6 +255,15 @@ impl IncomingLink {
                 "the unfinished messages of a connection exceed {bytes_max} bytes"
             )));
         }
+        let share_max = scope.shared.settings.unfinished_share();
+        let shares = &mut scope.shared.unfinished;
+        if !shares.has_room(&message.user, bytes, share_max) {
+            return Err(Amqp10Error::limit(format!(
+                "the unfinished messages of a user exceed {} bytes",
+                shares.share_of(&message.user, share_max)
+            )));
+        }
+        shares.take(&message.user, bytes);
         scope.client.unfinished_bytes += bytes;
         self.unfinished = Some(message);
         Ok(TransferStage::Unfinished)
@@ -265,6 +288,11 @@ impl IncomingLink {
                 condition::TRANSFER_LIMIT_EXCEEDED,
                 "the link has no credit",
             ));
+        }
+        if let Some(ids) = &mut self.settled_second
+            && transfer.rcv_settle_mode != Some(ReceiverSettleMode::First)
+        {
+            ids.insert(delivery_id);
         }
         Ok(TransferReceipt {
             link: self.identity.number,

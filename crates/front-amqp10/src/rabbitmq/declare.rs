@@ -13,7 +13,7 @@ use declarations::rabbitmq::exchange::{BindingEnds, visible};
 use declarations::rabbitmq::queue::QueueDeclaration;
 use declarations::rabbitmq::requester::ChangeRequester;
 use declarations::rabbitmq::{names, queue_type};
-use gateway::refused_change::{ChangeKind, RefusedChange, binding_name};
+use gateway::refused_change::{ChangeKind, binding_name};
 
 use crate::error::Amqp10Error;
 use crate::node::AttachStep;
@@ -32,7 +32,7 @@ pub(super) fn shared_queue(
 ) -> Result<AttachStep, Amqp10Error> {
     if is_reserved_name(name) {
         let error = AmqpError::reserved_prefix("queue", name).into();
-        audit(ChangeKind::DeclareQueue, name, &error, scope);
+        scope.audit_refusal(ChangeKind::DeclareQueue, name, &error);
         return Err(error);
     }
     let (name, durable): (Arc<str>, _) = (name.into(), durability != TerminusDurability::None);
@@ -87,11 +87,10 @@ pub(super) fn bound_queue(
         .permit(trial, scope.cx)
         .map_err(Amqp10Error::from)
     {
-        audit(
+        scope.audit_refusal(
             ChangeKind::Bind,
             &binding_name(exchange, &name, key),
             &error,
-            scope,
         );
         return Err(error);
     }
@@ -139,9 +138,9 @@ fn declare(
     let mut spec = declaration.client_spec(scope.client.session, scope.cx.names)?;
     spec.declared_by = Some(scope.client.user_name());
     let command = scope.cx.change(TopologyChange::DeclareQueue(spec));
-    scope
-        .request(command)
-        .inspect_err(|error| audit(ChangeKind::DeclareQueue, &declaration.name, error, scope))
+    scope.request(command).inspect_err(|error| {
+        scope.audit_refusal(ChangeKind::DeclareQueue, &declaration.name, error)
+    })
 }
 
 /// The broker deletes the queue of a link with its consumer. If the link was refused, the queue has never had one.
@@ -158,13 +157,4 @@ pub(super) fn delete_if_unused(name: &str, scope: &mut Amqp10Scope<'_, '_>) {
         // If the user has lost the right, the queue ends with the connection.
         scope.request(command).ok();
     }
-}
-
-/// The broker reports the refusals of the changes that reach it.
-fn audit(kind: ChangeKind, name: &str, error: &Amqp10Error, scope: &mut Amqp10Scope<'_, '_>) {
-    let (name, reason) = (name.to_owned(), error.description(&scope.client.vhost));
-    scope
-        .cx
-        .connections
-        .change_refused(scope.client.session, RefusedChange { kind, name, reason });
 }

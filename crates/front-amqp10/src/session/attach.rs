@@ -3,13 +3,12 @@
 use std::rc::Rc;
 
 use amqp10::{
-    Attach, Coordinator, Performative, ReceiverSettleMode, Role, Source, Symbols, Target,
-    TargetOrCoordinator, Value, condition,
+    Attach, Coordinator, Performative, Role, Source, Symbols, Target, TargetOrCoordinator, Value,
+    condition,
 };
 use broker::user_shares::ShareClaim;
 
 use super::Amqp10Session;
-use crate::address;
 use crate::client::{LinkNumber, LinkPlace};
 use crate::error::Amqp10Error;
 use crate::incoming::IncomingLink;
@@ -19,6 +18,7 @@ use crate::outgoing::OutgoingLink;
 use crate::rabbitmq::single_active;
 use crate::scope::Amqp10Scope;
 use crate::settings::NAME_BYTES_MAX;
+use crate::{activemq, address};
 
 /// What links of both directions have.
 pub(crate) struct AttachedLink {
@@ -112,7 +112,6 @@ impl Amqp10Session {
         let own = Attach {
             source: attach.source,
             target: target.map(Into::into).or_else(coordinator),
-            rcv_settle_mode: ReceiverSettleMode::First,
             max_message_size: scope.shared.settings.message_size_max,
             ..answer_to(attach, answer)
         };
@@ -235,6 +234,7 @@ impl Amqp10Session {
         error: &Amqp10Error,
         scope: &mut Amqp10Scope<'_, '_>,
     ) {
+        activemq::attach_refused(scope);
         scope.send(
             self.channel,
             &Performative::Attach(answer_to(attach, &AttachAnswer::default())),

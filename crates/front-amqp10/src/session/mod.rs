@@ -107,7 +107,7 @@ impl Amqp10Session {
         }
         let done = match performative {
             Performative::Transfer(transfer) => self.transfer(transfer, payload, scope),
-            // The server has settled all transfers that have an outcome, so a sender has nothing to add.
+            // The server forgets a transfer with its outcome, also if it settles second: no link is recovered.
             Performative::Disposition(disposition) if disposition.role == Role::Sender => Ok(()),
             Performative::Disposition(disposition) => self.disposition(disposition, scope),
             Performative::Flow(flow) => self.flow(flow, scope),

@@ -105,6 +105,112 @@ fn a_message_creates_its_queues_and_reaches_all_parts_of_a_composite() {
 }
 
 #[test]
+fn the_parts_of_a_composite_share_a_record_and_each_has_its_own_key() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut peer = client(node, "");
+    for (handle, from) in (1..).zip(["a", "b", "topic://t"]) {
+        peer.attach(node, receiver(handle, from));
+        peer.flow(node, credit(handle, 0, 5));
+    }
+    send(&mut peer, node, "a,b,topic://t", "m");
+    let key_of = |bytes: &Vec<u8>| {
+        let annotations = amqp10::Message::scan(bytes).unwrap().message_annotations;
+        annotations
+            .get("x-routing-key")
+            .unwrap()
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    let mut keys = Vec::from_iter(peer.messages.iter().map(key_of));
+    keys.sort();
+    assert_eq!(keys, ["a", "b", "t"]);
+
+    let mut records_of = |to| {
+        let before = node.logged_records();
+        assert!(send(&mut peer, node, to, "m").contains("accepted"));
+        node.logged_records() - before
+    };
+    records_of("c,d,e,f");
+    assert_eq!(records_of("c,d,e,f"), records_of("c,d"));
+}
+
+#[test]
+fn a_plain_name_with_a_space_after_its_comma_is_one_queue() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut peer = Amqp10Peer::open(node);
+    let mut of_jms = sender(2, "e, f");
+    let target = Target {
+        address: Some("e, f"),
+        capabilities: Symbols::of(&["queue"]),
+        ..Target::default()
+    };
+    of_jms.target = Some(target.into());
+    for attach in [sender(0, "a, b"), sender(1, "queue://c, d"), of_jms] {
+        peer.attach(node, attach);
+        peer.publish(node, attach.handle, &["m"]);
+    }
+    for queue in ["a, b", "c", "d", "e", "f"] {
+        assert_eq!(counts(node, queue), (1, 0), "{queue}");
+    }
+    assert!(node.queue_status("a").is_none());
+    peer.attach(node, receiver(3, "a, b"));
+    assert_eq!(peer.flow(node, credit(3, 0, 5)), "transfer 3 m");
+}
+
+#[test]
+fn a_refused_durable_subscriber_leaves_no_client_id_and_refused_changes_are_audited() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let durable = Source {
+        address: Some("topic://t"),
+        durable: TerminusDurability::UnsettledState,
+        ..Source::default()
+    };
+    let (mut peer, mut twin) = (client(node, "id"), client(node, "id"));
+    let too_long = "s".repeat(300);
+    assert!(
+        peer.attach(node, subscriber(1, &too_long, durable))
+            .contains("detach 1")
+    );
+    assert_eq!(twin.attach(node, subscriber(1, "s", durable)), "attach 1");
+    // An id that is in use outlasts a refusal.
+    assert!(
+        twin.attach(node, subscriber(2, &too_long, durable))
+            .contains("detach 2")
+    );
+    assert_eq!(
+        peer.attach(node, subscriber(2, "other", durable)),
+        "attach 2 null; detach 2 amqp:invalid-field"
+    );
+
+    let node = &mut jms_node(ActivemqSettings {
+        authorization: Some(
+            [AuthorizationEntry {
+                places: AuthorizedPlaces::Temporaries,
+                action: Action::Read,
+                tags: ["*".to_owned()].into(),
+            }]
+            .into(),
+        ),
+        ..ActivemqSettings::default()
+    });
+    let mut peer = client(node, "");
+    let dynamic = Source {
+        dynamic: true,
+        ..Source::default()
+    };
+    assert!(
+        peer.attach(node, subscriber(1, "d", dynamic))
+            .ends_with("amqp:unauthorized-access")
+    );
+    let audited = node.take_refused_changes();
+    assert_eq!(
+        Vec::from_iter(audited.iter().map(|it| it.kind.name())),
+        ["declare queue"]
+    );
+}
+
+#[test]
 fn the_queues_of_a_wildcard_share_the_credit_of_their_link() {
     let node = &mut jms_node(ActivemqSettings::default());
     let (mut producer, mut peer) = (client(node, "p"), client(node, "c"));

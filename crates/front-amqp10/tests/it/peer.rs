@@ -293,10 +293,15 @@ impl Amqp10Peer {
             Performative::Transfer(it) => self.show_transfer(&it, payload),
             Performative::Disposition(it) => {
                 format!(
-                    " {}..{} {}",
+                    " {}..{} {}{}",
                     it.first,
                     it.last.unwrap_or(it.first),
-                    show_state(it.state.unwrap())
+                    show_state(it.state.unwrap()),
+                    if it.settled || it.role == Role::Sender {
+                        ""
+                    } else {
+                        " unsettled"
+                    }
                 )
             }
             Performative::Detach(it) => format!(" {}{}", it.handle, show_error(it.error)),

@@ -1,6 +1,9 @@
 //! Links on which the client sends.
 
-use amqp10::{Properties, Transfer};
+use amqp10::{
+    Attach, DeliveryState, Disposition, Performative, Properties, ReceiverSettleMode, Role,
+    Transfer,
+};
 use broker::topology::TopologyChange;
 use front_amqp10::Amqp10Settings;
 use gateway::frontend::Alarms;
@@ -180,4 +183,75 @@ fn the_links_of_a_deleted_queue_end() {
     node.change(TopologyChange::DeleteQueue { name: "q".into() });
     assert_eq!(producer.read(node), "detach 0 amqp:resource-deleted");
     assert_eq!(consumer.read(node), "detach 0 amqp:resource-deleted");
+}
+
+#[test]
+fn the_server_settles_second_if_the_sender_asks_for_it() {
+    let node = &mut node();
+    let mut peer = Amqp10Peer::open(node);
+    let rcv_settle_mode = ReceiverSettleMode::Second;
+    peer.attach(
+        node,
+        Attach {
+            rcv_settle_mode,
+            ..sender(0, "/queues/q")
+        },
+    );
+    let answer = Performative::decode(&peer.frames[0]).unwrap().0;
+    assert!(matches!(answer, Performative::Attach(it) if it.rcv_settle_mode == rcv_settle_mode));
+    assert_eq!(
+        peer.publish(node, 0, &["a"]),
+        "disposition 0..0 accepted unsettled"
+    );
+    let settlement = Disposition {
+        role: Role::Sender,
+        settled: true,
+        state: Some(DeliveryState::ACCEPTED),
+        ..Disposition::default()
+    };
+    assert_eq!(peer.send(node, Performative::Disposition(settlement)), "");
+
+    let garbage = peer.new_transfer(0);
+    assert_eq!(
+        peer.transfer(node, garbage, b"garbage"),
+        "disposition 1..1 rejected amqp:decode-error unsettled"
+    );
+    let first = Transfer {
+        rcv_settle_mode: Some(ReceiverSettleMode::First),
+        ..peer.new_transfer(0)
+    };
+    assert_eq!(
+        peer.transfer(node, first, &message("b")),
+        "disposition 2..2 accepted"
+    );
+    assert_eq!(counts(node, "q"), (2, 0));
+}
+
+#[test]
+fn the_connections_of_a_user_share_the_room_for_unfinished_messages() {
+    let node = &mut node_with(Amqp10Settings {
+        message_size_max: 100,
+        user_unfinished_bytes_max: 200,
+        ..Amqp10Settings::default()
+    });
+    let begin = |node: &mut _| {
+        let mut peer = Amqp10Peer::open(node);
+        peer.attach(node, sender(0, "/queues/q"));
+        let first = Transfer {
+            more: true,
+            ..peer.new_transfer(0)
+        };
+        (peer.transfer(node, first, &[0; 80]), peer.session)
+    };
+    let [first, second, third] = [(); 3].map(|()| begin(node));
+    assert_eq!(
+        [first.0, second.0, third.0],
+        ["", "", "detach 0 amqp:resource-limit-exceeded"]
+    );
+    assert_eq!(node.holders("amqp10-unfinished"), "guest=160");
+    node.disconnect(first.1);
+    assert_eq!(begin(node).0, "");
+    node.free_table("amqp10-unfinished", "guest");
+    assert_eq!(node.holders("amqp10-unfinished"), "");
+    assert!(node.closing(third.1).is_none());
 }
