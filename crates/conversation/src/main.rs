@@ -4,9 +4,9 @@
 //! routes and queues can be measured without system calls (`cargo xtask bench routing`).
 //!
 //! ```text
-//! conversation amqp|openwire|rocketmq MESSAGES   a 1 KB message is published, confirmed, consumed, acknowledged
-//! conversation route BINDINGS                    nanoseconds per publish through an address with BINDINGS bindings
-//! conversation temporary QUEUES                  nanoseconds per declare and delete while QUEUES others exist
+//! conversation PROTOCOL MESSAGES   a 1 KB message is published, confirmed, consumed, acknowledged
+//! conversation route BINDINGS      nanoseconds per publish through an address with BINDINGS bindings
+//! conversation temporary QUEUES    nanoseconds per declare and delete while QUEUES others exist
 //! ```
 //!
 //! Caveats: the clients are byte templates with patched numbers. Their small cost is included. Log
@@ -14,6 +14,7 @@
 //! being written.
 
 mod amqp;
+mod amqp10;
 mod openwire;
 mod rocketmq;
 mod world;
@@ -32,11 +33,12 @@ fn main() -> ExitCode {
         _ => ("", None),
     };
     let Some(number) = number else {
-        eprintln!("usage: conversation amqp|openwire|rocketmq|route|temporary NUMBER");
+        eprintln!("usage: conversation amqp|amqp10|openwire|rocketmq|route|temporary NUMBER");
         return ExitCode::FAILURE;
     };
     match what {
         "amqp" => amqp::exchange_messages(number),
+        "amqp10" => amqp10::exchange_messages(number),
         "openwire" => openwire::exchange_messages(number),
         "rocketmq" => rocketmq::exchange_messages(number),
         "route" => {

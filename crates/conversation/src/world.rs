@@ -109,8 +109,15 @@ impl ConversationWorld {
 
     /// Passes bytes of the client and runs until there is no more work.
     pub fn send(&mut self, bytes: &[u8]) {
+        self.send_parts(&[bytes]);
+    }
+
+    /// Like [`ConversationWorld::send`], for bytes that arrive together.
+    pub fn send_parts(&mut self, parts: &[&[u8]]) {
         let connection = &mut self.event_loop.connections;
-        connection.inbox.extend_from_slice(bytes);
+        for bytes in parts {
+            connection.inbox.extend_from_slice(bytes);
+        }
         connection.has_input = true;
         self.run();
     }
@@ -300,7 +307,7 @@ impl Connections for ConversationConnection {
     }
 
     fn pause_reading(&mut self, _session: SessionId) {
-        panic!("nothing runs short here");
+        self.has_input = false;
     }
 
     fn resume_reading(&mut self, _session: SessionId) {

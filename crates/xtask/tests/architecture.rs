@@ -224,10 +224,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "conversation",
         &[
             "amqp",
+            "amqp10",
             "broker",
             "declarations",
             "formats",
             "front-amqp",
+            "front-amqp10",
             "front-openwire",
             "front-rocketmq",
             "gateway",
