@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::package::files::written;
-use crate::peers::brokers::{BrokerPorts, ComparedBroker, RunningBroker, troika_binary};
+use crate::peers::brokers::mqtt::MqttBroker;
+use crate::peers::brokers::{BrokerPorts, troika_binary};
 use crate::peers::install::{self, quiet};
 use crate::peers::paths;
 use crate::root;
@@ -24,7 +25,7 @@ const OUTDATED_PERCENT_MAX: usize = 20;
 /// The arguments of `troika bench`, and the port for them.
 type ProfiledLoad = (&'static str, fn(BrokerPorts) -> u16);
 
-const LOADS: [ProfiledLoad; 8] = [
+const LOADS: [ProfiledLoad; 12] = [
     ("amqp", BrokerPorts::amqp),
     ("amqp --dead-letters 100", BrokerPorts::amqp),
     ("amqp --argument x-queue-type=stream", BrokerPorts::amqp),
@@ -33,6 +34,10 @@ const LOADS: [ProfiledLoad; 8] = [
     ("openwire --window 1 --xa", BrokerPorts::openwire),
     ("openwire --delay 2000", BrokerPorts::openwire),
     ("stomp --window 1", BrokerPorts::stomp),
+    ("amqp10", BrokerPorts::amqp),
+    ("amqp10 --convert", BrokerPorts::amqp),
+    ("mqtt --qos 1", BrokerPorts::mqtt),
+    ("mqtt --qos 0 --volatile-queues", BrokerPorts::mqtt),
 ];
 /// Longer than the interval of the statistics.
 const LOAD_SECONDS: &str = "12";
@@ -80,7 +85,7 @@ fn profile(troika: &Path, (words, port): ProfiledLoad) -> Result<BTreeSet<String
         troika.display()
     );
     written(&wrapper, &script, 0o755)?;
-    let running = RunningBroker::start(ComparedBroker::Troika, &wrapper)?;
+    let running = MqttBroker::Troika.start(&wrapper)?;
     let process = running
         .tree
         .processes()

@@ -1,14 +1,29 @@
 //! Compares AMQP 1.0 with RabbitMQ's, ActiveMQ's and Artemis's, and with AMQP 0-9-1.
 
-use super::load::{BenchLoad, LoadProtocol, LoadShape};
+use std::path::Path;
+
+use super::load::{BenchLoad, LoadProtocol, LoadShape, Measurement};
 use super::peer::ONE_PAIR;
 use super::scenarios::{BenchScenario, ScenarioLoad};
 use super::{BenchPlan, BenchSubject, ReportTarget, compare, report};
-use crate::peers::brokers::{ComparedBroker, troika_binary};
+use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install;
 
 const QUORUM: &[&str] = &["--argument", "x-queue-type=quorum"];
 const CONVERTED: &[&str] = &["--argument", "x-queue-type=quorum", "--convert"];
+
+/// The name of the loads without a peer, for `--only`.
+const OWN: &str = "own";
+/// Those loads differ by less than single rounds do.
+const OWN_ROUNDS_MIN: usize = 5;
+
+fn shape(protocol: LoadProtocol, options: &'static [&'static str]) -> LoadShape {
+    LoadShape {
+        protocol,
+        options,
+        ..ONE_PAIR
+    }
+}
 
 pub fn scenarios() -> Vec<BenchScenario> {
     let scenario = |name, title, load_words, peer, shape| BenchScenario {
@@ -18,34 +33,15 @@ pub fn scenarios() -> Vec<BenchScenario> {
         peer,
         load: ScenarioLoad::Full(BenchLoad::Ours { shape }),
     };
-    let shape = |protocol, options| LoadShape {
-        protocol,
-        options,
-        ..ONE_PAIR
-    };
     let (rabbitmq, amqp10) = (ComparedBroker::RabbitMq, LoadProtocol::Amqp10);
     vec![
         scenario(
-            "rabbitmq-amqp10",
-            "Quorum queue",
+            "rabbitmq",
+            "Quorum queue, beside RabbitMQ",
             "`troika bench amqp10 --argument x-queue-type=quorum`: 1 producer, 1 consumer, durable, 1 KB, window \
              and credit 1000, a disposition for each delivery",
             rabbitmq,
             shape(amqp10, QUORUM),
-        ),
-        scenario(
-            "rabbitmq-amqp091",
-            "The same over AMQP 0-9-1",
-            "`troika bench amqp`",
-            rabbitmq,
-            shape(LoadProtocol::Amqp, QUORUM),
-        ),
-        scenario(
-            "rabbitmq-converted",
-            "From AMQP 1.0 to 0-9-1",
-            "the first load with `--convert`",
-            rabbitmq,
-            shape(amqp10, CONVERTED),
         ),
         scenario(
             "activemq",
@@ -90,13 +86,54 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         install::artemis()?;
     }
     let troika = troika_binary(plan.troika.as_deref())?;
-    let text = report::tables(
-        &compare::measure(BenchSubject::Amqp10, plan, &troika)?,
-        plan,
-    );
+    let compared = compare::measure(BenchSubject::Amqp10, plan, &troika)?;
+    let mut text = report::tables(&compared, plan);
+    if plan.only.as_ref().is_none_or(|only| OWN.contains(only)) {
+        text += &beside_amqp091(plan, &troika)?;
+    }
     println!("{text}");
     match plan.target {
-        ReportTarget::Documents => report::replace(BenchSubject::Amqp10.name(), &text),
+        ReportTarget::Documents => {
+            let first = &compared[0];
+            let brokers = [
+                (first.scenario.peer.name(), &first.peer),
+                (ComparedBroker::Troika.name(), &first.troika),
+            ];
+            let headline = report::headline("AMQP 1.0, quorum queue", brokers);
+            report::replace(report::AMQP10_HEADLINE, &headline)?;
+            report::replace(BenchSubject::Amqp10.name(), &text)
+        }
         ReportTarget::Printed => Ok(()),
     }
+}
+
+/// Troika alone: the first load in both versions of AMQP, and from one to the other.
+fn beside_amqp091(plan: &BenchPlan, troika: &Path) -> Result<String, String> {
+    let loads = [
+        ("AMQP 0-9-1", shape(LoadProtocol::Amqp, QUORUM)),
+        ("AMQP 1.0", shape(LoadProtocol::Amqp10, QUORUM)),
+        (
+            "from AMQP 1.0 to 0-9-1 (`--convert`)",
+            shape(LoadProtocol::Amqp10, CONVERTED),
+        ),
+    ];
+    let rounds = plan.rounds.max(OWN_ROUNDS_MIN);
+    let mut runs = loads.map(|_| Vec::new());
+    for round in 1..=rounds {
+        for ((title, shape), runs) in loads.into_iter().zip(&mut runs) {
+            let running = RunningBroker::start(ComparedBroker::Troika, troika)?;
+            let measured = BenchLoad::Ours { shape }.measure(&running, plan, troika)?;
+            println!("  {round} {title:<36} {}", report::short(&measured));
+            runs.push(measured);
+        }
+    }
+    let mut text = format!(
+        "\nThe first load on Troika alone, medians of {rounds} rounds:\n\n{}",
+        report::TABLE_HEAD
+    );
+    for ((title, _), runs) in loads.iter().zip(&runs) {
+        let cells = report::cells(&Measurement::median(runs));
+        text += &format!("| {title} | Troika | {cells} |\n");
+    }
+    Ok(text)
 }

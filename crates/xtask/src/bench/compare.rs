@@ -19,6 +19,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         BenchSubject::Openwire | BenchSubject::ActivemqFeatures => install::activemq()?,
         BenchSubject::Rocketmq | BenchSubject::RocketmqFeatures => install::rocketmq()?,
         BenchSubject::Amqp10
+        | BenchSubject::Mqtt
         | BenchSubject::Cluster
         | BenchSubject::Masters
         | BenchSubject::Bridges
@@ -69,7 +70,7 @@ pub fn measure(
                     }
                     _ => RunningBroker::start(broker, troika),
                 };
-                let measured = load.measure(&running?, plan, troika)?;
+                let measured = load.measure(&running?, &plan.for_broker(broker), troika)?;
                 println!(
                     "  {round} {:<15} {}",
                     broker.name(),

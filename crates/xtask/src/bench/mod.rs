@@ -30,6 +30,7 @@ mod limit;
 mod load;
 mod masters;
 mod memory;
+mod mqtt;
 mod operator;
 mod operator_jobs;
 mod peer;
@@ -43,13 +44,15 @@ mod threads;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use crate::peers::brokers::ComparedBroker;
 pub use instructions::line as instructions_line;
 
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
-                         [amqp10] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing] [operator]
-                         [instructions] [threads] [limit] [peer --address IP:PORT --pid N [--name TEXT]]
-                         [--seconds N] [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long] [--troika FILE]";
+                         [amqp10] [mqtt] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
+                         [operator] [instructions] [threads] [limit] [peer --address IP:PORT --pid N [--name TEXT]]
+                         [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
+                         [--troika FILE]";
 
 pub const HELP: &str =
     "bench   beside the real brokers, as a cluster, bridges, I/O threads, memory, the operator's jobs, beside a bare
@@ -59,6 +62,7 @@ pub const HELP: &str =
         --address A  where the peer takes the user guest, and --pid N its process on this machine
         --name X     the peer's product and version; without it, its results are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
+        --jvm-warmup N  for amqp10: the warm-up of ActiveMQ and Artemis, if it is to be longer
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
         --quick      5 s, 1 round: shows that it works; prints, leaves the documents alone
@@ -71,6 +75,7 @@ pub enum BenchSubject {
     Amqp,
     AmqpFeatures,
     Amqp10,
+    Mqtt,
     Openwire,
     /// STOMP, XA and scheduled messages.
     ActivemqFeatures,
@@ -96,10 +101,11 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 18] = [
+    const ALL: [BenchSubject; 19] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
+        BenchSubject::Mqtt,
         BenchSubject::Openwire,
         BenchSubject::ActivemqFeatures,
         BenchSubject::Rocketmq,
@@ -130,6 +136,7 @@ impl BenchSubject {
             BenchSubject::Amqp => "amqp",
             BenchSubject::AmqpFeatures => "amqp-features",
             BenchSubject::Amqp10 => "amqp10",
+            BenchSubject::Mqtt => "mqtt",
             BenchSubject::Openwire => "openwire",
             BenchSubject::ActivemqFeatures => "activemq-features",
             BenchSubject::Rocketmq => "rocketmq",
@@ -155,6 +162,8 @@ pub struct BenchPlan {
     pub subjects: Vec<BenchSubject>,
     pub seconds: u64,
     pub warmup_s: u64,
+    /// Replaces `warmup_s` for a broker in a Java VM.
+    pub jvm_warmup_s: Option<u64>,
     pub rounds: usize,
     pub only: Option<String>,
     pub target: ReportTarget,
@@ -189,6 +198,7 @@ impl BenchPlan {
             subjects: Vec::new(),
             seconds: 20,
             warmup_s: 15,
+            jvm_warmup_s: None,
             rounds: 3,
             only: None,
             target: ReportTarget::Documents,
@@ -208,6 +218,7 @@ impl BenchPlan {
             match word {
                 "--seconds" => plan.seconds = number(word, value()?)?,
                 "--warmup" => plan.warmup_s = number(word, value()?)?,
+                "--jvm-warmup" => plan.jvm_warmup_s = Some(number(word, value()?)?),
                 "--rounds" => plan.rounds = number(word, value()?)? as usize,
                 "--only" => {
                     plan.only = Some(value()?.into());
@@ -242,6 +253,9 @@ impl BenchPlan {
         if plan.peer_name.is_some() && !has_peer {
             return Err(format!("--name is only for peer\n{USAGE}"));
         }
+        if plan.jvm_warmup_s.is_some() && plan.subjects != [BenchSubject::Amqp10] {
+            return Err(format!("--jvm-warmup is only for amqp10\n{USAGE}"));
+        }
         plan.peer = address.zip(pid);
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
@@ -250,6 +264,15 @@ impl BenchPlan {
                 .retain(|subject| subject.is_documented() && !by_name.contains(subject));
         }
         Ok(plan)
+    }
+
+    /// The same plan with the warm-up of this broker.
+    fn for_broker(&self, broker: ComparedBroker) -> BenchPlan {
+        let longer = self.jvm_warmup_s.filter(|_| broker.is_java());
+        BenchPlan {
+            warmup_s: longer.unwrap_or(self.warmup_s),
+            ..self.clone()
+        }
     }
 }
 
@@ -274,6 +297,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             | BenchSubject::Openwire
             | BenchSubject::Rocketmq => compare::run(subject, &plan)?,
             BenchSubject::Amqp10 => amqp10::run(&plan)?,
+            BenchSubject::Mqtt => mqtt::run(&plan)?,
             BenchSubject::ActivemqFeatures => activemq_features::run(&plan)?,
             BenchSubject::RocketmqFeatures => rocketmq_features::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
@@ -315,6 +339,7 @@ mod tests {
             [
                 "amqp",
                 "amqp10",
+                "mqtt",
                 "openwire",
                 "activemq-features",
                 "rocketmq",
@@ -332,6 +357,9 @@ mod tests {
             BenchPlan::parse(&["--only", "x"]).unwrap().target,
             ReportTarget::Printed
         );
+        let warm = BenchPlan::parse(&["amqp10", "--warmup", "2", "--jvm-warmup", "30"]).unwrap();
+        let brokers = [ComparedBroker::Artemis, ComparedBroker::Troika];
+        assert_eq!(brokers.map(|it| warm.for_broker(it).warmup_s), [30, 2]);
         let peer = BenchPlan::parse(&["peer", "--address", "[::1]:5672", "--pid", "7"]).unwrap();
         assert_eq!(peer.peer, Some(("[::1]:5672".parse().unwrap(), 7)));
         for wrong in [
@@ -339,6 +367,7 @@ mod tests {
             &["peer", "--pid", "7"],
             &["--pid", "7"],
             &["--name", "x"],
+            &["cluster", "--jvm-warmup", "30"],
             &["am"],
             &["--rounds", "0"],
             &["--seconds"],

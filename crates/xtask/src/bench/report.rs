@@ -9,9 +9,21 @@ use super::load::Measurement;
 use super::scenarios::BrokerComparison;
 use crate::peers::paths;
 
+/// Lines in the manual, for sections that are not.
+pub const AMQP10_HEADLINE: &str = "amqp10-headline";
+pub const MQTT_HEADLINE: &str = "mqtt-headline";
+
 /// The sections of the manual's page. All others are in a decision.
-const IN_MANUAL: [&str; 7] = [
-    "amqp", "openwire", "rocketmq", "peer", "cluster", "masters", "memory",
+const IN_MANUAL: [&str; 9] = [
+    "amqp",
+    "openwire",
+    "rocketmq",
+    "peer",
+    AMQP10_HEADLINE,
+    MQTT_HEADLINE,
+    "cluster",
+    "masters",
+    "memory",
 ];
 
 pub const TABLE_HEAD: &str = "| load | broker | messages per second | CPU per message, µs | \
@@ -70,6 +82,17 @@ pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
     format!("{}\n{chart}\n", tables(compared, plan))
 }
 
+/// The CPU time of several brokers under one load, as an item of a list.
+pub fn headline<'m>(
+    load: &str,
+    brokers: impl IntoIterator<Item = (String, &'m Measurement)>,
+) -> String {
+    let costs = brokers
+        .into_iter()
+        .map(|(name, m)| format!("{} µs in {name}", shown(m.cpu_us)));
+    format!("- {load}: {}.", Vec::from_iter(costs).join(", "))
+}
+
 /// Not every generator measures latency.
 pub fn cells(m: &Measurement) -> String {
     let p99_us = if m.p99_us > 0.0 { m.p99_us } else { f64::NAN };
@@ -104,8 +127,11 @@ pub fn shown(value: f64) -> String {
 /// Machine and settings of the measurements.
 pub fn conditions(plan: &BenchPlan) -> String {
     let (seconds, warmup_s) = (plan.seconds, plan.warmup_s);
+    let java = plan
+        .jvm_warmup_s
+        .map_or(String::new(), |s| format!(" ({s} s for a Java VM)"));
     format!(
-        "{} of {seconds} s after {warmup_s} s of warming up.\n",
+        "{} of {seconds} s after {warmup_s} s of warming up{java}.\n",
         method(plan)
     )
 }
@@ -215,6 +241,10 @@ mod tests {
                 "{}",
                 subject.name()
             );
+        }
+        for section in [AMQP10_HEADLINE, MQTT_HEADLINE] {
+            let page = fs::read_to_string(document(section)).unwrap();
+            assert!(between(&page, section, "x").is_some(), "{section}");
         }
     }
 

@@ -47,6 +47,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         BenchSubject::Amqp10 => (LoadProtocol::Amqp10, ComparedBroker::RabbitMq),
         BenchSubject::Peer => (LoadProtocol::Amqp, ComparedBroker::Given),
         BenchSubject::Cluster
+        | BenchSubject::Mqtt
         | BenchSubject::Masters
         | BenchSubject::Bridges
         | BenchSubject::Threads
@@ -270,6 +271,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
         ],
         BenchSubject::Cluster
+        | BenchSubject::Mqtt
         | BenchSubject::Masters
         | BenchSubject::Bridges
         | BenchSubject::Threads

@@ -10,6 +10,8 @@ pub mod cluster;
 mod conda_rabbitmq;
 pub mod from_xml;
 pub mod masters;
+mod mosquitto;
+pub mod mqtt;
 mod rabbitmq;
 mod rocketmq;
 pub mod rocketmq_compared;
@@ -86,6 +88,25 @@ impl ComparedBroker {
         }
     }
 
+    pub fn is_java(self) -> bool {
+        match self {
+            ComparedBroker::ActiveMq
+            | ComparedBroker::ActiveMqWithFeatures
+            | ComparedBroker::ActiveMqWithAmqp
+            | ComparedBroker::ActiveMqShipped
+            | ComparedBroker::ActiveMqDistribution
+            | ComparedBroker::Artemis
+            | ComparedBroker::RocketMq
+            | ComparedBroker::RocketMqWithProxy
+            | ComparedBroker::RocketMqPair => true,
+            ComparedBroker::Troika
+            | ComparedBroker::RabbitMq
+            | ComparedBroker::RabbitMqWithPlugins
+            | ComparedBroker::OldRabbitMq
+            | ComparedBroker::Given => false,
+        }
+    }
+
     /// Of a RabbitMQ.
     pub fn rabbitmq_package(self) -> RabbitmqPackage {
         match self == ComparedBroker::OldRabbitMq {
@@ -102,14 +123,14 @@ pub struct BrokerPorts {
 }
 
 impl BrokerPorts {
-    /// Eleven consecutive free ports, below the range for outgoing connections.
+    /// Twelve consecutive free ports, below the range for outgoing connections.
     fn free() -> BrokerPorts {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let start = 24_000 + (std::process::id() % 400) as u16 * 10;
         loop {
-            let base = start + NEXT.fetch_add(11, Ordering::Relaxed) % 4_000;
+            let base = start + NEXT.fetch_add(12, Ordering::Relaxed) % 4_000;
             let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-            if (base..base + 11).all(is_free) {
+            if (base..base + 12).all(is_free) {
                 return BrokerPorts { base };
             }
         }
@@ -162,6 +183,11 @@ impl BrokerPorts {
         self.base + 10
     }
 
+    /// Of an [`MqttBroker`](mqtt::MqttBroker).
+    pub fn mqtt(self) -> u16 {
+        self.base + 11
+    }
+
     /// Where the other nodes of a cluster of Troika connect.
     fn troika_name(self) -> String {
         format!("127.0.0.1:{}", self.base + 8)
@@ -192,6 +218,8 @@ pub struct RunningBroker {
     nodes: Vec<BrokerPorts>,
     /// Of Troika.
     variables: &'static [(&'static str, &'static str)],
+    /// Further flags of Troika.
+    flags: Vec<String>,
 }
 
 impl RunningBroker {
@@ -276,6 +304,7 @@ impl RunningBroker {
             dir,
             nodes: Vec::new(),
             variables: &[],
+            flags: Vec::new(),
         })
     }
 
@@ -305,7 +334,7 @@ impl RunningBroker {
         ] {
             command.args([flag, &port.to_string()]);
         }
-        command.args(self.troika_cluster_flags());
+        command.args(self.troika_cluster_flags()).args(&self.flags);
         command.envs(self.variables.iter().copied());
         self.spawn(command, "troika")?;
         let text = format!(

@@ -43,8 +43,9 @@ const NODE: [Tool; 2] = [("node", "nodejs"), ("npm", "npm")];
 /// The version of ActiveMQ with its web server.
 pub const ACTIVEMQ_DISTRIBUTION: &str = "5.18.3";
 pub const ARTEMIS: &str = "2.40.0";
-/// The version of RabbitMQ with which AMQP 1.0 is compared.
+/// The version of RabbitMQ with which AMQP 1.0 and MQTT are compared.
 pub const CONDA_RABBITMQ: &str = "4.2.5";
+pub const CONDA_MOSQUITTO: &str = "2.0.20";
 /// That of the distribution of the newest ActiveMQ.
 const JOLOKIA: &str = "2.6.0";
 const MAVEN_COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy";
@@ -71,15 +72,26 @@ pub fn rabbitmq_package(package: RabbitmqPackage) -> Result<(), String> {
 
 /// RabbitMQ with its Erlang, from conda-forge. Returns its directory.
 pub fn conda_rabbitmq() -> Result<PathBuf, String> {
+    conda("conda-rabbitmq", "rabbitmq-server", CONDA_RABBITMQ)
+}
+
+/// Returns its directory.
+pub fn conda_mosquitto() -> Result<PathBuf, String> {
+    conda("conda-mosquitto", "mosquitto", CONDA_MOSQUITTO)
+}
+
+fn conda(name: &str, package: &str, version: &str) -> Result<PathBuf, String> {
     let _lock = lock()?;
-    let prefix = paths::installed().join("conda-rabbitmq");
-    once("conda-rabbitmq", CONDA_RABBITMQ, || {
+    let prefix = paths::installed().join(name);
+    once(name, version, || {
         if !is_there("micromamba") {
-            return Err("missing: micromamba, which installs RabbitMQ from conda-forge".into());
+            return Err(format!(
+                "missing: micromamba, which installs {package} from conda-forge"
+            ));
         }
         let _ = fs::remove_dir_all(&prefix);
         let prefix = prefix.display().to_string();
-        let package = format!("rabbitmq-server={CONDA_RABBITMQ}");
+        let package = format!("{package}={version}");
         quiet(
             "micromamba",
             &["create", "-y", "-p", &prefix, "-c", "conda-forge", &package],

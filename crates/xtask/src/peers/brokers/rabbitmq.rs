@@ -54,6 +54,11 @@ impl RunningBroker {
         if plugins.contains("rabbitmq_stomp") {
             settings += &format!("stomp.listeners.tcp.1 = 127.0.0.1:{}\n", self.ports.stomp());
         }
+        if plugins.contains("rabbitmq_mqtt") {
+            // By default, it has 10 deliveries in flight, and drops at QoS 0 if 200 are waiting.
+            settings += "mqtt.prefetch = 1000\nmqtt.mailbox_soft_limit = 0\n";
+            settings += &format!("mqtt.listeners.tcp.1 = 127.0.0.1:{}\n", self.ports.mqtt());
+        }
         if !self.nodes.is_empty() {
             settings += "cluster_formation.peer_discovery_backend = classic_config\n";
             for (number, node) in (1..).zip(&self.nodes) {
