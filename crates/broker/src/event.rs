@@ -13,6 +13,7 @@ use crate::message_group::InMessageGroup;
 use crate::properties::Properties;
 use crate::record::{DeathReason, Record};
 use crate::refusal::Refusal;
+use crate::retained::RetainedPage;
 use crate::schedule::{CronRule, JobCopy, JobOccurrence, RewrittenMessage, Schedule};
 use crate::shard_state::{Bucket, ReleaseCounts};
 use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact, UserSpec};
@@ -146,6 +147,8 @@ pub struct RemovedMessage {
 pub enum CommandAnswer {
     Done,
     Topology(TopologyAnswer),
+    /// One answer for each change, in order.
+    Changes(Vec<TopologyAnswer>),
     /// The queue, as it was before its deletion.
     Deleted(QueueStatus),
     Purged {
@@ -173,6 +176,9 @@ pub enum CommandAnswer {
     Delayed(DelayedMessages),
     Occurred(Box<JobOccurrence>),
     Bookmark(Box<Bookmark>),
+    /// Sorted by name.
+    QueueBookmarks(Vec<(Arc<str>, u64)>),
+    Retained(Box<RetainedPage>),
 }
 
 /// A part of the list of delayed messages.

@@ -5,8 +5,8 @@
 //! ```text
 //! version 1 | flags 16 | language | [priority] | received | [expires] | [delivery time]
 //! | [namespace] | address | key | [partition] | [origin] | [message group] | [copies]
-//! | [attempts | deaths…] | [schedule] | [parts] | [annotations] | body start | body length
-//! | native bytes to the end
+//! | [attempts | deaths…] | [schedule] | [parts] | [annotations] | [copy label]
+//! | body start | body length | native bytes to the end
 //! ```
 
 use std::ops::Range;
@@ -62,6 +62,9 @@ pub struct Envelope<'a> {
     /// What consumers [attached](crate::command_batch::AnnotatedOutcome) to the message in the queues that it has
     /// left. They need machine version 4.
     pub annotations: Option<&'a [u8]>,
+    /// Set in a [copy](crate::retained::RetainedCopy) of a retained message, by its requester. It needs machine
+    /// version 4.
+    pub copy_label: Option<u64>,
     /// The range of the body within the native bytes.
     pub body: Range<u32>,
 }
@@ -166,7 +169,8 @@ const HISTORY: u16 = 512;
 const SCHEDULE: u16 = 1024;
 const PARTS: u16 = 2048;
 const ANNOTATIONS: u16 = 4096;
-const ALL_FLAGS: u16 = 8191;
+const COPY_LABEL: u16 = 8192;
+const ALL_FLAGS: u16 = 16_383;
 
 impl<'a> Envelope<'a> {
     /// An envelope with only the required fields.
@@ -190,13 +194,17 @@ impl<'a> Envelope<'a> {
             schedule: None,
             parts: None,
             annotations: None,
+            copy_label: None,
             body: 0..0,
         }
     }
 
     /// Whether releases before machine version 4 cannot read the record.
     pub fn is_extended(&self) -> bool {
-        self.parts.is_some() || self.annotations.is_some() || self.language.is_extended()
+        self.parts.is_some()
+            || self.annotations.is_some()
+            || self.copy_label.is_some()
+            || self.language.is_extended()
     }
 
     /// All routing keys, the primary one first.
@@ -240,6 +248,7 @@ impl<'a> Envelope<'a> {
             (SCHEDULE, self.schedule.is_some()),
             (PARTS, self.parts.is_some()),
             (ANNOTATIONS, self.annotations.is_some()),
+            (COPY_LABEL, self.copy_label.is_some()),
         ] {
             flags |= if set { bit } else { 0 };
         }
@@ -287,6 +296,9 @@ impl<'a> Envelope<'a> {
         }
         if let Some(annotations) = self.annotations {
             out.put_bytes(annotations);
+        }
+        if let Some(label) = self.copy_label {
+            out.put_number(label);
         }
         out.put_number(u64::from(self.body.start));
         out.put_number(u64::from(self.body.end - self.body.start));
@@ -425,6 +437,11 @@ impl<'a> Record<'a> {
         } else {
             None
         };
+        let copy_label = if has(COPY_LABEL) {
+            Some(reader.number()?)
+        } else {
+            None
+        };
         let start = reader.u32()?;
         let length = reader.u32()?;
         let native = reader.rest();
@@ -451,6 +468,7 @@ impl<'a> Record<'a> {
             schedule,
             parts,
             annotations,
+            copy_label,
             body: start..end,
         };
         Ok(Record { envelope, native })
@@ -509,6 +527,7 @@ mod tests {
                 schedule: Some(b"when"),
                 parts: Some(b"\x01p"),
                 annotations: Some(b"why"),
+                copy_label: Some(300),
                 body: 0..4,
                 ..Envelope::new(Language(2), "", "q", Millis(1))
             },

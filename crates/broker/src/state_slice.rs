@@ -45,10 +45,12 @@ pub(crate) enum StatePart {
     Decided,
     Keys,
     Held,
+    /// Left out while it is empty: machine versions before 4 do not have it.
+    Retained,
 }
 
 impl StatePart {
-    pub const ALL: [StatePart; 16] = [
+    pub const ALL: [StatePart; 17] = [
         StatePart::Namespaces,
         StatePart::Addresses,
         StatePart::QueueSpecs,
@@ -65,6 +67,7 @@ impl StatePart {
         StatePart::Decided,
         StatePart::Keys,
         StatePart::Held,
+        StatePart::Retained,
     ];
 }
 

@@ -28,6 +28,11 @@ impl UserShares {
         self.held.get(user).copied().unwrap_or(0)
     }
 
+    /// The name of a user who holds something, to be shared with its entries.
+    pub(crate) fn holder(&self, user: &str) -> Option<&Arc<str>> {
+        self.held.get_key_value(user).map(|(name, _)| name)
+    }
+
     /// Whether the user may take `amount` more. A single user can hold `share_max`.
     pub fn has_room(&self, user: &str, amount: usize, share_max: usize) -> bool {
         has_room((self.held_by(user), self.total), amount, share_max)

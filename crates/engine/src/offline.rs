@@ -43,6 +43,10 @@ pub struct DataDirContents {
     pub partitions: Vec<QueueContents>,
     /// Number of delayed messages.
     pub delayed: u64,
+    pub retained: u64,
+    pub wills: u64,
+    /// The bookmarks of all queues.
+    pub bookmarks: u64,
     /// Log entries that a server would replay at start.
     pub replayed: u64,
     /// Number of unreadable index pages by owner. `None`: the owner was deleted after the
@@ -232,6 +236,9 @@ fn contents(node: &Node, replayed: u64, damaged: &BTreeSet<PageFileSlot>) -> Dat
         queues: sorted(queues.collect()),
         partitions: sorted(partitions.collect()),
         delayed: holdings.kept,
+        retained: holdings.retained,
+        wills: holdings.wills,
+        bookmarks: holdings.bookmarks,
         replayed,
         damaged: of_owners.into_iter().collect(),
     }

@@ -285,6 +285,9 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Found(_)
         | CommandAnswer::Occurred(_)
         | CommandAnswer::Bookmark(_)
+        | CommandAnswer::Changes(_)
+        | CommandAnswer::QueueBookmarks(_)
+        | CommandAnswer::Retained(_)
         | CommandAnswer::Delayed(_) => 0,
     }
 }

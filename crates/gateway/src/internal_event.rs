@@ -87,6 +87,10 @@ fn messages_of(event: &Event) -> Vec<(MessageRef, Option<QueueId>)> {
             result: Ok(CommandAnswer::Message(message)),
             ..
         } => vec![(*message, None)],
+        Event::Done {
+            result: Ok(CommandAnswer::Retained(page)),
+            ..
+        } => page.messages.iter().map(|it| (it.message, None)).collect(),
         Event::Done { .. }
         | Event::Stored { .. }
         | Event::Unroutable { .. }

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::{
-    AckMode, BatchSlot, BranchCommand, ConsumerOptions, Credit, DeliveryOutcome, IfDeleted,
-    LeaseCommand, Positions,
+    AckMode, AddressedExtras, BatchSlot, BranchCommand, ConsumerOptions, Credit, DeliveryOutcome,
+    IfDeleted, LeaseCommand, Positions,
 };
 use crate::bookmark::{BookmarkChange, BookmarkOwner};
 use crate::drops::DropReason;
@@ -16,6 +16,8 @@ use crate::id::{
     QueueId, SessionId, Token,
 };
 use crate::per_shard::PerShard;
+use crate::queue_bookmarks::{BookmarkQuery, BookmarkReply, QueueBookmarkChange};
+use crate::retained::RetainedCommand;
 use crate::schedule::{DelayedAction, DelayedSelection, JobGuard};
 use crate::shard_state::RecallMark;
 use crate::topology::TopologyChange;
@@ -30,6 +32,8 @@ pub enum Command {
         copies: PerShard<Option<BatchSlot>>,
         producer: Option<(Box<str>, u64)>,
         if_deleted: IfDeleted,
+        /// If there are any, the message has a copy in the log shard.
+        extras: Option<Box<AddressedExtras>>,
     },
     /// In place of a publish beyond the limit of [`MessageCopies`](super::MessageCopies). It is refused.
     PublishTooLarge {
@@ -60,6 +64,16 @@ pub enum Command {
         /// The session that requested the change, if this one acts for another.
         requester: Option<SessionId>,
         /// The user in whose shares new objects count. `None` for one who may configure everything.
+        creator: Option<Arc<str>>,
+    },
+    /// Declares, configures, deletes and binds queues and addresses: all or none, in one log entry. Each change sees
+    /// those before it. Answered with [`CommandAnswer::Changes`](crate::event::CommandAnswer::Changes), or with the
+    /// first refusal. A barrier, like `Change`.
+    ChangeAll {
+        token: Token,
+        namespace: NamespaceId,
+        changes: Vec<TopologyChange>,
+        /// As in `Change`.
         creator: Option<Arc<str>>,
     },
     /// Deletes a queue under conditions that only its shard can check. A barrier.
@@ -262,6 +276,23 @@ pub enum Command {
         owner: Box<BookmarkOwner>,
     },
 
+    /// Changes bookmarks of a durable queue, and accepts deliveries of that queue in the same log entry.
+    SetQueueBookmarks {
+        token: Token,
+        reply: BookmarkReply,
+        change: Box<QueueBookmarkChange>,
+        accepted: Vec<Position>,
+    },
+    /// Answered with [`CommandAnswer::QueueBookmarks`](crate::event::CommandAnswer::QueueBookmarks), when all earlier
+    /// changes are durable.
+    ReadQueueBookmarks {
+        token: Token,
+        queue: QueueId,
+        query: BookmarkQuery,
+    },
+    /// Boxed because it is rare. No part of a transaction.
+    Retained(Box<RetainedCommand>),
+
     /// Counts a confirmed message that a front end has given up. Not answered.
     CountDrop(DropReason),
 
@@ -288,9 +319,22 @@ impl Command {
         }
     }
 
+    pub fn change_all(
+        token: Token,
+        namespace: NamespaceId,
+        changes: Vec<TopologyChange>,
+    ) -> Command {
+        Command::ChangeAll {
+            token,
+            namespace,
+            changes,
+            creator: None,
+        }
+    }
+
     /// The same command, within the shares of a user if it is a change.
     pub fn created_by(mut self, user: Option<Arc<str>>) -> Command {
-        if let Command::Change { creator, .. } = &mut self {
+        if let Command::Change { creator, .. } | Command::ChangeAll { creator, .. } = &mut self {
             *creator = user;
         }
         self

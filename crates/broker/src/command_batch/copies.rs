@@ -29,6 +29,10 @@ impl MessageCopies {
     pub const COUNT_MAX: usize = 256;
     /// What a further destination counts.
     pub const DESTINATION_BYTES: usize = size_of::<Destination>();
+    /// From this number on, each destination of a message counts these bytes towards
+    /// [`CommandBatch::has_many_copies`]. That is true after 131,072 of them.
+    const MANY_DESTINATIONS: usize = 256;
+    const MANY_DESTINATIONS_BYTES: usize = 64;
     /// What the envelope of a copy counts: an address, a key and some numbers.
     const ENVELOPE_BYTES: usize = 600;
 
@@ -55,6 +59,14 @@ impl MessageCopies {
         Refusal::LimitReached {
             limit: "MB or 256 copies of a message",
             max: (Self::BYTES_MAX >> 20) as u64,
+        }
+    }
+
+    /// The node stores a batch in one step. So the senders of messages for many queues wait, like those of copies.
+    #[inline]
+    pub(super) fn count_destinations(&mut self, count: usize) {
+        if count >= Self::MANY_DESTINATIONS {
+            self.batch_bytes += count * Self::MANY_DESTINATIONS_BYTES;
         }
     }
 

@@ -5,6 +5,7 @@ mod branch;
 mod command;
 mod consume;
 mod copies;
+mod extras;
 mod lease;
 mod message_batch;
 
@@ -15,6 +16,7 @@ pub use consume::{
     ForwardOptions, Positions, StreamStart, TakeOver,
 };
 pub use copies::MessageCopies;
+pub use extras::{AddressedExtras, PublishExtras, RetainChange, WillChange};
 pub use lease::{
     LeaseAnswer, LeaseCommand, LeaseLimits, LeaseReceipt, LeaseSource, LeaseStart, LeaseTake,
     ReceiptOutcome, ReceiptRenewal, TakeMode, TakeOrder, TakeResult, TakenMessage,
@@ -164,7 +166,7 @@ impl CommandBatch {
             return;
         }
         let summary = IndexSummary::of(publish.envelope, publish.tag_hash);
-        self.publish_with(session, publish, summary, native);
+        self.publish_with(session, publish, summary, None, native);
     }
 
     fn publish_with(
@@ -172,6 +174,7 @@ impl CommandBatch {
         session: SessionId,
         publish: PublishCommand<'_>,
         summary: IndexSummary,
+        extras: Option<Box<AddressedExtras>>,
         native: &[&[u8]],
     ) {
         let (envelope, in_transaction) = (publish.envelope, self.transaction_start.is_some());
@@ -181,10 +184,13 @@ impl CommandBatch {
                 return;
             }
         }
+        self.copies.count_destinations(publish.destinations.len());
         let mut copies = PerShard::default();
         for shard in ShardId::ALL {
-            let Some(destinations) = Destinations::within(publish.destinations, shard) else {
-                continue;
+            let destinations = match Destinations::within(publish.destinations, shard) {
+                Some(destinations) => destinations,
+                None if shard == ShardId::LOG && extras.is_some() => Destinations::none(),
+                None => continue,
             };
             let batches = &mut self.batches[shard];
             // A transaction starts a new batch, and most are one log entry.
@@ -222,6 +228,7 @@ impl CommandBatch {
                 copies,
                 producer,
                 if_deleted: publish.if_deleted,
+                extras,
             },
         );
     }
@@ -299,7 +306,7 @@ impl CommandBatch {
             ..publish
         };
         let summary = IndexSummary::held(&envelope, hold.ms);
-        self.publish_with(session, copy, summary, native);
+        self.publish_with(session, copy, summary, None, native);
     }
 
     /// Starts a transaction. Everything that is pushed for any session until

@@ -17,12 +17,13 @@ use super::consumers::Consumer;
 use super::delivery_step::DeliveryStep;
 use super::ready_bytes::ReadyBytes;
 use super::serve::is_served;
-use super::{Dispatch, OutstandingState, QueueDispatch, RemovalReason};
+use super::{Dispatch, OutstandingState, QueueDispatch, RemovalReason, StallReason};
 use crate::counters::StoredCounters;
 use crate::drops::DropReason;
 use crate::id::{ConsumerId, Index, Millis, Position, QueueId};
+use crate::index_entry::EntryFlags;
 use crate::map::IdMap;
-use crate::shard_state::{LengthLimits, QueueState, SettleReason, ShardState};
+use crate::shard_state::{EntryLookup, LengthLimits, QueueState, SettleReason, ShardState};
 
 /// The number and the total body size of messages.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -326,7 +327,11 @@ impl DeliveryStep<'_> {
         if let Some(pending_max) = limits.pending_max {
             let credits = queue.consumers.ids().map(|id| consumers[&id].credit);
             let max = credits.fold(pending_max, u64::saturating_add);
-            limits.messages_max = Some(limits.messages_max.map_or(max, |other| other.min(max)));
+            if limits.pending_keeps_persistent {
+                self.drop_transient(queue, max, limits.has_dead_letter);
+            } else {
+                limits.messages_max = Some(limits.messages_max.map_or(max, |other| other.min(max)));
+            }
         }
         while self.entries_left > 0 && limits.is_exceeded_by(queue.ready_totals(self.known)) {
             if limits.has_dead_letter && self.must_wait_for_removals() {
@@ -335,14 +340,40 @@ impl DeliveryStep<'_> {
             let Some(head) = queue.first_free(self.known) else {
                 return;
             };
+            queue.pass_first(head);
             self.drop_free(queue, head, limits.has_dead_letter);
         }
     }
 
-    /// Drops the first free message of a queue.
+    /// Drops the oldest transient messages while more than `max` are ready.
+    fn drop_transient(&mut self, queue: &mut QueueDispatch, max: u64, has_dead_letter: bool) {
+        if queue.ready(self.known) <= max {
+            return;
+        }
+        let mut scan = queue.transient_scan.take().unwrap_or_default();
+        while self.entries_left > 0
+            && queue.ready(self.known) > max
+            && !(has_dead_letter && self.must_wait_for_removals())
+            && let Some(position) = queue.next_free(self.known, &scan)
+        {
+            match self.known.entry(position) {
+                EntryLookup::Entry(entry) if !entry.flags().has(EntryFlags::PERSISTENT) => {
+                    self.drop_free(queue, position, has_dead_letter);
+                }
+                EntryLookup::Entry(_) | EntryLookup::Absent => self.entries_left -= 1,
+                EntryLookup::Spilled(slot) => {
+                    self.stall(queue, StallReason::Page(slot), position);
+                    break;
+                }
+            }
+            scan.advance(position.next());
+        }
+        queue.transient_scan = Some(scan);
+    }
+
+    /// Drops a free message of a queue.
     fn drop_free(&mut self, queue: &mut QueueDispatch, head: Position, has_dead_letter: bool) {
         self.entries_left -= 1;
-        queue.pass_first(head);
         queue.overflowed(self.now);
         queue.mark_outstanding(self.known, head, OutstandingState::Settling);
         if has_dead_letter {

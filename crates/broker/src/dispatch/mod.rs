@@ -65,7 +65,7 @@ use delivery_marks::DeliveryMarks;
 use delivery_step::{DELIVERED_BYTES_MAX, fresh_bytes_max};
 pub(crate) use demand::DemandWatch;
 use expiry_sweep::ExpirySweep;
-use filters::FilterEvaluator;
+pub(crate) use filters::FilterEvaluator;
 use group_leases::GroupLeases;
 pub(crate) use group_leases::LeaseContext;
 use lag::DeliveryLag;
@@ -84,6 +84,9 @@ pub(crate) use reads::Reads;
 const RESUMED_QUEUES_MAX: usize = 64;
 /// One step looks at most at this many queues whose first message has expired or is due again.
 const DUE_QUEUES_MAX: usize = 4096;
+/// One step visits at most this many queues with work, besides those whose records were just loaded. A message for
+/// more is delivered in several steps.
+const VISITED_QUEUES_MAX: usize = 2048;
 
 pub struct Dispatch {
     shard: ShardId,
@@ -340,7 +343,7 @@ impl Dispatch {
         self.check_marks(shard_state, now);
         self.return_overdue(shard_state, now, effects);
         self.loading = self.stalled.len() + self.waiting.len();
-        self.wake_stalled(shard_state, records);
+        let has_loaded = self.wake_stalled(shard_state, records);
         for _ in 0..DUE_QUEUES_MAX {
             let Some(&(_, queue)) = self.checks.first().filter(|(at, _)| *at <= now) else {
                 break;
@@ -357,9 +360,11 @@ impl Dispatch {
             (fresh_bytes_max(self.dirty.len()), DELIVERED_BYTES_MAX);
         // Visits each queue once; a queue that stays dirty continues in the next step, behind those
         // that were not visited.
-        for _ in 0..self.dirty.len() {
-            if fresh_left == 0 || loaded_left == 0 {
-                self.deliver_loaded(shard_state, now, records, effects);
+        for visited in 0..self.dirty.len() {
+            if fresh_left == 0 || loaded_left == 0 || visited == VISITED_QUEUES_MAX {
+                if has_loaded {
+                    self.deliver_loaded(shard_state, now, records, effects);
+                }
                 break;
             }
             let Some(queue) = self.dirty.pop_front() else {
@@ -472,11 +477,12 @@ impl Dispatch {
         !self.backlogged.is_empty() && self.pending_facts.has_room_for_removals()
     }
 
-    /// Continues queues whose record or page was loaded, or must be requested again.
-    fn wake_stalled(&mut self, shard_state: &ShardState, records: &dyn Records) {
+    /// Continues queues whose record or page was loaded, or must be requested again. Returns whether there are any.
+    fn wake_stalled(&mut self, shard_state: &ShardState, records: &dyn Records) -> bool {
         if !self.pending_loads.take_ended() {
-            return;
+            return false;
         }
+        let mut has_woken = false;
         for queue in std::mem::take(&mut self.stalled) {
             let Some(state) = self.queues.get_mut(&queue) else {
                 continue;
@@ -495,11 +501,12 @@ impl Dispatch {
             };
             if can_continue {
                 (state.stall, state.is_stalled) = (None, false);
-                state.was_loaded = true;
+                (state.was_loaded, has_woken) = (true, true);
                 self.mark_dirty(queue, shard_state);
             } else {
                 self.stalled.push(queue);
             }
         }
+        has_woken
     }
 }

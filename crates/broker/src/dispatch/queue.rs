@@ -79,6 +79,8 @@ pub(super) struct QueueDispatch {
     /// Only in a queue with priorities, while consumers wait: they were offered the messages that it has
     /// passed.
     pub offered: Option<Box<Frontier>>,
+    /// Only in a queue that drops transient messages above its limit: it keeps those that this has passed.
+    pub transient_scan: Option<Box<Frontier>>,
     /// Created when the first message in a group is found.
     pub message_groups: Option<Box<MessageGroups>>,
     /// Without the stored messages, which the shard state counts.

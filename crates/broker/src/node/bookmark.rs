@@ -39,11 +39,7 @@ impl Node {
                 bookmark.apply(change);
             }
         }
-        if !draft.facts.is_empty() || shard.has_unsynced_entries() {
-            draft.must_sync = true;
-            draft.needs_entry = true;
-        }
         let answer = CommandAnswer::Bookmark(Box::new(bookmark));
-        context.answer_when_applied(session, token, Ok(answer));
+        self.answer_when_durable(session, token, answer, context);
     }
 }

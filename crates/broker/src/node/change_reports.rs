@@ -8,60 +8,59 @@ use crate::command_batch::DeleteCondition;
 use crate::event::{CommandAnswer, Effects, ReportedAction, ReportedChange};
 use crate::id::{NamespaceId, QueueId, SessionId, Token};
 use crate::refusal::Refusal;
-use crate::topology::{BindingTargetName, TopologyChange};
+use crate::topology::{BindingTargetName, TopologyChange, TopologyScope};
+
+/// Whether a change is about a temporary object. Must be asked before the change is applied.
+pub(super) fn is_temporary(names: TopologyScope<'_>, change: &TopologyChange) -> bool {
+    let queue = |name: &str| {
+        let known = names.queue(name);
+        known.is_some_and(|known| known.spec.is_temporary())
+    };
+    let address = |name: &str| {
+        let known = names.address(name);
+        known.is_some_and(|known| known.spec.is_temporary())
+    };
+    match change {
+        TopologyChange::DeclareQueue(spec) => spec.is_temporary(),
+        TopologyChange::DeclareAddress(spec) => spec.is_temporary(),
+        TopologyChange::ConfigureQueue(spec) => queue(&spec.name),
+        TopologyChange::DeleteQueue { name } => queue(name),
+        TopologyChange::DeleteAddress { name, .. } => address(name),
+        TopologyChange::Bind { source, target, .. }
+        | TopologyChange::Unbind { source, target, .. } => {
+            address(source)
+                || match target {
+                    BindingTargetName::Queue(target) => queue(target),
+                    BindingTargetName::Address(target) => address(target),
+                }
+        }
+        TopologyChange::SetPartitions(_)
+        | TopologyChange::EditPartitions { .. }
+        | TopologyChange::SetGroup(_)
+        | TopologyChange::DeleteGroup { .. }
+        | TopologyChange::RetireGroup { .. }
+        | TopologyChange::SetUser(_)
+        | TopologyChange::DeleteUser { .. }
+        | TopologyChange::SetNamespace(_)
+        | TopologyChange::DeleteNamespace { .. }
+        | TopologyChange::EmptyNamespace { .. }
+        | TopologyChange::SetPolicy(_)
+        | TopologyChange::DeletePolicy { .. }
+        | TopologyChange::ApplyPolicies { .. }
+        | TopologyChange::Component(_)
+        | TopologyChange::SetParameter { .. }
+        | TopologyChange::DeleteParameter { .. }
+        | TopologyChange::SetPermission(_)
+        | TopologyChange::DeletePermission { .. }
+        | TopologyChange::SetTopicPermission(_)
+        | TopologyChange::DeleteTopicPermissions { .. }
+        | TopologyChange::SetSharedSettings(_)
+        | TopologyChange::Reserve(_)
+        | TopologyChange::EndSession { .. } => false,
+    }
+}
 
 impl Node {
-    /// Whether a change is about a temporary object. Must be asked before the change is applied.
-    pub(super) fn is_temporary(&self, namespace: NamespaceId, change: &TopologyChange) -> bool {
-        let names = self.planned.scope(namespace);
-        let queue = |name: &str| {
-            let known = names.queue(name);
-            known.is_some_and(|known| known.spec.is_temporary())
-        };
-        let address = |name: &str| {
-            let known = names.address(name);
-            known.is_some_and(|known| known.spec.is_temporary())
-        };
-        match change {
-            TopologyChange::DeclareQueue(spec) => spec.is_temporary(),
-            TopologyChange::DeclareAddress(spec) => spec.is_temporary(),
-            TopologyChange::ConfigureQueue(spec) => queue(&spec.name),
-            TopologyChange::DeleteQueue { name } => queue(name),
-            TopologyChange::DeleteAddress { name, .. } => address(name),
-            TopologyChange::Bind { source, target, .. }
-            | TopologyChange::Unbind { source, target, .. } => {
-                address(source)
-                    || match target {
-                        BindingTargetName::Queue(target) => queue(target),
-                        BindingTargetName::Address(target) => address(target),
-                    }
-            }
-            TopologyChange::SetPartitions(_)
-            | TopologyChange::EditPartitions { .. }
-            | TopologyChange::SetGroup(_)
-            | TopologyChange::DeleteGroup { .. }
-            | TopologyChange::RetireGroup { .. }
-            | TopologyChange::SetUser(_)
-            | TopologyChange::DeleteUser { .. }
-            | TopologyChange::SetNamespace(_)
-            | TopologyChange::DeleteNamespace { .. }
-            | TopologyChange::EmptyNamespace { .. }
-            | TopologyChange::SetPolicy(_)
-            | TopologyChange::DeletePolicy { .. }
-            | TopologyChange::ApplyPolicies { .. }
-            | TopologyChange::Component(_)
-            | TopologyChange::SetParameter { .. }
-            | TopologyChange::DeleteParameter { .. }
-            | TopologyChange::SetPermission(_)
-            | TopologyChange::DeletePermission { .. }
-            | TopologyChange::SetTopicPermission(_)
-            | TopologyChange::DeleteTopicPermissions { .. }
-            | TopologyChange::SetSharedSettings(_)
-            | TopologyChange::Reserve(_)
-            | TopologyChange::EndSession { .. } => false,
-        }
-    }
-
     /// Deletes a queue, reports it, and answers when it is applied.
     pub(super) fn delete_on_request(
         &mut self,
@@ -75,7 +74,7 @@ impl Node {
         let change = TopologyChange::DeleteQueue {
             name: Arc::clone(&name),
         };
-        let is_temporary = self.is_temporary(namespace, &change);
+        let is_temporary = is_temporary(self.planned.scope(namespace), &change);
         let result = self.delete_queue(session, namespace, &name, condition, context);
         context.effects.changes.push(ReportedChange {
             session: Some(session),

@@ -5,6 +5,7 @@ use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::event::PageSlot;
 use crate::id::{Index, ShardId};
 use crate::record::MESSAGE_VERSION;
+use crate::shard_state::RetainedSets;
 use crate::topology::Topology;
 
 const STATE_VERSION: u8 = 1;
@@ -25,10 +26,11 @@ pub struct NodeCheckpoint<State = Vec<u8>> {
     pub low_water: Index,
 }
 
-/// The state of a checkpoint before its topology is encoded, which any thread can do.
+/// The state of a checkpoint before its topology and its retained messages are encoded, which any thread can do.
 pub struct NodeSnapshot {
     topology: Topology,
     shard_state: Vec<u8>,
+    retained: RetainedSets,
     last_extended: Option<Index>,
 }
 
@@ -48,6 +50,7 @@ impl NodeSnapshot {
         head.put_bytes(&topology);
         let mut state = self.shard_state;
         state.splice(..0, head);
+        self.retained.encode_section(&mut state);
         state
     }
 }
@@ -117,12 +120,13 @@ impl Node {
         let freed = shard_state.take_freed();
         let low_water = shard_state.index_min();
         let oldest = low_water.max(Index(1));
-        let mut state = NodeSnapshot {
+        let mut encoded = Vec::new();
+        let state = NodeSnapshot {
             topology: self.visible.clone(),
-            shard_state: Vec::new(),
+            retained: shard_state.begin_encoding(&mut encoded),
+            shard_state: encoded,
             last_extended: Some(shard_state.last_extended).filter(|last| *last >= oldest),
         };
-        shard_state.encode(&mut state.shard_state);
         NodeCheckpoint {
             state,
             at: shard_state.applied(),

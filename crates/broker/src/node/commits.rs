@@ -1,8 +1,8 @@
 //! The log shard of a member of a cluster, whose entries can be truncated until they are committed.
 //!
 //! - No entry is applied before [`Node::synced`] reports its commit.
-//! - Every entry asks for a sync, unless it has only settlements and cursors. An answer behind such an
-//!   entry gets an empty entry that does.
+//! - Every entry asks for a sync, unless it has only settlements, cursors and bookmarks of queues. An answer
+//!   behind such an entry gets an empty entry that does.
 //! - Entries of consensus take indexes, too ([`Node::skip`]). They change only the index and the time of
 //!   the state.
 
@@ -55,7 +55,12 @@ impl Node {
 impl Shard {
     /// Makes a draft ask for a sync, unless nothing waits for it.
     pub(super) fn hurry(&self, draft: &mut EntryDraft) {
-        let is_lazy = |fact: &Fact| matches!(fact, Fact::Settled { .. } | Fact::Cursor { .. });
+        let is_lazy = |fact: &Fact| {
+            matches!(
+                fact,
+                Fact::Settled { .. } | Fact::Cursor { .. } | Fact::QueueBookmarks(_)
+            )
+        };
         let is_awaited = !draft.batch.heads.is_empty()
             || !draft.done.is_empty()
             || !draft.facts.iter().all(is_lazy);

@@ -155,13 +155,16 @@ impl CreatedObjects {
         facts: &[TopologyFact],
         topology: &Topology,
     ) -> Result<(), Refusal> {
+        let mut added = [0; 4];
         for object in facts
             .iter()
             .filter_map(|it| CreatedObject::added_by(it, topology))
         {
             let kind = object.kind();
-            let held = self.shares[kind as usize].held_by(user);
-            if held >= kind.free_room(topology) {
+            let earlier = added[kind as usize];
+            added[kind as usize] += 1;
+            let held = self.shares[kind as usize].held_by(user) + earlier;
+            if held + earlier >= kind.free_room(topology) {
                 let (limit, max) = (kind.limit(), held as u64);
                 return Err(Refusal::LimitReached { limit, max });
             }

@@ -30,7 +30,7 @@ pub struct FactsSize {
     /// The number of facts that `bytes` includes.
     measured: usize,
     bytes: usize,
-    /// The facts of each topology change that has several. They are not separated.
+    /// The facts of each change that has several. They are not separated.
     pub changes: Vec<Range<usize>>,
 }
 
@@ -58,6 +58,13 @@ impl FactsSize {
 }
 
 impl EntryDraft {
+    /// The facts from this one on are not separated.
+    pub(super) fn keep_together(&mut self, start: usize) {
+        if self.facts.len() > start + 1 {
+            self.facts_size.changes.push(start..self.facts.len());
+        }
+    }
+
     /// Whether facts that are added may end up in a later entry than the messages.
     pub(super) fn has_many_facts(&mut self) -> bool {
         let (size, mut encoded) = (&mut self.facts_size, Vec::new());

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use super::Node;
 use super::batch_context::{BatchContext, BatchTransaction};
+use super::change_reports::is_temporary;
 use super::pending_barriers::AfterRemovals;
+use super::publish::DecidedPublish;
 use super::queues::no_queue;
 use crate::band::Frontier;
 use crate::command_batch::{
@@ -28,8 +30,17 @@ impl Node {
         use Command::*;
         match command {
             // Publishing and transactions.
-            Publish { token, copies, producer, if_deleted } =>
-                self.publish(session, token, copies, producer, if_deleted, cx),
+            Publish { token, copies, producer, if_deleted, extras } => {
+                let has_extras = extras.is_some();
+                let publish = DecidedPublish { session, token, copies, producer, if_deleted, has_extras };
+                match extras {
+                    None => self.publish(publish, cx),
+                    Some(extras) => self.publish_with_extras(publish, *extras, cx),
+                }
+                if !self.retained.targets.is_empty() {
+                    self.note_newer_message(copies, cx);
+                }
+            }
             PublishTooLarge { token: Some(token) } => cx.answer(session, token, Err(MessageCopies::refusal())),
             PublishTooLarge { token: None } => self.count_drops(DropReason::Refused, 1),
             BeginTooLarge => unreachable!("the transaction was refused"),
@@ -41,6 +52,8 @@ impl Node {
             // Queues and the topology.
             Change { token, namespace, change, requester, creator } =>
                 self.execute_change(session, token, namespace, change, requester, creator, cx),
+            ChangeAll { token, namespace, changes, creator } =>
+                self.change_all((session, token), namespace, changes, creator, cx),
             DeleteQueue { token, namespace, name, condition } =>
                 self.execute_deletion(session, token, namespace, name, condition, cx),
             Purge { token, queue } => self.execute_purge(session, token, queue, cx),
@@ -93,10 +106,14 @@ impl Node {
             ScanDelayed { token, selection, action } => self.request_scan(session, token, *selection, *action)
                 .unwrap_or_else(|refusal| cx.answer(session, token, Err(refusal))),
             Recall { token, mark, user } => self.recall((session, token), mark, user, cx),
+            Retained(command) => self.execute_retained(session, *command, cx),
 
             // Bookmarks, counters and the session.
             Bookmark(change) => self.log_bookmark(change, cx),
             ReadBookmark { token, owner } => self.read_bookmark(session, token, &owner, cx),
+            SetQueueBookmarks { token, reply, change, accepted } =>
+                self.set_bookmarks((session, token), reply, *change, &accepted, cx),
+            ReadQueueBookmarks { token, queue, query } => self.read_bookmarks((session, token), queue, query, cx),
             CountDrop(reason) => self.count_drops(reason, 1),
             Pause => self.in_all_shards(|it, _| it.pause_session(session)),
             Resume => self.in_all_shards(|it, state| it.resume_session(session, state)),
@@ -128,7 +145,7 @@ impl Node {
         creator: Option<Arc<str>>,
         cx: &mut BatchContext<'_>,
     ) {
-        let is_temporary = self.is_temporary(namespace, &change);
+        let is_temporary = is_temporary(self.planned.scope(namespace), &change);
         let replaced_user = match &*change {
             TopologyChange::SetUser(spec) => self.planned.user(&spec.name).cloned(),
             _ => None,
@@ -153,7 +170,7 @@ impl Node {
                 self.apply_policies(namespace, Some((session, token, answer)));
             }
             // Answered when the messages are copied.
-            Ok(answer) if self.copy_history(session, token, answer) => {}
+            Ok(answer) if self.copy_history(Some((session, token)), answer) => {}
             result => cx.answer_when_applied(session, token, result.map(CommandAnswer::Topology)),
         }
     }

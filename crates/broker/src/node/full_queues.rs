@@ -153,14 +153,14 @@ impl Node {
     /// The first queue that refuses a message of a transaction. `rest` begins with its commands.
     /// Queues that have received the message before do not store it. But if the transaction settles
     /// messages of such a queue, their keys may leave with them, so there each message counts.
-    pub(super) fn refusal_of_transaction(
+    pub(super) fn refusal_of_transaction<'c>(
         &mut self,
-        rest: &[(SessionId, Command)],
+        rest: impl Iterator<Item = &'c Command>,
         context: &mut BatchContext<'_>,
     ) -> Option<Refusal> {
         let mut earlier: BTreeMap<QueueId, MessageTotals> = BTreeMap::new();
         let mut settled = BTreeSet::new();
-        for (_, command) in rest {
+        for command in rest {
             let copies = match command {
                 Command::Publish { producer, .. } if self.is_duplicate(producer.as_ref()) => {
                     continue;

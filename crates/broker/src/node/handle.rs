@@ -97,8 +97,17 @@ impl Node {
             Some(MessageCopies::refusal())
         } else if self.disk_full && self.needs_disk(command, rest) {
             Some(Refusal::DiskFull)
-        } else if matches!(command, Command::Begin) && self.may_refuse() {
-            self.refusal_of_transaction(rest, context)
+        } else if matches!(command, Command::Begin) {
+            let refusal = self.refusal_of_all_extras(rest);
+            if refusal.is_some() || !self.may_refuse() {
+                return refusal;
+            }
+            self.refusal_of_transaction(rest.iter().map(|(_, step)| step), context)
+        } else if let Command::Publish {
+            extras: Some(_), ..
+        } = command
+        {
+            self.refusal_of_extras(command, context)
         } else {
             None
         }
@@ -247,7 +256,9 @@ impl Node {
         context: &mut BatchContext<'_>,
     ) {
         match next {
-            AfterRemovals::Answer => self.barrier_after_facts(session, token, context),
+            AfterRemovals::Answer => {
+                self.answer_when_durable(session, token, CommandAnswer::Done, context)
+            }
             AfterRemovals::DeleteQueue {
                 namespace,
                 name,
@@ -258,14 +269,15 @@ impl Node {
     }
 
     /// Answers when all earlier decisions are durable.
-    fn barrier_after_facts(
-        &mut self,
+    pub(super) fn answer_when_durable(
+        &self,
         session: SessionId,
         token: Token,
+        answer: CommandAnswer,
         context: &mut BatchContext<'_>,
     ) {
         let draft = context.log_draft();
-        draft.done.push((session, token, Ok(CommandAnswer::Done)));
+        draft.done.push((session, token, Ok(answer)));
         if !draft.facts.is_empty() || self.shards[ShardId::LOG].has_unsynced_entries() {
             draft.must_sync = true;
             draft.needs_entry = true;

@@ -26,8 +26,7 @@ pub(super) struct HistoryCopies {
 
 #[derive(Debug)]
 struct HistoryCopy {
-    session: SessionId,
-    token: Token,
+    requester: Option<(SessionId, Token)>,
     answer: TopologyAnswer,
     binding: BindingId,
     history: QueueId,
@@ -48,8 +47,7 @@ impl Node {
     /// is answered later.
     pub(super) fn copy_history(
         &mut self,
-        session: SessionId,
-        token: Token,
+        requester: Option<(SessionId, Token)>,
         answer: TopologyAnswer,
     ) -> bool {
         let TopologyAnswer::Bound { id, created: true } = answer else {
@@ -61,8 +59,7 @@ impl Node {
             return false;
         };
         self.history_copies.copies.push_back(HistoryCopy {
-            session,
-            token,
+            requester,
             answer,
             binding: id,
             history,
@@ -89,8 +86,10 @@ impl Node {
                 return;
             }
             self.history_copies.awaited = None;
-            let answer = CommandAnswer::Topology(copy.answer);
-            self.republisher.answer(copy.session, copy.token, answer);
+            if let Some((session, token)) = copy.requester {
+                let answer = CommandAnswer::Topology(copy.answer);
+                self.republisher.answer(session, token, answer);
+            }
         }
     }
 

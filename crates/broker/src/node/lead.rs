@@ -90,6 +90,7 @@ impl Node {
         }
         self.restore_branches();
         self.restore_waiting_room();
+        self.restore_retained();
         self.delete_outlived_queues();
         let closed: Vec<_> = self.planned.closed_namespaces().collect();
         for namespace in closed {

@@ -50,7 +50,11 @@ impl Node {
         ];
         let shards = self.shards.values();
         let of_queues = shards.flat_map(|shard| shard.dispatch.awaited_records());
-        of_queues.chain(own.into_iter().flatten()).collect()
+        let own = own
+            .into_iter()
+            .flatten()
+            .chain(self.retained.jobs.awaited());
+        of_queues.chain(own).collect()
     }
 
     /// A requested record is no longer in the log.
@@ -62,6 +66,7 @@ impl Node {
         self.drop_due_message(message);
         self.drop_waiting_message(message);
         self.delayed_scans.record_gone(message);
+        self.retained_record_gone(message);
         for removal in self.pending_removals.take(|d| d.message == message) {
             self.count_drops(DropReason::Deleted, 1);
             self.removal_decided(&removal, removal.reason.reason());

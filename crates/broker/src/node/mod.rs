@@ -30,6 +30,7 @@
 mod batch_context;
 mod bookmark;
 mod branches;
+mod change_all;
 mod change_reports;
 mod checkpoint;
 mod commits;
@@ -45,6 +46,7 @@ mod disk_full;
 mod entry_size;
 mod execute;
 mod extended_records;
+mod extras;
 mod full_queues;
 mod handle;
 mod history;
@@ -66,12 +68,14 @@ mod pending_removals;
 mod policy_passes;
 mod publish;
 mod publisher_pace;
+mod queue_bookmarks;
 mod queues;
 mod reading;
 mod recalls;
 mod removal_reports;
 mod reports;
 mod republisher;
+mod retained;
 mod retention;
 mod routing;
 mod routing_rules;
@@ -81,6 +85,7 @@ mod spill;
 mod tables;
 mod temporary_targets;
 mod timers;
+mod unapplied;
 mod undelivered;
 mod unsynced_records;
 mod waiting_room;
@@ -121,9 +126,11 @@ use pending_barriers::PendingBarriers;
 use pending_removals::PendingRemovals;
 use publisher_pace::PacedSessions;
 pub use publisher_pace::PublisherPace;
+use queue_bookmarks::DecidedBookmarks;
 use reading::ReadingState;
 use recalls::RecallProgress;
 use republisher::Republisher;
+use retained::RetainedWork;
 use retention::RetentionProgress;
 use shard::{PendingEntry, Shard};
 use slice_digest::RequestedDigest;
@@ -184,6 +191,8 @@ pub struct Node {
     waiting_room: WaitingRoom,
     republisher: Republisher,
     history_copies: HistoryCopies,
+    retained: RetainedWork,
+    decided_bookmarks: DecidedBookmarks,
     /// Selects the partition for messages without one, round-robin.
     next_partition: u64,
     /// The route of the last message that the broker published; kept to reuse its memory.
@@ -271,6 +280,8 @@ impl Node {
             republisher: Republisher::default(),
             dead_letters: DeadLetterCounters::default(),
             history_copies: HistoryCopies::default(),
+            retained: RetainedWork::default(),
+            decided_bookmarks: DecidedBookmarks::default(),
             next_partition: 0,
             latest_route: Route::default(),
             targets_checked: 0,
@@ -367,6 +378,8 @@ impl Node {
         }
         self.take_removals();
         self.copy_histories(now, records, effects);
+        self.run_retained_jobs(now, records, effects);
+        self.expire_retained(now);
         self.retry_undelivered(now);
         self.prefer_held_removals();
         self.process_removals(now, records, effects);
@@ -403,6 +416,10 @@ impl Node {
     ) {
         if source == ShardId::LOG {
             self.digest_before(pending.index);
+            self.retained.jobs.applied_entries += 1;
+        }
+        if !self.retained.targets.is_empty() {
+            self.resume_copies(&pending.facts);
         }
         for fact in &pending.facts {
             match fact {
@@ -439,6 +456,8 @@ impl Node {
                     partition,
                     below: _,
                 } => self.retention.trimmed(*partition),
+                Fact::QueueBookmarks(change) => self.decided_bookmarks.applied(change),
+                Fact::Retained(retained) => self.retained.applied(retained),
                 Fact::Recalled(mark) => self.recall_progress.decided.remove(*mark),
                 Fact::Decided { transaction, .. } => self.branches.applied(*transaction),
                 Fact::Settled { .. }
@@ -477,6 +496,7 @@ impl Node {
             || self.pending_removals.needs_step
             || self.delayed_scans.needs_step
             || self.is_deletion_released()
+            || self.has_retained_work()
     }
 
     /// Whether messages that were removed from their queues have not reached their targets yet.
@@ -510,6 +530,7 @@ impl Node {
             self.deferred_work.deadline(),
             self.undelivered.deadline(),
             self.waiting_room.deadline(),
+            self.retained_deadline(),
         ];
         shards.chain(others).flatten().min()
     }

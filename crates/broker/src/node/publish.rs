@@ -13,16 +13,27 @@ use crate::record_parts::replace_queues;
 use crate::shard_state::Fact;
 use crate::topology::{QueueSpec, TopologyAnswer, TopologyChange};
 
+/// A publish that is not refused as a whole.
+pub(super) struct DecidedPublish {
+    pub session: SessionId,
+    pub token: Option<Token>,
+    pub copies: PerShard<Option<BatchSlot>>,
+    pub producer: Option<(Box<str>, u64)>,
+    pub if_deleted: IfDeleted,
+    /// The message counts as stored even without a destination.
+    pub has_extras: bool,
+}
+
 impl Node {
-    pub(super) fn publish(
-        &mut self,
-        session: SessionId,
-        mut token: Option<Token>,
-        copies: PerShard<Option<BatchSlot>>,
-        producer: Option<(Box<str>, u64)>,
-        if_deleted: IfDeleted,
-        context: &mut BatchContext<'_>,
-    ) {
+    pub(super) fn publish(&mut self, publish: DecidedPublish, context: &mut BatchContext<'_>) {
+        let DecidedPublish {
+            session,
+            mut token,
+            copies,
+            producer,
+            if_deleted,
+            has_extras,
+        } = publish;
         let again = self.is_duplicate(producer.as_ref())
             || context.branch().is_some_and(|branch| branch.is_repeated());
         // The first step, so that a duplicate is confirmed even if its queue is full.
@@ -30,7 +41,7 @@ impl Node {
             true => MessageKeys::default(),
             false => self.drop_duplicates(copies, context),
         };
-        let mut is_stored = again || found.is_duplicate();
+        let mut is_stored = again || has_extras || found.is_duplicate();
         let may_refuse = !again && self.may_refuse();
         // A transaction was checked as a whole.
         if may_refuse && context.transaction.is_none() {

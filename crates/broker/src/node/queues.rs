@@ -8,6 +8,7 @@ use crate::command_batch::{ConsumerOptions, DeleteCondition};
 use crate::event::{CommandAnswer, Effects, OrphanedMessages, QueueStatus, ReportedAction};
 use crate::id::{AddressId, ConsumerId, Durability, Millis, NamespaceId, QueueId, SessionId};
 use crate::refusal::{Refusal, ResourceKind};
+use crate::retained::RetainedSet;
 use crate::shard_state::Fact;
 use crate::topology::{QueueType, TopologyAnswer, TopologyChange, TopologyFact};
 
@@ -42,13 +43,19 @@ impl Node {
         }
         let start = context.log_draft().facts.len();
         self.log_facts(plan.facts, creator, context);
+        self.log_sequel(namespace, change, context);
+        context.log_draft().keep_together(start);
+        Ok(plan.answer)
+    }
+
+    pub(super) fn log_sequel(
+        &mut self,
+        namespace: NamespaceId,
+        change: &TopologyChange,
+        context: &mut BatchContext<'_>,
+    ) {
         let sequel = self.sequel_of(namespace, change, context);
         self.log_facts(sequel.unwrap_or_default(), None, context);
-        let draft = context.log_draft();
-        if draft.facts.len() > start + 1 {
-            draft.facts_size.changes.push(start..draft.facts.len());
-        }
-        Ok(plan.answer)
     }
 
     /// What follows a decided change if a queue is vacant, which the topology does not know.
@@ -77,7 +84,7 @@ impl Node {
             && !self.republisher.has_message_for(id)
     }
 
-    fn log_facts(
+    pub(super) fn log_facts(
         &mut self,
         facts: Vec<TopologyFact>,
         creator: Option<&Arc<str>>,
@@ -100,6 +107,7 @@ impl Node {
     fn decide(&mut self, fact: &TopologyFact) {
         if let TopologyFact::AddressRemoved { id, .. } = fact {
             self.note_orphaned(*id);
+            self.clear_retained(RetainedSet::Address(*id));
         }
         self.note_policy(fact);
         self.created_queues.decided(fact, &self.planned);
@@ -110,6 +118,7 @@ impl Node {
         self.deleted_targets.decided(fact, &self.shards);
         if let TopologyFact::NamespaceClosed { id } = fact {
             self.empty_namespace(*id);
+            self.clear_retained(RetainedSet::Wills(*id));
         }
     }
 

@@ -163,7 +163,9 @@ impl Node {
             Commit { token } | DeleteQueue { token, .. } | Purge { token, .. } | Status { token, .. }
             | Measure { token, .. } | AwaitDemand { token, .. } | Attach { token, .. } | Detach { token, .. }
             | Get { token, .. } | StartPartition { token, .. } | ScanDelayed { token, .. } | Recall { token, .. }
-            | ReadBookmark { token, .. } => return Some((token, Err(Refusal::ReadOnly))),
+            | ReadBookmark { token, .. } | ChangeAll { token, .. } | SetQueueBookmarks { token, .. }
+            | ReadQueueBookmarks { token, .. } => return Some((token, Err(Refusal::ReadOnly))),
+            Retained(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),
             // Nobody awaits an answer, or the command follows one that was refused.
             BeginTooLarge | Begin | Branch(_) | WatchRemovals(_) | WatchJobs { .. } | GuardJobs(_) | Credit { .. }
             | Fetch { .. } | Drain { .. } | WatchActive { .. } | Settle { .. }

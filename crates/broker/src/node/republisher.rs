@@ -347,6 +347,7 @@ impl Node {
         let annotations = annotations.cloned();
         let mut record: Record<'_> = record;
         record.envelope.annotations = annotations.as_deref().or(record.envelope.annotations);
+        record.envelope.copy_label = None;
         match &removal.reason {
             RemovalReason::DeadLettered {
                 reason,

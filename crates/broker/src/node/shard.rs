@@ -495,6 +495,8 @@ impl Shard {
                 | Fact::Recalled(_)
                 | Fact::Producer { .. }
                 | Fact::Bookmark(_)
+                | Fact::QueueBookmarks(_)
+                | Fact::Retained(_)
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }
                 | Fact::Branched { .. }

@@ -53,6 +53,9 @@ impl Node {
         }
         let mut next = [0; 4];
         for (number, part) in (1..).zip(StatePart::ALL).filter(|part| part.0 >= first) {
+            if part == StatePart::Retained && self.retained_sets().next().is_none() {
+                continue;
+            }
             out.bytes.put_number(number);
             let from = if number == first { key } else { TOP };
             if let ControlFlow::Break([a, b, c]) = self.slice_part(part, from, &mut out) {
@@ -110,6 +113,7 @@ impl Node {
             StatePart::Decided => state.slice_decided(from, out),
             StatePart::Keys => state.slice_keys(from, out),
             StatePart::Held => state.slice_held(from, out),
+            StatePart::Retained => state.slice_retained(from, out),
         }
     }
 }

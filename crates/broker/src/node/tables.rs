@@ -4,6 +4,7 @@ use super::Node;
 use super::created_objects::CreatedKind;
 use crate::command_batch::{Command, LeaseCommand};
 use crate::id::{ShardId, Token};
+use crate::retained::{RetainedCommand, RetainedKind};
 use crate::shared_table::{SharedTable, TableRelease, TableReport, TableUsage};
 
 /// Freeing returns commands for the operator's session. Each must be answered by one event.
@@ -101,6 +102,24 @@ const TABLES: &[NodeTable] = &[
         },
     },
     SharedTable {
+        name: "retained-topics",
+        unit: "retained messages",
+        usage: |node| node.retained_usage(RetainedKind::Message),
+        release: TableRelease::Free {
+            effect: "drops the retained messages that the user has sent",
+            free: |_, user| removal_of(RetainedKind::Message, user),
+        },
+    },
+    SharedTable {
+        name: "wills",
+        unit: "wills",
+        usage: |node| node.retained_usage(RetainedKind::Will),
+        release: TableRelease::Free {
+            effect: "drops the stored wills of the user's clients",
+            free: |_, user| removal_of(RetainedKind::Will, user),
+        },
+    },
+    SharedTable {
         name: "job-searches",
         unit: "requests to browse or remove jobs",
         usage: |node| node.delayed_scans.usage(),
@@ -141,6 +160,11 @@ const TABLES: &[NodeTable] = &[
         ),
     },
 ];
+
+fn removal_of(kind: RetainedKind, user: &str) -> Vec<Command> {
+    let (token, user) = (Token(0), user.into());
+    vec![RetainedCommand::RemoveOfUser { token, kind, user }.into()]
+}
 
 impl Node {
     pub fn table_reports(&self) -> Vec<TableReport> {

@@ -190,6 +190,8 @@ impl TimerProgress {
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }
                 | Fact::Bookmark(_)
+                | Fact::QueueBookmarks(_)
+                | Fact::Retained(_)
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }
                 | Fact::Branched { .. }

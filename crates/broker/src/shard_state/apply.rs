@@ -111,6 +111,8 @@ impl ShardState {
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }
                 | Fact::Bookmark(_)
+                | Fact::QueueBookmarks(_)
+                | Fact::Retained(_)
                 | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Topology(_) => {}
@@ -317,6 +319,12 @@ impl ShardState {
                 self.producers.stored(name, *sequence, self.time);
             }
             Fact::Bookmark(change) => self.bookmarks.apply(change),
+            Fact::QueueBookmarks(change) => {
+                if self.queues.contains_key(&change.queue) {
+                    self.queue_bookmarks.apply(change);
+                }
+            }
+            Fact::Retained(retained) => self.retained.apply(retained),
             // Already applied, before the messages of the entry were stored.
             Fact::Prepared { .. }
             | Fact::Decided { .. }
@@ -370,6 +378,7 @@ impl ShardState {
                     self.expiring.remove(id);
                     self.streams.remove(id);
                     self.keys.configure(*id, None);
+                    self.queue_bookmarks.remove_queue(*id);
                     self.annotations
                         .remove_range(*id, &(Position(0)..Position(u64::MAX)));
                     let pages = queue.pages.iter().flat_map(|(_, pages)| pages.slots());

@@ -33,6 +33,7 @@ impl ShardState {
         self.keys.encode(out);
         self.held.encode(out);
         self.encode_sections(out);
+        self.retained.sets().encode_section(out);
     }
 
     /// The index entries of all live messages, in the order of [`ShardState::encode_canonical`].

@@ -6,8 +6,9 @@ use super::held::HeldMessages;
 use super::key_windows::KeyWindows;
 use super::ledger::LedgerTable;
 use super::{
-    AnnotationTable, IndexPages, PageOwner, PartitionState, ProducerSequences, QueueState,
-    RecallMarks, ShardState, Timers, TransactionDecision, fact,
+    AnnotationTable, IndexPages, PageOwner, PartitionState, ProducerSequences, QueueBookmarkTable,
+    QueueState, RecallMarks, RetainedSets, RetainedTable, ShardState, Timers, TransactionDecision,
+    fact,
 };
 use crate::band::Band;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
@@ -23,10 +24,27 @@ const BOOKMARK: u8 = 9;
 const LEDGERS: u8 = 10;
 const BACKLOG_EXPIRIES: u8 = 11;
 const ANNOTATIONS: u8 = 12;
+const QUEUE_BOOKMARKS: u8 = 13;
+const RETAINED: u8 = 14;
+
+impl RetainedSets {
+    /// The last section.
+    pub fn encode_section(&self, out: &mut Vec<u8>) {
+        if !self.0.is_empty() {
+            out.put_u8(RETAINED);
+            self.encode(out);
+        }
+    }
+}
 
 impl ShardState {
     /// Encodes the shard state as of the last applied log entry. Call [`ShardState::spill`] first.
     pub fn encode(&self, out: &mut Vec<u8>) {
+        self.begin_encoding(out).encode_section(out);
+    }
+
+    /// Encodes all but the retained messages. They can be many, so another thread appends them.
+    pub(crate) fn begin_encoding(&self, out: &mut Vec<u8>) -> RetainedSets {
         out.put_number(self.applied.0);
         out.put_number(self.time.0);
         // The ids are copied, so that sorting does not read them from all over the map.
@@ -50,6 +68,7 @@ impl ShardState {
         self.encode_transactions(out);
         self.encode_forwards(out);
         self.encode_newer_parts(out);
+        self.retained.sets().clone()
     }
 
     pub(super) fn encode_cursors(&self, out: &mut Vec<u8>) {
@@ -101,7 +120,7 @@ impl ShardState {
         let has_releases = queues.any(|queue| queue.all_releases().next().is_some());
         let mut sections = Vec::new();
         self.encode_sections(&mut sections);
-        let has_held = !self.held.is_empty() || !sections.is_empty();
+        let has_held = !self.held.is_empty() || !sections.is_empty() || !self.retained.is_empty();
         if has_bands || has_keys || has_releases || has_held {
             self.encode_lower_bands(out);
         }
@@ -117,7 +136,7 @@ impl ShardState {
         out.append(&mut sections);
     }
 
-    /// The parts of machine versions 3 and 4, each behind its tag.
+    /// The parts of machine versions 3 and 4, each behind its tag, without the retained messages.
     pub(super) fn encode_sections(&self, out: &mut Vec<u8>) {
         if !self.branches.is_empty() {
             out.put_u8(BRANCHES);
@@ -151,6 +170,10 @@ impl ShardState {
         if !self.annotations.is_empty() {
             out.put_u8(ANNOTATIONS);
             self.annotations.encode(out);
+        }
+        if !self.queue_bookmarks.is_empty() {
+            out.put_u8(QUEUE_BOOKMARKS);
+            self.queue_bookmarks.encode(out);
         }
     }
 
@@ -306,6 +329,8 @@ impl ShardState {
                 LEDGERS => state.ledgers = LedgerTable::decode(reader)?,
                 BACKLOG_EXPIRIES => state.decode_backlog_expiries(reader)?,
                 ANNOTATIONS => state.annotations = AnnotationTable::decode(reader)?,
+                QUEUE_BOOKMARKS => state.queue_bookmarks = QueueBookmarkTable::decode(reader)?,
+                RETAINED => state.retained = RetainedTable::decode(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }
         }

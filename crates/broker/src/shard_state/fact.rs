@@ -8,11 +8,14 @@ mod tests;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Bucket, HolderKey, LeaseChange, PreparedBranch, RecallMark, ReleaseCounts};
+use super::{
+    Bucket, HolderKey, LeaseChange, PreparedBranch, RecallMark, ReleaseCounts, RetainedFact,
+};
 use crate::bookmark::BookmarkChange;
 use crate::id::{ConsumerGroupId, PartitionId, Position, QueueId, ShardId};
 use crate::index_entry::IndexEntry;
 use crate::position_set::PositionSet;
+use crate::queue_bookmarks::QueueBookmarkChange;
 use crate::topology::TopologyFact;
 pub(super) use encode::{partition, put_partition, shard};
 
@@ -87,6 +90,10 @@ pub enum Fact {
     },
     /// The messages of this log entry, and earlier ones, were copied from a source up to here.
     Bookmark(Box<BookmarkChange>),
+    /// No effect unless the queue exists.
+    QueueBookmarks(Box<QueueBookmarkChange>),
+    /// Its message is in this log entry, or in one of the same transaction.
+    Retained(Box<RetainedFact>),
     /// The messages of this log entry wait for the decision on their transaction.
     Prepared {
         transaction: u64,
@@ -204,6 +211,8 @@ impl Fact {
             | Fact::Lease { .. }
             | Fact::Producer { .. }
             | Fact::Bookmark(_)
+            | Fact::QueueBookmarks(_)
+            | Fact::Retained(_)
             | Fact::Rescheduled { .. }
             | Fact::Prepared { .. }
             | Fact::Decided { .. }

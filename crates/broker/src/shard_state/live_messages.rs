@@ -4,8 +4,8 @@
 //! while the shard state keeps changing. It may report messages that were settled meanwhile: they
 //! are harmless garbage. It must not miss messages that moved. So it visits the holders in the
 //! order in which messages move: open transactions, timers from the coarsest to the finest, then
-//! queues and partitions. Any other message that is stored during the walk has a record of its own,
-//! in a log entry newer than those the walk covers.
+//! queues, partitions and retained messages. Any other message that is stored during the walk has a
+//! record of its own, in a log entry newer than those the walk covers.
 //!
 //! Caveat: a message in several queues is reported once for each, so its bytes are counted as
 //! often.
@@ -22,6 +22,8 @@ use crate::index_entry::IndexEntry;
 
 /// One step examines at most this many pages.
 const PAGES_EXAMINED_MAX: u32 = 256;
+/// One step reports at most this many retained messages.
+const RETAINED_MAX: usize = 16_384;
 
 /// The current position of a walk.
 #[derive(Debug, Default)]
@@ -31,6 +33,8 @@ struct WalkPosition {
     owner: Option<PageOwner>,
     position: Position,
     queues: IntoIter<(QueueId, Band)>,
+    /// The next retained message, once the walk has reached them.
+    retained: Option<MessageRef>,
 }
 
 /// A walk that estimates the live bytes per range of log entries, without reading a page.
@@ -93,7 +97,10 @@ impl ShardState {
                 LiveScanResult::End | LiveScanResult::Unread(..) => self.next_owner(cursor),
             }
         }
-        cursor.owner.is_some()
+        let report = &mut |message: MessageRef, size: u32| {
+            report(message.index(), message.index(), size.into());
+        };
+        cursor.owner.is_some() || self.live_retained(cursor, &(Index(0)..=self.applied), report)
     }
 
     /// Reports live messages and the sizes of their records.
@@ -130,10 +137,29 @@ impl ShardState {
                 LiveScanResult::End => self.next_owner(cursor),
             }
         }
-        match cursor.owner {
-            Some(_) => LiveWalkStep::More,
-            None => LiveWalkStep::Done,
+        match cursor.owner.is_some() || self.live_retained(cursor, &walk.entries, report) {
+            true => LiveWalkStep::More,
+            false => LiveWalkStep::Done,
         }
+    }
+
+    /// Reports the next retained messages in a range of log entries. Returns `false` at the end.
+    fn live_retained(
+        &self,
+        cursor: &mut WalkPosition,
+        entries: &RangeInclusive<Index>,
+        report: &mut dyn FnMut(MessageRef, u32),
+    ) -> bool {
+        let first = MessageRef::new(self.shard, *entries.start(), 0);
+        let messages = self
+            .retained
+            .messages_from(cursor.retained.unwrap_or(first));
+        let mut messages = messages.take_while(|(message, _)| message.index() <= *entries.end());
+        for (message, size) in messages.by_ref().take(RETAINED_MAX) {
+            report(message, size);
+        }
+        cursor.retained = messages.next().map(|(message, _)| message);
+        cursor.retained.is_some()
     }
 
     /// Processes the page that the walk requested, and continues after it.

@@ -26,9 +26,11 @@ mod options;
 mod pages;
 mod producers;
 mod queue;
+mod queue_bookmarks;
 mod rebuild;
 mod recalls;
 mod release_counts;
+mod retained;
 mod slices;
 mod spilled;
 mod stored_contents;
@@ -52,9 +54,12 @@ pub use pages::{
     EntryLookup, IndexMeasurement, IndexPages, MessagePosition, PAGE_ENTRIES, entries_from,
 };
 pub use queue::QueueState;
+pub(crate) use queue_bookmarks::QueueBookmarkTable;
 pub use rebuild::{PageRebuild, RebuildReport};
 pub use recalls::{RecallMark, RecallMarks};
 pub use release_counts::ReleaseCounts;
+pub use retained::RetainedFact;
+pub(crate) use retained::{RetainedSets, RetainedShares, RetainedTable};
 pub use spilled::PageOwner;
 pub use stored_contents::{StoredContents, StoredRange};
 pub use timers::{Bucket, Timers};
@@ -94,6 +99,8 @@ pub struct ShardState {
     keys: KeyWindows,
     held: HeldMessages,
     annotations: AnnotationTable,
+    queue_bookmarks: QueueBookmarkTable,
+    retained: RetainedTable,
     /// Messages of open transactions, by transaction.
     prepared: BTreeMap<u64, Vec<(Index, u16, MessageHead)>>,
     /// Each has an entry in `prepared`.
@@ -148,6 +155,8 @@ impl ShardState {
             keys: KeyWindows::default(),
             held: HeldMessages::default(),
             annotations: AnnotationTable::default(),
+            queue_bookmarks: QueueBookmarkTable::default(),
+            retained: RetainedTable::default(),
             prepared: BTreeMap::new(),
             branches: StoredBranches::default(),
             decided: BTreeMap::new(),
@@ -295,6 +304,14 @@ impl ShardState {
         &self.annotations
     }
 
+    pub(crate) fn queue_bookmarks(&self) -> &QueueBookmarkTable {
+        &self.queue_bookmarks
+    }
+
+    pub(crate) fn retained(&self) -> &RetainedTable {
+        &self.retained
+    }
+
     pub fn recalls(&self) -> &RecallMarks {
         &self.recalls
     }
@@ -345,6 +362,7 @@ impl ShardState {
             .chain(partitions)
             .chain(self.timers.index_min())
             .chain(prepared)
+            .chain(self.retained.first_index(Index(0)))
             .min()
             .unwrap_or(self.applied.next())
     }
@@ -355,8 +373,9 @@ impl ShardState {
             let older = held.partition_point(|(index, ..)| *index < from);
             held.get(older).map(|(index, ..)| *index)
         });
+        let unqueued = prepared.chain(self.retained.first_index(from));
         let mut estimate = LiveIndexEstimate {
-            index: prepared.min().unwrap_or(self.applied.next()),
+            index: unqueued.min().unwrap_or(self.applied.next()),
             visited: self.prepared.len(),
         };
         for pages in self.all_pages() {

@@ -35,6 +35,7 @@ pub struct LengthLimits {
     pub messages_max: Option<u64>,
     pub body_bytes_max: Option<u64>,
     pub pending_max: Option<u64>,
+    pub pending_keeps_persistent: bool,
     pub overflow: Overflow,
     /// Dropped messages are dead-lettered or reported, so the node decides about each.
     pub has_dead_letter: bool,
@@ -47,6 +48,7 @@ impl LengthLimits {
             messages_max,
             body_bytes_max,
             pending_max,
+            pending_keeps_persistent,
             overflow,
             ..
         } = *options;
@@ -56,6 +58,7 @@ impl LengthLimits {
             messages_max,
             body_bytes_max,
             pending_max,
+            pending_keeps_persistent,
             overflow: overflow.unwrap_or_default(),
             has_dead_letter: options.dead_letter.is_some()
                 || options.has_removal(|it| it.reports_overflow),

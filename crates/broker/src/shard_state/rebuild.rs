@@ -274,6 +274,8 @@ impl ShardState {
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
                 | Fact::Bookmark(_)
+                | Fact::QueueBookmarks(_)
+                | Fact::Retained(_)
                 | Fact::Producer { .. } => {}
             }
         }

@@ -9,6 +9,7 @@ use crate::state_slice::{SliceFlow, SliceKey, SliceWriter, key_within};
 
 /// The second word in the keys of a queue.
 const QUEUE_SUMMARY: u64 = u64::MAX;
+const QUEUE_BOOKMARKS: u64 = 3;
 const QUEUE_ANNOTATIONS: u64 = 2;
 const QUEUE_MESSAGES: u64 = 1;
 const QUEUE_RELEASES: u64 = 0;
@@ -37,6 +38,14 @@ impl ShardState {
                 out.item(from, |out| {
                     out.put_flag(self.expiring.contains(&id));
                     out.put_option(queue, |out, queue| encode_queue(queue, out));
+                })?;
+            }
+            if from[1] >= QUEUE_BOOKMARKS {
+                let from = from.min([id.0, QUEUE_BOOKMARKS, u64::MAX]);
+                let bookmarks = self.queue_bookmarks.after(id, None);
+                out.counted(from, bookmarks, |(name, value), out| {
+                    out.put_str(name);
+                    out.put_number(value);
                 })?;
             }
             if from[1] >= QUEUE_ANNOTATIONS {
@@ -129,6 +138,10 @@ impl ShardState {
 
     pub(crate) fn slice_held(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
         self.held.slice(from, out)
+    }
+
+    pub(crate) fn slice_retained(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
+        self.retained.slice(from, out)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::{IndexPages, QueueState, ShardState};
 use crate::id::{PartitionId, Position, QueueId};
+use crate::retained::RetainedKind;
 
 /// The content of a queue or partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,6 +23,10 @@ pub struct StoredContents {
     pub partitions: Vec<(PartitionId, StoredRange)>,
     /// The number of delayed messages.
     pub kept: u64,
+    pub retained: u64,
+    pub wills: u64,
+    /// The bookmarks of all queues.
+    pub bookmarks: u64,
 }
 
 fn stored_range(pages: &IndexPages) -> StoredRange {
@@ -56,12 +61,20 @@ impl ShardState {
             .collect();
         queues.sort_unstable_by_key(|(id, _)| *id);
         let partitions = self.partitions_after(None);
+        let retained = |kind| {
+            let sets = self.retained.sets().0.iter();
+            let sets = sets.filter(|(set, _)| set.kind() == kind);
+            sets.map(|(_, index)| index.len() as u64).sum()
+        };
         StoredContents {
             queues,
             partitions: partitions
                 .map(|(id, pages)| (id, stored_range(pages)))
                 .collect(),
             kept: self.timers.live(),
+            retained: retained(RetainedKind::Message),
+            wills: retained(RetainedKind::Will),
+            bookmarks: self.queue_bookmarks.count() as u64,
         }
     }
 }

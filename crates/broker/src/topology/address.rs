@@ -7,7 +7,7 @@ use rpds::RedBlackTreeMapSync;
 use super::bindings::{Binding, BindingIdentity, BindingSet};
 use super::chooser::{ChoiceRule, TargetChooser};
 use super::pattern_trie::PatternTrie;
-use super::spec::{AddressSpec, Router};
+use super::spec::{AddressSpec, BindingTarget, Router};
 use super::visited_set::VisitedSet;
 use crate::id::{AddressId, BindingId};
 
@@ -76,6 +76,17 @@ impl Address {
 
     pub(super) fn find(&self, identity: &BindingIdentity) -> Option<&Arc<Binding>> {
         self.outgoing.get(identity)
+    }
+
+    /// The first binding with this key and target, whatever its arguments.
+    pub(super) fn find_any(&self, target: BindingTarget, key: &Arc<str>) -> Option<&Arc<Binding>> {
+        let first = BindingIdentity {
+            key: Arc::clone(key),
+            target,
+            arguments: Arc::default(),
+        };
+        let (found, binding) = self.outgoing.range(first..).next()?;
+        (found.target == target && found.key == *key).then_some(binding)
     }
 
     pub(super) fn link(&mut self, binding: &Arc<Binding>, target_name: &str) {

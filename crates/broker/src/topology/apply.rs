@@ -229,9 +229,7 @@ impl Topology {
     }
 
     pub(super) fn set_address(&mut self, id: AddressId, spec: &AddressSpec) {
-        if !id.is_predeclared() {
-            self.counters.address = self.counters.address.max(id.0 + 1);
-        }
+        self.skip_address_id(id);
         if let Some(known) = self.addresses.get_mut(&id) {
             assert_eq!(
                 known.spec.router, spec.router,

@@ -42,6 +42,7 @@ impl QueueSpec {
             body_bytes_max: None,
             age_ms_max: None,
             pending_max: None,
+            pending_keeps_persistent: options.pending_keeps_persistent,
             overflow: options.overflow,
             deduplication: None,
             returns: ReturnOptions {

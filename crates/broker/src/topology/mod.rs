@@ -126,7 +126,7 @@ pub use routing_rules::{
 pub use scope::TopologyScope;
 pub use spec::*;
 pub use subqueues::SubqueueSpec;
-pub use text_limits::ARGUMENTS_BYTES_MAX;
+pub use text_limits::{ARGUMENTS_BYTES_MAX, PATTERN_BYTES_MAX, PATTERN_WORDS_MAX};
 pub use user::{SigningSecret, UserOrigin, UserSpec};
 
 use bindings::BindingSet;
@@ -171,7 +171,9 @@ pub struct TopologyLimits {
     pub recall_marks: usize,
     /// A user's share of the stored jobs.
     pub jobs: usize,
-    /// The maximum length of names and binding keys.
+    /// A user's share of the retained messages, and of the wills.
+    pub retained: usize,
+    /// The maximum length of names, and of binding keys that are no patterns.
     pub name_bytes: usize,
 }
 
@@ -189,6 +191,7 @@ impl Default for TopologyLimits {
             parameters: 1_000,
             recall_marks: 500_000,
             jobs: 5_000_000,
+            retained: 1_000_000,
             name_bytes: 255,
         }
     }
@@ -323,6 +326,13 @@ impl Topology {
 
     pub fn limits(&self) -> TopologyLimits {
         self.limits
+    }
+
+    /// No new address gets this id. Only the retained messages of a volatile address put its id into the log.
+    pub(crate) fn skip_address_id(&mut self, id: AddressId) {
+        if !id.is_predeclared() {
+            self.counters.address = self.counters.address.max(id.0 + 1);
+        }
     }
 
     pub fn address_by_id(&self, id: AddressId) -> Option<&Arc<Address>> {

@@ -110,6 +110,7 @@ stored_options! {
         82 => options.removal,
         86 => intake,
         88 => ends_with_lead,
+        96 => options.pending_keeps_persistent,
     }
     PolicySpec {
         2 => targets,

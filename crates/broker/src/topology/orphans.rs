@@ -31,6 +31,17 @@ impl Topology {
         self.bindings.get(&id).filter(|found| self.is_live(found))
     }
 
+    /// The first binding with these ends and this key, whatever its arguments.
+    pub fn binding_with_key(
+        &self,
+        source: AddressId,
+        target: BindingTarget,
+        key: &Arc<str>,
+    ) -> Option<&Arc<Binding>> {
+        let found = self.address_by_id(source)?.find_any(target, key);
+        found.filter(|found| self.is_live(found))
+    }
+
     /// In order of creation.
     pub fn bindings(&self) -> impl Iterator<Item = &Arc<Binding>> {
         self.bindings.values().filter(|found| self.is_live(found))

@@ -14,7 +14,7 @@ use crate::filter;
 use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId, ShardId,
 };
-use crate::node::MACHINE_VERSION_THIRD;
+use crate::node::{MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD};
 use crate::refusal::{Refusal, ResourceKind};
 
 /// An allowed change.
@@ -196,7 +196,8 @@ impl TopologyScope<'_> {
     fn plan_configure_queue(&self, wanted: &QueueSpec) -> Result<TopologyPlan, Refusal> {
         let answer = TopologyAnswer::QueueConfigured;
         let differs = |known: &QueueSpec| {
-            known.implicit == wanted.implicit && known.options != wanted.options
+            known.implicit == wanted.implicit
+                && (known.options != wanted.options || known.arguments != wanted.arguments)
         };
         let Some(known) = self
             .queue(&wanted.name)
@@ -206,6 +207,7 @@ impl TopologyScope<'_> {
         };
         let mut spec = QueueSpec {
             options: wanted.options.clone(),
+            arguments: Arc::clone(&wanted.arguments),
             ..known.spec.clone()
         };
         self.topology.check_queue_texts(&spec)?;
@@ -300,7 +302,7 @@ impl TopologyScope<'_> {
             BindingTargetName::Queue(name) => missing(ResourceKind::Queue, name),
             BindingTargetName::Address(name) => missing(ResourceKind::Address, name),
         })?;
-        self.topology.check_name(key)?;
+        self.topology.check_binding_key(source.spec.router, key)?;
         if let Some(filter) = filter {
             filter.check(filter::FilterLimits::STORED)?;
         }
@@ -446,6 +448,9 @@ impl TopologyScope<'_> {
 
 impl Topology {
     fn check_queue_version(&self, spec: &QueueSpec) -> Result<(), Refusal> {
+        if spec.options.pending_keeps_persistent {
+            self.require_version(MACHINE_VERSION_FOURTH, "a limit for transient messages")?;
+        }
         match spec.options.removal {
             Some(_) => self.require_version(MACHINE_VERSION_THIRD, "this destination policy"),
             None => Ok(()),

@@ -56,6 +56,8 @@ pub struct QueueOptions {
     pub age_ms_max: Option<u64>,
     /// The maximum number of ready messages beyond the credit of the consumers.
     pub pending_max: Option<u64>,
+    /// Above `pending_max`, only transient messages are dropped. Needs machine version 4.
+    pub pending_keeps_persistent: bool,
     /// What happens above these limits; `None` means [`Overflow::DropHead`].
     pub overflow: Option<Overflow>,
     /// `None` if the queue stores duplicates like other messages.

@@ -363,8 +363,8 @@ pub enum TopologyChange {
         condition: UnusedCondition,
     },
     DeclareQueue(QueueSpec),
-    /// Gives the queue of this name these options. Does nothing if it is absent, or differs in `implicit`: a client
-    /// may have declared it since the requester looked.
+    /// Gives the queue of this name these options and arguments. Does nothing if it is absent, or differs in
+    /// `implicit`: a client may have declared it since the requester looked.
     ConfigureQueue(QueueSpec),
     /// Deletes the queue with all its messages. The shard has already checked "if unused" and "if
     /// empty".

@@ -7,13 +7,19 @@ use std::sync::Arc;
 
 use super::Topology;
 use super::namespace::NamespaceSpec;
+use super::pattern::Pattern;
 use super::policy::PolicySpec;
-use super::spec::{AddressSpec, ConsumerGroupSpec, QueueSpec};
+use super::spec::{AddressSpec, ConsumerGroupSpec, QueueSpec, Router};
 use super::user::UserSpec;
+use crate::node::MACHINE_VERSION_FOURTH;
 use crate::refusal::Refusal;
 
 /// The encoded arguments of a queue, address, binding, group or policy.
 pub const ARGUMENTS_BYTES_MAX: usize = 128 << 10;
+/// The key of a binding from an address with [`Router::Pattern`]. Other keys are as long as names.
+pub const PATTERN_BYTES_MAX: usize = 4096;
+/// The most that a key with the length of a name can have. The index of patterns recurses once for each word.
+pub const PATTERN_WORDS_MAX: usize = 256;
 const DESCRIPTION_BYTES_MAX: usize = 4096;
 /// The tags of a user or a namespace, with a separator each.
 const TAGS_BYTES_MAX: usize = 4096;
@@ -126,6 +132,21 @@ impl Topology {
         check_field("the definition", ARGUMENTS_BYTES_MAX, both, |spec| {
             &spec.arguments
         })
+    }
+
+    pub(super) fn check_binding_key(&self, router: Router, key: &str) -> Result<(), Refusal> {
+        if router != Router::Pattern || key.len() <= self.limits.name_bytes {
+            return self.check_name(key);
+        }
+        if key.len() > PATTERN_BYTES_MAX {
+            let bytes_max = PATTERN_BYTES_MAX as u64;
+            return Err(Refusal::NameTooLong { bytes_max });
+        }
+        if key.split(Pattern::SEPARATOR).count() > PATTERN_WORDS_MAX {
+            let (limit, max) = ("words in a pattern", PATTERN_WORDS_MAX as u64);
+            return Err(Refusal::LimitReached { limit, max });
+        }
+        self.require_version(MACHINE_VERSION_FOURTH, "a long binding key")
     }
 
     /// Checks a queue that is created, or declared for the first time.

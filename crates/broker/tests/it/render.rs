@@ -251,7 +251,10 @@ impl ScriptWorld {
                     Ok(
                         other @ (CommandAnswer::Cursors(_)
                         | CommandAnswer::OldestTime(_)
-                        | CommandAnswer::Bookmark(_)),
+                        | CommandAnswer::Bookmark(_)
+                        | CommandAnswer::Changes(_)
+                        | CommandAnswer::QueueBookmarks(_)
+                        | CommandAnswer::Retained(_)),
                     ) => Some(format!("{other:?}")),
                     Ok(CommandAnswer::Offset(None)) => Some("offset none".into()),
                     Ok(CommandAnswer::Message(message)) => {

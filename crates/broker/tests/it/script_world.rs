@@ -504,6 +504,7 @@ impl ScriptWorld {
             messages_max: words.number("max-length"),
             body_bytes_max: words.number("max-bytes"),
             pending_max: words.number("max-pending"),
+            pending_keeps_persistent: false,
             overflow: overflow(words),
             age_ms_max: words.time("age"),
             deduplication: deduplication(words),

@@ -109,7 +109,7 @@ pub fn queue(name: &str) -> QueueSpec {
     QueueSpec::new(name, Durability::Durable)
 }
 
-fn config() -> NodeConfig {
+fn config(limits: TopologyLimits) -> NodeConfig {
     let reserved = |spec: AddressSpec| AddressSpec {
         reserved: true,
         ..spec
@@ -121,7 +121,7 @@ fn config() -> NodeConfig {
     NodeConfig {
         addresses: addresses.into_iter().map(reserved).collect(),
         implicit_binding,
-        limits: TopologyLimits::default(),
+        limits,
         tag_hash,
         implicit_options: |_| QueueOptions::default(),
         partition_age_ms: |_| None,
@@ -131,8 +131,14 @@ fn config() -> NodeConfig {
 
 impl TestNode {
     pub fn new() -> TestNode {
+        TestNode::with_limits(|_| {})
+    }
+
+    pub fn with_limits(change: impl FnOnce(&mut TopologyLimits)) -> TestNode {
+        let mut limits = TopologyLimits::default();
+        change(&mut limits);
         TestNode {
-            node: Node::new(config()),
+            node: Node::new(config(limits)),
             now: START,
             namespace: NamespaceId::DEFAULT,
             commands: CommandBatch::default(),
@@ -545,9 +551,10 @@ impl TestNode {
     }
 
     fn replayed(&self, state: Option<&[u8]>) -> Node {
+        let config = config(self.node.topology().limits());
         let mut node = match state {
-            Some(state) => Node::restore(config(), state).expect("written by us"),
-            None => Node::new(config()),
+            Some(state) => Node::restore(config, state).expect("written by us"),
+            None => Node::new(config),
         };
         for log_entry in &self.entries[..self.synced] {
             let metas: Vec<(u32, Vec<u8>)> = log_entry

@@ -156,6 +156,7 @@ pub(super) fn queue_options(
         messages_max: number("x-max-length"),
         body_bytes_max: number("x-max-length-bytes"),
         pending_max: None,
+        pending_keeps_persistent: false,
         dead_letter_strategy: text("x-dead-letter-strategy")
             .map(|name| dead_letter_strategy(&name)),
         ack_timeout_ms: number("x-consumer-timeout"),

@@ -1,6 +1,7 @@
 //! All that is done without a user's right, each with its reason.
 
 use broker::command_batch::{AckMode, BranchCommand, Command};
+use broker::retained::{RetainedCommand, RetainedSet};
 use broker::topology::{QueueSpec, TopologyChange};
 use declarations::forbidden::Forbidden;
 use declarations::mqtt_queues::MqttQueue;
@@ -38,6 +39,8 @@ pub enum Exception {
     /// The MQTT front end sets the expiry of sessions, and removes those that have ended and shared subscriptions
     /// without members. It names only its own queues.
     SessionUpkeep,
+    /// A will outlasts its connection. The right to send it was checked when it was stored.
+    Wills,
 }
 
 /// Why a user needs no permission for the name of a queue or address. [`Rights`] finds these itself.
@@ -71,6 +74,7 @@ impl Exception {
             Exception::Observation
             | Exception::Recovery
             | Exception::HalfMessages
+            | Exception::Wills
             | Exception::OperatorBridge => SendPermit::ANYWHERE,
             Exception::BridgeState
             | Exception::HeldDelivery
@@ -150,6 +154,11 @@ impl Exception {
                     || matches!(change, Some(Change::Component(_)))
             }
             Exception::OperatorBridge => true,
+            Exception::Wills => matches!(command, Command::Retained(command) if matches!(
+                **command,
+                RetainedCommand::Read { set: RetainedSet::Wills(_), .. }
+                    | RetainedCommand::Remove { set: RetainedSet::Wills(_), .. }
+            )),
             Exception::BridgeState => {
                 matches!(
                     command,

@@ -24,7 +24,9 @@ impl Rights {
     ) -> Result<PermittedCommand, Forbidden> {
         self.check_command(&command, cx)?;
         Ok(PermittedCommand(match command {
-            Command::Change { .. } => command.created_by(self.creator(cx)),
+            Command::Change { .. } | Command::ChangeAll { .. } => {
+                command.created_by(self.creator(cx))
+            }
             other => other,
         }))
     }
@@ -83,6 +85,12 @@ impl Rights {
                 self.check_namespace(*namespace, cx)?;
                 self.check_change(change, cx)
             }
+            Command::ChangeAll {
+                namespace, changes, ..
+            } => {
+                self.check_namespace(*namespace, cx)?;
+                changes.iter().try_for_each(|it| self.check_change(it, cx))
+            }
             Command::DeleteQueue {
                 namespace, name, ..
             } => {
@@ -95,12 +103,15 @@ impl Rights {
             | Command::Settle { queue, .. } => self.check_queue_by_id(Action::Read, *queue, cx),
             Command::Status { queue, .. }
             | Command::Measure { queue, .. }
-            | Command::AwaitDemand { queue, .. } => {
-                let check = |action| self.check_queue_by_id(action, *queue, cx);
-                check(Action::Write)
-                    .or_else(|_| check(Action::Read))
-                    .or_else(|_| check(Action::Configure))
-            }
+            | Command::AwaitDemand { queue, .. }
+            | Command::ReadQueueBookmarks { queue, .. } => self.check_any_of_queue(*queue, cx),
+            Command::SetQueueBookmarks {
+                change, accepted, ..
+            } => match accepted.is_empty() {
+                true => self.check_any_of_queue(change.queue, cx),
+                false => self.check_queue_by_id(Action::Read, change.queue, cx),
+            },
+            Command::Retained(command) => self.check_retained(command, cx),
 
             Command::Read { read, .. } => {
                 self.check_topic(Action::Read, read.partition.address, cx)
@@ -210,7 +221,11 @@ impl Rights {
         self.check(action, Resource::Address(&topic.spec.name), cx)
     }
 
-    fn check_namespace(&self, namespace: NamespaceId, cx: &Context<'_>) -> Result<(), Forbidden> {
+    pub(super) fn check_namespace(
+        &self,
+        namespace: NamespaceId,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
         match namespace == cx.names.namespace() {
             true => Ok(()),
             false => self.refuse_command(),

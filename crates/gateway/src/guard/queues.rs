@@ -57,6 +57,18 @@ impl Rights {
         queue.map_or(Ok(()), |queue| self.check_queue(action, queue, cx))
     }
 
+    /// Any right for the queue is enough.
+    pub(super) fn check_any_of_queue(
+        &self,
+        queue: QueueId,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        let check = |action| self.check_queue_by_id(action, queue, cx);
+        check(Action::Write)
+            .or_else(|_| check(Action::Read))
+            .or_else(|_| check(Action::Configure))
+    }
+
     pub(super) fn check_queue_by_name(
         &self,
         action: Action,

@@ -28,6 +28,7 @@ const FEW: TopologyLimits = TopologyLimits {
     parameters: 1,
     recall_marks: 8,
     jobs: 8,
+    retained: 8,
     name_bytes: 255,
 };
 

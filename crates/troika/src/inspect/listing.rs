@@ -171,6 +171,14 @@ pub fn contents(contents: &DataDirContents) {
         table_below(&rows);
     }
     say!("\ndelayed messages: {}", contents.delayed);
+    let others = [
+        ("retained messages", contents.retained),
+        ("wills", contents.wills),
+        ("bookmarks of queues", contents.bookmarks),
+    ];
+    for (name, count) in others.into_iter().filter(|(_, count)| *count > 0) {
+        say!("{name}: {count}");
+    }
     say!("log entries that a start replays: {}", contents.replayed);
 }
 

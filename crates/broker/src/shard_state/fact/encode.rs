@@ -10,9 +10,11 @@ use crate::deduplication_key::KeyInQueue;
 use crate::id::{AddressId, ConsumerGroupId, Millis, PartitionId, Position, QueueId, ShardId};
 use crate::index_entry::EntryFlags;
 use crate::position_set::PositionSet;
+use crate::queue_bookmarks::QueueBookmarkChange;
 use crate::record::MESSAGE_VERSION;
 use crate::shard_state::{
-    Bucket, HolderKey, LeaseChange, LeaseTerms, PreparedBranch, RecallMark, ReleaseCounts, pages,
+    Bucket, HolderKey, LeaseChange, LeaseTerms, PreparedBranch, RecallMark, ReleaseCounts,
+    RetainedFact, pages,
 };
 use crate::topology::TopologyFact;
 
@@ -43,6 +45,8 @@ const BOOKMARK: u8 = 60;
 const STARTED: u8 = 61;
 /// From machine version 4 on.
 const ANNOTATED: u8 = 62;
+const QUEUE_BOOKMARKS: u8 = 63;
+const RETAINED: u8 = 64;
 
 impl Fact {
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -155,6 +159,14 @@ impl Fact {
             Fact::Bookmark(change) => {
                 out.put_u8(BOOKMARK);
                 change.encode(out);
+            }
+            Fact::QueueBookmarks(change) => {
+                out.put_u8(QUEUE_BOOKMARKS);
+                change.encode(out);
+            }
+            Fact::Retained(retained) => {
+                out.put_u8(RETAINED);
+                retained.encode(out);
             }
             Fact::Prepared { transaction } => {
                 out.put_u8(PREPARED);
@@ -288,6 +300,8 @@ impl Fact {
                 sequence: reader.number()?,
             },
             BOOKMARK => Fact::Bookmark(Box::new(BookmarkChange::decode(reader)?)),
+            QUEUE_BOOKMARKS => Fact::QueueBookmarks(Box::new(QueueBookmarkChange::decode(reader)?)),
+            RETAINED => Fact::Retained(Box::new(RetainedFact::decode(reader)?)),
             PREPARED => Fact::Prepared {
                 transaction: reader.number()?,
             },

@@ -131,6 +131,26 @@ fn facts_keep_their_bytes() {
             })),
             "3c020163016e0119d5f57c8e8b3cd760f853bb8d7900d601090119d5f57c8e8b3cd760f853bb8d7900d6",
         ),
+        (
+            Fact::QueueBookmarks(Box::new(QueueBookmarkChange {
+                queue,
+                values: vec![("a".into(), Some(9)), ("b".into(), None)],
+            })),
+            "3fac020201610109016200",
+        ),
+        (
+            Fact::Retained(Box::new(RetainedFact {
+                set: crate::retained::RetainedSet::Address(AddressId(2)),
+                key: "k".into(),
+                entry: Some(crate::retained::RetainedEntry {
+                    message: crate::id::MessageRef::new(ShardId::LOG, Index(1), 2),
+                    size: 3,
+                    expires: Some(Millis(4)),
+                    user: "u".into(),
+                }),
+            })),
+            "400002016b0182200301040175",
+        ),
         (Fact::Prepared { transaction: 4 }, "0804"),
         (
             Fact::Decided {

@@ -54,6 +54,7 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             messages_max: Some(0),
             body_bytes_max: Some(1),
             pending_max: Some(2),
+            pending_keeps_persistent: false,
             overflow: Some(Overflow::RefuseAndDeadLetter),
             age_ms_max: Some(3),
             deduplication: Some(Arc::new(DeduplicationSpec {

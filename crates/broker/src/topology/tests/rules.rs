@@ -341,6 +341,7 @@ fn exceeded_limits_are_refused() {
         parameters: 1,
         recall_marks: 1,
         jobs: 1,
+        retained: 1,
         name_bytes: 4,
     };
     let mut topology = Topology::new(

@@ -1,0 +1,156 @@
+//! Executes publishes with [extras](crate::command_batch::PublishExtras).
+//!
+//! Caveat: outside a transaction, the extras move to the next log entry if the facts before them exceed the
+//! [limit](super::entry_size) of an entry.
+
+use std::sync::Arc;
+
+use super::batch_context::BatchContext;
+use super::publish::DecidedPublish;
+use super::{MACHINE_VERSION_FOURTH, Node};
+use crate::command_batch::{AddressedExtras, Command, RetainChange, WillChange};
+use crate::drops::DropReason;
+use crate::id::{MessageRef, SessionId, ShardId};
+use crate::refusal::{Refusal, ResourceKind};
+use crate::retained::{RetainedEntry, RetainedKey, RetainedSet};
+
+/// A key that gets the published message, or loses its own.
+type KeyChange = (RetainedSet, RetainedKey, RetainChange);
+
+impl Node {
+    /// Why a publish with extras is refused. Only one with a token or with bookmarks can be.
+    #[cold]
+    pub(super) fn refusal_of_extras(
+        &mut self,
+        command: &Command,
+        context: &mut BatchContext<'_>,
+    ) -> Option<Refusal> {
+        let Command::Publish {
+            token,
+            extras: Some(addressed),
+            ..
+        } = command
+        else {
+            return None;
+        };
+        let has_bookmarks = addressed.extras.bookmarks.is_some();
+        if context.transaction.is_some() || token.is_none() && !has_bookmarks {
+            return None;
+        }
+        let mut refusal = self.check_extras(addressed, &mut 0).err();
+        if refusal.is_none() && has_bookmarks && self.may_refuse() {
+            refusal = self.refusal_of_transaction(std::iter::once(command), context);
+        }
+        let is_dropped = refusal.is_some() && token.is_none();
+        self.count_drops(DropReason::Refused, is_dropped.into());
+        refusal
+    }
+
+    /// The same for a transaction. `rest` begins with its commands.
+    pub(super) fn refusal_of_all_extras(&self, rest: &[(SessionId, Command)]) -> Option<Refusal> {
+        let steps = rest.iter().map(|(_, step)| step);
+        let mut taken = 0;
+        let mut steps = steps.take_while(|step| !matches!(step, Command::Commit { .. }));
+        steps.find_map(|step| match step {
+            Command::Publish { extras, .. } => {
+                self.check_extras(extras.as_ref()?, &mut taken).err()
+            }
+            _ => None,
+        })
+    }
+
+    /// `taken` is what earlier messages of the same transaction add to the shares.
+    fn check_extras(&self, addressed: &AddressedExtras, taken: &mut usize) -> Result<(), Refusal> {
+        let extras = &addressed.extras;
+        if let Some(bookmarks) = &extras.bookmarks {
+            self.check_bookmarks(bookmarks)?;
+        }
+        for change in self.key_changes(addressed) {
+            if let (set, key, RetainChange::Keep) = change? {
+                *taken += self.check_retained(set, &key, &extras.user, *taken)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn key_changes(
+        &self,
+        addressed: &AddressedExtras,
+    ) -> impl Iterator<Item = Result<KeyChange, Refusal>> + use<> {
+        let (planned, namespace) = (&self.planned, addressed.namespace);
+        let missing = |kind, name: &str| Refusal::NotFound {
+            kind,
+            name: name.into(),
+        };
+        let retain = addressed.extras.retain.map(|change| {
+            planned.require_version(MACHINE_VERSION_FOURTH, "a retained message")?;
+            let address = planned.scope(namespace).address(&addressed.address);
+            let address = address.ok_or_else(|| missing(ResourceKind::Address, &addressed.address));
+            let key = RetainedKey(Arc::clone(&addressed.key));
+            Ok((RetainedSet::Address(address?.id), key, change))
+        });
+        let will = addressed.extras.will.as_ref().map(|will| {
+            planned.require_version(MACHINE_VERSION_FOURTH, "a will")?;
+            let set = RetainedSet::Wills(namespace);
+            if !self.has_owner(set) {
+                return Err(missing(
+                    ResourceKind::Namespace,
+                    planned.namespace_name(namespace),
+                ));
+            }
+            let (client, change) = match will {
+                WillChange::Store(client) => (client, RetainChange::Keep),
+                WillChange::Remove(client) => (client, RetainChange::Clear),
+            };
+            Ok((set, RetainedKey(Arc::clone(client)), change))
+        });
+        retain.into_iter().chain(will)
+    }
+
+    #[cold]
+    pub(super) fn publish_with_extras(
+        &mut self,
+        publish: DecidedPublish,
+        addressed: AddressedExtras,
+        context: &mut BatchContext<'_>,
+    ) {
+        let copy = publish.copies[ShardId::LOG].expect("a message with extras is logged");
+        let is_resent = self.is_duplicate(publish.producer.as_ref());
+        // A transaction was checked as a whole.
+        let is_checked = context.transaction.is_some();
+        self.publish(publish, context);
+        if is_resent {
+            return;
+        }
+        // Its entry is not begun if full queues have refused the message.
+        self.enter_batch(copy.batch, ShardId::LOG, context);
+        let head = context.writes[ShardId::LOG].head(copy);
+        let index = self.shards[ShardId::LOG].upcoming();
+        let entry = RetainedEntry {
+            message: MessageRef::new(ShardId::LOG, index, copy.slot),
+            size: head.size,
+            expires: head.summary.expires,
+            user: Arc::clone(&addressed.extras.user),
+        };
+        for change in self.key_changes(&addressed) {
+            let (set, key, entry) = match change {
+                Ok((set, key, RetainChange::Clear)) => (set, key, None),
+                Ok((set, key, RetainChange::Keep))
+                    if is_checked || self.check_retained(set, &key, &entry.user, 0).is_ok() =>
+                {
+                    (set, key, Some(entry.clone()))
+                }
+                Ok(_) | Err(_) => {
+                    self.count_drops(DropReason::Refused, 1);
+                    continue;
+                }
+            };
+            if let Some(fact) = self.decide_retained(set, key, entry) {
+                context.fact(ShardId::LOG, fact);
+            }
+        }
+        if let Some(bookmarks) = addressed.extras.bookmarks {
+            self.log_bookmarks(bookmarks, context);
+        }
+    }
+}

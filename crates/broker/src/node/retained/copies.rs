@@ -1,0 +1,319 @@
+//! Copies retained messages into the queue of a binding.
+//!
+//! A message that was routed before the binding was visible is decided before the job begins, so the job finds it. A
+//! later one is routed to the queue. The job then skips its key, because the copy would arrive behind a newer message.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::work::{AwaitedMessage, JobTurn, RetainedJob};
+use crate::command_batch::{BatchSlot, Destination};
+use crate::dispatch::FilterEvaluator;
+use crate::drops::DropReason;
+use crate::event::{CommandAnswer, Effects, Records};
+use crate::id::{AddressId, Index, Millis, QueueId, SessionId, ShardId, Token};
+use crate::map::IdMap;
+use crate::node::Node;
+use crate::node::batch_context::BatchContext;
+use crate::per_shard::PerShard;
+use crate::record::Record;
+use crate::refusal::Refusal;
+use crate::retained::{
+    RetainedCopy, RetainedKey, RetainedKeys, RetainedScan, RetainedSet, ScanProgress,
+};
+use crate::shard_state::Fact;
+use crate::topology::{Binding, BindingTarget, Pattern, TopologyFact};
+
+/// The jobs for one queue.
+const JOBS_MAX: usize = 2048;
+/// The keys that all jobs must skip. Beyond it, the jobs of a queue that needs another one are refused.
+const SKIPPED_MAX: usize = 2_000_000;
+/// During an alarm, copies fill a queue without limits to this many messages.
+const ALARM_MESSAGES_MAX: u64 = 16;
+/// The records that a job loads at once.
+const AHEAD_MAX: u64 = 128;
+
+pub(super) struct CopyJob {
+    requester: Option<(SessionId, Token)>,
+    /// Ascending in the order of the commands.
+    number: u64,
+    source: AddressId,
+    queue: QueueId,
+    key: Arc<str>,
+    label: u64,
+    scan: RetainedScan,
+}
+
+/// The queues with jobs.
+#[derive(Default)]
+pub(in crate::node) struct CopyTargets {
+    queues: IdMap<QueueId, CopyTarget>,
+    last_number: u64,
+    /// The number of keys in all `newer` maps.
+    skipped: usize,
+}
+
+#[derive(Default)]
+struct CopyTarget {
+    jobs: usize,
+    /// Keys with a newer message in the queue, each with the number of the last job before that message.
+    newer: BTreeMap<Arc<str>, u64>,
+    /// The jobs up to this number are refused, because `newer` lacks their keys.
+    refused: u64,
+    /// The last log entry with copies, and the number of copies that may not be applied yet.
+    incoming: (Index, u64),
+    /// They continue when a message of the queue is settled.
+    paused: Vec<CopyJob>,
+}
+
+impl CopyTargets {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    fn of(&mut self, job: &CopyJob) -> &mut CopyTarget {
+        let target = self.queues.get_mut(&job.queue);
+        target.expect("it exists as long as its jobs")
+    }
+
+    pub(super) fn pause(&mut self, job: CopyJob) {
+        self.of(&job).paused.push(job);
+    }
+
+    fn ended(&mut self, job: &CopyJob) {
+        let target = self.of(job);
+        target.jobs -= 1;
+        if target.jobs == 0 {
+            self.skipped -= self.of(job).newer.len();
+            self.queues.remove(&job.queue);
+        }
+    }
+
+    fn note_newer(&mut self, queue: QueueId, key: &Arc<str>) {
+        let Some(target) = self.queues.get_mut(&queue) else {
+            return;
+        };
+        self.skipped += usize::from(target.newer.insert(key.clone(), self.last_number).is_none());
+        if self.skipped > SKIPPED_MAX {
+            self.skipped -= std::mem::take(&mut target.newer).len();
+            target.refused = self.last_number;
+        }
+    }
+}
+
+impl Node {
+    pub(super) fn request_copies(
+        &mut self,
+        session: SessionId,
+        copy: RetainedCopy,
+        cx: &mut BatchContext<'_>,
+    ) {
+        let requester = copy.token.map(|token| (session, token));
+        let names = self.planned.scope(copy.namespace);
+        let targets = &mut self.retained.targets;
+        let result = match names.address(&copy.source).zip(names.queue(&copy.queue)) {
+            None => Ok(CommandAnswer::Done),
+            Some((_, queue))
+                if targets
+                    .queues
+                    .get(&queue.id)
+                    .is_some_and(|it| it.jobs >= JOBS_MAX) =>
+            {
+                let (limit, max) = ("waiting requests for retained messages", JOBS_MAX as u64);
+                Err(Refusal::LimitReached { limit, max })
+            }
+            Some((source, queue)) => {
+                targets.queues.entry(queue.id).or_default().jobs += 1;
+                targets.last_number += 1;
+                let keys = RetainedKeys::Matching(Pattern::new(Arc::clone(&copy.key)));
+                return self.retained.jobs.request(RetainedJob::Copy(CopyJob {
+                    requester,
+                    number: targets.last_number,
+                    source: source.id,
+                    queue: queue.id,
+                    key: copy.key,
+                    label: copy.label,
+                    scan: RetainedScan::new(keys, None),
+                }));
+            }
+        };
+        match requester {
+            Some((session, token)) => cx.answer_when_applied(session, token, result),
+            None => self.count_drops(DropReason::Refused, result.is_err().into()),
+        }
+    }
+
+    /// A message was published while some queues have jobs.
+    #[cold]
+    pub(in crate::node) fn note_newer_message(
+        &mut self,
+        copies: PerShard<Option<BatchSlot>>,
+        cx: &mut BatchContext<'_>,
+    ) {
+        for shard in ShardId::ALL {
+            let Some(copy) = copies[shard] else { continue };
+            let destinations = cx.writes[shard].head(copy).destinations.as_slice().iter();
+            let queues = destinations.filter_map(|destination| match destination {
+                Destination::Queue(id) => self.retained.targets.queues.get(id).map(|_| *id),
+                Destination::Partition(_) | Destination::Timer(_) => None,
+            });
+            let queues: Vec<_> = queues.collect();
+            if queues.is_empty() {
+                continue;
+            }
+            let record = Record::decode(cx.writes[shard].record(copy));
+            let envelope = record.expect("laid out by us").envelope;
+            let address = self
+                .planned
+                .scope(envelope.namespace)
+                .address(envelope.address);
+            let key = RetainedKey(envelope.key.into());
+            let set = address.map(|address| RetainedSet::Address(address.id));
+            if set.is_some_and(|set| self.decided_entry(set, &key).is_some()) {
+                (queues.into_iter()).for_each(|id| self.retained.targets.note_newer(id, &key.0));
+            }
+        }
+    }
+
+    /// Continues the paused jobs of the queues that these facts concern.
+    #[cold]
+    pub(in crate::node) fn resume_copies(&mut self, facts: &[Fact]) {
+        let work = &mut self.retained;
+        for fact in facts {
+            if let Fact::Settled { queue: id, .. }
+            | Fact::Topology(
+                TopologyFact::QueueSet { id, .. } | TopologyFact::QueueRemoved { id },
+            ) = fact
+                && let Some(target) = work.targets.queues.get_mut(id)
+            {
+                let paused = target.paused.drain(..);
+                paused.for_each(|job| work.jobs.resume(RetainedJob::Copy(job)));
+            }
+        }
+    }
+
+    pub(super) fn copy_retained(
+        &mut self,
+        job: &mut CopyJob,
+        steps: &mut usize,
+        now: Millis,
+        records: &dyn Records,
+        effects: &mut Effects,
+    ) -> JobTurn {
+        if job.number <= self.retained.targets.of(job).refused {
+            let (limit, max) = ("messages that overtake retained ones", SKIPPED_MAX as u64);
+            return self.finish_copies(job, Some(Refusal::LimitReached { limit, max }));
+        }
+        let target = BindingTarget::Queue(job.queue);
+        let Some(binding) = self
+            .planned
+            .binding_with_key(job.source, target, &job.key)
+            .cloned()
+        else {
+            return self.finish_copies(job, None);
+        };
+        let set = RetainedSet::Address(job.source);
+        let start = self.copy_filters().spent();
+        while self.can_republish() && !self.copy_filters().is_turn_over(start) {
+            let (key, message, has_expired) = match self.next_retained(set, &mut job.scan, steps) {
+                Ok((key, entry)) => (key, entry.message, entry.has_expired(now)),
+                Err(ScanProgress::End) => return self.finish_copies(job, None),
+                Err(_) => break,
+            };
+            let newer = self.retained.targets.of(job).newer.get(&key.0);
+            if !has_expired && newer.is_none_or(|last| *last < job.number) {
+                let room = self.room_for_copies(job);
+                if room == 0 {
+                    return JobTurn::Paused;
+                }
+                let Some(record) = self.retained_record(message, records) else {
+                    let awaited = AwaitedMessage { set, key, message };
+                    let ahead = (job.scan.clone(), room.min(AHEAD_MAX) as usize);
+                    self.load_retained(&awaited, ahead, now, records, effects);
+                    return JobTurn::Awaits(awaited);
+                };
+                match Record::decode(record) {
+                    Ok(record) => self.store_copy(job, &binding, record, now, records),
+                    Err(_) => self.count_drops(DropReason::Damaged, 1),
+                }
+            }
+            job.scan.pass(&key);
+        }
+        JobTurn::Continues
+    }
+
+    pub(super) fn copy_filters(&self) -> &FilterEvaluator {
+        &self.shards[ShardId::LOG].dispatch.filters
+    }
+
+    fn finish_copies(&mut self, job: &CopyJob, refusal: Option<Refusal>) -> JobTurn {
+        self.retained.targets.ended(job);
+        match (job.requester, refusal) {
+            (Some((session, token)), None) => {
+                self.republisher.answer(session, token, CommandAnswer::Done);
+            }
+            (Some((session, token)), Some(refusal)) => {
+                self.republisher.refuse(session, token, refusal);
+            }
+            (None, refusal) => self.count_drops(DropReason::Refused, refusal.is_some().into()),
+        }
+        JobTurn::Finished
+    }
+
+    /// How many copies the queue takes now. Half of its limit is left for other messages, so that it drops none.
+    fn room_for_copies(&mut self, job: &CopyJob) -> u64 {
+        let is_short_of_room = self.is_short_of_room();
+        let state = &self.shards[job.queue.shard()].state;
+        let (last, incoming) = &mut self.retained.targets.of(job).incoming;
+        if *last <= state.applied() {
+            *incoming = 0;
+        }
+        let Some(queue) = state.queue(job.queue) else {
+            return u64::MAX;
+        };
+        let limit = queue.length_limits().and_then(|limits| {
+            let of_bytes = limits.body_bytes_max.map(|_| 1);
+            let counts = [limits.messages_max, limits.pending_max, of_bytes];
+            counts.into_iter().flatten().min()
+        });
+        let max = match limit {
+            Some(limit) => (limit / 2).max(1),
+            None if is_short_of_room => ALARM_MESSAGES_MAX,
+            None => u64::MAX,
+        };
+        max.saturating_sub(queue.message_count() + *incoming)
+    }
+
+    fn store_copy(
+        &mut self,
+        job: &CopyJob,
+        binding: &Binding,
+        mut record: Record<'_>,
+        now: Millis,
+        records: &dyn Records,
+    ) {
+        if let Some(filter) = &binding.spec.filter {
+            let (filters, mut matches) = (self.copy_filters(), false);
+            let of = Destination::Queue(job.queue);
+            records.with_properties(&record, &mut |it| matches = filters.matches(filter, of, it));
+            if !matches {
+                return;
+            }
+        }
+        (record.envelope.received, record.envelope.copy_label) = (now, Some(job.label));
+        let Record { envelope, native } = record;
+        let mut targets = self.route_to(job.queue, &envelope, native, records);
+        self.admit_republished(
+            &envelope,
+            native,
+            &mut targets.destinations,
+            DropReason::Refused,
+        );
+        if !targets.is_empty() {
+            let (last, incoming) = &mut self.retained.targets.of(job).incoming;
+            (*last, *incoming) = (self.shards[job.queue.shard()].upcoming(), *incoming + 1);
+            self.store_republished(ShardId::LOG, &envelope, native, targets, None);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Bookmarks of a queue: names with numbers, which a front end keeps with a durable queue. They change in the log entry
+//! of a publish or a settlement, so after a crash they describe exactly the stored messages.
+//!
+//! They are never evicted, and end with their queue. They need machine version 4.
+
+use std::sync::Arc;
+
+use crate::bytes::{ByteReader, ByteWriter, Undecodable};
+use crate::id::QueueId;
+
+/// The names of one queue.
+pub const NAMES_MAX: usize = 65_536;
+pub const NAME_BYTES_MAX: usize = 8192;
+/// The memory for the bookmarks of one queue, and of all.
+pub const QUEUE_BYTES_MAX: usize = 32 << 20;
+pub const TOTAL_BYTES_MAX: usize = 256 << 20;
+/// The values of one change, and the positions that are accepted with it.
+pub const CHANGED_MAX: usize = 4096;
+/// An answer with fewer is the last one of a list.
+pub const LISTED_MAX: usize = 4096;
+
+/// It takes effect as a whole, or is refused. Only new names can exceed a limit.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct QueueBookmarkChange {
+    pub queue: QueueId,
+    /// `None` removes a name. They are applied in order.
+    pub values: Vec<(Arc<str>, Option<u64>)>,
+}
+
+/// When a change is answered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BookmarkReply {
+    WhenDurable,
+    /// The change forces no sync.
+    OnlyRefusal,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BookmarkQuery {
+    One(Arc<str>),
+    /// The next [`LISTED_MAX`] names, sorted.
+    After(Option<Arc<str>>),
+}
+
+/// What a name counts towards the limits of memory.
+pub(crate) fn counted_bytes(name: &str) -> usize {
+    name.len() + 64
+}
+
+impl QueueBookmarkChange {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_number(self.queue.0);
+        out.put_number(self.values.len() as u64);
+        for (name, value) in &self.values {
+            out.put_str(name);
+            out.put_option(*value, |out, value| out.put_number(value));
+        }
+    }
+
+    pub(crate) fn decode(reader: &mut ByteReader<'_>) -> Result<QueueBookmarkChange, Undecodable> {
+        let queue = QueueId::decode(reader)?;
+        let mut values = Vec::new();
+        for _ in 0..reader.count()? {
+            values.push((reader.str()?.into(), reader.option(ByteReader::number)?));
+        }
+        Ok(QueueBookmarkChange { queue, values })
+    }
+}

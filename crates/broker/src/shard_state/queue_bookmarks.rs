@@ -1,0 +1,101 @@
+//! The [bookmarks](crate::queue_bookmarks) of all queues. Few queues have any, so they are in a table beside them.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use crate::bytes::{ByteReader, ByteWriter, Undecodable};
+use crate::id::QueueId;
+use crate::queue_bookmarks::{QueueBookmarkChange, counted_bytes};
+
+#[derive(Default)]
+pub(crate) struct QueueBookmarkTable {
+    /// None is empty.
+    queues: BTreeMap<QueueId, BookmarksOfQueue>,
+    bytes: usize,
+}
+
+#[derive(Default)]
+struct BookmarksOfQueue {
+    values: BTreeMap<Arc<str>, u64>,
+    bytes: usize,
+}
+
+impl QueueBookmarkTable {
+    pub fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The number of names of all queues.
+    pub fn count(&self) -> usize {
+        self.queues.values().map(|own| own.values.len()).sum()
+    }
+
+    /// The number of names of a queue, and their counted bytes.
+    pub fn usage_of(&self, queue: QueueId) -> (usize, usize) {
+        let own = self.queues.get(&queue);
+        own.map_or((0, 0), |own| (own.values.len(), own.bytes))
+    }
+
+    pub fn value(&self, queue: QueueId, name: &str) -> Option<u64> {
+        self.queues.get(&queue)?.values.get(name).copied()
+    }
+
+    /// Sorted by name.
+    pub fn after<'t>(
+        &'t self,
+        queue: QueueId,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = (&'t Arc<str>, u64)> + use<'t> {
+        let range = (
+            after.map_or(Bound::Unbounded, Bound::Excluded),
+            Bound::Unbounded,
+        );
+        let own = self.queues.get(&queue);
+        let following = own.map(|own| own.values.range::<str, _>(range));
+        (following.into_iter().flatten()).map(|(name, value)| (name, *value))
+    }
+
+    pub(super) fn apply(&mut self, change: &QueueBookmarkChange) {
+        let own = self.queues.entry(change.queue).or_default();
+        self.bytes -= own.bytes;
+        for (name, value) in &change.values {
+            let before = match value {
+                Some(value) => own.values.insert(Arc::clone(name), *value),
+                None => own.values.remove(name),
+            };
+            own.bytes += value.map_or(0, |_| counted_bytes(name));
+            own.bytes -= before.map_or(0, |_| counted_bytes(name));
+        }
+        self.bytes += own.bytes;
+        if own.values.is_empty() {
+            self.queues.remove(&change.queue);
+        }
+    }
+
+    pub(super) fn remove_queue(&mut self, queue: QueueId) {
+        self.bytes -= self.queues.remove(&queue).map_or(0, |own| own.bytes);
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_number(self.queues.len() as u64);
+        for (queue, own) in &self.queues {
+            let values = own.values.iter();
+            let values = values.map(|(name, value)| (Arc::clone(name), Some(*value)));
+            let (queue, values) = (*queue, values.collect());
+            QueueBookmarkChange { queue, values }.encode(out);
+        }
+    }
+
+    pub(super) fn decode(reader: &mut ByteReader<'_>) -> Result<QueueBookmarkTable, Undecodable> {
+        let mut table = QueueBookmarkTable::default();
+        for _ in 0..reader.count()? {
+            table.apply(&QueueBookmarkChange::decode(reader)?);
+        }
+        Ok(table)
+    }
+}
