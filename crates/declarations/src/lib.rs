@@ -13,6 +13,7 @@ pub mod activemq;
 pub mod forbidden;
 pub mod implicit_binding;
 pub mod mqtt_queues;
+pub mod mqtt_sessions;
 pub mod predeclared;
 pub mod rabbitmq;
 pub mod resource;

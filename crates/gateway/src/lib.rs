@@ -31,6 +31,7 @@ pub mod guard;
 mod input_shares;
 pub mod internal_event;
 pub mod limited_counts;
+pub mod mqtt_report;
 mod observation;
 pub mod operated;
 pub mod refused_change;

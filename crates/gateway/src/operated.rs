@@ -13,6 +13,7 @@ use broker::topology::{ConsumerGroup, Topology};
 
 use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use crate::frontend::{CloseMode, Context, Protocol};
+use crate::mqtt_report::OperatedMqtt;
 use crate::report::{
     ActivemqReport, AmqpSessionReport, ChurnCounters, ConnectionReport, ConsumerReport,
     GroupReport, NameServerFault, NetworkDemandReport, TopicReport, TrafficReport,
@@ -48,6 +49,10 @@ pub trait OperatedFrontend {
     }
 
     fn as_rocketmq(&mut self) -> Option<&mut dyn OperatedRocketmq> {
+        None
+    }
+
+    fn as_mqtt(&mut self) -> Option<&mut dyn OperatedMqtt> {
         None
     }
 

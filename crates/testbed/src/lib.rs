@@ -8,6 +8,7 @@ pub mod harness;
 pub mod harness_access;
 pub mod harness_connections;
 pub mod lookup;
+pub mod mqtt_client;
 pub mod network_tap;
 pub mod openwire_client;
 pub mod rocketmq_client;

@@ -30,7 +30,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "declarations",
-        &["amqp", "broker", "formats", "openwire", "remoting"],
+        &["amqp", "broker", "formats", "mqtt", "openwire", "remoting"],
     ),
     (
         "gateway",
@@ -66,7 +66,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "openwire",
         ],
     ),
-    ("front-mqtt", &["broker", "declarations", "gateway", "jms"]),
+    (
+        "front-mqtt",
+        &[
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "jms",
+            "mqtt",
+        ],
+    ),
     (
         "front-openwire",
         &[
@@ -246,10 +256,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "declarations",
             "formats",
             "front-amqp",
+            "front-mqtt",
             "front-openwire",
             "front-rocketmq",
             "gateway",
             "jms",
+            "mqtt",
             "openwire",
             "remoting",
             "stomp",

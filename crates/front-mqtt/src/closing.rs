@@ -1,0 +1,212 @@
+//! Ends a connection, for the client and for the server.
+
+use std::sync::Arc;
+
+use broker::command_batch::Command;
+use broker::topology::TopologyChange;
+use declarations::mqtt_sessions::idle_ms_of;
+use gateway::frontend::{CLOSED_BY_CLIENT, CloseMode};
+use gateway::guard::{Exception, SessionCommand};
+use mqtt::{
+    MqttConnAck, MqttNotice, MqttPacket, MqttProperties, MqttProperty, MqttReason, MqttVersion,
+};
+
+use crate::connection::{MqttConnection, MqttPhase};
+use crate::fault::MqttFault;
+use crate::shared::{MqttOrder, MqttScope};
+use crate::token::MqttToken;
+use crate::wills::{LastWill, OrphanedWill, WillWait};
+
+impl MqttConnection {
+    /// Only the reason "normal disconnection" discards the will (MQTT-3.14.4-3).
+    pub fn disconnect(
+        &mut self,
+        notice: &MqttNotice<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        if let Some(expiry_s) = notice.properties.session_expiry() {
+            if self.terms.asked_expiry_s == 0 && expiry_s > 0 {
+                let text = "DISCONNECT cannot give an expiry to a session that had none";
+                return Err(MqttFault::protocol(text));
+            }
+            self.terms.expiry_s = expiry_s.min(scope.shared.settings.session_expiry_s_max);
+        }
+        if notice.reason == MqttReason::SUCCESS {
+            self.discard_will(scope);
+        }
+        match notice.reason.is_error() {
+            true => self.close(&format!("{CLOSED_BY_CLIENT}: {}", notice.reason), scope),
+            false => self.close(CLOSED_BY_CLIENT, scope),
+        }
+        Ok(())
+    }
+
+    pub fn discard_will(&mut self, scope: &mut MqttScope<'_, '_>) {
+        if self.will.take().is_some() {
+            scope.discard_will(self.session, &self.client_key());
+        }
+    }
+
+    /// Tells the client why, as far as its version can, and closes.
+    #[cold]
+    pub fn fail(&mut self, fault: &MqttFault, scope: &mut MqttScope<'_, '_>) {
+        let mut buffer = Vec::new();
+        let properties =
+            MqttProperties::write([MqttProperty::ReasonString(&fault.text)], &mut buffer);
+        let reason = fault.reason;
+        match self.phase {
+            MqttPhase::Authenticating | MqttPhase::Queued | MqttPhase::Opening => {
+                let answer = MqttConnAck {
+                    session_present: false,
+                    reason: connack_reason(reason),
+                    properties,
+                };
+                self.send(&MqttPacket::ConnAck(answer), scope);
+            }
+            MqttPhase::Running if self.version() == MqttVersion::V5 => {
+                self.send(
+                    &MqttPacket::Disconnect(MqttNotice { reason, properties }),
+                    scope,
+                );
+            }
+            MqttPhase::Greeting(_) | MqttPhase::Running => {}
+            MqttPhase::Ending | MqttPhase::Ended => return,
+        }
+        if reason == MqttReason::SESSION_TAKEN_OVER {
+            self.count_takeover(scope);
+        }
+        self.close(&fault.text, scope);
+    }
+
+    pub fn close(&mut self, reason: &str, scope: &mut MqttScope<'_, '_>) {
+        scope.cx.connections.set_end_reason(self.session, reason);
+        self.open_input(scope);
+        scope
+            .cx
+            .connections
+            .close(self.session, CloseMode::AfterFlush);
+        self.end(scope);
+    }
+
+    pub fn socket_closed(&mut self, scope: &mut MqttScope<'_, '_>) {
+        self.is_socket_closed = true;
+        self.end(scope);
+    }
+
+    /// Ends the broker's session. Only the first call has an effect.
+    fn end(&mut self, scope: &mut MqttScope<'_, '_>) {
+        let token = match self.phase {
+            MqttPhase::Greeting(_) | MqttPhase::Authenticating => None,
+            MqttPhase::Queued | MqttPhase::Opening => Some(MqttToken::End.into()),
+            MqttPhase::Running => {
+                self.leave_session(scope);
+                Some(MqttToken::End.into())
+            }
+            MqttPhase::Ending | MqttPhase::Ended => return,
+        };
+        self.phase = token.map_or(MqttPhase::Ended, |_| MqttPhase::Ending);
+        (self.hello, self.feeds, self.incoming, self.outgoing) = Default::default();
+        self.set_timer(scope);
+        scope.shared.blocked.remove(&self.session);
+        scope
+            .cx
+            .commands
+            .push(self.session, SessionCommand::End { token });
+    }
+
+    fn leave_session(&mut self, scope: &mut MqttScope<'_, '_>) {
+        scope.shared.counters.connections[self.version() as usize] -= 1;
+        scope.shared.counters.subscriptions -= std::mem::take(&mut self.filters).count() as u64;
+        self.feeds.settle(self.session, scope.cx);
+        // Without the right for them, the client repeats these steps in its next connection.
+        let _ = (self.store_releases(scope), self.store_marks(scope));
+        self.park_deliveries(scope);
+        // When the server stops, the next lead waits for the client.
+        if let Some(will) = self.will.take().filter(|_| !scope.shared.is_stopping) {
+            self.leave_will(will, scope);
+        }
+        let queue = self.durable_queue();
+        let Some(queue) = queue.and_then(|id| scope.cx.topology.queue_by_id(id)) else {
+            return;
+        };
+        let idle_ms = idle_ms_of(self.terms.expiry_s);
+        let change = if self.terms.expiry_s == 0 {
+            let name = Arc::clone(&queue.spec.name);
+            TopologyChange::DeleteQueue { name }
+        } else if queue.spec.options.idle_ms != idle_ms {
+            let mut spec = queue.spec.clone();
+            spec.options.idle_ms = idle_ms;
+            TopologyChange::ConfigureQueue(spec)
+        } else {
+            return;
+        };
+        let change = Command::change(MqttToken::Ignored.into(), self.namespace, change);
+        scope
+            .cx
+            .commands
+            .push(self.session, Exception::SessionUpkeep.permit(change));
+    }
+
+    fn leave_will(&self, will: LastWill, scope: &mut MqttScope<'_, '_>) {
+        let (shared, client) = (&mut *scope.shared, self.client_key());
+        let key = shared.mapping.key(will.will().topic, &mut shared.key);
+        let Ok(permit) = self.rights.permit_mqtt_publish(key, scope.cx) else {
+            return scope.discard_will(self.session, &client);
+        };
+        let delay_ms = u64::from(self.terms.will_delay_s(&will.will())) * 1000;
+        let stays = |queue: &_| delay_ms > 0 && scope.cx.topology.queue_by_id(*queue).is_some();
+        let queue = self.durable_queue().filter(stays);
+        let orphan = OrphanedWill {
+            will,
+            user: self.user_name(),
+            permit,
+            wait: queue.map_or(WillWait::Space, WillWait::Delay),
+        };
+        let due = scope.clock().plus(delay_ms);
+        match queue {
+            Some(_) => scope.shared.wills.insert(client, due, orphan),
+            None => scope.will_due(self.session, client, orphan),
+        }
+    }
+
+    /// All that the connection has done is durable, and its deliveries are back in their queues.
+    pub fn ended(&mut self, scope: &mut MqttScope<'_, '_>) {
+        self.phase = MqttPhase::Ended;
+        if let Some(mut pending) = self.pending.take() {
+            pending.leave_groups(self.namespace, &mut scope.shared.groups);
+        }
+        let directory = &mut scope.shared.directory;
+        let successor = directory.leave(&self.client_key(), self.user_name(), self.session);
+        let order = successor.map(|session| (session, MqttOrder::Open));
+        scope.shared.orders.extend(order);
+    }
+
+    /// The client is disconnected if its subscriptions are affected, so that it learns of the change.
+    pub fn review_rights(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        if !self.rights.is_admitted(scope.cx) {
+            return Err(MqttFault::forbidden(
+                "the user has lost its access to the vhost",
+            ));
+        }
+        let may_read = |queue| self.rights.may_read_queue(queue, scope.cx);
+        let mut filters = self.filters.iter();
+        match self.queue.is_none_or(may_read)
+            && filters.all(|it| it.is_permitted == it.check(&self.rights, scope))
+        {
+            true => Ok(()),
+            false => Err(MqttFault::forbidden(
+                "the user's right for a subscription has changed",
+            )),
+        }
+    }
+}
+
+/// CONNACK lacks the reasons that end an established connection.
+fn connack_reason(reason: MqttReason) -> MqttReason {
+    match reason {
+        MqttReason::SESSION_TAKEN_OVER
+        | MqttReason::SERVER_SHUTTING_DOWN
+        | MqttReason::ADMINISTRATIVE_ACTION => MqttReason::SERVER_UNAVAILABLE,
+        other => other,
+    }
+}

@@ -1,0 +1,432 @@
+//! One connection: its state, and which module takes each packet and each event.
+
+use std::sync::Arc;
+
+use broker::command_batch::Command;
+use broker::counters::ClientCounters;
+use broker::event::{CommandAnswer, Event};
+use broker::id::{Durability, Millis, NamespaceId, QueueId, SessionId};
+use broker::refusal::Refusal;
+use gateway::frontend::{Peer, UNAUTHENTICATED_BYTES_MAX};
+use gateway::guard::Rights;
+use mqtt::{MqttDecoder, MqttMalformed, MqttPacket, MqttReason, MqttVersion};
+
+use crate::directory::MqttClientKey;
+use crate::fault::MqttFault;
+use crate::feeds::MqttFeeds;
+use crate::incoming::MqttIncoming;
+use crate::limits::ANSWERS_MAX;
+use crate::opening::{MqttHello, SessionTerms};
+use crate::outgoing::MqttOutgoing;
+use crate::shared::MqttScope;
+use crate::subscribe::PendingFilters;
+use crate::subscriptions::SessionFilters;
+use crate::token::MqttToken;
+use crate::wills::LastWill;
+
+pub(crate) struct MqttConnection {
+    pub session: SessionId,
+    pub phase: MqttPhase,
+    pub decoder: MqttDecoder,
+    pub rights: Rights,
+    /// The default one before the login.
+    pub namespace: NamespaceId,
+    /// Empty before CONNECT.
+    pub client_id: Arc<str>,
+    pub terms: SessionTerms,
+    /// From CONNECT until CONNACK.
+    pub hello: Option<Box<MqttHello>>,
+    /// That of the session.
+    pub queue: Option<QueueId>,
+    /// From CONNACK on.
+    pub will: Option<LastWill>,
+    pub filters: SessionFilters,
+    /// The SUBSCRIBE or UNSUBSCRIBE that waits for the broker.
+    pub pending: Option<Box<PendingFilters>>,
+    pub incoming: MqttIncoming,
+    pub outgoing: MqttOutgoing,
+    pub feeds: MqttFeeds,
+    pub counters: ClientCounters,
+    pub awaits_alarm: bool,
+    pub is_socket_closed: bool,
+    /// Whether the connection is in the list of those that are unfinished.
+    is_listed: bool,
+    input: MqttInput,
+    /// Before CONNECT, when the connection was opened.
+    last_input: Millis,
+    timer: Option<Millis>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum MqttPhase {
+    /// Before CONNECT.
+    Greeting(Peer),
+    Authenticating,
+    /// It waits for the end of an earlier connection of its client id, or for the stored wills.
+    Queued,
+    /// The broker creates or reads the session.
+    Opening,
+    Running,
+    /// The broker ends the connection's session.
+    Ending,
+    Ended,
+}
+
+/// While packets wait, the socket is not read. Otherwise its end could overtake them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MqttInput {
+    Open,
+    Paused,
+    /// The packets that have waited are offered again.
+    Resumed,
+}
+
+impl MqttConnection {
+    pub fn new(session: SessionId, peer: Peer, scope: &mut MqttScope<'_, '_>) -> MqttConnection {
+        let bytes_max = scope.shared.settings.connect_bytes_max;
+        let mut connection = MqttConnection {
+            session,
+            phase: MqttPhase::Greeting(peer),
+            decoder: MqttDecoder::for_server(u32::try_from(bytes_max).unwrap_or(u32::MAX)),
+            rights: Rights::none(session),
+            namespace: NamespaceId::DEFAULT,
+            client_id: Arc::default(),
+            terms: SessionTerms::default(),
+            hello: None,
+            queue: None,
+            will: None,
+            filters: SessionFilters::default(),
+            pending: None,
+            incoming: MqttIncoming::default(),
+            outgoing: MqttOutgoing::default(),
+            feeds: MqttFeeds::default(),
+            counters: ClientCounters::default(),
+            awaits_alarm: false,
+            is_socket_closed: false,
+            is_listed: false,
+            input: MqttInput::Open,
+            last_input: scope.clock(),
+            timer: None,
+        };
+        connection.set_timer(scope);
+        connection
+    }
+
+    /// Before CONNECT, nothing depends on it.
+    #[inline]
+    pub fn version(&self) -> MqttVersion {
+        self.decoder.version.unwrap_or(MqttVersion::V311)
+    }
+
+    pub fn client_key(&self) -> MqttClientKey {
+        (self.namespace, Arc::clone(&self.client_id))
+    }
+
+    /// Empty before the login.
+    pub fn user_name(&self) -> Arc<str> {
+        let user = self.rights.user();
+        user.map(|user| Arc::clone(&user.name)).unwrap_or_default()
+    }
+
+    /// The queue of the session, if that outlasts a crash.
+    #[inline]
+    pub fn durable_queue(&self) -> Option<QueueId> {
+        self.queue
+            .filter(|queue| queue.durability() == Durability::Durable)
+    }
+
+    pub fn is_gone(&self) -> bool {
+        self.is_socket_closed && self.phase == MqttPhase::Ended
+    }
+
+    /// A packet that the client cannot take is discarded (MQTT-3.1.2-25).
+    #[inline]
+    pub fn send(&self, packet: &MqttPacket<'_>, scope: &mut MqttScope<'_, '_>) {
+        let out = scope.cx.connections.out(self.session);
+        packet.encode_within(self.version(), self.terms.packet_bytes_max, out);
+    }
+
+    /// Gives a command with the client's rights.
+    pub fn request(
+        &self,
+        command: Command,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let command = self.rights.permit(command, scope.cx)?;
+        scope.cx.commands.push(self.session, command);
+        Ok(())
+    }
+
+    /// Returns the number of consumed bytes.
+    pub fn read(
+        &mut self,
+        bytes: &[u8],
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<usize, MqttFault> {
+        self.count_input(scope.clock());
+        let mut rest = bytes;
+        while !rest.is_empty() && !self.blocks_input() && !scope.cx.is_turn_over() {
+            if matches!(self.phase, MqttPhase::Ending | MqttPhase::Ended) {
+                return Ok(bytes.len());
+            }
+            let (packet, size) = match self.decoder.decode(rest) {
+                Ok(Some(decoded)) => decoded,
+                Ok(None) => {
+                    self.expect_connect(rest, scope);
+                    break;
+                }
+                Err(malformed) => {
+                    self.refuse_malformed(rest, malformed, scope);
+                    return Ok(bytes.len());
+                }
+            };
+            if scope.shared.alarms.any() && matches!(packet, MqttPacket::Publish(_)) {
+                self.awaits_alarm = true;
+                scope.shared.blocked.insert(self.session);
+                break;
+            }
+            self.take_packet(&packet, scope)?;
+            rest = &rest[size..];
+        }
+        if !rest.is_empty() && self.blocks_input() {
+            self.input = MqttInput::Paused;
+            scope.cx.connections.pause_reading(self.session);
+        } else {
+            self.open_input(scope);
+        }
+        Ok(bytes.len() - rest.len())
+    }
+
+    fn expect_connect(&self, bytes: &[u8], scope: &mut MqttScope<'_, '_>) {
+        if let MqttPhase::Greeting(_) = self.phase
+            && let Ok(Some(size)) = self.decoder.packet_length(bytes)
+            && size >= UNAUTHENTICATED_BYTES_MAX
+        {
+            scope.cx.connections.expect_frame(self.session, size);
+        }
+    }
+
+    #[cold]
+    fn refuse_malformed(
+        &mut self,
+        bytes: &[u8],
+        malformed: MqttMalformed,
+        scope: &mut MqttScope<'_, '_>,
+    ) {
+        scope.shared.counters.malformed_packets += 1;
+        if self.phase == MqttPhase::Running {
+            return self.fail(&MqttFault::new(malformed.reason, malformed.what), scope);
+        }
+        let out = scope.cx.connections.out(self.session);
+        self.decoder.write_refusal(bytes, malformed, out);
+        self.close(malformed.what, scope);
+    }
+
+    #[inline]
+    fn take_packet(
+        &mut self,
+        packet: &MqttPacket<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        match packet {
+            MqttPacket::Publish(publish) => self.publish(publish, scope),
+            MqttPacket::PubAck(ack) => self.acknowledged(ack, scope),
+            MqttPacket::PubRec(ack) => self.delivery_received(ack, scope),
+            MqttPacket::PubRel(ack) => self.release(ack.id, scope),
+            MqttPacket::PubComp(ack) => self.completed(ack.id, scope),
+            MqttPacket::Connect(connect) => self.connect(connect, scope),
+            MqttPacket::Subscribe(subscribe) => self.subscribe(subscribe, scope),
+            MqttPacket::Unsubscribe(unsubscribe) => self.unsubscribe(unsubscribe, scope),
+            MqttPacket::Disconnect(notice) => self.disconnect(notice, scope),
+            MqttPacket::PingReq => {
+                self.send(&MqttPacket::PingResp, scope);
+                Ok(())
+            }
+            MqttPacket::Auth(_) => Err(MqttFault::protocol(
+                "AUTH needs an authentication method in CONNECT",
+            )),
+            MqttPacket::ConnAck(_)
+            | MqttPacket::SubAck(_)
+            | MqttPacket::UnsubAck(_)
+            | MqttPacket::PingResp => Err(MqttFault::protocol("only a server sends this packet")),
+        }
+    }
+
+    #[inline]
+    fn blocks_input(&self) -> bool {
+        match self.phase {
+            MqttPhase::Running => {
+                self.pending.is_some()
+                    || self.awaits_alarm
+                    || self.incoming.unanswered() >= ANSWERS_MAX
+            }
+            MqttPhase::Authenticating | MqttPhase::Queued | MqttPhase::Opening => true,
+            MqttPhase::Greeting(_) | MqttPhase::Ending | MqttPhase::Ended => false,
+        }
+    }
+
+    /// Offers the packets that have waited, once nothing blocks them.
+    #[inline]
+    pub fn resume_input(&mut self, scope: &mut MqttScope<'_, '_>) {
+        if self.input == MqttInput::Paused && !self.blocks_input() {
+            self.input = MqttInput::Resumed;
+            scope.cx.connections.resume(self.session);
+        }
+    }
+
+    pub fn open_input(&mut self, scope: &mut MqttScope<'_, '_>) {
+        if std::mem::replace(&mut self.input, MqttInput::Open) != MqttInput::Open {
+            scope.cx.connections.resume_reading(self.session);
+        }
+    }
+
+    #[inline]
+    pub fn event(&mut self, event: Event, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        let is_running = self.phase == MqttPhase::Running;
+        match event {
+            Event::Deliver(delivery) => {
+                self.deliver(&delivery, scope);
+                Ok(())
+            }
+            Event::Stored { token, .. } => {
+                self.answered(token.into(), Ok(CommandAnswer::Done), scope)
+            }
+            Event::Unroutable { token, .. } => match token.into() {
+                MqttToken::Publish(number) if is_running => self.publish_unroutable(number, scope),
+                _ => Ok(()),
+            },
+            Event::Done { token, result, .. } => self.answered(token.into(), result, scope),
+            Event::Cancelled { consumer, .. } if is_running && self.feeds.has(consumer) => {
+                let text = "the queue of the session or of a shared subscription is deleted";
+                Err(MqttFault::new(MqttReason::ADMINISTRATIVE_ACTION, text))
+            }
+            // The others answer commands and options that this front end does not use.
+            Event::Cancelled { .. }
+            | Event::Annotated { .. }
+            | Event::Got { .. }
+            | Event::Ready { .. }
+            | Event::BrowseEnded { .. }
+            | Event::Drained { .. }
+            | Event::ActiveChanged { .. }
+            | Event::TimedOut { .. }
+            | Event::Read { .. }
+            | Event::Removed { .. }
+            | Event::Changed(_) => Ok(()),
+        }
+    }
+
+    #[inline]
+    fn answered(
+        &mut self,
+        token: MqttToken,
+        result: Result<CommandAnswer, Refusal>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        use MqttPhase::{Ending, Opening, Running};
+        match (token, self.phase) {
+            (MqttToken::Publish(number), Running) => {
+                self.publish_stored(number, result.err(), scope)
+            }
+            (MqttToken::Released(end), Running) => result
+                .map_err(MqttFault::from)
+                .and_then(|_| self.releases_stored(end, scope)),
+            (MqttToken::Marks(batch), Running) => {
+                result?;
+                self.marks_stored(batch, scope);
+                Ok(())
+            }
+            (MqttToken::Change, Running) => self.filters_changed(result.err(), scope),
+            (MqttToken::Change, Opening) => result
+                .map_err(MqttFault::from)
+                .and_then(|_| self.session_changed(scope)),
+            (MqttToken::Bookmarks, Opening) => self.bookmarks_read(result, scope),
+            (MqttToken::Attach, Running) => Ok(result.map(drop)?),
+            (MqttToken::Attach, Opening) => self.attach_answered(result.err()),
+            // With a full disk, the will is only in memory: consumers must be able to connect.
+            (MqttToken::Will, Running) => match result {
+                Ok(_) | Err(Refusal::DiskFull) => Ok(()),
+                Err(refusal) => {
+                    self.will = None;
+                    Err(refusal.into())
+                }
+            },
+            (MqttToken::Retained, Running) => match result {
+                Err(refusal @ Refusal::LimitReached { .. }) => Err(refusal.into()),
+                Ok(_) | Err(_) => Ok(()),
+            },
+            (MqttToken::End, Ending) => {
+                self.ended(scope);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// [`MqttConnection::finish`] is called when the batch ends.
+    #[inline]
+    pub fn finish_later(&mut self, scope: &mut MqttScope<'_, '_>) {
+        if !std::mem::replace(&mut self.is_listed, true) {
+            scope.shared.unfinished.push(self.session);
+        }
+    }
+
+    /// Gives the commands that were collected during the batch.
+    pub fn finish(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        self.is_listed = false;
+        if self.phase == MqttPhase::Running {
+            self.feeds.settle(self.session, scope.cx);
+            self.store_releases(scope)?;
+            self.store_marks(scope)?;
+            self.renew_credit(scope);
+        }
+        Ok(())
+    }
+
+    #[inline]
+    pub fn count_input(&mut self, now: Millis) {
+        if self.phase == MqttPhase::Running {
+            self.last_input = now;
+        }
+    }
+
+    /// When silence closes the connection. No limit runs while the client waits for CONNACK.
+    fn silence_limit(&self, scope: &MqttScope<'_, '_>) -> Option<Millis> {
+        let ms = match self.phase {
+            MqttPhase::Greeting(_) => scope.shared.settings.login_limit_ms,
+            MqttPhase::Running => u64::from(self.terms.keep_alive_s) * 1500,
+            MqttPhase::Authenticating
+            | MqttPhase::Queued
+            | MqttPhase::Opening
+            | MqttPhase::Ending
+            | MqttPhase::Ended => 0,
+        };
+        (ms > 0).then(|| self.last_input.plus(ms))
+    }
+
+    pub fn set_timer(&mut self, scope: &mut MqttScope<'_, '_>) {
+        let limits = self.silence_limit(scope).into_iter();
+        let at = limits.chain(self.feeds.stall_check).min();
+        scope.shared.timers.set(self.session, &mut self.timer, at);
+    }
+
+    pub fn on_timer(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        let now = scope.clock();
+        if self.input != MqttInput::Open {
+            self.count_input(now);
+        }
+        if self.silence_limit(scope).is_some_and(|at| at <= now) {
+            let is_running = self.phase == MqttPhase::Running;
+            scope.shared.counters.keep_alive_timeouts += u64::from(is_running);
+            let text = match is_running {
+                true => "the client was silent for 1.5 times its keep-alive",
+                false => "no CONNECT has arrived in time",
+            };
+            return Err(MqttFault::new(MqttReason::KEEP_ALIVE_TIMEOUT, text));
+        }
+        if self.feeds.stall_check.take_if(|at| *at <= now).is_some() {
+            self.check_stall(scope);
+        }
+        self.set_timer(scope);
+        Ok(())
+    }
+}

@@ -1,0 +1,68 @@
+//! Why the server closes a connection.
+
+use std::borrow::Cow;
+
+use broker::refusal::Refusal;
+use declarations::forbidden::Forbidden;
+use mqtt::MqttReason;
+
+/// CONNACK or DISCONNECT tells the client, as far as its version can. The log gets the text.
+#[derive(Clone, Debug)]
+pub(crate) struct MqttFault {
+    pub reason: MqttReason,
+    pub text: Cow<'static, str>,
+}
+
+impl MqttFault {
+    pub fn new(reason: MqttReason, text: impl Into<Cow<'static, str>>) -> MqttFault {
+        let text = text.into();
+        MqttFault { reason, text }
+    }
+
+    pub fn protocol(text: &'static str) -> MqttFault {
+        MqttFault::new(MqttReason::PROTOCOL_ERROR, text)
+    }
+
+    pub fn forbidden(text: impl Into<Cow<'static, str>>) -> MqttFault {
+        MqttFault::new(MqttReason::NOT_AUTHORIZED, text)
+    }
+}
+
+impl From<Forbidden> for MqttFault {
+    fn from(forbidden: Forbidden) -> MqttFault {
+        MqttFault::forbidden(forbidden.to_string())
+    }
+}
+
+/// Each of these reasons is valid in all answers and in DISCONNECT.
+impl From<Refusal> for MqttFault {
+    fn from(refusal: Refusal) -> MqttFault {
+        let reason = match refusal {
+            Refusal::NamespaceFull { .. }
+            | Refusal::LimitReached { .. }
+            | Refusal::QueueFull { .. }
+            | Refusal::DiskFull => MqttReason::QUOTA_EXCEEDED,
+            Refusal::Locked { .. } | Refusal::Reserved { .. } | Refusal::Protected { .. } => {
+                MqttReason::NOT_AUTHORIZED
+            }
+            Refusal::NotFound { .. }
+            | Refusal::AddressTaken { .. }
+            | Refusal::Inequivalent { .. }
+            | Refusal::ArgumentsDiffer { .. }
+            | Refusal::ExclusiveUse { .. }
+            | Refusal::InUse { .. }
+            | Refusal::NotEmpty { .. }
+            | Refusal::NameMissing
+            | Refusal::NameTooLong { .. }
+            | Refusal::TooLong { .. }
+            | Refusal::NotStorable { .. }
+            | Refusal::UpgradeNeeded { .. }
+            | Refusal::KeepsNothing { .. }
+            | Refusal::ReadOnly
+            | Refusal::NoTransaction
+            | Refusal::AlreadyPrepared
+            | Refusal::NoMessage => MqttReason::IMPLEMENTATION_SPECIFIC_ERROR,
+        };
+        MqttFault::new(reason, refusal.to_string())
+    }
+}

@@ -1,0 +1,257 @@
+//! The consumers of a connection: one for the queue of its session, and one for each shared subscription.
+//!
+//! Their credit is the free part of the window. Credit and settlements are given once, when the batch ends.
+//!
+//! A session without expiry drops messages with QoS 0 that wait beyond its credit. So that a burst loses none, its
+//! credit is unlimited while only such messages arrive and the client reads them. Others that exceed the window are
+//! returned to the queue.
+
+use std::sync::Arc;
+
+use broker::command_batch::{
+    AckMode, ConsumerOptions, Credit, DeliveryOutcome, Exclusivity, Positions, StreamStart,
+};
+use broker::counters::DeliveryCounters;
+use broker::id::{ConsumerId, Durability, Millis, Position, QueueId, SessionId};
+use gateway::frontend::Context;
+use gateway::guard::SessionCommand;
+use mqtt::MqttSubscriptionOptions;
+
+use crate::connection::MqttConnection;
+use crate::fault::MqttFault;
+use crate::limits::{STALL_BYTES, STALL_MS};
+use crate::shared::MqttScope;
+use crate::token::MqttToken;
+
+const UNLIMITED: u32 = u32::MAX;
+
+#[derive(Default)]
+pub(crate) struct MqttFeeds {
+    /// Sorted by queue.
+    all: Vec<MqttFeed>,
+    /// When to check whether the client reads its output.
+    pub stall_check: Option<Millis>,
+    is_stalled: bool,
+}
+
+pub(crate) struct MqttFeed {
+    pub queue: QueueId,
+    pub consumer: ConsumerId,
+    /// `None` for the queue of the session.
+    pub share: Option<Box<ShareTerms>>,
+    /// Whether the last delivery needed an acknowledgement, or was returned.
+    pub needs_window: bool,
+    pub counters: DeliveryCounters,
+    /// What the broker has left.
+    credit: u32,
+    accepted: Option<Positions>,
+    returned: Option<Positions>,
+}
+
+/// How a member gets the messages of a shared subscription.
+pub(crate) struct ShareTerms {
+    /// The binding key of the filter.
+    pub key: Arc<str>,
+    pub options: MqttSubscriptionOptions,
+    pub id: Option<u32>,
+}
+
+impl MqttFeed {
+    #[inline]
+    pub fn use_credit(&mut self) {
+        if self.credit != UNLIMITED {
+            self.credit = self.credit.saturating_sub(1);
+        }
+    }
+
+    #[inline]
+    pub fn is_unlimited(&self) -> bool {
+        self.credit == UNLIMITED
+    }
+
+    /// After one delivery is returned, the others of the batch must follow, to keep their order.
+    #[inline]
+    pub fn is_returning(&self) -> bool {
+        self.returned.is_some()
+    }
+
+    #[inline]
+    pub fn accept(&mut self, position: Position) {
+        add(&mut self.accepted, position);
+    }
+
+    pub fn give_back(&mut self, position: Position) {
+        self.needs_window = true;
+        add(&mut self.returned, position);
+    }
+
+    fn settle(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        if let Some(positions) = self.accepted.take() {
+            cx.settle(session, self.queue, positions, DeliveryOutcome::Accept);
+        }
+        if let Some(positions) = self.returned.take() {
+            cx.settle(
+                session,
+                self.queue,
+                positions,
+                DeliveryOutcome::ReleaseUntouched,
+            );
+        }
+    }
+}
+
+/// A single position needs no allocation.
+#[inline]
+fn add(positions: &mut Option<Positions>, position: Position) {
+    match positions {
+        None => *positions = Some(Positions::One(position)),
+        Some(Positions::One(first)) => {
+            let mut many = Vec::with_capacity(32);
+            many.extend([*first, position]);
+            *positions = Some(Positions::Many(many));
+        }
+        Some(Positions::Many(many)) => many.push(position),
+    }
+}
+
+impl MqttFeeds {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &MqttFeed> {
+        self.all.iter()
+    }
+
+    pub fn has(&self, consumer: ConsumerId) -> bool {
+        self.all.iter().any(|feed| feed.consumer == consumer)
+    }
+
+    #[inline]
+    pub fn of(&mut self, queue: QueueId) -> Option<&mut MqttFeed> {
+        let index = self.all.binary_search_by_key(&queue, |it| it.queue).ok()?;
+        self.all.get_mut(index)
+    }
+
+    pub fn settle(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.all
+            .iter_mut()
+            .for_each(|feed| feed.settle(session, cx));
+    }
+}
+
+impl MqttConnection {
+    pub fn attach(
+        &mut self,
+        queue: QueueId,
+        share: Option<Box<ShareTerms>>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let permit = self.rights.permit_consumer(queue, scope.cx)?;
+        let consumer = scope.cx.new_consumer();
+        let options = ConsumerOptions {
+            ack_mode: AckMode::Manual,
+            exclusivity: Exclusivity::Shared,
+            priority: 0,
+            filter: None,
+            credit: Credit::Set(0),
+            ack_timeout_ms: None,
+            start: StreamStart::default(),
+        };
+        let attach = permit.attach(MqttToken::Attach.into(), consumer, options);
+        scope.cx.commands.push(self.session, attach);
+        let feed = MqttFeed {
+            queue,
+            consumer,
+            share,
+            needs_window: false,
+            counters: DeliveryCounters::default(),
+            credit: 0,
+            accepted: None,
+            returned: None,
+        };
+        let all = &mut self.feeds.all;
+        if all.is_empty() {
+            all.reserve_exact(1);
+        }
+        all.insert(all.partition_point(|it| it.queue < queue), feed);
+        self.finish_later(scope);
+        Ok(())
+    }
+
+    /// Its unacknowledged deliveries stay with the connection.
+    pub fn detach(&mut self, queue: QueueId, scope: &mut MqttScope<'_, '_>) {
+        if let Ok(index) = self.feeds.all.binary_search_by_key(&queue, |it| it.queue) {
+            let mut feed = self.feeds.all.remove(index);
+            feed.settle(self.session, scope.cx);
+            let (token, consumer) = (MqttToken::Ignored.into(), feed.consumer);
+            scope
+                .cx
+                .commands
+                .push(self.session, SessionCommand::Detach { token, consumer });
+        }
+    }
+
+    pub fn accept_delivery(
+        &mut self,
+        queue: QueueId,
+        position: Position,
+        scope: &mut MqttScope<'_, '_>,
+    ) {
+        match self.feeds.of(queue) {
+            Some(feed) => feed.accept(position),
+            None => scope.cx.settle(
+                self.session,
+                queue,
+                Positions::One(position),
+                DeliveryOutcome::Accept,
+            ),
+        }
+    }
+
+    /// All deliveries of the last batch have arrived, so the credit that the broker has left is known.
+    pub fn renew_credit(&mut self, scope: &mut MqttScope<'_, '_>) {
+        let free = match self.outgoing.is_backlog_full() {
+            true => 0,
+            false => usize::from(self.terms.window).saturating_sub(self.outgoing.unacknowledged()),
+        };
+        let shares = self.feeds.all.len().saturating_sub(1);
+        let takes_bursts = self.takes_bursts(scope);
+        for feed in &mut self.feeds.all {
+            let wanted = match feed.share {
+                None if takes_bursts && !feed.needs_window => UNLIMITED,
+                None => free as u32,
+                Some(_) => free.div_ceil(shares.max(1)) as u32,
+            };
+            if feed.credit > wanted || feed.credit < wanted && feed.credit <= wanted / 2 {
+                feed.credit = wanted;
+                let credit = match wanted {
+                    UNLIMITED => Credit::Unlimited,
+                    count => Credit::Set(count),
+                };
+                let consumer = feed.consumer;
+                scope
+                    .cx
+                    .commands
+                    .push(self.session, SessionCommand::Credit { consumer, credit });
+            }
+        }
+    }
+
+    fn takes_bursts(&mut self, scope: &mut MqttScope<'_, '_>) -> bool {
+        let is_volatile = self
+            .queue
+            .is_some_and(|it| it.durability() == Durability::Volatile);
+        if !is_volatile || !self.outgoing.is_idle() {
+            return false;
+        }
+        if scope.cx.connections.unsent(self.session) <= STALL_BYTES {
+            self.feeds.is_stalled = false;
+        } else if !self.feeds.is_stalled && self.feeds.stall_check.is_none() {
+            self.feeds.stall_check = Some(scope.clock().plus(STALL_MS));
+            self.set_timer(scope);
+        }
+        !self.feeds.is_stalled
+    }
+
+    pub fn check_stall(&mut self, scope: &mut MqttScope<'_, '_>) {
+        self.feeds.is_stalled = scope.cx.connections.unsent(self.session) > STALL_BYTES;
+        self.finish_later(scope);
+    }
+}

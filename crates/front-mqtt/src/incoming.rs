@@ -1,0 +1,431 @@
+//! The messages of a client, and their acknowledgements.
+//!
+//! A durable session stores the identifier of a message with QoS 2 as the bookmark `i<id>`, in the log entry of the
+//! message. PUBREL removes it.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use broker::command_batch::{Command, PublishExtras, RetainChange};
+use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
+use broker::refusal::Refusal;
+use mqtt::{
+    MqttAck, MqttPacket, MqttProperties, MqttProperty, MqttPublish, MqttReason, MqttVersion, Qos,
+};
+
+use crate::connection::MqttConnection;
+use crate::fault::MqttFault;
+use crate::limits::{KEPT_ITEMS_MAX, TOPIC_BYTES_MAX};
+use crate::outgoing::{MARKS_PER_COMMAND_MAX, bookmark_name, bookmarked_id};
+use crate::router::{PermittedPublish, RoutingOutcome};
+use crate::shared::{MqttScope, MqttWarning};
+use crate::token::MqttToken;
+
+const UNRELEASED: char = 'i';
+
+#[derive(Default)]
+pub(crate) struct MqttIncoming {
+    /// In the order of their packets.
+    answers: VecDeque<MqttAnswer>,
+    /// The number of the first of them.
+    first: u64,
+    /// Messages with QoS 2 that have no PUBREL yet.
+    unreleased: BTreeSet<u16>,
+    /// The PUBRELs of this batch whose bookmarks are not removed yet.
+    released: Vec<u16>,
+    /// The topic of each alias, from 1 on.
+    aliases: Vec<Option<Rc<str>>>,
+}
+
+struct MqttAnswer {
+    kind: MqttAnswerKind,
+    id: u16,
+    is_ready: bool,
+    reason: MqttReason,
+    refusal: Option<Box<MqttFault>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MqttAnswerKind {
+    PubAck,
+    PubRec,
+    PubComp,
+}
+
+impl MqttIncoming {
+    #[inline]
+    pub fn unanswered(&self) -> usize {
+        self.answers.len()
+    }
+
+    pub fn unreleased(&self) -> usize {
+        self.unreleased.len()
+    }
+
+    /// Takes a bookmark of the session's queue.
+    pub fn restore(&mut self, name: &str) {
+        self.unreleased.extend(bookmarked_id(UNRELEASED, name));
+    }
+
+    fn next_number(&self) -> u64 {
+        self.first + self.answers.len() as u64
+    }
+
+    fn answer(&mut self, number: u64) -> Option<&mut MqttAnswer> {
+        let index = usize::try_from(number.checked_sub(self.first)?).ok()?;
+        self.answers.get_mut(index)
+    }
+
+    fn push(&mut self, kind: MqttAnswerKind, id: u16, reason: MqttReason) -> &mut MqttAnswer {
+        self.answers.push_back(MqttAnswer {
+            kind,
+            id,
+            is_ready: true,
+            reason,
+            refusal: None,
+        });
+        self.answers.back_mut().expect("it was added")
+    }
+
+    /// Sets or reads an alias. Returns its topic if the packet has none.
+    fn resolve(
+        &mut self,
+        alias: u16,
+        topic: &str,
+        aliases_max: u16,
+    ) -> Result<Option<Rc<str>>, MqttFault> {
+        if !(1..=aliases_max).contains(&alias) {
+            let text = format!("a topic alias must not be above {aliases_max}");
+            return Err(MqttFault::new(MqttReason::TOPIC_ALIAS_INVALID, text));
+        }
+        let index = usize::from(alias - 1);
+        if topic.is_empty() {
+            let known = self.aliases.get(index).cloned().flatten();
+            return known
+                .map(Some)
+                .ok_or(MqttFault::protocol("the topic alias has no topic"));
+        }
+        check_length(topic)?;
+        self.aliases.resize(self.aliases.len().max(index + 1), None);
+        if self.aliases[index].as_deref() != Some(topic) {
+            self.aliases[index] = Some(topic.into());
+        }
+        Ok(None)
+    }
+}
+
+impl MqttConnection {
+    #[inline]
+    pub fn publish(
+        &mut self,
+        sent: &MqttPublish<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let settings = &scope.shared.settings;
+        if sent.retain && !settings.retain_available && self.version() == MqttVersion::V5 {
+            let text = "retained messages are turned off";
+            return Err(MqttFault::new(MqttReason::RETAIN_NOT_SUPPORTED, text));
+        }
+        let aliased = match sent.properties.topic_alias() {
+            Some(alias) => self
+                .incoming
+                .resolve(alias, sent.topic, settings.topic_aliases_max)?,
+            None => None,
+        };
+        let publish = MqttPublish {
+            topic: aliased.as_deref().unwrap_or(sent.topic),
+            retain: sent.retain && settings.retain_available,
+            ..*sent
+        };
+        let kind = match publish.qos {
+            Qos::AtMostOnce => {
+                let stored = self.store(&publish, scope);
+                return stored
+                    .map(drop)
+                    .or_else(|fault| self.drop_publish(fault, scope));
+            }
+            Qos::AtLeastOnce => MqttAnswerKind::PubAck,
+            Qos::ExactlyOnce if self.incoming.unreleased.contains(&publish.id) => {
+                // The answer to the first PUBLISH precedes this one, so the message is stored by then.
+                self.incoming
+                    .push(MqttAnswerKind::PubRec, publish.id, MqttReason::SUCCESS);
+                return self.send_answers(scope);
+            }
+            Qos::ExactlyOnce => {
+                self.admit_identifier(publish.id, scope)?;
+                MqttAnswerKind::PubRec
+            }
+        };
+        let (number, stored) = (self.incoming.next_number(), self.store(&publish, scope));
+        let answer = self.incoming.push(kind, publish.id, MqttReason::SUCCESS);
+        match stored {
+            Ok(outcome) => {
+                answer.is_ready = !outcome.is_submitted;
+                if !outcome.has_route {
+                    answer.reason = MqttReason::NO_MATCHING_SUBSCRIBERS;
+                }
+            }
+            Err(fault) => self.refuse_publish(number, fault, scope),
+        }
+        self.send_answers(scope)
+    }
+
+    fn admit_identifier(
+        &mut self,
+        id: u16,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let max = scope.shared.settings.receive_max;
+        if self.incoming.unreleased.len() >= usize::from(max) {
+            let text = format!("more than {max} messages with QoS 2 are unfinished");
+            return Err(MqttFault::new(MqttReason::RECEIVE_MAXIMUM_EXCEEDED, text));
+        }
+        // The client has not waited for PUBCOMP. The removal must not follow the new bookmark.
+        if self.incoming.released.contains(&id) {
+            self.store_releases(scope)?;
+        }
+        self.incoming.unreleased.insert(id);
+        Ok(())
+    }
+
+    #[inline]
+    fn store(
+        &mut self,
+        publish: &MqttPublish<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<RoutingOutcome, MqttFault> {
+        check_topic(publish.topic)?;
+        let (cx, shared) = (&mut *scope.cx, &mut *scope.shared);
+        let key = shared.mapping.key(publish.topic, &mut shared.key);
+        let permit = self.rights.permit_mqtt_publish(key, cx)?;
+        let exchange = cx.names.address(&shared.exchange).ok_or_else(|| {
+            let text = "the exchange of the topics is deleted";
+            MqttFault::new(MqttReason::IMPLEMENTATION_SPECIFIC_ERROR, text)
+        })?;
+        let queue = self
+            .durable_queue()
+            .filter(|_| publish.qos == Qos::ExactlyOnce);
+        let extras = (publish.retain || queue.is_some()).then(|| PublishExtras {
+            retain: retain_change(publish),
+            bookmarks: queue.map(|queue| QueueBookmarkChange {
+                queue,
+                values: vec![(bookmark_name(UNRELEASED, publish.id), Some(0))],
+            }),
+            ..PublishExtras::default()
+        });
+        let token = MqttToken::Publish(self.incoming.next_number());
+        let message = PermittedPublish {
+            publish,
+            key,
+            mapping: shared.mapping,
+            client_id: &self.client_id,
+            permit,
+            extras: extras
+                .map(|it| self.rights.permit_extras(it, cx))
+                .transpose()?,
+            token: (publish.qos > Qos::AtMostOnce).then(|| token.into()),
+        };
+        let outcome = shared.router.publish(self.session, exchange, message, cx);
+        for counters in [&mut shared.traffic, &mut self.counters] {
+            counters.publish(publish.topic.len() + publish.payload.len());
+            counters.dropped += u64::from(!outcome.has_route && !publish.retain);
+        }
+        Ok(outcome)
+    }
+
+    /// Whether a refusal closes the connection. 3.x has no negative acknowledgement.
+    fn closes_for(&self, fault: &MqttFault, scope: &MqttScope<'_, '_>) -> bool {
+        self.version() < MqttVersion::V5
+            || fault.reason == MqttReason::NOT_AUTHORIZED
+                && scope.shared.settings.disconnect_on_unauthorized
+    }
+
+    /// A message with QoS 0 has no answer that could carry its refusal.
+    #[cold]
+    fn drop_publish(
+        &self,
+        fault: MqttFault,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        scope.shared.counters.refused_publishes += 1;
+        if fault.reason != MqttReason::NOT_AUTHORIZED || self.closes_for(&fault, scope) {
+            return Err(fault);
+        }
+        scope.warn(MqttWarning::Dropped, || {
+            let text = String::from_iter(fault.text.chars().take(512));
+            format!("an MQTT message with QoS 0 is dropped: {text:?}")
+        });
+        Ok(())
+    }
+
+    #[cold]
+    fn refuse_publish(&mut self, number: u64, fault: MqttFault, scope: &mut MqttScope<'_, '_>) {
+        scope.shared.counters.refused_publishes += 1;
+        let incoming = &mut self.incoming;
+        let Some(answer) = incoming.answer(number) else {
+            return;
+        };
+        let (kind, id) = (answer.kind, answer.id);
+        answer.is_ready = true;
+        answer.refusal = Some(Box::new(fault.clone()));
+        if kind != MqttAnswerKind::PubRec {
+            return;
+        }
+        // Repetitions share the refusal, up to the PUBREL after which the identifier names another message.
+        let later = incoming
+            .answers
+            .iter_mut()
+            .skip((number - incoming.first) as usize + 1);
+        for answer in later.filter(|answer| answer.id == id) {
+            match answer.kind {
+                MqttAnswerKind::PubRec if answer.is_ready => {
+                    answer.refusal = Some(Box::new(fault.clone()))
+                }
+                MqttAnswerKind::PubRec | MqttAnswerKind::PubComp => return,
+                MqttAnswerKind::PubAck => {}
+            }
+        }
+        incoming.unreleased.remove(&id);
+    }
+
+    #[inline]
+    pub fn publish_stored(
+        &mut self,
+        number: u64,
+        refusal: Option<Refusal>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        if let Some(refusal) = refusal {
+            self.refuse_publish(number, refusal.into(), scope);
+        } else if let Some(answer) = self.incoming.answer(number) {
+            answer.is_ready = true;
+        }
+        self.send_answers(scope)
+    }
+
+    /// The queues of the message were deleted after it was routed.
+    pub fn publish_unroutable(
+        &mut self,
+        number: u64,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        if let Some(answer) = self.incoming.answer(number) {
+            answer.reason = MqttReason::NO_MATCHING_SUBSCRIBERS;
+        }
+        self.publish_stored(number, None, scope)
+    }
+
+    /// PUBREL.
+    pub fn release(&mut self, id: u16, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        let is_known = self.incoming.unreleased.remove(&id);
+        let is_stored = is_known && self.durable_queue().is_some();
+        let reason = match is_known {
+            true => MqttReason::SUCCESS,
+            false => MqttReason::PACKET_IDENTIFIER_NOT_FOUND,
+        };
+        self.incoming
+            .push(MqttAnswerKind::PubComp, id, reason)
+            .is_ready = !is_stored;
+        if is_stored {
+            self.incoming.released.push(id);
+            self.finish_later(scope);
+        }
+        if self.incoming.released.len() >= MARKS_PER_COMMAND_MAX {
+            self.store_releases(scope)?;
+        }
+        self.send_answers(scope)
+    }
+
+    pub fn store_releases(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        let Some(queue) = self.queue.filter(|_| !self.incoming.released.is_empty()) else {
+            return Ok(());
+        };
+        let ids = std::mem::take(&mut self.incoming.released).into_iter();
+        let values: Vec<(Arc<str>, _)> = ids
+            .map(|id| (bookmark_name(UNRELEASED, id), None))
+            .collect();
+        let remove = Command::SetQueueBookmarks {
+            token: MqttToken::Released(self.incoming.next_number()).into(),
+            reply: BookmarkReply::WhenDurable,
+            change: Box::new(QueueBookmarkChange { queue, values }),
+            accepted: Vec::new(),
+        };
+        self.request(remove, scope)
+    }
+
+    /// The PUBRELs of the answers before `end` are durable.
+    pub fn releases_stored(
+        &mut self,
+        end: u64,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let count = end.saturating_sub(self.incoming.first) as usize;
+        for answer in self.incoming.answers.iter_mut().take(count) {
+            answer.is_ready |= answer.kind == MqttAnswerKind::PubComp;
+        }
+        self.send_answers(scope)
+    }
+
+    fn send_answers(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        while self.incoming.answers.front().is_some_and(|it| it.is_ready)
+            && let Some(answer) = self.incoming.answers.pop_front()
+        {
+            self.incoming.first += 1;
+            let (mut ack, mut buffer) =
+                (MqttAck::with_reason(answer.id, answer.reason), Vec::new());
+            if let Some(fault) = &answer.refusal {
+                if self.closes_for(fault, scope) {
+                    return Err(MqttFault::clone(fault));
+                }
+                ack.reason = fault.reason;
+                let text =
+                    (self.terms.wants_problems).then_some(MqttProperty::ReasonString(&fault.text));
+                ack.properties = MqttProperties::write(text, &mut buffer);
+            } else if answer.kind != MqttAnswerKind::PubComp {
+                scope.shared.traffic.confirmed += 1;
+                self.counters.confirmed += 1;
+            }
+            let packet = match answer.kind {
+                MqttAnswerKind::PubAck => MqttPacket::PubAck(ack),
+                MqttAnswerKind::PubRec => MqttPacket::PubRec(ack),
+                MqttAnswerKind::PubComp => MqttPacket::PubComp(ack),
+            };
+            self.send(&packet, scope);
+        }
+        if self.incoming.answers.is_empty() {
+            self.incoming.answers.shrink_to(KEPT_ITEMS_MAX);
+        }
+        Ok(())
+    }
+}
+
+/// An empty payload removes the retained message of its topic.
+pub(crate) fn retain_change(publish: &MqttPublish<'_>) -> Option<RetainChange> {
+    publish.retain.then_some(match publish.payload.is_empty() {
+        true => RetainChange::Clear,
+        false => RetainChange::Keep,
+    })
+}
+
+/// For a message or a will.
+#[inline]
+pub(crate) fn check_topic(topic: &str) -> Result<(), MqttFault> {
+    if topic.starts_with('$') && matches!(topic.split('/').next(), Some("$SYS" | "$share")) {
+        return Err(MqttFault::forbidden(
+            "clients cannot publish to $SYS and $share",
+        ));
+    }
+    check_length(topic)
+}
+
+#[inline]
+fn check_length(topic: &str) -> Result<(), MqttFault> {
+    match topic.len() <= TOPIC_BYTES_MAX {
+        true => Ok(()),
+        false => Err(MqttFault::new(
+            MqttReason::TOPIC_NAME_INVALID,
+            format!("a topic must not be longer than {TOPIC_BYTES_MAX} bytes"),
+        )),
+    }
+}

@@ -1,0 +1,28 @@
+//! The limits that no setting changes.
+
+/// Also of a filter.
+pub(crate) const TOPIC_BYTES_MAX: usize = 4096;
+/// As in Mosquitto. Each level costs a node in the index of the exchange.
+pub(crate) const FILTER_LEVELS_MAX: usize = 200;
+pub(crate) const CLIENT_ID_BYTES_MAX: usize = 1024;
+/// In one SUBSCRIBE or UNSUBSCRIBE.
+pub(crate) const FILTERS_MAX: usize = 2048;
+/// A connection is not read while this many of its packets wait for their answers.
+pub(crate) const ANSWERS_MAX: usize = 16_384;
+/// Unacknowledged deliveries. Twice as many, and one for each shared subscription, need a packet identifier.
+pub(crate) const WINDOW_MAX: u16 = 16_384;
+/// Shared subscriptions of a session, whatever the setting for all subscriptions.
+pub(crate) const SHARES_MAX: usize = 4096;
+/// While a connection keeps this much of deliveries that it cannot send yet, it takes no more.
+pub(crate) const BACKLOG_BYTES_MAX: usize = 4 << 20;
+/// A client does not keep up if this much is still unsent after [`STALL_MS`].
+pub(crate) const STALL_BYTES: usize = 64 << 10;
+pub(crate) const STALL_MS: u64 = 500;
+/// A user's share of the memory for wills that wait.
+pub(crate) const WILL_BYTES_MAX: usize = 256 << 20;
+/// A new lead waits at least this long for a client before it publishes its will.
+pub(crate) const RETURN_S_MIN: u32 = 30;
+/// Timers and checks of rights in one turn, and as many wills.
+pub(crate) const STEPS_PER_TICK_MAX: usize = 1024;
+/// An empty list of a connection keeps its memory up to this many items.
+pub(crate) const KEPT_ITEMS_MAX: usize = 8;

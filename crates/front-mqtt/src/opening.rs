@@ -1,0 +1,507 @@
+//! From CONNECT to CONNACK: the login, the takeover, and a new or a resumed session.
+
+use std::sync::Arc;
+
+use broker::command_batch::Command;
+use broker::event::CommandAnswer;
+use broker::id::{Durability, QueueId};
+use broker::queue_bookmarks::{BookmarkQuery, LISTED_MAX};
+use broker::refusal::Refusal;
+use broker::topology::{BindingTarget, Queue, QueueSpec, QueueType, TopologyChange};
+use declarations::mqtt_queues::session_queue;
+use declarations::mqtt_sessions::{durable_session, idle_ms_of};
+use formats::language::StoredLanguage;
+use gateway::access::{Denied, Login, User};
+use gateway::guard::MqttSessionUse;
+use mqtt::{
+    MqttConnAck, MqttConnect, MqttPacket, MqttProperties, MqttProperty, MqttReason, MqttVersion,
+    MqttWill,
+};
+
+use crate::connection::{MqttConnection, MqttPhase};
+use crate::fault::MqttFault;
+use crate::incoming::check_topic;
+use crate::limits::{CLIENT_ID_BYTES_MAX, RETURN_S_MIN, WINDOW_MAX};
+use crate::login::{MqttClaim, MqttLoginRefusal};
+use crate::settings::MqttSettings;
+use crate::shared::{MqttOrder, MqttScope, MqttWarning};
+use crate::subscriptions::MqttSubscription;
+use crate::token::MqttToken;
+use crate::wills::{EarlierSession, LastWill};
+
+/// What CONNECT has asked for, within the limits of the server.
+#[derive(Clone, Copy)]
+pub(crate) struct SessionTerms {
+    pub keep_alive_s: u16,
+    pub expiry_s: u32,
+    pub asked_expiry_s: u32,
+    pub clean_start: bool,
+    /// Its subscriptions have no-local and retain-as-published, as in Mosquitto.
+    pub is_bridge: bool,
+    /// Whether acknowledgements may have a reason string.
+    pub wants_problems: bool,
+    /// How many deliveries may be unacknowledged.
+    pub window: u16,
+    /// Of the packets that the client gets.
+    pub packet_bytes_max: u32,
+}
+
+impl Default for SessionTerms {
+    fn default() -> SessionTerms {
+        SessionTerms {
+            keep_alive_s: 0,
+            expiry_s: 0,
+            asked_expiry_s: 0,
+            clean_start: true,
+            is_bridge: false,
+            wants_problems: false,
+            window: 0,
+            packet_bytes_max: mqtt::PACKET_BYTES_MAX,
+        }
+    }
+}
+
+impl SessionTerms {
+    fn of(connect: &MqttConnect<'_>, settings: &MqttSettings) -> SessionTerms {
+        let properties = connect.properties;
+        let asked_expiry_s = match connect.version {
+            MqttVersion::V5 => properties.session_expiry().unwrap_or(0),
+            MqttVersion::V31 | MqttVersion::V311 if connect.clean_start => 0,
+            MqttVersion::V31 | MqttVersion::V311 => u32::MAX,
+        };
+        let window = properties.receive_maximum().unwrap_or(u16::MAX);
+        let window = window.min(settings.prefetch).min(settings.receive_max);
+        let packet_bytes_max = properties.maximum_packet_size().unwrap_or(u32::MAX);
+        SessionTerms {
+            keep_alive_s: match connect.keep_alive_s {
+                0 => settings.default_keep_alive_s,
+                seconds => seconds,
+            },
+            expiry_s: asked_expiry_s.min(settings.session_expiry_s_max),
+            asked_expiry_s,
+            clean_start: connect.clean_start,
+            is_bridge: connect.is_bridge,
+            wants_problems: properties.request_problem_information() != Some(0),
+            window: window.clamp(1, WINDOW_MAX),
+            packet_bytes_max: packet_bytes_max.min(mqtt::PACKET_BYTES_MAX),
+        }
+    }
+
+    /// How long the will waits after the end of the connection.
+    pub fn will_delay_s(&self, will: &MqttWill<'_>) -> u32 {
+        will.properties.will_delay().unwrap_or(0).min(self.expiry_s)
+    }
+}
+
+/// What a connection keeps only until CONNACK.
+pub(crate) struct MqttHello {
+    /// Until the login has ended.
+    claim: Option<MqttClaim>,
+    will: Option<LastWill>,
+    has_assigned_id: bool,
+    has_assigned_keep_alive: bool,
+    /// The session whose queue was deleted while it was resumed.
+    gone: Option<QueueId>,
+}
+
+impl MqttConnection {
+    pub fn connect(
+        &mut self,
+        connect: &MqttConnect<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let MqttPhase::Greeting(peer) = self.phase else {
+            return Err(MqttFault::protocol("a second CONNECT"));
+        };
+        self.decoder.version = Some(connect.version);
+        self.terms = SessionTerms::of(connect, &scope.shared.settings);
+        self.phase = MqttPhase::Authenticating;
+        self.set_timer(scope);
+        check_connect(connect, &scope.shared.settings)?;
+        self.client_id = match connect.client_id {
+            "" => {
+                let [high, low] = [(); 2].map(|()| (scope.cx.entropy)());
+                format!("troika-{high:016x}{low:016x}").into()
+            }
+            own => own.into(),
+        };
+        let will = connect.will.as_ref().map(|will| {
+            let return_s = RETURN_S_MIN.max(self.terms.keep_alive_s.into());
+            LastWill::new(will, return_s.max(self.terms.will_delay_s(will)))
+        });
+        let logins = &mut scope.shared.logins;
+        let (claim, login) = logins.begin(
+            self.session,
+            &peer,
+            connect.user,
+            connect.password,
+            scope.cx,
+        );
+        self.hello = Some(Box::new(MqttHello {
+            claim: Some(claim),
+            will,
+            has_assigned_id: connect.client_id.is_empty(),
+            has_assigned_keep_alive: self.terms.keep_alive_s != connect.keep_alive_s,
+            gone: None,
+        }));
+        match login {
+            Login::Finished(result) => self.login_finished(result, scope),
+            Login::Pending => Ok(()),
+        }
+    }
+
+    pub fn login_finished(
+        &mut self,
+        result: Result<User, Denied>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        // The server may have closed the connection meanwhile.
+        let Some(claim) = self.hello.as_mut().and_then(|hello| hello.claim.take()) else {
+            return Ok(());
+        };
+        let hint = result
+            .as_ref()
+            .err()
+            .map(|it| it.explain("the login was refused"));
+        let (shared, session) = (&*scope.shared, self.session);
+        let entered = (shared.logins).enter(
+            claim,
+            result,
+            session,
+            &self.client_id,
+            &shared.jms,
+            scope.cx,
+        );
+        (self.rights, self.namespace) = entered.map_err(|refusal| login_fault(refusal, hint))?;
+        let bytes_max = u32::try_from(shared.settings.packet_bytes_max).unwrap_or(u32::MAX);
+        self.decoder.packet_bytes_max = bytes_max.min(mqtt::PACKET_BYTES_MAX);
+        self.check_admission(scope)?;
+
+        self.phase = MqttPhase::Queued;
+        let directory = &mut scope.shared.directory;
+        let Some((holder, outrun)) = directory.enter(self.client_key(), self.user_name(), session)
+        else {
+            return self.open(scope);
+        };
+        let text = "another connection has taken over the client id";
+        let fault = MqttFault::new(MqttReason::SESSION_TAKEN_OVER, text);
+        for other in outrun.into_iter().chain([holder]) {
+            let order = MqttOrder::Close(fault.clone());
+            scope.shared.orders.push_back((other, order));
+        }
+        Ok(())
+    }
+
+    /// Called for the connection that loses its client id.
+    pub fn count_takeover(&self, scope: &mut MqttScope<'_, '_>) {
+        scope.shared.counters.takeovers += 1;
+        let vhost = scope.cx.topology.namespace_name(self.namespace);
+        scope.warn(MqttWarning::Takeover, || {
+            let client_id = String::from_iter(self.client_id.chars().take(128));
+            format!(
+                "MQTT client id {client_id:?} in vhost {vhost:?} has connected again, which closes its earlier \
+                 connection; if this repeats, two clients share the id"
+            )
+        });
+    }
+
+    /// A client that is refused must not end the connection before it.
+    fn check_admission(&self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        let (cx, shared) = (&*scope.cx, &mut *scope.shared);
+        let unavailable = |text: String| MqttFault::new(MqttReason::SERVER_UNAVAILABLE, text);
+        let language = cx.topology.require_language(StoredLanguage::Mqtt.id());
+        language.map_err(|refusal| unavailable(refusal.to_string()))?;
+        let exchange = cx
+            .names
+            .address(&shared.exchange)
+            .filter(|it| !it.spec.internal);
+        let exchange = exchange.ok_or_else(|| {
+            unavailable(format!(
+                "the vhost has no exchange \"{}\" for clients",
+                shared.exchange
+            ))
+        })?;
+        shared.exchanges.insert(exchange.id, self.namespace);
+        if let Some(stored) = self.hello.as_ref().and_then(|hello| hello.will.as_ref()) {
+            let will = stored.will();
+            let key = shared.mapping.key(will.topic, &mut shared.key);
+            self.rights.permit_mqtt_publish(key, cx)?;
+            let waits = self.terms.will_delay_s(&will) > 0;
+            if waits
+                && !shared
+                    .wills
+                    .has_room(&self.user_name(), &self.client_id, stored)
+            {
+                let text = "the user has too many wills that wait for their delay";
+                return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text));
+            }
+        }
+        let wanted = match self.terms.clean_start {
+            true => MqttSessionUse::Discard,
+            false => MqttSessionUse::Resume,
+        };
+        Ok(self.rights.check_session(wanted, cx)?)
+    }
+
+    /// No other connection has the session.
+    pub fn open(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        if self.phase != MqttPhase::Queued || !scope.shared.wills.admit(self.session) {
+            return Ok(());
+        }
+        self.phase = MqttPhase::Opening;
+        let gone = self.hello.as_ref().and_then(|hello| hello.gone);
+        let known = scope.cx.names.queue(&session_queue(&self.client_id));
+        let known = known.filter(|queue| Some(queue.id) != gone);
+        if known
+            .is_some_and(|it| it.spec.owner.is_some() || it.spec.queue_type == QueueType::Stream)
+        {
+            let text =
+                "the queue of this client id is a stream, or exclusive to another connection";
+            return Err(MqttFault::new(
+                MqttReason::CLIENT_IDENTIFIER_NOT_VALID,
+                text,
+            ));
+        }
+        let resumed =
+            known.filter(|it| !self.terms.clean_start && it.id.durability() == Durability::Durable);
+        let (changes, earlier) = match (resumed, known) {
+            (Some(queue), _) => (self.resume(queue, scope)?, EarlierSession::Resumed),
+            (None, Some(_)) => (self.replace(known, scope), EarlierSession::Discarded),
+            (None, None) => (self.replace(known, scope), EarlierSession::Absent),
+        };
+        let has_changes = !changes.is_empty();
+        if has_changes {
+            let token = MqttToken::Change.into();
+            self.request(Command::change_all(token, self.namespace, changes), scope)?;
+        }
+        scope.client_returned(self.session, &self.client_key(), earlier);
+        match has_changes {
+            true => Ok(()),
+            false => self.session_changed(scope),
+        }
+    }
+
+    fn replace(
+        &mut self,
+        known: Option<&Arc<Queue>>,
+        scope: &MqttScope<'_, '_>,
+    ) -> Vec<TopologyChange> {
+        if self.terms.expiry_s > 0 && !self.rights.may_keep_session(scope.cx) {
+            self.terms.expiry_s = 0;
+        }
+        let delete = known.map(|queue| TopologyChange::DeleteQueue {
+            name: Arc::clone(&queue.spec.name),
+        });
+        let declare = (self.terms.expiry_s > 0).then(|| {
+            TopologyChange::DeclareQueue(QueueSpec {
+                declared_by: Some(self.user_name()),
+                ..durable_session(&self.client_id, self.terms.expiry_s)
+            })
+        });
+        delete.into_iter().chain(declare).collect()
+    }
+
+    /// The consumer has no credit yet, and keeps the queue from expiring.
+    fn resume(
+        &mut self,
+        queue: &Queue,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<Vec<TopologyChange>, MqttFault> {
+        self.attach(queue.id, None, scope)?;
+        self.queue = Some(queue.id);
+        let exchange = scope
+            .cx
+            .names
+            .address(&scope.shared.exchange)
+            .map(|it| it.id);
+        let bindings = scope
+            .cx
+            .topology
+            .bindings_to(BindingTarget::Queue(queue.id));
+        let bindings = bindings
+            .iter()
+            .filter(|it| Some(it.spec.source) == exchange);
+        let subscriptions = bindings.map(|it| MqttSubscription::of(&it.spec, &self.rights, scope));
+        self.filters = subscriptions.collect();
+
+        let mut changes = Vec::new();
+        let idle_ms = idle_ms_of(self.terms.expiry_s);
+        if queue.spec.options.idle_ms != idle_ms {
+            let mut spec = queue.spec.clone();
+            spec.options.idle_ms = idle_ms;
+            changes.push(TopologyChange::ConfigureQueue(spec));
+        }
+        // An operator may have deleted the queue of a shared subscription.
+        for place in self
+            .filters
+            .iter()
+            .filter_map(|it| it.permitted_place(scope.shared.mapping))
+        {
+            if scope.cx.names.queue(&place.queue).is_none() {
+                changes.extend(place.declarations(&scope.shared.exchange));
+            }
+        }
+        Ok(changes)
+    }
+
+    /// A queue that is gone is noticed when its bookmarks are read.
+    pub fn attach_answered(&self, refusal: Option<Refusal>) -> Result<(), MqttFault> {
+        match refusal {
+            None | Some(Refusal::NotFound { .. }) => Ok(()),
+            Some(refusal) => Err(refusal.into()),
+        }
+    }
+
+    pub fn session_changed(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        if let Some(queue) = self.queue {
+            return self.read_bookmarks(queue, None, scope);
+        }
+        if self.terms.expiry_s > 0 {
+            self.attach_new_session(scope)?;
+        }
+        self.accept(false, scope);
+        Ok(())
+    }
+
+    /// The broker has created the queue of the session.
+    pub fn attach_new_session(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        let queue = scope.cx.names.queue(&session_queue(&self.client_id));
+        let text = "the queue of the session is deleted";
+        let queue = queue.ok_or(MqttFault::new(MqttReason::ADMINISTRATIVE_ACTION, text))?;
+        self.queue = Some(queue.id);
+        self.attach(queue.id, None, scope)
+    }
+
+    fn read_bookmarks(
+        &self,
+        queue: QueueId,
+        after: Option<Arc<str>>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let (token, query) = (MqttToken::Bookmarks.into(), BookmarkQuery::After(after));
+        self.request(
+            Command::ReadQueueBookmarks {
+                token,
+                queue,
+                query,
+            },
+            scope,
+        )
+    }
+
+    pub fn bookmarks_read(
+        &mut self,
+        result: Result<CommandAnswer, Refusal>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let queue = self.queue.expect("only a resumed session is read");
+        let exists = scope.cx.topology.queue_by_id(queue).is_some();
+        let bookmarks = match result {
+            Ok(CommandAnswer::QueueBookmarks(bookmarks)) if exists => bookmarks,
+            Ok(_) | Err(Refusal::NotFound { .. }) => return self.open_again(scope),
+            Err(refusal) => return Err(refusal.into()),
+        };
+        for (name, value) in &bookmarks {
+            self.incoming.restore(name);
+            self.outgoing.restore(name, *value);
+        }
+        if let Some((last, _)) = bookmarks.get(LISTED_MAX - 1) {
+            return self.read_bookmarks(queue, Some(Arc::clone(last)), scope);
+        }
+        let keys = Vec::from_iter(self.filters.iter().map(|it| Arc::clone(&it.key)));
+        for key in keys {
+            self.follow_share(&key, scope)?;
+        }
+        self.accept(true, scope);
+        self.resume_deliveries(queue, scope);
+        Ok(())
+    }
+
+    /// The session has expired or was deleted while it was resumed.
+    fn open_again(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        let hello = self.hello.as_mut().expect("CONNACK is not sent");
+        hello.gone = self.queue.take();
+        (self.filters, self.feeds, self.incoming, self.outgoing) = Default::default();
+        self.phase = MqttPhase::Queued;
+        self.open(scope)
+    }
+
+    fn accept(&mut self, session_present: bool, scope: &mut MqttScope<'_, '_>) {
+        let hello = self.hello.take().expect("CONNACK is not sent");
+        let (settings, terms) = (&scope.shared.settings, self.terms);
+        let aliases_max = settings.topic_aliases_max;
+        let properties = [
+            (terms.expiry_s != terms.asked_expiry_s)
+                .then_some(MqttProperty::SessionExpiry(terms.expiry_s)),
+            Some(MqttProperty::ReceiveMaximum(settings.receive_max)),
+            Some(MqttProperty::MaximumPacketSize(
+                self.decoder.packet_bytes_max,
+            )),
+            (aliases_max > 0).then_some(MqttProperty::TopicAliasMaximum(aliases_max)),
+            (!settings.retain_available).then_some(MqttProperty::RetainAvailable(0)),
+            (hello.has_assigned_id).then_some(MqttProperty::AssignedClientId(&self.client_id)),
+            (hello.has_assigned_keep_alive)
+                .then_some(MqttProperty::ServerKeepAlive(terms.keep_alive_s)),
+        ];
+        let mut buffer = Vec::new();
+        let answer = MqttConnAck {
+            session_present: session_present && self.version() != MqttVersion::V31,
+            reason: MqttReason::SUCCESS,
+            properties: MqttProperties::write(properties.into_iter().flatten(), &mut buffer),
+        };
+        self.send(&MqttPacket::ConnAck(answer), scope);
+        if let Some(will) = &hello.will {
+            scope.store_will(self.session, &self.client_key(), self.user_name(), will);
+        }
+        self.will = hello.will;
+        self.phase = MqttPhase::Running;
+        scope.shared.counters.connections[self.version() as usize] += 1;
+        scope.shared.counters.subscriptions += self.filters.count() as u64;
+        self.count_input(scope.clock());
+        self.set_timer(scope);
+        self.finish_later(scope);
+    }
+}
+
+fn check_connect(connect: &MqttConnect<'_>, settings: &MqttSettings) -> Result<(), MqttFault> {
+    if connect.properties.authentication_method().is_some() {
+        let text = "no authentication method is supported";
+        return Err(MqttFault::new(MqttReason::BAD_AUTHENTICATION_METHOD, text));
+    }
+    let may_be_empty = match connect.version {
+        MqttVersion::V31 => false,
+        MqttVersion::V311 => connect.clean_start,
+        MqttVersion::V5 => true,
+    };
+    let bytes_min = usize::from(!may_be_empty);
+    if !(bytes_min..=CLIENT_ID_BYTES_MAX).contains(&connect.client_id.len()) {
+        let text = format!("the client id must have {bytes_min} to {CLIENT_ID_BYTES_MAX} bytes");
+        return Err(MqttFault::new(
+            MqttReason::CLIENT_IDENTIFIER_NOT_VALID,
+            text,
+        ));
+    }
+    let Some(will) = &connect.will else {
+        return Ok(());
+    };
+    if will.retain && !settings.retain_available && connect.version == MqttVersion::V5 {
+        let text = "retained messages are turned off";
+        return Err(MqttFault::new(MqttReason::RETAIN_NOT_SUPPORTED, text));
+    }
+    check_topic(will.topic)
+}
+
+/// `hint` says how a client without valid credentials would be admitted.
+fn login_fault(refusal: MqttLoginRefusal, hint: Option<String>) -> MqttFault {
+    match refusal {
+        MqttLoginRefusal::BadCredentials => MqttFault::new(
+            MqttReason::BAD_USER_NAME_OR_PASSWORD,
+            hint.unwrap_or_else(|| "the login was refused".to_owned()),
+        ),
+        MqttLoginRefusal::NotAuthorized => MqttFault::forbidden("access to the vhost is refused"),
+        MqttLoginRefusal::QuotaExceeded => MqttFault::new(
+            MqttReason::QUOTA_EXCEEDED,
+            "the vhost or the user has too many connections",
+        ),
+    }
+}

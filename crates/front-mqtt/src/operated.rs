@@ -1,0 +1,152 @@
+//! What the MQTT front end does for operators.
+
+use std::sync::Arc;
+
+use broker::counters::{AddressCounters, ClientCounters};
+use broker::id::{AddressId, NamespaceId, SessionId};
+use broker::shared_table::{SharedTable, TableRelease, TableReport};
+use broker::topology::{QueueType, Topology};
+use gateway::frontend::{Context, Protocol};
+use gateway::mqtt_report::{MqttClientReport, MqttCounters, OperatedMqtt};
+use gateway::operated::{FrontendTable, OperatedFrontend};
+use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport, TrafficReport};
+use mqtt::{MqttReason, Qos};
+
+use crate::MqttFrontend;
+use crate::connection::{MqttConnection, MqttPhase};
+use crate::fault::MqttFault;
+use crate::limits::WILL_BYTES_MAX;
+
+const WAITING_WILLS: FrontendTable<MqttFrontend> = SharedTable {
+    name: "waiting-wills",
+    unit: "bytes",
+    usage: |frontend, _| frontend.shared.wills.shares.usage(WILL_BYTES_MAX),
+    release: TableRelease::Advice(
+        "a will stops waiting when its delay ends, or when its session is deleted",
+    ),
+};
+
+impl MqttFrontend {
+    fn running(&self, session: SessionId) -> Option<&MqttConnection> {
+        let connection = self.connections.get(&session)?;
+        (connection.phase == MqttPhase::Running).then_some(connection)
+    }
+}
+
+impl OperatedFrontend for MqttFrontend {
+    fn as_mqtt(&mut self) -> Option<&mut dyn OperatedMqtt> {
+        Some(self)
+    }
+
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        vec![WAITING_WILLS.report((WAITING_WILLS.usage)(self, topology))]
+    }
+
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        let fault = MqttFault::new(MqttReason::ADMINISTRATIVE_ACTION, reason.to_owned());
+        self.with(session, cx, |_, _| Err(fault));
+    }
+
+    fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
+        let total = self.shared.traffic;
+        let delivered = ClientCounters {
+            deliveries: total.deliveries,
+            methods: total.methods,
+            ..ClientCounters::default()
+        };
+        let traffic = TrafficReport {
+            producers: self.shared.router.producers,
+            deliveries: vec![(QueueType::Classic, delivered)],
+        };
+        (total, traffic)
+    }
+
+    fn address_counters(&self, address: AddressId) -> AddressCounters {
+        self.shared.router.cache.counters(address)
+    }
+
+    fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
+        let connection = self.connections.get(&session)?;
+        Some(ConnectionReport {
+            state: match connection.phase {
+                MqttPhase::Greeting(_)
+                | MqttPhase::Authenticating
+                | MqttPhase::Queued
+                | MqttPhase::Opening => ConnectionState::Opening,
+                MqttPhase::Running if connection.awaits_alarm => ConnectionState::Blocked,
+                MqttPhase::Running => ConnectionState::Running,
+                MqttPhase::Ending | MqttPhase::Ended => ConnectionState::Closing,
+            },
+            counters: connection.counters,
+            channels: Vec::new(),
+            consumers: connection.feeds.iter().len(),
+            amqp: None,
+            container: None,
+        })
+    }
+
+    /// Each consumer has the client id as its name.
+    fn consumer_reports(
+        &self,
+        session: SessionId,
+        skipped: usize,
+        count_max: usize,
+    ) -> Vec<ConsumerReport> {
+        let Some(connection) = self.running(session) else {
+            return Vec::new();
+        };
+        let feeds = connection.feeds.iter().skip(skipped).take(count_max);
+        let reports = feeds.map(|feed| {
+            let share = feed.share.as_ref();
+            let qos = share.map_or(connection.filters.highest_qos(), |share| share.options.qos);
+            ConsumerReport {
+                name: connection.client_id.to_string(),
+                channel: None,
+                queues: vec![feed.queue],
+                acknowledges: qos > Qos::AtMostOnce,
+                exclusive: false,
+                prefetch: connection.terms.window.into(),
+                unsettled: connection.outgoing.unsettled_in(feed.queue),
+                arguments: Box::default(),
+                selector: None,
+                is_network: false,
+                counters: feed.counters,
+            }
+        });
+        reports.collect()
+    }
+}
+
+impl OperatedMqtt for MqttFrontend {
+    fn client_report(&self, session: SessionId) -> Option<MqttClientReport> {
+        let connection = self.running(session)?;
+        Some(MqttClientReport {
+            client_id: Arc::clone(&connection.client_id),
+            version: connection.version().name(),
+            keep_alive_s: connection.terms.keep_alive_s,
+            session_expiry_s: connection.terms.expiry_s,
+            clean_start: connection.terms.clean_start,
+            queue: connection.queue,
+            subscriptions: connection.filters.count(),
+            window: connection.terms.window,
+            unacknowledged: connection.outgoing.unacknowledged(),
+            unreleased: connection.incoming.unreleased(),
+            will_topic: connection.will.as_ref().map(|it| it.will().topic.into()),
+        })
+    }
+
+    fn connection_of(&self, namespace: NamespaceId, client_id: &str) -> Option<SessionId> {
+        let holder = self
+            .shared
+            .directory
+            .holder_of(&(namespace, client_id.into()))?;
+        self.running(holder).map(|connection| connection.session)
+    }
+
+    fn mqtt_counters(&self) -> MqttCounters {
+        MqttCounters {
+            waiting_wills: self.shared.wills.count() as u64,
+            ..self.shared.counters
+        }
+    }
+}

@@ -1,0 +1,432 @@
+//! SUBSCRIBE and UNSUBSCRIBE. All filters of a packet are one change of the topology.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use broker::command_batch::Command;
+use broker::id::NamespaceId;
+use broker::refusal::Refusal;
+use broker::retained::{RetainedCommand, RetainedCopy};
+use broker::topology::{BindingTargetName, QueueSpec, TopologyChange};
+use declarations::mqtt_queues::{membership_key, session_queue};
+use declarations::mqtt_sessions::{StoredSubscription, shared_spec, volatile_session};
+use formats::mqtt::topics::TopicMapping;
+use gateway::refused_change::{ChangeKind, RefusedChange, binding_name};
+use mqtt::{
+    MqttPacket, MqttProperties, MqttProperty, MqttReason, MqttSubAck, MqttSubscribe,
+    MqttSubscriptionOptions, MqttUnsubscribe, MqttVersion, Qos, RetainHandling,
+};
+
+use crate::connection::MqttConnection;
+use crate::deliver::RetainedLabel;
+use crate::fault::MqttFault;
+use crate::feeds::ShareTerms;
+use crate::groups::{SharedGroups, SharedPlace};
+use crate::limits::{FILTER_LEVELS_MAX, FILTERS_MAX, SHARES_MAX, TOPIC_BYTES_MAX};
+use crate::shared::MqttScope;
+use crate::subscriptions::MqttSubscription;
+use crate::token::MqttToken;
+
+/// A SUBSCRIBE or UNSUBSCRIBE that has no answer yet.
+#[derive(Default)]
+pub(crate) struct PendingFilters {
+    id: u16,
+    is_unsubscribe: bool,
+    /// One for each filter.
+    reasons: Vec<u8>,
+    /// Why the first refused filter was refused.
+    refusal: Option<MqttFault>,
+    added: BTreeMap<Arc<str>, MqttSubscription>,
+    removed: BTreeSet<Arc<str>>,
+    /// The shared queues that must stay until the change is answered.
+    joined: Vec<Arc<str>>,
+}
+
+impl PendingFilters {
+    pub fn leave_groups(&mut self, namespace: NamespaceId, groups: &mut SharedGroups) {
+        (self.joined.drain(..)).for_each(|queue| groups.leave((namespace, queue)));
+    }
+
+    /// Refuses the filters that were accepted.
+    fn refuse_all(&mut self, fault: MqttFault) {
+        let accepted = |reason: &&mut u8| **reason <= MqttReason::GRANTED_QOS_2.0;
+        self.reasons
+            .iter_mut()
+            .filter(accepted)
+            .for_each(|it| *it = fault.reason.0);
+        self.refusal.get_or_insert(fault);
+        self.added.clear();
+        self.removed.clear();
+    }
+}
+
+impl SharedPlace {
+    /// Both change nothing if the queue exists.
+    pub fn declarations(&self, exchange: &Arc<str>) -> [TopologyChange; 2] {
+        let declare = TopologyChange::DeclareQueue(shared_spec(Arc::clone(&self.queue)));
+        [
+            declare,
+            bind(exchange, &self.queue, &self.key, &Arc::default()),
+        ]
+    }
+}
+
+fn bind(
+    exchange: &Arc<str>,
+    queue: &Arc<str>,
+    key: &Arc<str>,
+    arguments: &Arc<[u8]>,
+) -> TopologyChange {
+    TopologyChange::Bind {
+        source: Arc::clone(exchange),
+        target: BindingTargetName::Queue(Arc::clone(queue)),
+        key: Arc::clone(key),
+        filter: None,
+        arguments: Arc::clone(arguments),
+    }
+}
+
+fn unbind(
+    exchange: &Arc<str>,
+    queue: &Arc<str>,
+    subscription: &MqttSubscription,
+) -> TopologyChange {
+    TopologyChange::Unbind {
+        source: Arc::clone(exchange),
+        target: BindingTargetName::Queue(Arc::clone(queue)),
+        key: Arc::clone(&subscription.key),
+        arguments: Arc::clone(&subscription.arguments),
+    }
+}
+
+/// The key of the session's binding for a filter.
+fn key_of(filter: &str, place: Option<&SharedPlace>, mapping: TopicMapping) -> Arc<str> {
+    let key = place.map_or_else(
+        || mapping.binding_key(filter),
+        |it| membership_key(&it.queue),
+    );
+    key.into()
+}
+
+fn check_count(filters: impl Iterator) -> Result<(), MqttFault> {
+    match filters.take(FILTERS_MAX + 1).count() <= FILTERS_MAX {
+        true => Ok(()),
+        false => Err(MqttFault::new(
+            MqttReason::QUOTA_EXCEEDED,
+            format!("a packet must not have more than {FILTERS_MAX} filters"),
+        )),
+    }
+}
+
+impl MqttConnection {
+    pub fn subscribe(
+        &mut self,
+        packet: &MqttSubscribe<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        check_count(packet.filters)?;
+        let queue: Arc<str> = session_queue(&self.client_id).into();
+        let mut pending = PendingFilters {
+            id: packet.id,
+            ..PendingFilters::default()
+        };
+        let (id, mut count, mut copies) = (
+            packet.properties.subscription_id(),
+            self.filters.count(),
+            Vec::new(),
+        );
+        for (filter, options) in packet.filters {
+            let planned = self
+                .plan_filter((filter, options, id), scope)
+                .and_then(|planned| {
+                    let is_new = self.filters.with_key(&planned.key).is_empty()
+                        && !pending.added.contains_key(&planned.key);
+                    let max = scope.shared.settings.subscriptions_max;
+                    let max = if planned.is_shared() {
+                        max.min(SHARES_MAX)
+                    } else {
+                        max
+                    };
+                    if is_new && count >= max {
+                        let text = format!("a session must not have more than {max} subscriptions");
+                        return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text));
+                    }
+                    Ok((planned, is_new))
+                });
+            match planned {
+                Ok((planned, is_new)) => {
+                    count += usize::from(is_new);
+                    pending
+                        .reasons
+                        .push(MqttReason::granted(planned.stored.options.qos).0);
+                    let wants_retained = match options.retain_handling {
+                        RetainHandling::Always => true,
+                        RetainHandling::IfNew => is_new,
+                        RetainHandling::Never => false,
+                    };
+                    if wants_retained
+                        && !planned.is_shared()
+                        && scope.shared.settings.retain_available
+                    {
+                        copies.push((Arc::clone(&planned.key), RetainedLabel::encode(&planned)));
+                    }
+                    pending.added.insert(Arc::clone(&planned.key), planned);
+                }
+                Err(fault) => {
+                    pending.reasons.push(fault.reason.0);
+                    if pending.refusal.is_none() {
+                        self.audit(&queue, filter, &fault, scope);
+                        pending.refusal = Some(fault);
+                    }
+                }
+            }
+        }
+        let changes = self.binding_changes(&queue, &mut pending, scope);
+        if !self.request_change(changes, pending, scope)? {
+            return Ok(());
+        }
+        for (key, label) in copies {
+            let copy = RetainedCopy {
+                token: Some(MqttToken::Retained.into()),
+                namespace: self.namespace,
+                source: Arc::clone(&scope.shared.exchange),
+                queue: Arc::clone(&queue),
+                key,
+                label,
+            };
+            self.request(RetainedCommand::Copy(copy).into(), scope)?;
+        }
+        Ok(())
+    }
+
+    fn plan_filter(
+        &self,
+        (filter, mut options, id): (&str, MqttSubscriptionOptions, Option<u32>),
+        scope: &MqttScope<'_, '_>,
+    ) -> Result<MqttSubscription, MqttFault> {
+        let invalid = || {
+            let text =
+                format!("a filter may have {TOPIC_BYTES_MAX} bytes and {FILTER_LEVELS_MAX} levels");
+            MqttFault::new(MqttReason::TOPIC_FILTER_INVALID, text)
+        };
+        if filter.len() > TOPIC_BYTES_MAX {
+            return Err(invalid());
+        }
+        let place = SharedPlace::of(filter, scope.shared.mapping);
+        let key = key_of(filter, place.as_ref(), scope.shared.mapping);
+        let routed = place.as_ref().map_or(&key, |place| &place.key);
+        if routed.split('.').count() > FILTER_LEVELS_MAX {
+            return Err(invalid());
+        }
+        self.rights.check_filter(routed, scope.cx)?;
+        if place.is_some() {
+            options.qos = options.qos.min(Qos::AtLeastOnce);
+        } else if self.terms.is_bridge && self.version() < MqttVersion::V5 {
+            (options.no_local, options.retain_as_published) = (true, true);
+        }
+        let filter = filter.into();
+        let stored = StoredSubscription {
+            filter,
+            options,
+            id,
+        };
+        Ok(MqttSubscription {
+            arguments: stored.arguments(&key),
+            key,
+            stored,
+            is_permitted: true,
+        })
+    }
+
+    /// An unchanged subscription is bound again, in case an operator has removed its binding.
+    fn binding_changes(
+        &self,
+        queue: &Arc<str>,
+        pending: &mut PendingFilters,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Vec<TopologyChange> {
+        let (shared, mut changes) = (&mut *scope.shared, Vec::new());
+        if self.queue.is_none() && !pending.added.is_empty() {
+            let pending_max = Some(u64::from(shared.settings.pending_max)).filter(|max| *max > 0);
+            changes.push(TopologyChange::DeclareQueue(QueueSpec {
+                declared_by: Some(self.user_name()),
+                ..volatile_session(&self.client_id, self.session, pending_max)
+            }));
+        }
+        for added in pending.added.values() {
+            if let Some(place) = added.place(shared.mapping) {
+                changes.extend(place.declarations(&shared.exchange));
+                shared
+                    .groups
+                    .join((self.namespace, Arc::clone(&place.queue)));
+                pending.joined.push(place.queue);
+            }
+            changes.push(bind(&shared.exchange, queue, &added.key, &added.arguments));
+            let replaced = self.filters.with_key(&added.key).iter();
+            let replaced = replaced.filter(|it| it.arguments != added.arguments);
+            changes.extend(replaced.map(|it| unbind(&shared.exchange, queue, it)));
+        }
+        changes
+    }
+
+    pub fn unsubscribe(
+        &mut self,
+        packet: &MqttUnsubscribe<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        check_count(packet.filters)?;
+        let (queue, mapping): (Arc<str>, _) =
+            (session_queue(&self.client_id).into(), scope.shared.mapping);
+        let mut pending = PendingFilters {
+            id: packet.id,
+            is_unsubscribe: true,
+            ..PendingFilters::default()
+        };
+        let mut changes = Vec::new();
+        for filter in packet.filters {
+            let key = key_of(filter, SharedPlace::of(filter, mapping).as_ref(), mapping);
+            let known = self.filters.with_key(&key);
+            let reason = if !known.is_empty() && pending.removed.insert(key) {
+                changes.extend(
+                    known
+                        .iter()
+                        .map(|it| unbind(&scope.shared.exchange, &queue, it)),
+                );
+                MqttReason::SUCCESS
+            } else {
+                MqttReason::NO_SUBSCRIPTION_EXISTED
+            };
+            pending.reasons.push(reason.0);
+        }
+        self.request_change(changes, pending, scope).map(drop)
+    }
+
+    /// Returns whether the broker has got a change. Otherwise the packet is answered.
+    fn request_change(
+        &mut self,
+        changes: Vec<TopologyChange>,
+        mut pending: PendingFilters,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<bool, MqttFault> {
+        if !changes.is_empty() {
+            let command = Command::change_all(MqttToken::Change.into(), self.namespace, changes);
+            match self.request(command, scope) {
+                Ok(()) => {
+                    self.pending = Some(Box::new(pending));
+                    return Ok(true);
+                }
+                Err(fault) => pending.refuse_all(fault),
+            }
+        }
+        self.answer_filters(pending, scope).map(|()| false)
+    }
+
+    pub fn filters_changed(
+        &mut self,
+        refusal: Option<Refusal>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let mut pending = *self.pending.take().expect("a change is awaited");
+        if let Some(refusal) = refusal {
+            pending.refuse_all(refusal.into());
+        }
+        self.answer_filters(pending, scope)
+    }
+
+    fn answer_filters(
+        &mut self,
+        mut pending: PendingFilters,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        pending.leave_groups(self.namespace, &mut scope.shared.groups);
+        // UNSUBACK of 3.x cannot say that the subscriptions stay.
+        let is_mute = pending.is_unsubscribe && self.version() < MqttVersion::V5;
+        if let Some(fault) = pending.refusal.take_if(|_| is_mute) {
+            return Err(fault);
+        }
+        let (before, keys) = (
+            self.filters.count(),
+            Vec::from_iter(pending.added.keys().cloned()),
+        );
+        for key in &pending.removed {
+            self.leave_share(key, scope);
+            self.filters.remove(key);
+        }
+        (pending.added.into_values()).for_each(|added| self.filters.insert(added));
+        let total = &mut scope.shared.counters.subscriptions;
+        *total = *total + self.filters.count() as u64 - before as u64;
+        if self.queue.is_none() && !keys.is_empty() {
+            self.attach_new_session(scope)?;
+        }
+        keys.iter()
+            .try_for_each(|key| self.follow_share(key, scope))?;
+
+        let text = pending
+            .refusal
+            .as_ref()
+            .filter(|_| self.terms.wants_problems);
+        let (text, mut buffer) = (
+            text.map(|it| MqttProperty::ReasonString(&it.text)),
+            Vec::new(),
+        );
+        let answer = MqttSubAck {
+            id: pending.id,
+            properties: MqttProperties::write(text, &mut buffer),
+            reasons: &pending.reasons,
+        };
+        match pending.is_unsubscribe {
+            true => self.send(&MqttPacket::UnsubAck(answer), scope),
+            false => self.send(&MqttPacket::SubAck(answer), scope),
+        }
+        let is_forbidden = pending.reasons.contains(&MqttReason::NOT_AUTHORIZED.0);
+        match is_forbidden && scope.shared.settings.disconnect_on_unauthorized {
+            true => Err(MqttFault::forbidden("a subscription is forbidden")),
+            false => Ok(()),
+        }
+    }
+
+    /// Consumes the queue of the subscription with this key, if it is a shared one.
+    pub fn follow_share(
+        &mut self,
+        key: &str,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let Some(subscription) = self.filters.with_key(key).first() else {
+            return Ok(());
+        };
+        let Some(place) = subscription.permitted_place(scope.shared.mapping) else {
+            return Ok(());
+        };
+        let text = "the queue of a shared subscription is deleted";
+        let queue = scope.cx.names.queue(&place.queue);
+        let queue = queue.ok_or(MqttFault::new(MqttReason::ADMINISTRATIVE_ACTION, text))?;
+        let terms = Some(Box::new(ShareTerms {
+            key: place.key,
+            options: subscription.stored.options,
+            id: subscription.stored.id,
+        }));
+        match self.feeds.of(queue.id) {
+            Some(feed) => feed.share = terms,
+            None => self.attach(queue.id, terms, scope)?,
+        }
+        Ok(())
+    }
+
+    fn leave_share(&mut self, key: &str, scope: &mut MqttScope<'_, '_>) {
+        let subscription = self.filters.with_key(key).first();
+        let place = subscription.and_then(|it| it.place(scope.shared.mapping));
+        if let Some(queue) = place.and_then(|place| scope.cx.names.queue(&place.queue)) {
+            self.detach(queue.id, scope);
+        }
+    }
+
+    fn audit(&self, queue: &str, filter: &str, fault: &MqttFault, scope: &mut MqttScope<'_, '_>) {
+        let filter = String::from_iter(filter.chars().take(255));
+        let change = RefusedChange {
+            kind: ChangeKind::Bind,
+            name: binding_name(&scope.shared.exchange, queue, &filter),
+            reason: fault.text.to_string(),
+        };
+        scope.cx.connections.change_refused(self.session, change);
+    }
+}

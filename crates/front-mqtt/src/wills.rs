@@ -1,0 +1,362 @@
+//! Wills: stored with CONNECT, and removed in the log entry that publishes them.
+//!
+//! The will of a connected client is in its connection. Here it waits for its delay, or for its client to return to a
+//! new lead. A stored will is a note:
+//!
+//! ```text
+//! version 1 | seconds that a new lead waits | QoS | retain | topic | properties | payload to the end
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use broker::bytes::{ByteReader, ByteWriter};
+use broker::command_batch::{IfDeleted, PublishCommand, PublishExtras, WillChange};
+use broker::event::{CommandAnswer, Event};
+use broker::id::{Millis, NamespaceId, QueueId, SessionId};
+use broker::map::IdMap;
+use broker::record::Envelope;
+use broker::retained::{RetainedCommand, RetainedKeys, RetainedSet};
+use broker::user_shares::UserShares;
+use formats::language::StoredLanguage;
+use gateway::guard::{Exception, SendPermit};
+use mqtt::{MqttProperties, MqttPublish, MqttWill, Qos};
+
+use crate::directory::MqttClientKey;
+use crate::incoming::retain_change;
+use crate::limits::{STEPS_PER_TICK_MAX, WILL_BYTES_MAX};
+use crate::router::PermittedPublish;
+use crate::shared::{MqttOrder, MqttScope, UPKEEP_SESSION};
+use crate::token::MqttToken;
+
+const VERSION: u8 = 1;
+/// What a waiting will needs besides its bytes and its client id.
+const OVERHEAD_BYTES: usize = 256;
+/// While the disk is full, a due will is tried again after this time.
+const RETRY_MS: u64 = 1000;
+const PAGE_MAX: u32 = 128;
+
+/// A will in its stored form.
+pub(crate) struct LastWill(Box<[u8]>);
+
+impl LastWill {
+    pub fn new(will: &MqttWill<'_>, return_s: u32) -> LastWill {
+        let mut bytes = vec![VERSION];
+        bytes.put_number(return_s.into());
+        bytes.put_u8(will.qos.number());
+        bytes.put_flag(will.retain);
+        bytes.put_str(will.topic);
+        bytes.put_bytes(will.properties.bytes());
+        bytes.extend_from_slice(will.payload);
+        LastWill(bytes.into())
+    }
+
+    pub fn will(&self) -> MqttWill<'_> {
+        decode(&self.0).expect("it was checked").0
+    }
+
+    fn cost(&self, client_id: &str) -> usize {
+        self.0.len() + client_id.len() + OVERHEAD_BYTES
+    }
+}
+
+fn decode(bytes: &[u8]) -> Option<(MqttWill<'_>, u32)> {
+    let mut reader = ByteReader::new(bytes.strip_prefix(&[VERSION])?);
+    let return_s = reader.u32().ok()?;
+    let will = MqttWill {
+        qos: Qos::of(reader.u8().ok()?)?,
+        retain: reader.flag().ok()?,
+        topic: reader.str().ok()?,
+        properties: MqttProperties::trusted(reader.bytes().ok()?),
+        payload: reader.take_rest(),
+    };
+    Some((will, return_s))
+}
+
+/// A will whose connection has ended.
+pub(crate) struct OrphanedWill {
+    pub will: LastWill,
+    pub user: Arc<str>,
+    pub permit: SendPermit,
+    pub wait: WillWait,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WillWait {
+    /// For its delay, or for the end of the session with this queue.
+    Delay(QueueId),
+    /// For its client. The last lead has ended, and the client may be well.
+    Return,
+    /// It is due, and waits only while the disk is full.
+    Space,
+}
+
+/// What a CONNECT has done with the session of its client id.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EarlierSession {
+    Resumed,
+    Discarded,
+    Absent,
+}
+
+#[derive(Default)]
+pub(crate) struct WaitingWills {
+    by_client: BTreeMap<MqttClientKey, (Millis, OrphanedWill)>,
+    by_time: BTreeSet<(Millis, MqttClientKey)>,
+    by_queue: IdMap<QueueId, MqttClientKey>,
+    pub shares: UserShares,
+    /// The namespaces whose stored wills are being read; `None` before that has begun.
+    unread: Option<usize>,
+    /// Connections that wait for these.
+    waiting: Vec<SessionId>,
+}
+
+impl WaitingWills {
+    pub fn count(&self) -> usize {
+        self.by_client.len()
+    }
+
+    pub fn next_due(&self) -> Option<Millis> {
+        self.by_time.first().map(|(due, _)| *due)
+    }
+
+    pub fn has_room(&self, user: &str, client_id: &str, will: &LastWill) -> bool {
+        self.shares
+            .has_room(user, will.cost(client_id), WILL_BYTES_MAX)
+    }
+
+    /// Whether the stored wills are known. If not, the connection gets [`MqttOrder::Open`] when they are.
+    pub fn admit(&mut self, session: SessionId) -> bool {
+        let are_known = self.unread == Some(0);
+        if !are_known {
+            self.waiting.push(session);
+        }
+        are_known
+    }
+
+    pub fn insert(&mut self, client: MqttClientKey, due: Millis, orphan: OrphanedWill) {
+        self.remove(&client);
+        self.shares.take(&orphan.user, orphan.will.cost(&client.1));
+        if let WillWait::Delay(queue) = orphan.wait {
+            self.by_queue.insert(queue, client.clone());
+        }
+        self.by_time.insert((due, client.clone()));
+        self.by_client.insert(client, (due, orphan));
+    }
+
+    fn remove(&mut self, client: &MqttClientKey) -> Option<OrphanedWill> {
+        let (due, orphan) = self.by_client.remove(client)?;
+        self.by_time.remove(&(due, client.clone()));
+        if let WillWait::Delay(queue) = orphan.wait {
+            self.by_queue.remove(&queue);
+        }
+        self.shares
+            .release(&orphan.user, orphan.will.cost(&client.1));
+        Some(orphan)
+    }
+}
+
+impl MqttScope<'_, '_> {
+    /// Replaces the stored will of the client. A refusal answers [`MqttToken::Will`].
+    pub fn store_will(
+        &mut self,
+        session: SessionId,
+        (namespace, client_id): &MqttClientKey,
+        user: Arc<str>,
+        will: &LastWill,
+    ) {
+        let mut envelope = Envelope::new(StoredLanguage::Note.id(), "", "", self.cx.now);
+        envelope.namespace = *namespace;
+        let publish = PublishCommand {
+            token: Some(MqttToken::Will.into()),
+            envelope: &envelope,
+            destinations: &[],
+            tag_hash: 0,
+            producer: None,
+            if_deleted: IfDeleted::Notify,
+        };
+        let extras = Exception::Wills.permit_extras(PublishExtras {
+            will: Some(WillChange::Store(Arc::clone(client_id))),
+            user,
+            ..PublishExtras::default()
+        });
+        let permit = Exception::Wills.permit_send();
+        self.cx
+            .commands
+            .publish_with_extras(session, permit, publish, &[], extras, &[&will.0]);
+    }
+
+    pub fn discard_will(&mut self, session: SessionId, (namespace, client_id): &MqttClientKey) {
+        let remove = RetainedCommand::Remove {
+            token: None,
+            set: RetainedSet::Wills(*namespace),
+            keys: RetainedKeys::One(Arc::clone(client_id)),
+        };
+        self.cx
+            .commands
+            .push(session, Exception::Wills.permit(remove.into()));
+    }
+
+    /// The user is deleted or disabled.
+    pub fn discard_wills_of(&mut self, user: &str) {
+        let wills = &self.shared.wills;
+        if wills.shares.held_by(user) == 0 {
+            return;
+        }
+        let all = wills.by_client.iter();
+        let own = all.filter(|(_, (_, orphan))| *orphan.user == *user);
+        for client in Vec::from_iter(own.map(|(client, _)| client.clone())) {
+            self.shared.wills.remove(&client);
+            self.discard_will(UPKEEP_SESSION, &client);
+        }
+    }
+
+    /// Publishes a will as soon as the disk has room for it.
+    pub fn will_due(&mut self, session: SessionId, client: MqttClientKey, orphan: OrphanedWill) {
+        if !self.shared.alarms.disk {
+            return self.publish_will(session, &client, orphan);
+        }
+        let (due, wait) = (self.clock().plus(RETRY_MS), WillWait::Space);
+        let orphan = OrphanedWill { wait, ..orphan };
+        self.shared.wills.insert(client, due, orphan);
+    }
+
+    fn publish_will(&mut self, session: SessionId, client: &MqttClientKey, orphan: OrphanedWill) {
+        let names = self.cx.topology.scope(client.0);
+        let Some(exchange) = names.address(&self.shared.exchange) else {
+            return self.discard_will(session, client);
+        };
+        let (shared, will) = (&mut *self.shared, orphan.will.will());
+        let publish = MqttPublish {
+            retain: will.retain && shared.settings.retain_available,
+            ..will.as_publish()
+        };
+        let extras = PublishExtras {
+            retain: retain_change(&publish),
+            will: Some(WillChange::Remove(Arc::clone(&client.1))),
+            user: orphan.user,
+            ..PublishExtras::default()
+        };
+        let message = PermittedPublish {
+            publish: &publish,
+            key: shared.mapping.key(will.topic, &mut shared.key),
+            mapping: shared.mapping,
+            client_id: &client.1,
+            permit: orphan.permit,
+            extras: Some(Exception::Wills.permit_extras(extras)),
+            token: None,
+        };
+        shared.router.publish(session, exchange, message, self.cx);
+        shared.counters.published_wills += 1;
+    }
+
+    pub fn publish_due_wills(&mut self) {
+        let now = self.clock();
+        for _ in 0..STEPS_PER_TICK_MAX {
+            let first = self.shared.wills.by_time.first();
+            let Some((_, client)) = first.filter(|(due, _)| *due <= now) else {
+                return;
+            };
+            self.stop_waiting(client.clone());
+        }
+    }
+
+    /// A queue is gone. If it was a session, its will waits no longer.
+    pub fn session_ended(&mut self, queue: QueueId) {
+        if let Some(client) = self.shared.wills.by_queue.get(&queue) {
+            self.stop_waiting(client.clone());
+        }
+    }
+
+    fn stop_waiting(&mut self, client: MqttClientKey) {
+        if let Some(orphan) = self.shared.wills.remove(&client) {
+            self.will_due(UPKEEP_SESSION, client, orphan);
+        }
+    }
+
+    /// The client has connected again.
+    pub fn client_returned(
+        &mut self,
+        session: SessionId,
+        client: &MqttClientKey,
+        earlier: EarlierSession,
+    ) {
+        let Some(orphan) = self.shared.wills.remove(client) else {
+            return;
+        };
+        let has_delay = orphan.will.will().properties.will_delay() > Some(0);
+        let is_due = match orphan.wait {
+            WillWait::Return => has_delay && earlier == EarlierSession::Discarded,
+            WillWait::Delay(_) => earlier != EarlierSession::Resumed,
+            WillWait::Space => true,
+        };
+        match is_due {
+            true => self.publish_will(session, client, orphan),
+            false => self.discard_will(session, client),
+        }
+    }
+
+    /// Asks for the wills that the last lead has left.
+    pub fn read_wills(&mut self) {
+        self.shared.wills.unread = Some(0);
+        for namespace in self.cx.topology.namespaces() {
+            self.read_page(namespace.id, None);
+        }
+    }
+
+    fn read_page(&mut self, namespace: NamespaceId, after: Option<Arc<str>>) {
+        *self.shared.wills.unread.get_or_insert(0) += 1;
+        let read = RetainedCommand::Read {
+            token: MqttToken::Wills(namespace.0).into(),
+            set: RetainedSet::Wills(namespace),
+            keys: RetainedKeys::All,
+            after,
+            messages_max: PAGE_MAX,
+        };
+        self.cx
+            .commands
+            .push(UPKEEP_SESSION, Exception::Wills.permit(read.into()));
+    }
+
+    /// Takes an event of [`UPKEEP_SESSION`]. A namespace that is gone, or an older machine version, has no wills.
+    pub fn wills_read(&mut self, event: Event) {
+        let Event::Done { token, result, .. } = event else {
+            return;
+        };
+        let MqttToken::Wills(namespace) = token.into() else {
+            return;
+        };
+        let namespace = NamespaceId(namespace);
+        if let Ok(CommandAnswer::Retained(page)) = result {
+            for item in page.messages {
+                let record = self.cx.record(item.message);
+                let native = record.map_or(&[][..], |record| record.native);
+                self.restore_will((namespace, item.key), item.user, native);
+            }
+            if page.next.is_some() {
+                self.read_page(namespace, page.next);
+            }
+        }
+        let wills = &mut self.shared.wills;
+        wills.unread = wills.unread.map(|count| count - 1);
+        if wills.unread == Some(0) {
+            let waiting = std::mem::take(&mut wills.waiting).into_iter();
+            let orders = waiting.map(|session| (session, MqttOrder::Open));
+            self.shared.orders.extend(orders);
+        }
+    }
+
+    fn restore_will(&mut self, client: MqttClientKey, user: Arc<str>, native: &[u8]) {
+        let Some((_, return_s)) = decode(native) else {
+            return self.discard_will(UPKEEP_SESSION, &client);
+        };
+        let orphan = OrphanedWill {
+            will: LastWill(native.into()),
+            user,
+            permit: Exception::Wills.permit_send(),
+            wait: WillWait::Return,
+        };
+        let due = self.clock().plus(u64::from(return_s) * 1000);
+        self.shared.wills.insert(client, due, orphan);
+    }
+}

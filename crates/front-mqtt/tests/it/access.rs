@@ -1,0 +1,202 @@
+//! Rights, also when they change under a connected client.
+
+use broker::topology::{
+    NamespaceSpec, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec,
+};
+use front_mqtt::MqttSettings;
+use mqtt::{MqttConnect, MqttProperties, MqttWill, Qos};
+use testbed::harness::GatewayHarness;
+use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
+
+use crate::counts;
+
+fn by<'a>(user: &'a str, connect: MqttConnect<'a>) -> MqttConnect<'a> {
+    let password = user.rsplit(':').next().map(str::as_bytes);
+    MqttConnect {
+        user: Some(user),
+        password,
+        ..connect
+    }
+}
+
+fn with_will<'a>(topic: &'a str, connect: MqttConnect<'a>) -> MqttConnect<'a> {
+    let will = MqttWill {
+        topic,
+        payload: b"gone",
+        qos: Qos::AtMostOnce,
+        retain: false,
+        properties: MqttProperties::EMPTY,
+    };
+    MqttConnect {
+        will: Some(will),
+        ..connect
+    }
+}
+
+fn grant(node: &mut GatewayHarness, user: &str, pattern: &str) {
+    node.change(TopologyChange::SetUser(UserSpec::created(user)));
+    node.change(TopologyChange::SetPermission(PermissionSpec {
+        configure: pattern.into(),
+        write: pattern.into(),
+        read: pattern.into(),
+        ..PermissionSpec::new(user)
+    }));
+}
+
+fn grant_topics(node: &mut GatewayHarness, pattern: &str) {
+    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
+        write: pattern.into(),
+        read: pattern.into(),
+        ..TopicPermissionSpec::new("guest", "amq.topic")
+    }));
+}
+
+#[test]
+fn topic_permissions_decide_about_filters_messages_and_wills() {
+    let node = &mut harness();
+    grant(node, "guest", ".*");
+    grant_topics(node, r"^{client_id}\.");
+    assert_eq!(
+        MqttPeer::connect(node, by("guest", with_will("b/x", clean("a")))).1,
+        "connack 0x87; closed"
+    );
+    let mut peer = MqttPeer::open(node, by("guest", with_will("a/x", clean("a"))));
+    let filters = [
+        ("a/#", 0),
+        ("#", 0),
+        ("$share/g/b/#", 0),
+        ("$share/g/a/y", 0),
+    ];
+    assert_eq!(
+        peer.subscribe_all(node, &filters, &[]),
+        "suback 0 0x87 0x87 0"
+    );
+    assert_eq!(node.take_refused_changes().len(), 1);
+    assert_eq!(peer.publish(node, "a/x", "x", 0), "publish a/x=x");
+    assert_eq!(peer.publish(node, "b/x", "x", 1), "puback #1 0x87");
+}
+
+#[test]
+fn a_wildcard_gets_no_forbidden_topic() {
+    let node = &mut harness();
+    grant(node, "guest", ".*");
+    grant_topics(node, "^(?!secret)");
+    let mut sender = MqttPeer::open(node, clean("p"));
+    sender.retain(node, "secret", "x", 0);
+    let mut peer = MqttPeer::open(node, by("guest", clean("a")));
+    assert_eq!(
+        peer.subscribe_all(node, &[("#", 0), ("$share/g/#", 0)], &[]),
+        "suback 0 0"
+    );
+    sender.publish(node, "secret", "x", 1);
+    sender.publish(node, "open", "x", 1);
+    assert_eq!(peer.read(node), "publish open=x; publish open=x");
+}
+
+#[test]
+fn a_user_without_rights_takes_over_no_session() {
+    let node = &mut harness();
+    grant(node, "account", "^amq.topic$");
+    let mut owner = MqttPeer::subscriber(node, by("guest", lasting("a")), "a", 1);
+    for connect in [lasting("a"), clean("a")] {
+        assert_eq!(
+            MqttPeer::connect(node, by("account", connect)).1,
+            "connack 0x87; closed"
+        );
+    }
+    // As in RabbitMQ, a publisher needs no right for a queue.
+    let mut sender = MqttPeer::open(node, by("account", lasting("b")));
+    assert!(sender.properties[0].starts_with("[SessionExpiry(0)"));
+    assert_eq!(
+        [
+            sender.publish(node, "a", "x", 1),
+            sender.subscribe(node, "a", 1)
+        ],
+        ["puback #1", "suback 0x87"]
+    );
+    assert_eq!(owner.read(node), "publish a=x q1 #1");
+}
+
+#[test]
+fn a_revoked_subscription_disconnects_and_then_gets_nothing() {
+    let node = &mut harness();
+    grant(node, "guest", ".*");
+    let mut peer = MqttPeer::subscriber(node, by("guest", lasting("a")), "old", 1);
+    let mut unaffected = MqttPeer::subscriber(node, by("guest", clean("b")), "new", 0);
+    grant_topics(node, "^new");
+    node.run();
+    assert_eq!(
+        [peer.read(node), unaffected.read(node)],
+        ["disconnect 0x87; closed", ""]
+    );
+    MqttPeer::open(node, clean("p")).publish(node, "old", "x", 1);
+    let (mut peer, answer) = MqttPeer::connect(node, by("guest", lasting("a")));
+    assert_eq!(
+        (&*answer, counts(node, "a")),
+        ("connack present", Some((0, 0)))
+    );
+    assert_eq!(
+        [
+            peer.subscribe(node, "old", 1),
+            peer.unsubscribe(node, &["old"])
+        ],
+        ["suback 0x87", "unsuback 0"]
+    );
+}
+
+#[test]
+fn a_deleted_user_or_vhost_disconnects_its_clients_without_wills() {
+    let node = &mut harness();
+    grant(node, "guest", ".*");
+    node.change(TopologyChange::SetNamespace(NamespaceSpec::new("other")));
+    let mut reader = MqttPeer::subscriber(node, clean("reader"), "#", 0);
+    let mut peer = MqttPeer::open(node, by("guest", with_will("will", clean("a"))));
+    let mut apart = MqttPeer::subscriber(
+        node,
+        by("other:admin", with_will("will", lasting("a"))),
+        "#",
+        0,
+    );
+    assert_eq!(
+        [apart.publish(node, "a", "x", 0), peer.read(node)],
+        ["publish a=x", ""]
+    );
+    node.change(TopologyChange::DeleteUser {
+        name: "guest".into(),
+    });
+    assert_eq!(peer.read(node), "disconnect 0x87; closed");
+    node.change(TopologyChange::DeleteNamespace {
+        name: "other".into(),
+    });
+    assert_eq!(
+        [apart.read(node), reader.read(node)],
+        ["disconnect 0x98; closed", ""]
+    );
+}
+
+#[test]
+fn a_setting_closes_after_a_forbidden_request() {
+    let node = &mut harness_with(MqttSettings {
+        disconnect_on_unauthorized: true,
+        ..MqttSettings::default()
+    });
+    grant(node, "guest", "");
+    let connect = by("guest", clean("a"));
+    assert_eq!(
+        MqttPeer::open(node, connect).subscribe(node, "a", 0),
+        "suback 0x87; disconnect 0x87; closed"
+    );
+    assert_eq!(
+        MqttPeer::open(node, connect).publish(node, "a", "x", 0),
+        "disconnect 0x87; closed"
+    );
+
+    let node = &mut harness_with(MqttSettings {
+        exchange: "none".into(),
+        ..MqttSettings::default()
+    });
+    assert_eq!(
+        MqttPeer::connect(node, clean("a")).1,
+        "connack 0x88; closed"
+    );
+}

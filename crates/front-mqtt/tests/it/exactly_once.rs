@@ -1,0 +1,226 @@
+//! QoS 2 in both directions, with a break after each step.
+
+use mqtt::{MqttAck, MqttConnect, MqttPacket, MqttProperty, MqttPublish, MqttReason};
+use testbed::harness::GatewayHarness;
+use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, message, properties};
+
+use crate::{counts, restart};
+
+/// The ways in which a conversation breaks: the connection ends, or the lead.
+const BREAKS: [fn(&mut GatewayHarness, &MqttPeer); 2] = [
+    |node, peer| node.disconnect(peer.session),
+    |node, _| restart(node),
+];
+
+fn publish(id: u16, dup: bool) -> MqttPacket<'static> {
+    MqttPacket::Publish(MqttPublish {
+        dup,
+        ..message("a", "x", 2, id)
+    })
+}
+
+/// MQTT-4.3.3-8, MQTT-4.3.3-9, MQTT-4.3.3-10, MQTT-4.3.3-11, MQTT-4.3.3-12, MQTT-3.3.4-1, MQTT-2.2.1-5.
+#[test]
+fn a_repeated_publish_is_stored_once() {
+    for interrupt in BREAKS {
+        let node = &mut harness();
+        MqttPeer::subscriber(node, lasting("reader"), "a", 2).leave(node);
+        let mut peer = MqttPeer::open(node, lasting("a"));
+        assert_eq!(
+            peer.send_all(node, [publish(7, false), publish(7, true)]),
+            "pubrec #7; pubrec #7"
+        );
+        interrupt(node, &peer);
+        let mut peer = MqttPeer::connect(node, lasting("a")).0;
+        assert_eq!(peer.send(node, publish(7, true)), "pubrec #7");
+        interrupt(node, &peer);
+        let mut peer = MqttPeer::connect(node, lasting("a")).0;
+        assert_eq!(peer.pubrel(node, 7), "pubcomp #7");
+        assert_eq!(counts(node, "reader"), Some((1, 0)));
+        interrupt(node, &peer);
+        let mut peer = MqttPeer::connect(node, lasting("a")).0;
+        assert_eq!(peer.pubrel(node, 7), "pubcomp #7 0x92");
+
+        // The identifier names a new message, even if the client does not wait for PUBCOMP.
+        let packets = [
+            publish(7, false),
+            MqttPacket::PubRel(MqttAck::new(7)),
+            publish(7, false),
+        ];
+        assert_eq!(
+            peer.send_all(node, packets),
+            "pubrec #7; pubcomp #7; pubrec #7"
+        );
+        interrupt(node, &peer);
+        assert_eq!(
+            MqttPeer::connect(node, lasting("a"))
+                .0
+                .send(node, publish(7, true)),
+            "pubrec #7"
+        );
+        assert_eq!(counts(node, "reader"), Some((3, 0)));
+    }
+}
+
+/// MQTT-4.3.3-1 to MQTT-4.3.3-6, MQTT-4.4.0-1, MQTT-4.6.0-4.
+#[test]
+fn a_delivery_is_repeated_only_before_its_pubrec() {
+    for interrupt in BREAKS {
+        let node = &mut harness();
+        let mut peer = MqttPeer::subscriber(node, lasting("a"), "a", 2);
+        let mut sender = MqttPeer::open(node, clean("p"));
+        sender.send_all(
+            node,
+            [(1, "1"), (2, "2"), (3, "3")]
+                .map(|(id, text)| MqttPacket::Publish(message("a", text, 2, id))),
+        );
+        assert_eq!(
+            peer.read(node),
+            "publish a=1 q2 #1; publish a=2 q2 #2; publish a=3 q2 #3"
+        );
+        assert_eq!(peer.pubrec(node, 1), "pubrel #1");
+        peer.pubcomp(node, 1);
+        interrupt(node, &peer);
+        let (mut peer, answer) = MqttPeer::connect(node, lasting("a"));
+        assert_eq!(
+            answer,
+            "connack present; publish a=2 q2 #2 dup; publish a=3 q2 #3 dup"
+        );
+        assert_eq!(peer.pubrec(node, 2), "pubrel #2");
+        interrupt(node, &peer);
+        let (mut peer, answer) = MqttPeer::connect(node, lasting("a"));
+        assert_eq!(answer, "connack present; pubrel #2; publish a=3 q2 #3 dup");
+        assert_eq!(peer.pubrec(node, 3), "pubrel #3");
+        interrupt(node, &peer);
+        let (mut peer, answer) = MqttPeer::connect(node, lasting("a"));
+        assert_eq!(answer, "connack present; pubrel #2; pubrel #3");
+        assert_eq!(peer.pubcomp(node, 2) + &peer.pubcomp(node, 3), "");
+        interrupt(node, &peer);
+        assert_eq!(MqttPeer::connect(node, lasting("a")).1, "connack present");
+        assert_eq!(counts(node, "a"), Some((0, 0)));
+    }
+}
+
+#[test]
+fn each_step_waits_for_the_log() {
+    let node = &mut harness();
+    let mut reader = MqttPeer::subscriber(node, lasting("reader"), "a", 2);
+    let mut sender = MqttPeer::open(node, lasting("a"));
+    // The first delivery waits for a mark of its position as well.
+    sender.publish(node, "a", "first", 1);
+    reader.puback(node, 1);
+    node.stop_log();
+    assert_eq!(sender.send(node, publish(7, false)), "");
+    let mut sync = |node: &mut GatewayHarness, sender: &mut MqttPeer| {
+        node.sync();
+        node.run();
+        [sender.read(node), reader.read(node)]
+    };
+    assert_eq!(sync(node, &mut sender), ["pubrec #7", ""]);
+    assert_eq!(sender.pubrel(node, 7), "");
+    assert_eq!(sync(node, &mut sender), ["pubcomp #7", "publish a=x q2 #2"]);
+    assert_eq!(reader.pubrec(node, 2), "");
+    node.continue_log();
+    assert_eq!(reader.read(node), "pubrel #2");
+}
+
+#[test]
+fn a_session_without_expiry_logs_nothing() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::subscriber(node, clean("a"), "a", 2);
+    assert_eq!(
+        peer.send_all(node, [publish(7, false), publish(7, true)]),
+        "pubrec #7; pubrec #7; publish a=x q2 #1"
+    );
+    assert_eq!(
+        [
+            peer.pubrel(node, 7),
+            peer.pubrec(node, 1),
+            peer.pubcomp(node, 1)
+        ],
+        ["pubcomp #7", "pubrel #1", ""]
+    );
+    assert_eq!(
+        [
+            peer.pubrec(node, 1),
+            peer.pubcomp(node, 1),
+            peer.puback(node, 1)
+        ],
+        ["pubrel #1 0x92", "", ""]
+    );
+    assert_eq!(
+        (counts(node, "a"), node.logged_records()),
+        (Some((0, 0)), 0)
+    );
+    peer.send(node, publish(8, false));
+    assert_eq!(peer.puback(node, 2), "disconnect 0x82; closed");
+}
+
+/// MQTT-4.4.0-2, MQTT-4.9.0-2.
+#[test]
+fn a_refused_delivery_is_not_repeated_and_frees_its_place() {
+    let node = &mut harness();
+    let properties = properties(&[
+        MqttProperty::SessionExpiry(60),
+        MqttProperty::ReceiveMaximum(1),
+    ]);
+    let connect = MqttConnect {
+        properties,
+        ..lasting("a")
+    };
+    let mut peer = MqttPeer::subscriber(node, connect, "a", 2);
+    MqttPeer::open(node, clean("p")).send_all(node, [publish(1, false), publish(2, false)]);
+    assert_eq!(peer.read(node), "publish a=x q2 #1");
+    let refusal = MqttAck::with_reason(1, MqttReason::UNSPECIFIED_ERROR);
+    assert_eq!(
+        peer.send(node, MqttPacket::PubRec(refusal)),
+        "publish a=x q2 #2"
+    );
+    restart(node);
+    assert_eq!(
+        MqttPeer::connect(node, connect).1,
+        "connack present; publish a=x q2 #2 dup"
+    );
+}
+
+/// MQTT-4.3.3-13. The client would take the next message with this identifier for a repetition.
+#[test]
+fn the_identifier_of_an_expired_delivery_is_released() {
+    for (later, expected) in [
+        (0, "connack present; pubrel #1"),
+        (1, "connack present; pubrel #1; publish a=x q2 #2"),
+    ] {
+        let node = &mut harness();
+        let mut peer = MqttPeer::subscriber(node, lasting("a"), "a", 2);
+        let mut sender = MqttPeer::open(node, clean("p"));
+        let properties = properties(&[MqttProperty::MessageExpiry(5)]);
+        sender.send(
+            node,
+            MqttPacket::Publish(MqttPublish {
+                properties,
+                ..message("a", "old", 2, 1)
+            }),
+        );
+        assert_eq!(peer.read(node), "publish a=old q2 #1");
+        node.disconnect(peer.session);
+        node.advance_time(60_000);
+        sender.send_all(node, vec![publish(2, false); later]);
+        assert_eq!(sender.pubrel(node, 1), "pubcomp #1");
+        assert_eq!(MqttPeer::connect(node, lasting("a")).1, expected);
+    }
+}
+
+#[test]
+fn unfinished_messages_are_limited_across_connections() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::open(node, lasting("a"));
+    let answer = peer.send_all(node, (1..=1024).map(|id| publish(id, false)));
+    assert!(answer.ends_with("pubrec #1024 0x10"), "{answer}");
+    restart(node);
+    let mut peer = MqttPeer::connect(node, lasting("a")).0;
+    assert_eq!(peer.send(node, publish(1024, true)), "pubrec #1024");
+    assert_eq!(
+        peer.send(node, publish(1025, false)),
+        "disconnect 0x93; closed"
+    );
+}

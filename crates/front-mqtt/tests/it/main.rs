@@ -1,0 +1,26 @@
+//! Conversations with the MQTT front end. A comment names the normative statements that its test proves, by their
+//! numbers in MQTT 5 unless it says otherwise.
+
+mod access;
+mod connecting;
+mod exactly_once;
+mod flow;
+mod publishing;
+mod retained;
+mod sessions;
+mod shared;
+mod subscribing;
+mod wills;
+
+use testbed::harness::GatewayHarness;
+
+/// The ready and the unsettled messages of a client's session; `None` if it has no queue.
+fn counts(node: &GatewayHarness, client_id: &str) -> Option<(u64, u64)> {
+    let status = node.queue_status(&format!("mqtt-subscription-{client_id}qos1"))?;
+    Some((status.ready, status.unsettled))
+}
+
+/// A crash and an election are the same for a front end: a new one gets the committed log.
+fn restart(node: &mut GatewayHarness) {
+    node.crash(testbed::mqtt_client::frontends());
+}

@@ -1,0 +1,108 @@
+//! Retained messages.
+
+use mqtt::{MqttPacket, MqttProperty, MqttPublish};
+use testbed::mqtt_client::{MqttPeer, clean, harness, message, properties};
+
+use crate::restart;
+
+/// MQTT-3.3.1-5 to MQTT-3.3.1-9, MQTT-3.3.1-12, MQTT-4.7.2-1.
+#[test]
+fn the_last_message_of_each_topic_follows_suback() {
+    let node = &mut harness();
+    let mut live = MqttPeer::subscriber(node, clean("live"), "a/c", 0);
+    let mut sender = MqttPeer::open(node, clean("p"));
+    for (topic, text, qos) in [
+        ("a/a", "old", 1),
+        ("a/a", "new", 1),
+        ("a/b", "x", 0),
+        ("a/c", "x", 1),
+        ("a/c", "", 1),
+        ("$a/a", "x", 1),
+    ] {
+        sender.retain(node, topic, text, qos);
+    }
+    sender.publish(node, "a/a", "plain", 1);
+    assert_eq!(live.read(node), "publish a/c=x; publish a/c=");
+    restart(node);
+    let mut peer = MqttPeer::open(node, clean("a"));
+    let answer = peer.subscribe_all(node, &[("+/#", 2)], &[MqttProperty::SubscriptionId(5)]);
+    assert_eq!(
+        answer,
+        "suback 2; publish a/a=new q1 #1 retain; publish a/b=x retain"
+    );
+    assert_eq!(peer.properties[1..], ["[SubscriptionId(5)]"; 2]);
+    assert_eq!(
+        peer.subscribe(node, "$a/+", 0),
+        "suback 0; publish $a/a=x retain"
+    );
+}
+
+/// MQTT-3.3.1-9 to MQTT-3.3.1-13, MQTT-3.8.4-4.
+#[test]
+fn options_decide_about_copies_and_the_flag() {
+    let node = &mut harness();
+    let mut sender = MqttPeer::open(node, clean("p"));
+    sender.retain(node, "a", "x", 0);
+    let mut peer = MqttPeer::open(node, clean("a"));
+    let (copy, none) = ("suback 0; publish a=x retain", "suback 0");
+    for (filter, options, expected) in [
+        ("a", 0x10, copy),
+        ("a", 0x10, none),
+        ("a", 0, copy),
+        ("+", 0x20, none),
+        ("$share/g/a", 0, none),
+    ] {
+        assert_eq!(
+            peer.subscribe(node, filter, options),
+            expected,
+            "{filter} {options}"
+        );
+    }
+    let mut peer = MqttPeer::open(node, clean("b"));
+    peer.subscribe(node, "b", 0b1000);
+    sender.retain(node, "b", "x", 0);
+    sender.publish(node, "b", "y", 0);
+    assert_eq!(peer.read(node), "publish b=x retain; publish b=y");
+}
+
+#[test]
+fn an_expired_message_is_not_copied() {
+    let node = &mut harness();
+    let properties = properties(&[MqttProperty::MessageExpiry(10)]);
+    let publish = MqttPublish {
+        properties,
+        retain: true,
+        ..message("a", "x", 0, 0)
+    };
+    let mut peer = MqttPeer::open(node, clean("a"));
+    peer.send(node, MqttPacket::Publish(publish));
+    node.advance_time(4_000);
+    assert_eq!(peer.subscribe(node, "a", 0), "suback 0; publish a=x retain");
+    assert_eq!(peer.properties[1], "[MessageExpiry(6)]");
+    node.advance_time(7_000);
+    assert_eq!(peer.subscribe(node, "a", 0), "suback 0");
+}
+
+#[test]
+fn many_copies_all_arrive_and_none_after_a_newer_message() {
+    let node = &mut harness();
+    let topics = Vec::from_iter((0..3000).map(|number| format!("t/{number:04}")));
+    let retained = |topic, text| {
+        MqttPacket::Publish(MqttPublish {
+            retain: true,
+            ..message(topic, text, 1, 1)
+        })
+    };
+    let mut sender = MqttPeer::open(node, clean("p"));
+    sender.send_all(node, topics.iter().map(|topic| retained(topic, "old")));
+    let mut peer = MqttPeer::open(node, clean("a"));
+    let mut seen = peer.subscribe(node, "t/#", 1);
+    sender.send(node, retained("t/2999", "new"));
+    for id in 1..=3000 {
+        seen += &peer.puback(node, id);
+        node.advance_time(1);
+    }
+    seen += &peer.read(node);
+    assert_eq!(seen.matches("=old").count(), 2999);
+    assert!(seen.contains("t/2999=new") && !seen.contains("t/2999=old"));
+}

@@ -1,0 +1,157 @@
+//! SUBSCRIBE, UNSUBSCRIBE, and which messages a filter gets.
+
+use front_mqtt::MqttSettings;
+use mqtt::{MqttConnect, MqttProperty, MqttVersion};
+use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
+
+use crate::{counts, restart};
+
+/// MQTT-3.3.2-3, MQTT-4.7.2-1, MQTT-4.7.3-4.
+#[test]
+fn filters_match_as_the_specification_says() {
+    let node = &mut harness();
+    let topics = [
+        "a", "a/", "a/b", "a/b/c", "/a", "a.b", "a/*", "A", "$x/b", "/",
+    ];
+    let mut sender = MqttPeer::open(node, clean("p"));
+    for filter in [
+        "#", "+", "a/#", "a/+", "+/+", "+/b/#", "/+", "a.b", "a/*", "$x/#", "a/b",
+    ] {
+        let mut peer = MqttPeer::subscriber(node, clean("a"), filter, 0);
+        for topic in topics {
+            sender.publish(node, topic, "", 0);
+        }
+        let matches = topics
+            .iter()
+            .filter(|topic| mqtt::filter_matches(filter, topic));
+        let expected = Vec::from_iter(matches.map(|topic| format!("publish {topic}=")));
+        assert_eq!(peer.read(node), expected.join("; "), "{filter}");
+        assert_eq!(counts(node, "a"), Some((0, 0)));
+    }
+}
+
+#[test]
+fn in_rabbitmqs_dialect_a_dot_separates_levels() {
+    let node = &mut harness_with(MqttSettings {
+        dots_separate: true,
+        ..MqttSettings::default()
+    });
+    let mut peer = MqttPeer::subscriber(node, clean("a"), "v1/+/x", 0);
+    assert_eq!(peer.publish(node, "v1.0/x", "x", 0), "publish v1.0/x=x");
+}
+
+/// MQTT-3.3.4-2 to MQTT-3.3.4-5, MQTT-3.8.4-1, MQTT-3.8.4-2, MQTT-3.8.4-5 to MQTT-3.8.4-8, MQTT-3.9.3-1.
+#[test]
+fn overlapping_filters_give_one_copy_with_the_highest_qos_and_all_identifiers() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::open(node, lasting("a"));
+    let id = |number| [MqttProperty::SubscriptionId(number)];
+    assert_eq!(
+        peer.subscribe_all(node, &[("a/#", 0), ("b", 2)], &id(7)),
+        "suback 0 2"
+    );
+    assert_eq!(
+        peer.subscribe_all(node, &[("a/+", 1)], &id(268_435_455)),
+        "suback 1"
+    );
+    restart(node);
+    let mut peer = MqttPeer::connect(node, lasting("a")).0;
+    let mut sender = MqttPeer::open(node, clean("p"));
+    sender.publish(node, "b", "x", 1);
+    sender.publish(node, "a", "x", 1);
+    sender.publish(node, "a/b", "x", 2);
+    assert_eq!(
+        peer.read(node),
+        "publish b=x q1 #1; publish a=x; publish a/b=x q1 #2"
+    );
+    assert_eq!(
+        peer.properties[1..],
+        [
+            "[SubscriptionId(7)]",
+            "[SubscriptionId(7), SubscriptionId(268435455)]"
+        ]
+    );
+}
+
+/// MQTT-3.8.4-3, MQTT-3.8.3-3.
+#[test]
+fn a_second_subscribe_replaces_the_options() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::subscriber(node, clean("a"), "a", 0);
+    assert_eq!(
+        peer.subscribe_all(node, &[("a", 2), ("a", 1)], &[]),
+        "suback 2 1"
+    );
+    assert_eq!(
+        peer.publish(node, "a", "x", 1),
+        "puback #1; publish a=x q1 #1"
+    );
+    assert_eq!(peer.subscribe(node, "a", 0b100), "suback 0");
+    assert_eq!(peer.publish(node, "a", "own", 0), "");
+    MqttPeer::open(node, clean("p")).publish(node, "a", "other", 0);
+    assert_eq!(peer.read(node), "publish a=other");
+    assert_eq!(node.topology().binding_count(), 1);
+
+    let bridge = MqttConnect {
+        is_bridge: true,
+        ..MqttConnect::new(MqttVersion::V311, "bridge")
+    };
+    let mut bridge = MqttPeer::subscriber(node, bridge, "a", 0);
+    assert_eq!(bridge.publish(node, "a", "own", 0), "");
+    peer.retain(node, "a", "x", 0);
+    assert_eq!(bridge.read(node), "publish a=x retain");
+}
+
+/// MQTT-3.10.4-1 to MQTT-3.10.4-6, MQTT-3.11.3-1.
+#[test]
+fn unsubscribe_ends_only_equal_filters_and_completes_deliveries() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::subscriber(node, lasting("a"), "a/+", 2);
+    let mut sender = MqttPeer::open(node, clean("p"));
+    assert_eq!(
+        peer.unsubscribe(node, &["a/b", "a/#"]),
+        "unsuback 0x11 0x11"
+    );
+    sender.publish(node, "a/b", "x", 2);
+    assert_eq!(
+        peer.unsubscribe(node, &["a/+", "a/+"]),
+        "publish a/b=x q2 #1; unsuback 0 0x11"
+    );
+    assert_eq!(sender.publish(node, "a/b", "y", 1), "puback #1 0x10");
+    restart(node);
+    assert_eq!(
+        MqttPeer::connect(node, lasting("a")).1,
+        "connack present; publish a/b=x q2 #1 dup"
+    );
+    let mut old = MqttPeer::open(node, MqttConnect::new(MqttVersion::V311, "old"));
+    assert_eq!(old.unsubscribe(node, &["a"]), "unsuback");
+    assert_eq!(counts(node, "old"), None);
+}
+
+#[test]
+fn filters_have_limits() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::open(node, clean("a"));
+    let (long, deep) = ("x".repeat(4097), "/".repeat(200));
+    let filters = [(&*long, 0), (&long[1..], 0), (&*deep, 0), (&deep[1..], 0)];
+    assert_eq!(
+        peer.subscribe_all(node, &filters, &[]),
+        "suback 0x8f 0 0x8f 0"
+    );
+    assert_eq!(
+        peer.publish(node, &long[1..], "x", 0),
+        format!("publish {}=x", &long[1..])
+    );
+    let many = Vec::from_iter((0..2049).map(|number| format!("n/{number}")));
+    let many = Vec::from_iter(many.iter().map(|filter| (&**filter, 0)));
+    assert!(
+        peer.subscribe_all(node, &many[..1023], &[])
+            .ends_with(" 0 0 0x97")
+    );
+    assert_eq!(peer.subscribe(node, "n/0", 1), "suback 1");
+    assert_eq!(peer.publish(node, "n/1021", "x", 0), "publish n/1021=x");
+    assert_eq!(
+        peer.subscribe_all(node, &many, &[]),
+        "disconnect 0x97; closed"
+    );
+}

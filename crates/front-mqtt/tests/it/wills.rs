@@ -1,0 +1,203 @@
+//! Wills, their delay, and a new lead.
+
+use gateway::frontend::Alarms;
+use mqtt::{MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttWill, Qos};
+use testbed::harness::GatewayHarness;
+use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, properties};
+
+use crate::{counts, restart};
+
+const WILL: &str = "publish will=gone";
+
+fn with_will<'a>(connect: MqttConnect<'a>, items: &[MqttProperty<'_>]) -> MqttConnect<'a> {
+    let will = MqttWill {
+        topic: "will",
+        payload: b"gone",
+        qos: Qos::AtLeastOnce,
+        retain: false,
+        properties: properties(items),
+    };
+    MqttConnect {
+        will: Some(will),
+        ..connect
+    }
+}
+
+fn delayed(connect: MqttConnect<'_>, delay_s: u32) -> MqttConnect<'_> {
+    with_will(connect, &[MqttProperty::WillDelay(delay_s)])
+}
+
+fn watcher(node: &mut GatewayHarness) -> MqttPeer {
+    MqttPeer::subscriber(node, clean("watcher"), "will", 0)
+}
+
+/// MQTT-3.1.2-7, MQTT-3.1.2-8, MQTT-3.1.2-10, MQTT-3.14.4-3, MQTT-3.1.4-3.
+#[test]
+fn each_end_but_a_normal_disconnect_publishes_the_will_once() {
+    let node = &mut harness();
+    let mut reader = watcher(node);
+    let connect = with_will(
+        MqttConnect {
+            keep_alive_s: 10,
+            ..clean("a")
+        },
+        &[],
+    );
+    let ends: [fn(&mut GatewayHarness, &mut MqttPeer); 5] = [
+        |node, peer| node.disconnect(peer.session),
+        |node, _| node.advance_time(15_000),
+        |node, peer| drop(peer.send_bytes(node, b"\0\0")),
+        |node, _| drop(MqttPeer::open(node, clean("a"))),
+        |node, peer| {
+            drop(peer.send(
+                node,
+                MqttPacket::Disconnect(MqttNotice::new(MqttReason::DISCONNECT_WITH_WILL)),
+            ))
+        },
+    ];
+    for end in ends {
+        let mut peer = MqttPeer::open(node, connect);
+        end(node, &mut peer);
+        assert_eq!(reader.read(node), WILL);
+    }
+    MqttPeer::open(
+        node,
+        MqttConnect {
+            client_id: "b",
+            ..connect
+        },
+    )
+    .leave(node);
+    assert_eq!(reader.read(node), "");
+    restart(node);
+    let mut reader = watcher(node);
+    node.advance_time(60_000);
+    assert_eq!(reader.read(node), "");
+}
+
+/// MQTT-3.1.2-14, MQTT-3.1.2-15, MQTT-3.1.3-10.
+#[test]
+fn a_will_is_a_message_whose_expiry_begins_when_it_is_published() {
+    use MqttProperty::{MessageExpiry, User, WillDelay};
+    let node = &mut harness();
+    let mut connect = with_will(
+        lasting("a"),
+        &[
+            WillDelay(20),
+            User("b", "1"),
+            MessageExpiry(10),
+            User("a", "2"),
+        ],
+    );
+    connect.will = connect.will.map(|will| MqttWill {
+        retain: true,
+        ..will
+    });
+    let peer = MqttPeer::open(node, connect);
+    node.disconnect(peer.session);
+    node.advance_time(22_000);
+    let mut reader = MqttPeer::open(node, clean("b"));
+    assert_eq!(
+        reader.subscribe(node, "will", 2),
+        "suback 2; publish will=gone q1 #1 retain"
+    );
+    let shown = &reader.properties[1];
+    assert!(
+        shown.contains("MessageExpiry(8)") && shown.contains(r#"User("b", "1"), User("a", "2")"#),
+        "{shown}"
+    );
+
+    connect.will = connect.will.map(|will| MqttWill {
+        topic: "$SYS/a",
+        ..will
+    });
+    assert_eq!(MqttPeer::connect(node, connect).1, "connack 0x87; closed");
+}
+
+/// MQTT-3.1.3-9, MQTT-3.1.2-8.
+#[test]
+fn a_delayed_will_waits_for_its_client_but_not_beyond_its_session() {
+    let node = &mut harness();
+    let mut reader = watcher(node);
+    let peer = MqttPeer::open(node, delayed(lasting("a"), 10));
+    node.disconnect(peer.session);
+    node.advance_time(9_000);
+    assert_ne!(node.holders("waiting-wills"), "");
+    // The client returns, and then takes over its own connection.
+    MqttPeer::connect(node, delayed(lasting("a"), 10));
+    let peer = MqttPeer::connect(node, delayed(lasting("a"), 10)).0;
+    node.advance_time(60_000);
+    node.disconnect(peer.session);
+    node.advance_time(9_999);
+    assert_eq!(reader.read(node), "");
+    node.advance_time(1);
+    assert_eq!(reader.read(node), WILL);
+
+    MqttPeer::connect(node, delayed(lasting("a"), 10));
+    let peer = MqttPeer::open(node, delayed(clean("a"), 10));
+    assert_eq!(reader.read(node), WILL);
+    node.disconnect(peer.session);
+    assert_eq!(reader.read(node), WILL);
+
+    let peer = MqttPeer::open(node, delayed(lasting("a"), 86_400));
+    node.disconnect(peer.session);
+    node.advance_time(3_600_000);
+    assert_eq!((&*reader.read(node), counts(node, "a")), (WILL, None));
+    assert_eq!(node.holders("waiting-wills"), "");
+}
+
+#[test]
+fn a_new_lead_publishes_the_wills_of_clients_that_do_not_return() {
+    let node = &mut harness();
+    let names = Vec::from_iter((0..300).map(|number| number.to_string()));
+    for name in &names {
+        MqttPeer::open(node, with_will(clean(name), &[]));
+    }
+    MqttPeer::open(
+        node,
+        with_will(
+            MqttConnect {
+                keep_alive_s: 60,
+                ..clean("slow")
+            },
+            &[],
+        ),
+    );
+    MqttPeer::open(node, delayed(lasting("delayed"), 90));
+    MqttPeer::open(node, delayed(lasting("cleaned"), 90));
+    node.stop();
+    restart(node);
+    let mut reader = watcher(node);
+    MqttPeer::open(node, clean("cleaned"));
+    assert_eq!(reader.read(node), WILL);
+    for name in &names[2..] {
+        MqttPeer::open(node, clean(name));
+    }
+    for (ms, count) in [(29_999, 0), (1, 2), (30_000, 1), (30_000, 1)] {
+        node.advance_time(ms);
+        assert_eq!(reader.read(node).matches(WILL).count(), count, "{ms}");
+    }
+    restart(node);
+    let mut reader = watcher(node);
+    node.advance_time(100_000);
+    assert_eq!(reader.read(node), "");
+}
+
+#[test]
+fn a_will_outlasts_a_full_disk() {
+    let node = &mut harness();
+    let mut reader = watcher(node);
+    node.disk_full(true);
+    node.alarm(Alarms {
+        memory: false,
+        disk: true,
+    });
+    let mut peer = MqttPeer::open(node, with_will(clean("a"), &[]));
+    assert_eq!(peer.send(node, MqttPacket::PingReq), "pingresp");
+    node.disconnect(peer.session);
+    node.advance_time(5_000);
+    node.disk_full(false);
+    node.alarm(Alarms::NONE);
+    node.advance_time(1_000);
+    assert_eq!(reader.read(node), WILL);
+}
