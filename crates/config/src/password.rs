@@ -8,8 +8,8 @@
 
 mod turns;
 
-use argon2::password_hash::{self as phc, PasswordHasher, PasswordVerifier, SaltString};
-use argon2::{ARGON2ID_IDENT, Algorithm, Argon2, Params, Version};
+use argon2::password_hash::{self as phc, Output, PasswordHasher, Salt, SaltString};
+use argon2::{ARGON2ID_IDENT, Algorithm, Argon2, Block, Params, Version};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD as BASE64};
 use md5::Md5;
@@ -209,13 +209,39 @@ pub fn is_slow(hash: &str) -> bool {
 
 /// Whether the password has this hash. The parameters of a slow hash are its own.
 pub fn verify(password: &[u8], hash: &str) -> bool {
-    match PasswordHash::parse(hash) {
-        None => false,
-        Some(PasswordHash::Fast(hash)) => hash.verify(password),
-        Some(PasswordHash::Slow(hash)) => {
-            let _turn = SLOW_HASHING.wait();
-            argon2().verify_password(password, &hash).is_ok()
+    HashMemory::default().verify(password, hash)
+}
+
+/// The memory of a slow hash, for the next one. Getting it from the system takes a quarter of the time.
+#[derive(Default)]
+pub struct HashMemory(Vec<Block>);
+
+impl HashMemory {
+    /// See [`verify`].
+    pub fn verify(&mut self, password: &[u8], hash: &str) -> bool {
+        match PasswordHash::parse(hash) {
+            None => false,
+            Some(PasswordHash::Fast(hash)) => hash.verify(password),
+            Some(PasswordHash::Slow(hash)) => {
+                let _turn = SLOW_HASHING.wait();
+                // The comparison of an `Output` takes constant time.
+                (self.hash_like(password, &hash)).is_some_and(|found| Some(found) == hash.hash)
+            }
         }
+    }
+
+    fn hash_like(&mut self, password: &[u8], hash: &phc::PasswordHash<'_>) -> Option<Output> {
+        let params = Params::try_from(hash).ok()?;
+        let version = hash.version.map(Version::try_from).transpose().ok()?;
+        let mut salt = [0; Salt::MAX_LENGTH];
+        let salt = hash.salt?.decode_b64(&mut salt).ok()?;
+        self.0.resize(params.block_count(), Block::default());
+        let argon2 = Argon2::new(Algorithm::Argon2id, version.unwrap_or_default(), params);
+        let output = Output::init_with(hash.hash?.len(), |out| {
+            // Version 16 and 19 both overwrite each block in the first pass.
+            Ok(argon2.hash_password_into_with_memory(password, salt, out, &mut self.0)?)
+        });
+        output.ok()
     }
 }
 

@@ -118,6 +118,13 @@ impl AccessRules {
         }
     }
 
+    /// A thread that checks passwords has answered.
+    pub(crate) fn password_checked(&self, thread: usize) {
+        if let Some(pending) = &self.pending {
+            pending.checked(thread);
+        }
+    }
+
     /// Completes a login whose password was checked.
     pub fn finish(
         &self,
@@ -126,9 +133,6 @@ impl AccessRules {
         topology: &Topology,
         now: Millis,
     ) -> Result<User, Denied> {
-        if let Some(pending) = &self.pending {
-            pending.checked();
-        }
         let authenticator = Authenticator {
             topology,
             rules: self,

@@ -56,7 +56,7 @@ impl DescriptorBudget {
         let free = limit - RESERVED - ports;
         let per_http_port = (free / 3 / http_ports).min(HTTP_CONNECTIONS_MAX);
         let free = free - per_http_port * http_ports;
-        let operator_connections = (free / 64).min(OPERATOR_CONNECTIONS_MAX);
+        let operator_connections = (free / 32).min(OPERATOR_CONNECTIONS_MAX);
         Ok(DescriptorBudget {
             limit,
             connections: (free - 2 * operator_connections).min(CONNECTIONS_MAX),

@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use config::password;
-use config::password::DUMMY_HASH;
+use config::password::{DUMMY_HASH, HashMemory};
 use sha2::{Digest, Sha256};
 
 /// The older half is forgotten if there are more. A half has room for all users.
@@ -67,14 +67,19 @@ impl PasswordChecker {
     /// a password. Every wrong password takes as long as a slow hash, so that the time does not tell
     /// which users exist.
     pub fn check(&self, password: &[u8], stored: &str) -> bool {
+        self.check_in(&mut HashMemory::default(), password, stored)
+    }
+
+    /// The same for one of many passwords.
+    pub fn check_in(&self, memory: &mut HashMemory, password: &[u8], stored: &str) -> bool {
         if self.check_fast(password, stored) {
             return true;
         }
         if !password::is_slow(stored) {
-            password::verify(password, DUMMY_HASH);
+            memory.verify(password, DUMMY_HASH);
             return false;
         }
-        let is_right = password::verify(password, stored);
+        let is_right = memory.verify(password, stored);
         if is_right {
             self.remember(password, stored);
         }
@@ -141,6 +146,14 @@ mod tests {
         assert!(checker.check_fast(b"old", &fast) && !checker.check(b"new", &fast));
         assert!(!checker.check(b"", ""), "nobody has no password");
         assert_eq!(checker.proofs().newer.len(), 1);
+    }
+
+    #[test]
+    fn a_check_does_not_depend_on_the_last_one_in_its_memory() {
+        let (checker, memory) = (PasswordChecker::new().unwrap(), &mut HashMemory::default());
+        let stored = password::hash(b"right").unwrap();
+        assert!(!checker.check_in(memory, b"wrong", &stored));
+        assert!(checker.check_in(memory, b"right", &stored));
     }
 
     #[test]

@@ -6,15 +6,17 @@
 //!
 //! Passwords that the [`PasswordChecker`] remembers do not wait.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
+use std::time::Duration;
 
 use broker::id::SessionId;
+use config::password::HashMemory;
 use gateway::frontend::{CloseMode, Connections, Peer, Protocol};
 
 use crate::connection_table::ConnectionTable;
@@ -26,6 +28,8 @@ use crate::usage::usable_memory_bytes;
 const THREADS_MAX: usize = 16;
 /// A check needs 19 MB, or up to 64 MB for an imported hash.
 const MEMORY_BYTES_PER_THREAD: u64 = 512 << 20;
+/// A thread frees that memory after this time without a check.
+const MEMORY_KEPT: Duration = Duration::from_millis(200);
 
 /// How many passwords this machine checks at once.
 pub(crate) fn password_threads() -> usize {
@@ -56,8 +60,9 @@ pub struct PendingLogins {
     queue: RefCell<LoginQueue>,
     /// Since the last [`PendingLogins::check_next`].
     added: RefCell<Vec<SessionId>>,
-    checks: Sender<PendingLogin>,
-    idle_threads: Cell<usize>,
+    threads: Vec<Sender<PendingLogin>>,
+    /// Indexes of `threads`. The last one is next: it may still have its memory.
+    idle_threads: RefCell<Vec<usize>>,
 }
 
 impl PendingLogins {
@@ -67,22 +72,23 @@ impl PendingLogins {
         passwords: &Arc<PasswordChecker>,
         handle: &ControlHandle,
     ) -> io::Result<PendingLogins> {
-        let (checks, logins) = mpsc::channel();
-        let logins = Arc::new(Mutex::new(logins));
-        for _ in 0..threads {
-            let (logins, passwords) = (Arc::clone(&logins), Arc::clone(passwords));
-            let (thread, handle) = (thread::Builder::new().name("logins".into()), handle.clone());
-            thread.spawn(move || check_passwords(&logins, &passwords, &handle))?;
-        }
-        Ok(PendingLogins::for_threads(threads, checks))
+        let start = |number| {
+            let (checks, logins) = mpsc::channel();
+            let (passwords, handle) = (Arc::clone(passwords), handle.clone());
+            let thread = thread::Builder::new().name("logins".into());
+            thread.spawn(move || check_passwords(number, &logins, &passwords, &handle))?;
+            Ok(checks)
+        };
+        let threads = (0..threads).map(start).collect::<io::Result<_>>()?;
+        Ok(PendingLogins::for_threads(threads))
     }
 
-    fn for_threads(threads: usize, checks: Sender<PendingLogin>) -> PendingLogins {
+    fn for_threads(threads: Vec<Sender<PendingLogin>>) -> PendingLogins {
         PendingLogins {
             queue: RefCell::default(),
             added: RefCell::default(),
-            checks,
-            idle_threads: Cell::new(threads),
+            idle_threads: RefCell::new((0..threads.len()).collect()),
+            threads,
         }
     }
 
@@ -101,7 +107,8 @@ impl PendingLogins {
         for session in self.added.borrow_mut().drain(..) {
             connections.pause_login(session);
         }
-        while self.idle_threads.get() > 0
+        let mut idle_threads = self.idle_threads.borrow_mut();
+        while let Some(&thread) = idle_threads.last()
             && let Some(login) = self.queue.borrow_mut().pop()
         {
             // The end of its input may be behind bytes that are not read before the login.
@@ -110,34 +117,44 @@ impl PendingLogins {
                 .is_none_or(|it| it.peer_closed)
             {
                 connections.close(login.session, CloseMode::Now);
-            } else if self.checks.send(login).is_ok() {
-                self.idle_threads.set(self.idle_threads.get() - 1);
+            } else if self.threads[thread].send(login).is_ok() {
+                idle_threads.pop();
             }
         }
     }
 
     /// A thread has answered.
-    pub fn checked(&self) {
-        self.idle_threads.set(self.idle_threads.get() + 1);
+    pub fn checked(&self, thread: usize) {
+        self.idle_threads.borrow_mut().push(thread);
     }
 }
 
 fn check_passwords(
-    logins: &Mutex<Receiver<PendingLogin>>,
+    thread: usize,
+    logins: &Receiver<PendingLogin>,
     passwords: &PasswordChecker,
     handle: &ControlHandle,
 ) {
-    let next = || logins.lock().unwrap_or_else(PoisonError::into_inner).recv();
-    while let Ok(login) = next() {
-        let is_right = passwords.check(&login.password, &login.stored_hash);
-        if handle.tell(CheckedLogin { login, is_right }).is_err() {
-            return;
+    for first in logins {
+        let mut memory = HashMemory::default();
+        let following = std::iter::from_fn(|| logins.recv_timeout(MEMORY_KEPT).ok());
+        for login in std::iter::once(first).chain(following) {
+            let is_right = passwords.check_in(&mut memory, &login.password, &login.stored_hash);
+            let checked = CheckedLogin {
+                thread,
+                login,
+                is_right,
+            };
+            if handle.tell(checked).is_err() {
+                return;
+            }
         }
     }
 }
 
 /// A thread's answer.
 struct CheckedLogin {
+    thread: usize,
     login: PendingLogin,
     is_right: bool,
 }
@@ -148,8 +165,13 @@ impl LoopQuery for CheckedLogin {
     const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) {
-        let CheckedLogin { login, is_right } = self;
+        let CheckedLogin {
+            thread,
+            login,
+            is_right,
+        } = self;
         let event_loop = &mut *view.event_loop;
+        event_loop.access.password_checked(thread);
         let (topology, now) = (event_loop.engine.topology(), event_loop.now);
         let result = event_loop.access.finish(&login, is_right, topology, now);
         let session = login.session;
@@ -292,7 +314,7 @@ mod tests {
     fn each_thread_gets_one_login_and_none_of_a_client_that_has_gone() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (checks, checked) = mpsc::channel();
-        let pending = PendingLogins::for_threads(2, checks);
+        let pending = PendingLogins::for_threads(vec![checks; 2]);
         let mut table = ConnectionTable::default();
         let sessions = [0; 5].map(|_| {
             let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
@@ -309,7 +331,7 @@ mod tests {
             Vec::from_iter(checked.try_iter().map(|login| login.session))
         };
         assert_eq!([next(), next()], [vec![sessions[1], sessions[3]], vec![]]);
-        pending.checked();
+        pending.checked(0);
         assert_eq!(next(), [sessions[4]]);
         assert_eq!(table.take_closing(), [sessions[0]]);
     }

@@ -28,6 +28,10 @@ impl Node {
     }
 
     pub(super) fn job_shares(&self) -> UserShares {
+        // A fleet has many users, and no jobs.
+        if self.shards[ShardId::LOG].state.held_by_all() == 0 {
+            return UserShares::default();
+        }
         let has_anonymous = self.visible.user(ANONYMOUS_SENDER).is_some();
         let anonymous = (!has_anonymous).then(|| Arc::from(ANONYMOUS_SENDER));
         let users = self.visible.users().map(|user| &user.name);

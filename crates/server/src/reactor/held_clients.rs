@@ -1,7 +1,7 @@
 //! The clients that wait for a lead, or for their link to the leader.
 //!
 //! Each protocol has its own line, so a fleet delays no other protocol. If the leader has no place for another login,
-//! it refuses the link. The line then begins again with one dial, and gets one more with each success.
+//! it refuses the link. After any failure, the line begins again with one dial, and gets one more with each success.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ struct HeldLine {
     /// Oldest first, with the time at which each was held. Some are closed by now.
     waiting: VecDeque<(SessionId, Instant)>,
     dials: usize,
-    /// `None`: the leader has not been full.
+    /// `None`: no dial has failed.
     dials_max: Option<usize>,
     /// When the next dial may begin, and why the last one has failed.
     failure: Option<(Instant, LinkError)>,
@@ -112,8 +112,9 @@ impl HeldClients {
     ) {
         if let Some((line, held_at)) = self.end_dial(session) {
             if why.is_from_peer && why.text == LEADER_IS_FULL {
-                (line.dials_max, line.answered_at) = (Some(1), Some(now));
+                line.answered_at = Some(now);
             }
+            line.dials_max = Some(1);
             line.failure = Some((now + pause, why));
             line.waiting.push_front((session, held_at));
         }

@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use crate::control::{done, json};
 use crate::http::{GUEST, call, send, start};
+use crate::relay::client::{START, SteppingClient};
 use crate::server::{OperatorProcess, command};
 use crate::waiting::dial;
 
@@ -111,6 +112,23 @@ fn idle_connections_stop_neither_the_store_nor_a_probe() {
     server.end();
     let log = std::fs::read_to_string(dir.path().join("log")).unwrap();
     assert!(log.contains("the process may open 300 files"), "{log}");
+}
+
+#[test]
+fn clients_that_use_all_open_files_leave_a_connection_to_operators() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, address) = start_with_few_files(dir.path());
+    let log_in = |_| {
+        let mut client = SteppingClient::greet(dial(address("amqp=")));
+        let logged_in = client.log_in(crate::relay::client::GUEST, 0);
+        logged_in.ok().map(|()| client)
+    };
+    let clients = Vec::from_iter((0..300).map_while(log_in));
+    assert!((10..140).contains(&clients.len()), "{}", clients.len());
+    let declared = call(address("management="), GUEST, "PUT", "/queues/%2F/q", "{}");
+    assert_eq!(declared.status, 201, "{}", declared.body);
+    let mut refused = SteppingClient::greet(dial(address("amqp=")));
+    assert!(refused.wait_for(START).is_err());
 }
 
 #[test]

@@ -310,6 +310,33 @@ fn the_leader_limits_the_connections_of_all_nodes() {
     });
 }
 
+#[test]
+fn clients_wait_at_the_follower_while_the_leader_has_no_place_for_their_login() {
+    let nodes = RelayingNodes::start("limits.unauthenticated_connections = 4");
+    nodes.within_one_lead(|_, follower| {
+        let address = nodes.at(follower, "amqp");
+        let greet = || SteppingClient::greet(dial(address));
+        let mut silent = [0; 4].map(|_| greet());
+        for client in &mut silent {
+            client.wait_for(START).unwrap();
+        }
+        std::thread::scope(|scope| {
+            for mut client in [0; 12].map(|_| greet()) {
+                scope.spawn(move || client.log_in(GUEST, 0).unwrap());
+            }
+            let holds = || {
+                nodes
+                    .log(follower)
+                    .contains("wait until others have logged in")
+            };
+            nodes.until("the follower does not accept", holds);
+            let answer = ask_rocketmq(dial(nodes.at(follower, "remoting"))).unwrap();
+            assert!(answer.contains("brokerName"), "{answer}");
+            drop(silent);
+        });
+    });
+}
+
 /// More than a follower holds at once, and than the leader greets.
 #[test]
 fn a_storm_of_clients_is_served_and_ends_no_lane() {
