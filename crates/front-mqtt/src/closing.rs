@@ -69,7 +69,7 @@ impl MqttConnection {
                     scope,
                 );
             }
-            MqttPhase::Greeting(_) | MqttPhase::Running => {}
+            MqttPhase::Greeting | MqttPhase::Running => {}
             MqttPhase::Ending | MqttPhase::Ended => return,
         }
         if reason == MqttReason::SESSION_TAKEN_OVER {
@@ -96,7 +96,7 @@ impl MqttConnection {
     /// Ends the broker's session. Only the first call has an effect.
     fn end(&mut self, scope: &mut MqttScope<'_, '_>) {
         let token = match self.phase {
-            MqttPhase::Greeting(_) | MqttPhase::Authenticating => None,
+            MqttPhase::Greeting | MqttPhase::Authenticating => None,
             MqttPhase::Queued | MqttPhase::Opening => Some(MqttToken::End.into()),
             MqttPhase::Running => {
                 self.leave_session(scope);
@@ -121,6 +121,7 @@ impl MqttConnection {
         // Without the right for them, the client repeats these steps in its next connection.
         let _ = (self.store_releases(scope), self.store_marks(scope));
         self.park_deliveries(scope);
+        self.announce_connection("connection.closed", scope);
         // When the server stops, the next lead waits for the client.
         if let Some(will) = self.will.take().filter(|_| !scope.shared.is_stopping) {
             self.leave_will(will, scope);

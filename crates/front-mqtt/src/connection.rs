@@ -27,6 +27,7 @@ use crate::wills::LastWill;
 pub(crate) struct MqttConnection {
     pub session: SessionId,
     pub phase: MqttPhase,
+    pub peer: Peer,
     pub decoder: MqttDecoder,
     pub rights: Rights,
     /// The default one before the login.
@@ -48,6 +49,7 @@ pub(crate) struct MqttConnection {
     pub feeds: MqttFeeds,
     pub counters: ClientCounters,
     pub awaits_alarm: bool,
+    pub awaits_copies: bool,
     pub is_socket_closed: bool,
     /// Whether the connection is in the list of those that are unfinished.
     is_listed: bool,
@@ -60,7 +62,7 @@ pub(crate) struct MqttConnection {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum MqttPhase {
     /// Before CONNECT.
-    Greeting(Peer),
+    Greeting,
     Authenticating,
     /// It waits for the end of an earlier connection of its client id, or for the stored wills.
     Queued,
@@ -86,7 +88,8 @@ impl MqttConnection {
         let bytes_max = scope.shared.settings.connect_bytes_max;
         let mut connection = MqttConnection {
             session,
-            phase: MqttPhase::Greeting(peer),
+            phase: MqttPhase::Greeting,
+            peer,
             decoder: MqttDecoder::for_server(u32::try_from(bytes_max).unwrap_or(u32::MAX)),
             rights: Rights::none(session),
             namespace: NamespaceId::DEFAULT,
@@ -102,6 +105,7 @@ impl MqttConnection {
             feeds: MqttFeeds::default(),
             counters: ClientCounters::default(),
             awaits_alarm: false,
+            awaits_copies: false,
             is_socket_closed: false,
             is_listed: false,
             input: MqttInput::Open,
@@ -198,7 +202,7 @@ impl MqttConnection {
     }
 
     fn expect_connect(&self, bytes: &[u8], scope: &mut MqttScope<'_, '_>) {
-        if let MqttPhase::Greeting(_) = self.phase
+        if self.phase == MqttPhase::Greeting
             && let Ok(Some(size)) = self.decoder.packet_length(bytes)
             && size >= UNAUTHENTICATED_BYTES_MAX
         {
@@ -258,10 +262,11 @@ impl MqttConnection {
             MqttPhase::Running => {
                 self.pending.is_some()
                     || self.awaits_alarm
+                    || self.awaits_copies
                     || self.incoming.unanswered() >= ANSWERS_MAX
             }
             MqttPhase::Authenticating | MqttPhase::Queued | MqttPhase::Opening => true,
-            MqttPhase::Greeting(_) | MqttPhase::Ending | MqttPhase::Ended => false,
+            MqttPhase::Greeting | MqttPhase::Ending | MqttPhase::Ended => false,
         }
     }
 
@@ -354,6 +359,10 @@ impl MqttConnection {
                 Err(refusal @ Refusal::LimitReached { .. }) => Err(refusal.into()),
                 Ok(_) | Err(_) => Ok(()),
             },
+            (MqttToken::Copies, Running) => {
+                self.awaits_copies = false;
+                Ok(())
+            }
             (MqttToken::End, Ending) => {
                 self.ended(scope);
                 Ok(())
@@ -392,7 +401,7 @@ impl MqttConnection {
     /// When silence closes the connection. No limit runs while the client waits for CONNACK.
     fn silence_limit(&self, scope: &MqttScope<'_, '_>) -> Option<Millis> {
         let ms = match self.phase {
-            MqttPhase::Greeting(_) => scope.shared.settings.login_limit_ms,
+            MqttPhase::Greeting => scope.shared.settings.login_limit_ms,
             MqttPhase::Running => u64::from(self.terms.keep_alive_s) * 1500,
             MqttPhase::Authenticating
             | MqttPhase::Queued
@@ -405,7 +414,7 @@ impl MqttConnection {
 
     pub fn set_timer(&mut self, scope: &mut MqttScope<'_, '_>) {
         let limits = self.silence_limit(scope).into_iter();
-        let at = limits.chain(self.feeds.stall_check).min();
+        let at = limits.chain(self.feeds.pace_check).min();
         scope.shared.timers.set(self.session, &mut self.timer, at);
     }
 
@@ -423,8 +432,8 @@ impl MqttConnection {
             };
             return Err(MqttFault::new(MqttReason::KEEP_ALIVE_TIMEOUT, text));
         }
-        if self.feeds.stall_check.take_if(|at| *at <= now).is_some() {
-            self.check_stall(scope);
+        if self.feeds.pace_check.take_if(|at| *at <= now).is_some() {
+            self.check_pace(scope);
         }
         self.set_timer(scope);
         Ok(())

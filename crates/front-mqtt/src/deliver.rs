@@ -125,11 +125,10 @@ impl MqttConnection {
         } else if head.qos > Qos::AtMostOnce && is_window_full {
             feed.give_back(position);
         } else {
-            feed.needs_window = head.qos > Qos::AtMostOnce;
-            if !feed.needs_window {
+            if head.qos == Qos::AtMostOnce {
                 feed.accept(position);
             }
-            let settled = u64::from(!feed.needs_window);
+            let settled = u64::from(head.qos == Qos::AtMostOnce);
             feed.counters.count(delivery);
             feed.counters.acknowledged += settled;
             for counters in [&mut scope.shared.traffic, &mut self.counters] {
@@ -141,6 +140,9 @@ impl MqttConnection {
             let write =
                 |id, out: &mut Vec<u8>| message.write(&MqttDeliveryHead { id, ..head }, out);
             self.send_publish(delivery, terms, write, scope);
+            if self.is_traced(scope) {
+                self.trace_delivery(delivery, &record, scope);
+            }
         }
         scope.shared.subscription_ids = ids;
     }

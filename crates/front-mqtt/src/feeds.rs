@@ -3,8 +3,8 @@
 //! Their credit is the free part of the window. Credit and settlements are given once, when the batch ends.
 //!
 //! A session without expiry drops messages with QoS 0 that wait beyond its credit. So that a burst loses none, its
-//! credit is unlimited while only such messages arrive and the client reads them. Others that exceed the window are
-//! returned to the queue.
+//! credit is unlimited while the client reads. If messages with a higher QoS exceed the window, they are returned to
+//! the queue, and the credit follows the window until the client has caught up.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use broker::command_batch::{
     AckMode, ConsumerOptions, Credit, DeliveryOutcome, Exclusivity, Positions, StreamStart,
 };
 use broker::counters::DeliveryCounters;
-use broker::id::{ConsumerId, Durability, Millis, Position, QueueId, SessionId};
+use broker::id::{ConsumerId, Millis, Position, QueueId, SessionId};
 use gateway::frontend::Context;
 use gateway::guard::SessionCommand;
 use mqtt::MqttSubscriptionOptions;
 
 use crate::connection::MqttConnection;
 use crate::fault::MqttFault;
-use crate::limits::{STALL_BYTES, STALL_MS};
+use crate::limits::{PACE_CHECK_MS, STALL_BYTES};
 use crate::shared::MqttScope;
 use crate::token::MqttToken;
 
@@ -29,8 +29,11 @@ const UNLIMITED: u32 = u32::MAX;
 pub(crate) struct MqttFeeds {
     /// Sorted by queue.
     all: Vec<MqttFeed>,
-    /// When to check whether the client reads its output.
-    pub stall_check: Option<Millis>,
+    /// When to check whether the client keeps up.
+    pub pace_check: Option<Millis>,
+    /// Deliveries have exceeded the window.
+    needs_window: bool,
+    /// The client does not read its output.
     is_stalled: bool,
 }
 
@@ -39,8 +42,7 @@ pub(crate) struct MqttFeed {
     pub consumer: ConsumerId,
     /// `None` for the queue of the session.
     pub share: Option<Box<ShareTerms>>,
-    /// Whether the last delivery needed an acknowledgement, or was returned.
-    pub needs_window: bool,
+
     pub counters: DeliveryCounters,
     /// What the broker has left.
     credit: u32,
@@ -81,7 +83,6 @@ impl MqttFeed {
     }
 
     pub fn give_back(&mut self, position: Position) {
-        self.needs_window = true;
         add(&mut self.returned, position);
     }
 
@@ -130,9 +131,10 @@ impl MqttFeeds {
     }
 
     pub fn settle(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.all
-            .iter_mut()
-            .for_each(|feed| feed.settle(session, cx));
+        for feed in &mut self.all {
+            self.needs_window |= feed.is_returning();
+            feed.settle(session, cx);
+        }
     }
 }
 
@@ -160,7 +162,7 @@ impl MqttConnection {
             queue,
             consumer,
             share,
-            needs_window: false,
+
             counters: DeliveryCounters::default(),
             credit: 0,
             accepted: None,
@@ -215,7 +217,7 @@ impl MqttConnection {
         let takes_bursts = self.takes_bursts(scope);
         for feed in &mut self.feeds.all {
             let wanted = match feed.share {
-                None if takes_bursts && !feed.needs_window => UNLIMITED,
+                None if takes_bursts => UNLIMITED,
                 None => free as u32,
                 Some(_) => free.div_ceil(shares.max(1)) as u32,
             };
@@ -235,23 +237,26 @@ impl MqttConnection {
     }
 
     fn takes_bursts(&mut self, scope: &mut MqttScope<'_, '_>) -> bool {
-        let is_volatile = self
-            .queue
-            .is_some_and(|it| it.durability() == Durability::Volatile);
-        if !is_volatile || !self.outgoing.is_idle() {
+        if self.queue.is_none() || self.durable_queue().is_some() {
             return false;
         }
-        if scope.cx.connections.unsent(self.session) <= STALL_BYTES {
-            self.feeds.is_stalled = false;
-        } else if !self.feeds.is_stalled && self.feeds.stall_check.is_none() {
-            self.feeds.stall_check = Some(scope.clock().plus(STALL_MS));
+        let (feeds, is_behind) = (
+            &mut self.feeds,
+            scope.cx.connections.unsent(self.session) > STALL_BYTES,
+        );
+        feeds.is_stalled &= is_behind;
+        let may_change =
+            is_behind && !feeds.is_stalled || feeds.needs_window && self.outgoing.is_idle();
+        if may_change && feeds.pace_check.is_none() {
+            feeds.pace_check = Some(scope.clock().plus(PACE_CHECK_MS));
             self.set_timer(scope);
         }
-        !self.feeds.is_stalled
+        !self.feeds.is_stalled && !self.feeds.needs_window && !self.outgoing.has_backlog()
     }
 
-    pub fn check_stall(&mut self, scope: &mut MqttScope<'_, '_>) {
+    pub fn check_pace(&mut self, scope: &mut MqttScope<'_, '_>) {
         self.feeds.is_stalled = scope.cx.connections.unsent(self.session) > STALL_BYTES;
+        self.feeds.needs_window &= !self.outgoing.is_idle();
         self.finish_later(scope);
     }
 }

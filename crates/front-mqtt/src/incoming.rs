@@ -10,6 +10,7 @@ use std::sync::Arc;
 use broker::command_batch::{Command, PublishExtras, RetainChange};
 use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::refusal::Refusal;
+use gateway::guard::SessionCommand;
 use mqtt::{
     MqttAck, MqttPacket, MqttProperties, MqttProperty, MqttPublish, MqttReason, MqttVersion, Qos,
 };
@@ -230,6 +231,16 @@ impl MqttConnection {
         for counters in [&mut shared.traffic, &mut self.counters] {
             counters.publish(publish.topic.len() + publish.payload.len());
             counters.dropped += u64::from(!outcome.has_route && !publish.retain);
+        }
+        // A few bytes of input can cause many copies.
+        if outcome.is_submitted && cx.commands.has_many_copies() {
+            self.awaits_copies = true;
+            let token = MqttToken::Copies.into();
+            cx.commands
+                .push(self.session, SessionCommand::Barrier { token });
+        }
+        if self.is_traced(scope) {
+            self.trace_publish(publish, scope);
         }
         Ok(outcome)
     }

@@ -34,6 +34,7 @@ mod groups;
 mod incoming;
 mod limits;
 mod login;
+mod observation;
 mod opening;
 mod operated;
 mod outgoing;

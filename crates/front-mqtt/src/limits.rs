@@ -15,9 +15,9 @@ pub(crate) const WINDOW_MAX: u16 = 16_384;
 pub(crate) const SHARES_MAX: usize = 4096;
 /// While a connection keeps this much of deliveries that it cannot send yet, it takes no more.
 pub(crate) const BACKLOG_BYTES_MAX: usize = 4 << 20;
-/// A client does not keep up if this much is still unsent after [`STALL_MS`].
+/// A client does not keep up if this much is still unsent after [`PACE_CHECK_MS`].
 pub(crate) const STALL_BYTES: usize = 64 << 10;
-pub(crate) const STALL_MS: u64 = 500;
+pub(crate) const PACE_CHECK_MS: u64 = 500;
 /// A user's share of the memory for wills that wait.
 pub(crate) const WILL_BYTES_MAX: usize = 256 << 20;
 /// A new lead waits at least this long for a client before it publishes its will.

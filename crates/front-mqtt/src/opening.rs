@@ -110,9 +110,6 @@ impl MqttConnection {
         connect: &MqttConnect<'_>,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
-        let MqttPhase::Greeting(peer) = self.phase else {
-            return Err(MqttFault::protocol("a second CONNECT"));
-        };
         self.decoder.version = Some(connect.version);
         self.terms = SessionTerms::of(connect, &scope.shared.settings);
         self.phase = MqttPhase::Authenticating;
@@ -132,7 +129,7 @@ impl MqttConnection {
         let logins = &mut scope.shared.logins;
         let (claim, login) = logins.begin(
             self.session,
-            &peer,
+            &self.peer,
             connect.user,
             connect.password,
             scope.cx,
@@ -159,6 +156,7 @@ impl MqttConnection {
         let Some(claim) = self.hello.as_mut().and_then(|hello| hello.claim.take()) else {
             return Ok(());
         };
+        self.announce_login(result.as_ref().ok().map(|user| &*user.name), scope);
         let hint = result
             .as_ref()
             .err()
@@ -453,6 +451,7 @@ impl MqttConnection {
         if let Some(will) = &hello.will {
             scope.store_will(self.session, &self.client_key(), self.user_name(), will);
         }
+        self.announce_connection("connection.created", scope);
         self.will = hello.will;
         self.phase = MqttPhase::Running;
         scope.shared.counters.connections[self.version() as usize] += 1;

@@ -42,6 +42,13 @@ impl OperatedFrontend for MqttFrontend {
         vec![WAITING_WILLS.report((WAITING_WILLS.usage)(self, topology))]
     }
 
+    fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
+        match is_on {
+            true => self.shared.traced.insert(namespace),
+            false => self.shared.traced.remove(&namespace),
+        };
+    }
+
     fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
         let fault = MqttFault::new(MqttReason::ADMINISTRATIVE_ACTION, reason.to_owned());
         self.with(session, cx, |_, _| Err(fault));
@@ -69,7 +76,7 @@ impl OperatedFrontend for MqttFrontend {
         let connection = self.connections.get(&session)?;
         Some(ConnectionReport {
             state: match connection.phase {
-                MqttPhase::Greeting(_)
+                MqttPhase::Greeting
                 | MqttPhase::Authenticating
                 | MqttPhase::Queued
                 | MqttPhase::Opening => ConnectionState::Opening,

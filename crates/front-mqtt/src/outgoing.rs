@@ -114,6 +114,10 @@ impl MqttOutgoing {
         self.in_flight.iter().filter(is_unsettled).count() as u32
     }
 
+    pub fn has_backlog(&self) -> bool {
+        !self.backlog.is_empty()
+    }
+
     pub fn is_idle(&self) -> bool {
         self.in_flight.is_empty() && self.backlog.is_empty()
     }

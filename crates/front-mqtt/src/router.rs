@@ -16,9 +16,9 @@ use mqtt::MqttPublish;
 pub(crate) struct MqttRouter {
     pub cache: RouteCache,
     pub producers: ProducerCounters,
-    chooser: PartitionChooser,
+    pub chooser: PartitionChooser,
     /// The destinations and the stored head of the current message; kept to reuse their memory.
-    destinations: Vec<Destination>,
+    pub destinations: Vec<Destination>,
     head: Vec<u8>,
 }
 

@@ -3,6 +3,8 @@
 /// The settings of the MQTT front end.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MqttSettings {
+    /// For traces.
+    pub node_name: String,
     /// The address that has the topics as keys. A virtual host may lack it.
     pub exchange: String,
     /// A dot in a topic separates levels for routing, as in RabbitMQ.
@@ -51,6 +53,7 @@ pub struct MqttLoginSettings {
 impl Default for MqttSettings {
     fn default() -> MqttSettings {
         MqttSettings {
+            node_name: "rabbit@localhost".into(),
             exchange: "amq.topic".into(),
             dots_separate: false,
             prefetch: 128,

@@ -49,6 +49,8 @@ pub(crate) struct MqttShared {
     pub unreviewed: BTreeSet<SessionId>,
     /// Connections whose PUBLISH waits for the end of the alarms.
     pub blocked: BTreeSet<SessionId>,
+    /// The namespaces whose messages are copied to the firehose.
+    pub traced: BTreeSet<NamespaceId>,
     pub alarms: Alarms,
     pub is_stopping: bool,
     /// Messages of all clients, including closed ones.
@@ -98,6 +100,7 @@ impl MqttShared {
             unfinished: Vec::new(),
             unreviewed: BTreeSet::new(),
             blocked: BTreeSet::new(),
+            traced: BTreeSet::new(),
             alarms: Alarms::NONE,
             is_stopping: false,
             traffic: ClientCounters::default(),

@@ -57,7 +57,12 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
             vhost: Some(|listeners| &listeners.openwire_vhost),
         },
         FrontendKind::Mqtt => FrontendSpec {
-            create: |it, jms| Box::new(MqttFrontend::new(mqtt_settings(it.config), jms.clone())),
+            create: |it, jms| {
+                Box::new(MqttFrontend::new(
+                    mqtt_settings(it.config, it.node),
+                    jms.clone(),
+                ))
+            },
             vhost: None,
         },
         FrontendKind::Bridges => FrontendSpec {
@@ -208,13 +213,14 @@ fn stomp_settings(config: &ServerConfig) -> RabbitmqStompSettings {
 }
 
 /// Settings of the MQTT front end. The configuration has checked that all values fit their types.
-fn mqtt_settings(config: &ServerConfig) -> MqttSettings {
+fn mqtt_settings(config: &ServerConfig, node: &NodeIdentity) -> MqttSettings {
     let (table, jms_vhost) = (&config.mqtt, &config.listeners.openwire_vhost);
     let password = table.default_password.clone().map(|it| it.0);
     let packet_bytes_max = table
         .max_packet_size
         .unwrap_or(config.amqp.max_message_size);
     MqttSettings {
+        node_name: node.name.clone(),
         exchange: table.exchange.clone(),
         dots_separate: table.dots_separate,
         prefetch: table.prefetch as u16,
@@ -386,7 +392,7 @@ mod tests {
             RabbitmqStompSettings::default()
         );
         assert_eq!(
-            mqtt_settings(&ServerConfig::default()),
+            mqtt_settings(&ServerConfig::default(), &NodeIdentity::single()),
             MqttSettings::default()
         );
         assert_eq!(

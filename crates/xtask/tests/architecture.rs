@@ -69,6 +69,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "front-mqtt",
         &[
+            "amqp",
             "broker",
             "declarations",
             "formats",

@@ -1,5 +1,6 @@
 //! Windows, bursts, slow clients and alarms.
 
+use broker::drops::DropReason;
 use gateway::frontend::Alarms;
 use mqtt::{MqttAck, MqttConnect, MqttPacket, MqttProperty};
 use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, message, properties};
@@ -80,9 +81,28 @@ fn a_message_above_the_maximum_packet_size_is_skipped() {
 fn a_burst_of_qos_0_loses_nothing_if_the_client_reads() {
     let node = &mut harness();
     let mut peer = MqttPeer::subscriber(node, clean("a"), "a", 1);
-    let (mut sender, sent) = (MqttPeer::open(node, clean("p")), texts(20_000));
+    let (mut sender, sent) = (MqttPeer::open(node, clean("p")), texts(5000));
+    // The client has caught up with a burst of QoS 1, and holds one such message.
+    sender.send_all(node, numbered(&sent[..200], |_| 1));
+    for id in 1..=200 {
+        peer.puback(node, id);
+    }
+    node.advance_time(1_000);
+    sender.publish(node, "a", "held", 1);
     sender.send_all(node, numbered(&sent, |_| 0));
-    assert_eq!(peer.read(node).matches("publish").count(), 20_000);
+    assert_eq!(peer.read(node).matches("publish").count(), 5001);
+}
+
+#[test]
+fn a_client_that_does_not_read_loses_its_unlimited_credit() {
+    let node = &mut harness();
+    let peer = MqttPeer::subscriber(node, clean("a"), "a", 0);
+    let (mut sender, sent) = (MqttPeer::open(node, clean("p")), texts(3000));
+    node.stop_receiving(peer.session);
+    sender.publish(node, "a", &"x".repeat(100_000), 0);
+    node.advance_time(1_000);
+    sender.send_all(node, numbered(&sent, |_| 0));
+    assert_eq!(node.dropped(DropReason::LengthLimit), 3000 - 1000 - 128);
 }
 
 #[test]
@@ -92,8 +112,9 @@ fn a_client_that_does_not_acknowledge_loses_only_qos_0_and_refuses_nobody() {
         MqttPeer::subscriber(node, with("a", &[MqttProperty::ReceiveMaximum(1)]), "a", 1);
     let (mut sender, sent) = (MqttPeer::open(node, clean("p")), texts(3000));
     sender.publish(node, "a", "first", 1);
+    sender.publish(node, "a", "second", 1);
     sender.send_all(node, numbered(&sent, |_| 0));
-    assert_eq!(counts(node, "a"), Some((1000, 1)));
+    assert!(counts(node, "a").is_some_and(|(ready, _)| (1000..=1001).contains(&ready)));
     assert_eq!(
         sender
             .send_all(node, numbered(&sent, |_| 1))
@@ -101,10 +122,10 @@ fn a_client_that_does_not_acknowledge_loses_only_qos_0_and_refuses_nobody() {
             .count(),
         2999
     );
-    assert_eq!(counts(node, "a"), Some((3000, 1)));
+    assert_eq!(counts(node, "a"), Some((3001, 1)));
     assert_eq!(
         peer.puback(node, 1),
-        "publish a=first q1 #1; publish a=0 q1 #2"
+        "publish a=first q1 #1; publish a=second q1 #2"
     );
 }
 

@@ -5,6 +5,7 @@ mod access;
 mod connecting;
 mod exactly_once;
 mod flow;
+mod other_protocols;
 mod publishing;
 mod retained;
 mod sessions;

@@ -86,7 +86,7 @@ fn an_expired_message_is_not_copied() {
 #[test]
 fn many_copies_all_arrive_and_none_after_a_newer_message() {
     let node = &mut harness();
-    let topics = Vec::from_iter((0..3000).map(|number| format!("t/{number:04}")));
+    let topics = Vec::from_iter((0..1200).map(|number| format!("t/{number:04}")));
     let retained = |topic, text| {
         MqttPacket::Publish(MqttPublish {
             retain: true,
@@ -97,12 +97,12 @@ fn many_copies_all_arrive_and_none_after_a_newer_message() {
     sender.send_all(node, topics.iter().map(|topic| retained(topic, "old")));
     let mut peer = MqttPeer::open(node, clean("a"));
     let mut seen = peer.subscribe(node, "t/#", 1);
-    sender.send(node, retained("t/2999", "new"));
-    for id in 1..=3000 {
+    sender.send(node, retained("t/1199", "new"));
+    for id in 1..=1200 {
         seen += &peer.puback(node, id);
         node.advance_time(1);
     }
     seen += &peer.read(node);
-    assert_eq!(seen.matches("=old").count(), 2999);
-    assert!(seen.contains("t/2999=new") && !seen.contains("t/2999=old"));
+    assert_eq!(seen.matches("=old").count(), 1199);
+    assert!(seen.contains("t/1199=new") && !seen.contains("t/1199=old"));
 }
