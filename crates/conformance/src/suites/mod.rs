@@ -74,6 +74,14 @@ password = "user_1"
 permissions = [{ vhost = "vhost_user_1", configure = ".*", write = ".*", read = ".*" }]
 "#;
 
+/// go-amqp's tests give a login one second. On a busy machine, the first check of an Argon2id hash takes longer.
+const GO_AMQP_CONFIGURATION: &str = r#"
+[[users]]
+name = "guest"
+password_hash = "sha256$c2FsdA$NHAy7DiSA1mGbRwRjHWbg0BHoEJ2mXEN0VucONtEgqo"
+tags = ["administrator"]
+"#;
+
 const GO_AMQP: &str = "github.com/Azure/go-amqp";
 const RABBITMQ_AMQP10: &str = "github.com/rabbitmq/rabbitmq-amqp-go-client";
 
@@ -226,6 +234,7 @@ impl PackageSuite {
     pub fn configuration(&self) -> &'static str {
         match self.package {
             RABBITMQ_AMQP10 => RABBITMQ_AMQP10_CONFIGURATION,
+            GO_AMQP => GO_AMQP_CONFIGURATION,
             _ => CONFIGURATION,
         }
     }
