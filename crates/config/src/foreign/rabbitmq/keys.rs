@@ -5,6 +5,7 @@ mod formation;
 mod http;
 mod limits;
 mod listeners;
+mod plugin_ports;
 mod stomp;
 mod tls;
 

@@ -1,13 +1,9 @@
-//! The keys of RabbitMQ's plugins for STOMP. Where a port would be more open than its operator believes, it stays
-//! closed.
+//! The keys of RabbitMQ's plugins for STOMP.
 
-use std::net::{IpAddr, SocketAddr};
+use toml::Value;
 
-use toml::{Table, Value};
-
-use super::{
-    ConfLine, ConfTranslator, KeyOutcome, KeyResult, ignored, is_on, number, without_effect,
-};
+use super::plugin_ports::BIND_OF;
+use super::{ConfLine, ConfTranslator, KeyResult, ignored, is_on, number};
 use crate::StompConfig;
 
 /// Keys whose value stays as it is.
@@ -28,7 +24,6 @@ const CHOICES: [(&str, &str); 5] = [
     ("stomp.hide_server_info", "stomp.hide_server_info"),
     ("web_stomp.use_http_auth", "stomp.use_http_auth"),
 ];
-const BIND_OF: &str = "listeners.bind_of";
 
 /// The plain listeners of `stomp` and of `web_stomp`.
 const PLAIN: [&str; 2] = ["listeners.stomp", "listeners.web_stomp"];
@@ -49,21 +44,21 @@ impl ConfTranslator<'_> {
                 let max = StompConfig::FRAME_BYTES_MAX as i64;
                 self.set_at_most("stomp.max_frame_size", number(&line.value)?, max, line)
             }
-            ["stomp", "listeners", "tcp", ..] => self.take_stomp_port(PLAIN[0], None, line),
+            ["stomp", "listeners", "tcp", ..] => self.take_plugin_port(PLAIN[0], None, line),
             ["stomp", "listeners", "ssl", ..] => {
-                self.take_stomp_port("listeners.stomps", None, line)
+                self.take_plugin_port("listeners.stomps", None, line)
             }
             ["web_stomp", "tcp", "port" | "listener"] | ["web_stomp", "port"] => {
-                self.take_stomp_port(PLAIN[1], self.value("web_stomp.tcp.ip"), line)
+                self.take_plugin_port(PLAIN[1], self.value("web_stomp.tcp.ip"), line)
             }
-            ["web_stomp", "ssl", "port" | "listener"] => self.take_stomp_port(
+            ["web_stomp", "ssl", "port" | "listener"] => self.take_plugin_port(
                 "listeners.web_stomp_tls",
                 self.value("web_stomp.ssl.ip"),
                 line,
             ),
-            ["web_stomp", "tcp", "ip"] => self.bind_stomp(PLAIN[1], &line.value, line),
+            ["web_stomp", "tcp", "ip"] => self.bind_plugin(PLAIN[1], &line.value, line),
             ["web_stomp", "ssl", "ip"] => {
-                self.bind_stomp("listeners.web_stomp_tls", &line.value, line)
+                self.bind_plugin("listeners.web_stomp_tls", &line.value, line)
             }
             [plugin, "proxy_protocol"] if matches!(&*line.value, "true" | "on") => {
                 let names = match plugin {
@@ -75,69 +70,6 @@ impl ConfTranslator<'_> {
             }
             _ => Ok(ignored::outcome(&line.key)),
         }
-    }
-
-    /// The value is a port, an address with a port, or `none`.
-    fn take_stomp_port(
-        &mut self,
-        ours: &'static str,
-        ip: Option<&str>,
-        line: &ConfLine,
-    ) -> KeyResult {
-        if line.value == "none" {
-            return self.set(ours, false, line);
-        }
-        let (ip, port) = match (
-            line.value.parse::<SocketAddr>(),
-            line.value.rsplit_once(':'),
-        ) {
-            (Ok(address), _) => (Some(address.ip().to_string()), Ok(address.port())),
-            (Err(_), Some((ip, port))) => (Some(ip.to_owned()), port.parse()),
-            (Err(_), None) => (ip.map(String::from), line.value.parse::<u16>()),
-        };
-        let (Ok(port), true) = (port, ip.iter().all(|ip| ip.parse::<IpAddr>().is_ok())) else {
-            return self.keep_closed(ours, line);
-        };
-        if !PLAIN.contains(&ours) && !self.has_certificate() {
-            return without_effect("there is no certificate in ssl_options");
-        }
-        match self
-            .translation
-            .get(ours)
-            .and_then(|known| known.as_integer())
-        {
-            Some(known) if known != i64::from(port) => {
-                without_effect("Troika has one port for each listener")
-            }
-            Some(_) | None => {
-                if let Some(ip) = ip {
-                    self.bind_stomp(ours, &ip, line)?;
-                }
-                self.set(ours, i64::from(port), line)
-            }
-        }
-    }
-
-    /// Adds an address to those of a listener.
-    fn bind_stomp(&mut self, ours: &'static str, ip: &str, line: &ConfLine) -> KeyResult {
-        match ip.parse::<IpAddr>() {
-            Err(_) => return self.keep_closed(ours, line),
-            Ok(ip) if ip.is_unspecified() => return Ok(KeyOutcome::Taken("listeners.bind".into())),
-            Ok(_) => {}
-        }
-        if self.translation.get(BIND_OF).is_none() {
-            self.translation
-                .set(BIND_OF, Table::new().into(), &line.place);
-        }
-        let mut settings = self.translation.settings.iter_mut();
-        if let Some((_, Value::Table(table), _)) = settings.find(|(key, ..)| *key == BIND_OF)
-            && let Value::Array(hosts) = (table.entry(ours.trim_start_matches("listeners.")))
-                .or_insert(Value::Array(Vec::new()))
-            && self.listed.insert((ours, ip.to_owned()))
-        {
-            hosts.push(ip.into());
-        }
-        Ok(KeyOutcome::Taken(BIND_OF.into()))
     }
 
     /// The default ports for STOMP that RabbitMQ does not have must not be a way around an address in the file. Must
@@ -158,25 +90,6 @@ impl ConfTranslator<'_> {
                 table.insert(name.into(), crate::ListenHost::LOCALHOST.into());
             }
         }
-    }
-
-    fn keep_closed(&mut self, ours: &'static str, line: &ConfLine) -> KeyResult {
-        if self.translation.get(ours).is_none() {
-            self.set(ours, false, line)?;
-        }
-        Ok(KeyOutcome::Changed(format!(
-            "the port stays closed, because this is no IP address or port; {ours} opens it"
-        )))
-    }
-
-    fn has_certificate(&self) -> bool {
-        let keys = [
-            "ssl_options.certfile",
-            "management.ssl.certfile",
-            "management.listener.ssl_opts.certfile",
-            "web_stomp.ssl.certfile",
-        ];
-        keys.iter().any(|key| self.value(key).is_some())
     }
 }
 

@@ -1,0 +1,99 @@
+//! The ports of RabbitMQ's plugins. Where a port would be more open than its operator believes, it stays closed.
+
+use std::net::{IpAddr, SocketAddr};
+
+use toml::{Table, Value};
+
+use super::{ConfLine, ConfTranslator, KeyOutcome, KeyResult, without_effect};
+use crate::ListenerName;
+
+pub(super) const BIND_OF: &str = "listeners.bind_of";
+
+impl ConfTranslator<'_> {
+    /// The value is a port, an address with a port, or `none`.
+    pub(super) fn take_plugin_port(
+        &mut self,
+        ours: &'static str,
+        ip: Option<&str>,
+        line: &ConfLine,
+    ) -> KeyResult {
+        if line.value == "none" {
+            return self.set(ours, false, line);
+        }
+        let (ip, port) = match (
+            line.value.parse::<SocketAddr>(),
+            line.value.rsplit_once(':'),
+        ) {
+            (Ok(address), _) => (Some(address.ip().to_string()), Ok(address.port())),
+            (Err(_), Some((ip, port))) => (Some(ip.to_owned()), port.parse()),
+            (Err(_), None) => (ip.map(String::from), line.value.parse::<u16>()),
+        };
+        let (Ok(port), true) = (port, ip.iter().all(|ip| ip.parse::<IpAddr>().is_ok())) else {
+            return self.keep_closed(ours, line);
+        };
+        if ListenerName::of_key(ours).is_some_and(ListenerName::is_tls) && !self.has_certificate() {
+            return without_effect("there is no certificate in ssl_options");
+        }
+        match self
+            .translation
+            .get(ours)
+            .and_then(|known| known.as_integer())
+        {
+            Some(known) if known != i64::from(port) => {
+                without_effect("Troika has one port for each listener")
+            }
+            Some(_) | None => {
+                if let Some(ip) = ip {
+                    self.bind_plugin(ours, &ip, line)?;
+                }
+                self.set(ours, i64::from(port), line)
+            }
+        }
+    }
+
+    /// Adds an address to those of a listener.
+    pub(super) fn bind_plugin(
+        &mut self,
+        ours: &'static str,
+        ip: &str,
+        line: &ConfLine,
+    ) -> KeyResult {
+        match ip.parse::<IpAddr>() {
+            Err(_) => return self.keep_closed(ours, line),
+            Ok(ip) if ip.is_unspecified() => return Ok(KeyOutcome::Taken("listeners.bind".into())),
+            Ok(_) => {}
+        }
+        if self.translation.get(BIND_OF).is_none() {
+            self.translation
+                .set(BIND_OF, Table::new().into(), &line.place);
+        }
+        let mut settings = self.translation.settings.iter_mut();
+        if let Some((_, Value::Table(table), _)) = settings.find(|(key, ..)| *key == BIND_OF)
+            && let Value::Array(hosts) = (table.entry(ours.trim_start_matches("listeners.")))
+                .or_insert(Value::Array(Vec::new()))
+            && self.listed.insert((ours, ip.to_owned()))
+        {
+            hosts.push(ip.into());
+        }
+        Ok(KeyOutcome::Taken(BIND_OF.into()))
+    }
+
+    pub(super) fn keep_closed(&mut self, ours: &'static str, line: &ConfLine) -> KeyResult {
+        if self.translation.get(ours).is_none() {
+            self.set(ours, false, line)?;
+        }
+        Ok(KeyOutcome::Changed(format!(
+            "the port stays closed, because this is no IP address or port; {ours} opens it"
+        )))
+    }
+
+    pub(super) fn has_certificate(&self) -> bool {
+        let keys = [
+            "ssl_options.certfile",
+            "management.ssl.certfile",
+            "management.listener.ssl_opts.certfile",
+            "web_stomp.ssl.certfile",
+        ];
+        keys.iter().any(|key| self.value(key).is_some())
+    }
+}
