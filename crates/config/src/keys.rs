@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 221] = [
+pub(super) const KEYS: [&str; 222] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -158,6 +158,7 @@ pub(super) const KEYS: [&str; 221] = [
     "mqtt.max_packet_size_unauthenticated",
     "mqtt.default_keep_alive",
     "mqtt.login_timeout",
+    "mqtt.allowed_origins",
     "activemq.broker_name",
     "activemq.memory_usage",
     "activemq.store_usage",
@@ -445,6 +446,7 @@ impl ConfigValueKind {
             "mqtt.exchange" | "mqtt.vhost" | "mqtt.default_user" | "mqtt.default_password" => {
                 ConfigValueKind::Text
             }
+            "mqtt.allowed_origins" => ConfigValueKind::Origins,
             _ if MqttConfig::range(key).is_some() => ConfigValueKind::Number,
             _ if key.starts_with("mqtt.") => ConfigValueKind::Choice,
             "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,

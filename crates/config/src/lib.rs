@@ -470,6 +470,7 @@ impl ServerConfig {
         let conf = conf.or_else(|| node.and_then(|_| RabbitmqNode::settings_folder()));
         let is_chosen = variables.iter().any(|(key, ..)| key == "data_dir")
             || flags.iter().any(|flag| flag.key == "data_dir");
+        let own_ports = ListenerName::named_in(&table);
         let mut image = ContainerImage::of(&environment, &table, is_chosen);
         let (mut unread, mut foreign) = (environment.clone(), ForeignSettings::default());
         if let Some(image) = &mut image {
@@ -484,6 +485,7 @@ impl ServerConfig {
             is_image,
             is_node: node.is_some(),
             has_nodes: keys::is_set(&table, "cluster.nodes"),
+            has_mqtt_plugin: false,
             has_links: table.contains_key("cluster") || (node.is_some() && !is_standby),
         };
         let translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, around)?;
@@ -494,7 +496,7 @@ impl ServerConfig {
         let source = stomp::rabbitmq_source(conf.as_deref(), &environment);
         let source = source.filter(|_| !keys::is_set(&table, "activemq.file"));
         let translation = match source.or(node.map(|_| "rabbitmq-server".into())) {
-            Some(place) => translation.with_rabbitmq_stomp(&table, &place),
+            Some(place) => translation.with_rabbitmq_plugins(&table, &place),
             None => translation,
         };
         let node_variables = [&environment[..], &translation.node_variables].concat();
@@ -557,6 +559,11 @@ impl ServerConfig {
         if let Some(open) = open {
             config.listeners.keep_only(&open);
         }
+        let has_certificate = config.tls.certificate.is_some();
+        let closed = config
+            .listeners
+            .let_foreign_ports_yield(&own_ports, has_certificate);
+        config.warnings.extend(closed);
         config.open_trusted_ports(has_bind, &named_ports);
         for port in config.broker.further_ports(config.listeners.remoting) {
             config.listeners.close_default_at(port);
@@ -603,12 +610,16 @@ impl ServerConfig {
 
     fn open_access_warning(&self) -> Option<String> {
         let exposed = self.listeners.exposed();
-        let open = exposed
-            .filter(|(name, _)| name.is_of_activemq() || self.listeners.detects_protocol(*name));
+        let has_mqtt = self.mqtt.activemq_anonymous && self.mqtt.allow_anonymous;
+        let open = exposed.filter(|(name, _)| {
+            name.is_of_activemq()
+                || self.listeners.detects_protocol(*name)
+                || has_mqtt && name.is_of_mqtt()
+        });
         let ports = Vec::from_iter(open.map(|(name, port)| format!("{port} ({name})")));
         (self.access.activemq_anonymous && !ports.is_empty()).then(|| {
             format!(
-                "OpenWire and STOMP clients on other machines need no password at port {}; an authentication \
+                "clients on other machines need no password at port {}; an authentication \
                  plugin without anonymous access, or access.activemq_anonymous = false, ends that",
                 ports.join(", ")
             )

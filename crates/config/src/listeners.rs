@@ -153,16 +153,8 @@ impl ListenersConfig {
                  PROXY headers"
             ));
         }
-        for (key, origins) in [
-            ("web_origins", &self.web_origins),
-            ("allowed_origins", &self.allowed_origins),
-        ] {
-            if let Some(text) = origins.iter().find(|it| !optional::is_origin(it)) {
-                return wrong(format!(
-                    "listeners.{key} has \"{text}\"; it needs a scheme and a host, such as \"https://shop.example\""
-                ));
-            }
-        }
+        check_origins("listeners.web_origins", &self.web_origins)?;
+        check_origins("listeners.allowed_origins", &self.allowed_origins)?;
         match self.clash() {
             Some((one, other, port)) => wrong(format!(
                 "listeners.{one} and listeners.{other} have the same port, {port}"
@@ -180,6 +172,15 @@ impl ListenersConfig {
         let (one, port, other, _) =
             pairs.find(|(_, port, _, its_port)| *port != 0 && port == its_port)?;
         Some((one, other, port))
+    }
+}
+
+pub(crate) fn check_origins(key: &str, origins: &[String]) -> Result<(), ConfigError> {
+    match origins.iter().find(|it| !optional::is_origin(it)) {
+        Some(text) => Err(ConfigError::Value(format!(
+            "{key} has \"{text}\"; it needs a scheme and a host, such as \"https://shop.example\""
+        ))),
+        None => Ok(()),
     }
 }
 

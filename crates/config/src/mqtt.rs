@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigError, StorePassword};
+use super::listeners::check_origins;
+use super::{ConfigError, ServerConfig, StorePassword};
 
 /// What a CONNECT needs.
 const PACKET_BYTES_MIN: u64 = 128;
@@ -45,6 +46,9 @@ pub struct MqttConfig {
     pub default_keep_alive: u64,
     /// In milliseconds.
     pub login_timeout: u64,
+    /// Replaces `listeners.allowed_origins`, unless it is empty.
+    #[serde(deserialize_with = "crate::list::one_or_more")]
+    pub allowed_origins: Vec<String>,
 }
 
 impl Default for MqttConfig {
@@ -71,6 +75,7 @@ impl Default for MqttConfig {
             max_packet_size_unauthenticated: 64 << 10,
             default_keep_alive: 0,
             login_timeout: 10_000,
+            allowed_origins: Vec::new(),
         }
     }
 }
@@ -78,6 +83,14 @@ impl Default for MqttConfig {
 impl MqttConfig {
     /// The most that the length of a packet can say.
     pub const PACKET_BYTES_MAX: u64 = (256 << 20) - 1;
+
+    /// How RabbitMQ treats topics and sessions.
+    pub(crate) fn rabbitmq_dialect() -> [(&'static str, toml::Value); 2] {
+        [
+            ("mqtt.dots_separate", true.into()),
+            ("mqtt.max_session_expiry", 86_400.into()),
+        ]
+    }
 
     /// The lowest and the highest value of a key; `None` if it has no number.
     pub(crate) fn range(key: &str) -> Option<(u64, u64)> {
@@ -105,6 +118,7 @@ impl MqttConfig {
         if !(1..=255).contains(&self.exchange.len()) {
             return wrong("exchange must have 1 to 255 bytes");
         }
+        check_origins("mqtt.allowed_origins", &self.allowed_origins)?;
         let values = serde_json::to_value(self).expect("plain data");
         for (name, value) in values.as_object().into_iter().flatten() {
             if let Some((min, max)) = MqttConfig::range(&format!("mqtt.{name}"))
@@ -114,6 +128,16 @@ impl MqttConfig {
             }
         }
         Ok(())
+    }
+}
+
+impl ServerConfig {
+    /// The only web pages that may open a WebSocket for a protocol, by its name in `gateway`. Empty: any.
+    pub fn allowed_origins(&self, protocol: &str) -> &[String] {
+        match protocol == "MQTT" && !self.mqtt.allowed_origins.is_empty() {
+            true => &self.mqtt.allowed_origins,
+            false => &self.listeners.allowed_origins,
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use toml::{Table, Value};
 
 use super::foreign::{TranslatedSettings, activemq, rocketmq};
 use super::keys::is_set;
-use super::{ConfigError, StorePassword};
+use super::{ConfigError, MqttConfig, StorePassword};
 
 /// Variables for RabbitMQ's server. Applications on the same machine have others that begin alike.
 const SERVER_VARIABLES: [&str; 11] = [
@@ -125,31 +125,37 @@ pub(super) fn rabbitmq_source(
 }
 
 impl TranslatedSettings {
-    /// Adds what a server would imply for STOMP, if these settings are from a file or folder of RabbitMQ's.
-    pub fn with_stomp_of(self, path: &Path) -> TranslatedSettings {
+    /// Adds what a server would imply for STOMP and MQTT, if these settings are from a file or folder of RabbitMQ's.
+    pub fn with_plugins_of(self, path: &Path) -> TranslatedSettings {
         let is_rocketmqs = !path.is_dir() && !rocketmq::find(path).is_empty();
         let is_other = is_rocketmqs || activemq::find(path).is_some();
         match rabbitmq_source(Some(path), &[]).filter(|_| !is_other) {
-            Some(place) => self.with_rabbitmq_stomp(&Table::new(), &place),
+            Some(place) => self.with_rabbitmq_plugins(&Table::new(), &place),
             None => self,
         }
     }
 
-    /// Adds what RabbitMQ's plugin for STOMP does without any key. `own` is our configuration above these settings.
-    pub(crate) fn with_rabbitmq_stomp(mut self, own: &Table, place: &str) -> TranslatedSettings {
+    /// Adds what RabbitMQ's plugins for STOMP and MQTT do without any key. `own` is our configuration above these settings.
+    pub(crate) fn with_rabbitmq_plugins(mut self, own: &Table, place: &str) -> TranslatedSettings {
         let mut implied: Vec<(&'static str, Value)> = vec![
             ("listeners.stomp_dialect", "rabbitmq".into()),
             ("stomp.ssl_cert_login", false.into()),
+            ("mqtt.ssl_cert_login", false.into()),
         ];
-        // These say who a client without a login is.
-        let keys = [
-            "stomp.default_user",
-            "access.anonymous_networks",
-            "access.activemq_anonymous",
-        ];
-        if !keys.iter().any(|key| is_set(own, key)) {
-            implied.push(("stomp.default_user", GUEST.into()));
-            implied.push(("stomp.default_password", GUEST.into()));
+        implied.extend(MqttConfig::rabbitmq_dialect());
+        for login in [
+            ["stomp.default_user", "stomp.default_password"],
+            ["mqtt.default_user", "mqtt.default_password"],
+        ] {
+            // These say who a client without a login is.
+            let keys = [
+                login[0],
+                "access.anonymous_networks",
+                "access.activemq_anonymous",
+            ];
+            if !keys.iter().any(|key| is_set(own, key)) {
+                implied.extend(login.map(|key| (key, GUEST.into())));
+            }
         }
         for (key, value) in implied {
             if self.get(key).is_none() {

@@ -96,7 +96,7 @@ fn every_listed_key_is_read() {
                 Value::String("amqp,remoting".into())
             }
             "listeners.stomp_dialect" => Value::String("rabbitmq".into()),
-            "listeners.web_origins" | "listeners.allowed_origins" => {
+            "listeners.web_origins" | "listeners.allowed_origins" | "mqtt.allowed_origins" => {
                 Value::String("https://shop.example".into())
             }
             "tls.versions" => Value::String("1.3".into()),

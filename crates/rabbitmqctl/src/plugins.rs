@@ -31,7 +31,7 @@ const SWITCHES: [Switch; 3] = [
 ];
 
 /// The plugins whose functions this server has, sorted by name.
-const BUILT_IN: [&str; 25] = [
+const BUILT_IN: [&str; 27] = [
     "rabbitmq_amqp1_0",
     "rabbitmq_auth_mechanism_ssl",
     "rabbitmq_consistent_hash_exchange",
@@ -46,6 +46,7 @@ const BUILT_IN: [&str; 25] = [
     "rabbitmq_management",
     "rabbitmq_management_agent",
     "rabbitmq_message_deduplication",
+    "rabbitmq_mqtt",
     "rabbitmq_prometheus",
     "rabbitmq_queue_federation",
     "rabbitmq_random_exchange",
@@ -56,6 +57,7 @@ const BUILT_IN: [&str; 25] = [
     "rabbitmq_shovel_prometheus",
     "rabbitmq_stomp",
     "rabbitmq_web_dispatch",
+    "rabbitmq_web_mqtt",
     "rabbitmq_web_stomp",
 ];
 
@@ -308,6 +310,8 @@ fn warn_of_closed_ports(call: &Call, plugins: &[&str]) {
     for (plugin, listener, port) in [
         ("rabbitmq_stomp", "stomp", 61613),
         ("rabbitmq_web_stomp", "web_stomp", 15674),
+        ("rabbitmq_mqtt", "mqtt", 1883),
+        ("rabbitmq_web_mqtt", "web_mqtt", 15675),
     ] {
         if plugins.contains(&plugin)
             && !call.options.is_set("all")
@@ -326,15 +330,22 @@ fn warn_of_closed_ports(call: &Call, plugins: &[&str]) {
 
 /// Whoever enables RabbitMQ's plugin expects its dialect, which a server chooses at its start by RabbitMQ's files.
 fn ask_for_dialect(call: &Call, plugins: &[&str]) {
-    if !plugins.iter().any(|plugin| plugin.ends_with("_stomp")) {
+    let has = |ending| plugins.iter().any(|plugin| plugin.ends_with(ending));
+    if !has("_stomp") && !has("_mqtt") {
         return;
     }
     // The container image names the folder. A file that is there is the operator's.
     let folder = std::env::var_os("TROIKA__RABBITMQ__FILE");
     if let Some(Ok(mut file)) = folder.map(|it| File::create_new(Path::new(&it).join(ENABLED_FILE)))
     {
-        // The server looks only at whether it exists.
-        let _ = writeln!(file, "[{}].", BUILT_IN.join(","));
+        // The server looks only at whether it exists, and names MQTT.
+        let listed = BUILT_IN
+            .into_iter()
+            .filter(|it| has("_mqtt") || !it.ends_with("_mqtt"));
+        let _ = writeln!(file, "[{}].", Vec::from_iter(listed).join(","));
+    }
+    if !has("_stomp") {
+        return;
     }
     let listeners = call.status().map(|it| it.listeners).unwrap_or_default();
     let is_activemqs = |dialect: &Option<String>| dialect.as_deref() == Some("activemq");

@@ -73,7 +73,7 @@ fn reserve(config: &ListenersConfig) -> Result<Vec<ReservedPort>, ServerError> {
         let addresses = resolve(config.hosts(name))?;
         match reserve_port(name, port, config, &addresses) {
             Ok(reserved) => all.extend(reserved),
-            Err(error) if config.is_usual(name) => report_skipped(&error),
+            Err(error) if config.may_be_skipped(name) => report_skipped(&error),
             Err(error) => return Err(error),
         }
     }
@@ -202,7 +202,7 @@ fn reserve_port(
         expects_proxy_header: config.expects_proxy_header(name),
         tls: config.tls_mode(name),
         transport: ClientTransport::of_listener(name, config),
-        is_usual: config.is_usual(name),
+        is_usual: config.may_be_skipped(name),
     };
     Ok(bound.into_iter().map(move |(at, socket)| ReservedPort {
         name,

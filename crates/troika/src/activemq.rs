@@ -23,7 +23,7 @@ pub use instance::mark_in_image;
 use instance::{BrokerInstance, status};
 
 const USUAL_PORT: u16 = 61616;
-const STOCK_AMQP_PORT: u16 = 5672;
+const STOCK_PORTS: [(&str, u16); 2] = [("listeners.amqp", 5672), ("listeners.mqtt", 1883)];
 
 /// Start or stop the broker of an ActiveMQ folder, with its conf/activemq.xml
 ///
@@ -135,10 +135,10 @@ fn load(file: &Path, trust: Option<&str>) -> Result<ServerConfig, String> {
     unset.retain(|it| {
         let is_default = match &it.origin {
             None => true,
-            // Copies of the stock file keep its connector for AMQP, whose port the first broker needs.
-            Some(ConfigOrigin::File(path)) if Some(path) != own.as_ref() => {
-                it.key == "listeners.amqp" && it.value == STOCK_AMQP_PORT
-            }
+            // Copies of the stock file keep its connectors for AMQP and MQTT, whose ports the first broker needs.
+            Some(ConfigOrigin::File(path)) if Some(path) != own.as_ref() => STOCK_PORTS
+                .iter()
+                .any(|(key, port)| it.key == *key && it.value == *port),
             Some(_) => false,
         };
         is_default && it.key.starts_with("listeners.") && it.value.is_u64()

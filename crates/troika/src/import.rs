@@ -38,7 +38,7 @@ pub fn import(options: &ImportOptions) -> Result<(), String> {
         [file] if options.nodes.is_empty() && options.node.is_none() => {
             let translation =
                 TranslatedSettings::of_file(file).map_err(|error| error.to_string())?;
-            let translation = translation.with_stomp_of(file);
+            let translation = translation.with_plugins_of(file);
             report(&translation);
             let text = translation.to_toml();
             print(format_args!("{text}"));

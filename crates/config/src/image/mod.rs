@@ -235,6 +235,9 @@ impl ContainerImage {
         data.is_for_rabbitmq = rabbitmq.is_some_and(|volume| data_dir.starts_with(volume));
         if data.is_for_rabbitmq {
             set_default(table, "listeners.stomp_dialect", "rabbitmq");
+            for (key, value) in crate::MqttConfig::rabbitmq_dialect() {
+                set_default(table, key, value);
+            }
         }
         table.insert("data_dir".into(), Value::from(&*data_dir.to_string_lossy()));
         data

@@ -95,10 +95,44 @@ impl ListenersConfig {
         matches!(self.setting(name), OptionalPort::Usual(_))
     }
 
+    /// Whether the server starts although the port is not available.
+    pub fn may_be_skipped(&self, name: ListenerName) -> bool {
+        self.is_usual(name) || self.skippable.contains(&name)
+    }
+
+    /// Lets the ports of MQTT give way that only another broker's file names: releases without MQTT start with that
+    /// file. `own` are named by our settings. Returns a warning for each port that stays closed.
+    pub(crate) fn let_foreign_ports_yield(
+        &mut self,
+        own: &[ListenerName],
+        has_certificate: bool,
+    ) -> Vec<String> {
+        let is_named = |name| matches!(self.setting(name), OptionalPort::Chosen(_));
+        let foreign = ListenerName::ALL
+            .into_iter()
+            .filter(|it| it.is_of_mqtt() && is_named(*it) && !own.contains(it));
+        self.skippable = foreign.collect();
+        let mut warnings = Vec::new();
+        for name in self.skippable.clone() {
+            let port = self.port(name).filter(|port| *port != 0);
+            let other = self.open().find(|it| it.0 != name && Some(it.1) == port);
+            let why = match other {
+                Some((other, port)) => format!("listeners.{other} has its port, {port}"),
+                None if name == ListenerName::Mqtts && !has_certificate => {
+                    "it needs tls.certificate".into()
+                }
+                None => continue,
+            };
+            warnings.push(format!("listeners.{name} stays closed: {why}"));
+            self.set(name, OptionalPort::Closed);
+        }
+        warnings
+    }
+
     /// The listeners without which the server does not start, with their ports.
     pub fn needed(&self) -> impl Iterator<Item = (ListenerName, u16)> {
         let all = ListenerName::ALL.into_iter();
-        let needed = all.filter(|name| !self.is_usual(*name));
+        let needed = all.filter(|name| !self.may_be_skipped(*name));
         needed.filter_map(|name| Some((name, self.port(name)?)))
     }
 
@@ -158,7 +192,7 @@ impl ListenersConfig {
     /// Closes a default, because the server needs its port for something that is no listener.
     pub(crate) fn close_default_at(&mut self, needed: u16) {
         for name in ListenerName::ALL {
-            if self.setting(name) == OptionalPort::Usual(needed) {
+            if self.may_be_skipped(name) && self.setting(name).number() == Some(needed) {
                 self.set(name, OptionalPort::Closed);
             }
         }

@@ -47,6 +47,9 @@ macro_rules! listeners {
             /// The listeners that are not optional, and whose port is `false`.
             #[serde(skip)]
             pub turned_off: Vec<ListenerName>,
+            /// Another broker's file names their ports. They are skipped like defaults that are not available.
+            #[serde(skip)]
+            pub skippable: Vec<ListenerName>,
         }
 
         impl Default for ListenersConfig {
@@ -67,6 +70,7 @@ macro_rules! listeners {
                     closed: Vec::new(),
                     opened_by_trust: Vec::new(),
                     turned_off: Vec::new(),
+                    skippable: Vec::new(),
                 }
             }
         }

@@ -35,8 +35,9 @@ const RABBITMQ_PORTS: [ListenerName; 3] = [
     ListenerName::Management,
     ListenerName::Metrics,
 ];
-/// The same for its plugins for STOMP.
+/// The same for its plugins for STOMP, and for MQTT.
 const RABBITMQ_STOMP_PORTS: [ListenerName; 2] = [ListenerName::Stomp, ListenerName::WebStomp];
+const RABBITMQ_MQTT_PORTS: [ListenerName; 2] = [ListenerName::Mqtt, ListenerName::WebMqtt];
 pub(crate) const ROCKETMQ_PORTS: [ListenerName; 4] = [
     ListenerName::Nameserver,
     ListenerName::Remoting,
@@ -220,16 +221,15 @@ impl ServerConfig {
         // RocketMQ's commands open only their own ports, and those that the operator names.
         let opens_all = !listeners.closed.is_empty()
             || !(sources.has_rabbitmq || sources.has_activemq || sources.has_rocketmq);
-        // STOMP must not be a way around the address of AMQP, nor a default port around that of the other plugin.
-        let opens_stomp = !listeners.has_own_hosts(ListenerName::Amqp);
-        let has_usual_stomp = !RABBITMQ_STOMP_PORTS
-            .iter()
-            .any(|it| listeners.has_own_hosts(*it));
+        // A plugin must not be a way around the address of AMQP, nor a default port around that of the other plugin.
+        let opens_plugins = !listeners.has_own_hosts(ListenerName::Amqp);
+        let plugins = [RABBITMQ_STOMP_PORTS, RABBITMQ_MQTT_PORTS].into_iter();
+        let plugins = plugins.filter(|ports| !ports.iter().any(|it| listeners.has_own_hosts(*it)));
+        let usual = Vec::from_iter(plugins.flatten().chain(RABBITMQ_PORTS));
         let is_of_original = |name: &ListenerName| {
-            let is_usual = RABBITMQ_PORTS.contains(name)
-                || has_usual_stomp && RABBITMQ_STOMP_PORTS.contains(name);
+            let is_of_plugin = name.serves_stomp() || name.is_of_mqtt();
             let is_of_rabbitmq =
-                (is_usual || named.contains(name)) && (opens_stomp || !name.serves_stomp());
+                (usual.contains(name) || named.contains(name)) && (opens_plugins || !is_of_plugin);
             (sources.has_rabbitmq && !sources.has_activemq && is_of_rabbitmq)
                 || (sources.has_activemq && *name == ListenerName::ActivemqApi)
                 || (sources.has_rocketmq && ROCKETMQ_PORTS.contains(name))

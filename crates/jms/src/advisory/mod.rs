@@ -9,6 +9,7 @@ use std::sync::Arc;
 use broker::topology::QueueSpec;
 use declarations::activemq::destination::{ADVISORY, DestinationName};
 use declarations::activemq::names::SUBSCRIPTION;
+use declarations::mqtt_queues::MqttQueue;
 use gateway::access::Action;
 use gateway::frontend::Context;
 use gateway::guard::Rights;
@@ -194,7 +195,10 @@ pub(crate) fn topic_of(what: &str, place: &DestinationName) -> String {
 
 /// Whether wildcards match a queue, and advisories announce it.
 pub fn is_followed(spec: &QueueSpec) -> bool {
-    spec.owner.is_none() && !spec.name.is_empty() && !spec.name.starts_with(SUBSCRIPTION)
+    spec.owner.is_none()
+        && !spec.name.is_empty()
+        && !spec.name.starts_with(SUBSCRIPTION)
+        && MqttQueue::of(&spec.name).is_none()
 }
 
 /// The topic for advisories of a destination's consumers.

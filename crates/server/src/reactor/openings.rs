@@ -91,9 +91,12 @@ impl Reactor {
         }
         let listeners = &self.lead.config.listeners;
         let mut outcome = handshake::upgrade(&bytes, bindings, &listeners.web_origins);
-        if matches!(outcome, UpgradeOutcome::Accepted { .. }) {
-            outcome = handshake::refuse_unlisted_page(&bytes, &listeners.allowed_origins)
-                .unwrap_or(outcome);
+        if let UpgradeOutcome::Accepted { binding, .. } = outcome {
+            let allowed = self
+                .lead
+                .config
+                .allowed_origins(bindings[binding].protocol.name());
+            outcome = handshake::refuse_unlisted_page(&bytes, allowed).unwrap_or(outcome);
         }
         match outcome {
             UpgradeOutcome::Incomplete => {

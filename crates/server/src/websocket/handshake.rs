@@ -124,12 +124,7 @@ pub fn refuse_unlisted_page(request: &[u8], allowed: &[String]) -> Option<Upgrad
     let is_listed = |origin: &str| allowed.iter().any(|it| it.eq_ignore_ascii_case(origin));
     let is_allowed = allowed.is_empty()
         || (parsed.parse(request).is_ok() && words(&parsed, "origin").all(is_listed));
-    (!is_allowed).then(|| {
-        refuse(
-            "403 Forbidden",
-            "the page is not in listeners.allowed_origins",
-        )
-    })
+    (!is_allowed).then(|| refuse("403 Forbidden", "the page is not in allowed_origins"))
 }
 
 /// The name and password of a request with Basic authentication.

@@ -31,6 +31,8 @@ fn the_files_of_a_container_are_read_and_reported() {
         troika(dir.path(), "import rabbitmq.conf"),
         "[access]\nremote_users = [\"guest\"]\n\n[definitions]\nfile = \"definitions\"\n\n\
          [listeners]\nstomp_dialect = \"rabbitmq\"\n\n\
+         [mqtt]\ndefault_password = \"guest\"\ndefault_user = \"guest\"\ndots_separate = true\n\
+         max_session_expiry = 86400\nssl_cert_login = false\n\n\
          [stomp]\ndefault_password = \"guest\"\ndefault_user = \"guest\"\nssl_cert_login = false\n\n"
     );
     server.process.end();

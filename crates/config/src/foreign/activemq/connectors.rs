@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use super::element::{CONTAINER, USUAL, XmlElement};
+use super::mqtt_options::ALWAYS_STEALS;
 use super::options::ConnectorOptions;
 use super::ssl_context::ConnectorTls;
 use super::translator::XmlTranslator;
@@ -15,6 +16,8 @@ const OPENWIRE: &str = "listeners.openwire";
 const OPENWIRES: &str = "listeners.openwires";
 pub(super) const AMQP: &str = "listeners.amqp";
 pub(super) const AMQPS: &str = "listeners.amqps";
+pub(super) const MQTT: &str = "listeners.mqtt";
+pub(super) const MQTTS: &str = "listeners.mqtts";
 const AUTO: &str = "listeners.auto";
 pub(super) const BIND: &str = "listeners.bind_of";
 
@@ -24,8 +27,8 @@ const OPTIONAL_LISTENERS: [&str; 7] = [
     "listeners.stomps",
     "listeners.stomp_ws",
     "listeners.web_stomp",
-    "listeners.mqtt",
-    "listeners.mqtts",
+    MQTT,
+    MQTTS,
     "listeners.web_mqtt",
 ];
 
@@ -66,7 +69,8 @@ impl<'a> ConnectorUri<'a> {
             "auto+ssl" => "listeners.auto_tls",
             "amqp" => AMQP,
             "amqp+ssl" => AMQPS,
-            "mqtt" | "mqtt+ssl" => return Err("Troika does not serve MQTT"),
+            "mqtt" => MQTT,
+            "mqtt+ssl" => MQTTS,
             "http" | "https" => return Err("Troika does not serve OpenWire over HTTP"),
             "vm" => return Err("vm:// is for clients inside ActiveMQ's process"),
             _ => return Err("Troika does not serve this transport"),
@@ -114,17 +118,21 @@ impl XmlTranslator<'_> {
             .unwrap_or(ConnectorTls::Plain);
         self.read_ssl_context(broker, tls);
         self.separate_tls(&served);
-        if !served.is_empty()
-            && served
+        // MQTT's connectors change nothing for the ports of other protocols.
+        let others = Vec::from_iter(served.iter().filter(|it| !it.is_mqtt()).map(|it| it.tls));
+        if !others.is_empty()
+            && others
                 .iter()
-                .all(|it| it.tls == ConnectorTls::RequiredCertificates)
+                .all(|it| *it == ConnectorTls::RequiredCertificates)
         {
             // Certificates alone decide who comes in, so the ports of other protocols must admit nobody by default.
             self.set("access.default_users", false, broker);
             self.append("access.anonymous_networks", [""; 0], broker);
         }
         let has_tls = tls != ConnectorTls::Plain;
-        if has_tls && self.settings.get(OPENWIRES).is_none() {
+        let has_certificate = self.settings.get("tls.certificate").is_some();
+        let needs_one = others.iter().any(|it| *it != ConnectorTls::Plain);
+        if (has_certificate || needs_one) && self.settings.get(OPENWIRES).is_none() {
             self.set(OPENWIRES, 0, broker);
         }
         let mut wants_usual_port = false;
@@ -133,10 +141,7 @@ impl XmlTranslator<'_> {
         }
         self.restrict_amqp(broker, &served);
         // OpenWire's listener cannot be closed. It must not be a way around TLS.
-        if self.settings.get(OPENWIRE).is_none()
-            && self.settings.get(BIND).is_some()
-            && !wants_usual_port
-        {
+        if self.settings.get(OPENWIRE).is_none() && !others.is_empty() && !wants_usual_port {
             let auto = self.settings.get(AUTO).cloned();
             let shared = auto.filter(|port| port.as_integer() == Some(61616));
             if has_tls && shared.is_none() {
@@ -183,12 +188,9 @@ impl XmlTranslator<'_> {
             .text(connector, "name", CONTAINER)
             .unwrap_or_default()
             .to_lowercase();
-        if name.contains("mqtt") {
-            connector.omit("Troika does not serve MQTT");
-            return false;
-        }
         let (key, port) = match &*name {
             _ if name.contains("amqp") => (AMQP, AMQP_PORT.into()),
+            _ if name.contains("mqtt") => (MQTT, crate::listeners::MQTT_PORT.into()),
             "stomp" => ("listeners.stomp", 61613),
             "ws" | "wss" => ("listeners.stomp_ws", 61614),
             _ => (OPENWIRE, 61616),
@@ -246,6 +248,13 @@ impl XmlTranslator<'_> {
 
     fn read_connector_attributes(&mut self, connector: &XmlElement, key: &str) {
         connector.ignore_attributes("name", "listeners have the names of their keys");
+        if [MQTT, MQTTS].contains(&key) {
+            // ActiveMQ has no virtual hosts.
+            self.set("mqtt.ignore_colons_in_username", true, connector);
+            if self.flag(connector, "allowLinkStealing", USUAL) == Some(false) {
+                connector.omit_attributes("allowLinkStealing", ALWAYS_STEALS);
+            }
+        }
         match key {
             OPENWIRE => self.copy(connector, "discoveryUri", Text, "activemq.discovery_uri"),
             _ => {

@@ -28,6 +28,7 @@ mod interceptors;
 mod jaas;
 mod jetty;
 mod jolokia;
+mod mqtt_options;
 mod networks;
 mod options;
 mod placeholders;

@@ -1,6 +1,7 @@
 //! The options in the URI of a transport connector.
 
 use super::connectors::{AMQP, AMQPS};
+use super::connectors::{MQTT, MQTTS};
 use super::element::{CATALOG, USUAL, XmlElement};
 use super::ssl_context::{CLIENT_CA, ConnectorTls, NEEDS_CERTIFICATE};
 use super::translator::XmlTranslator;
@@ -34,6 +35,12 @@ pub(super) struct ConnectorOptions<'e> {
 impl ConnectorOptions<'_> {
     fn is_amqp(&self) -> bool {
         [AMQP, AMQPS]
+            .iter()
+            .any(|key| key.strip_prefix("listeners.") == Some(self.listener))
+    }
+
+    pub fn is_mqtt(&self) -> bool {
+        [MQTT, MQTTS]
             .iter()
             .any(|key| key.strip_prefix("listeners.") == Some(self.listener))
     }
@@ -83,6 +90,10 @@ impl XmlTranslator<'_> {
             let name = name
                 .replace("wireFormat.default.", "wireFormat.")
                 .replace("wireFormat.stomp.", "wireFormat.");
+            if let Some(outcome) = self.read_mqtt_option(connector, found.is_mqtt(), &name, value) {
+                found.report(written, outcome);
+                continue;
+            }
             let of_amqp = found.amqp_option(&name);
             if let Some(&(_, key, unit)) = AMQP_NUMBERS.iter().find(|it| Some(it.0) == of_amqp) {
                 found.report(written, self.read_amqp_number(connector, key, unit, value));
@@ -189,7 +200,7 @@ impl XmlTranslator<'_> {
             |it: &ConnectorOptions<'_>| it.frame_limits.iter().map(|(_, bytes)| *bytes).max();
         let limits = served
             .iter()
-            .filter(|it| !it.is_amqp())
+            .filter(|it| !it.is_amqp() && !it.is_mqtt())
             .map(|it| of_connector(it).unwrap_or(FRAME_SIZE_MAX));
         let limit = limits.max().unwrap_or(FRAME_SIZE_MAX).min(FRAME_SIZE_MAX);
         for options in served {

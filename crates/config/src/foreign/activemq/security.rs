@@ -13,7 +13,7 @@ use crate::foreign::KeyOutcome::{Refused, Taken};
 use crate::foreign::USER_ENTRY;
 
 pub(super) const OPEN: &str =
-    "access.activemq_anonymous: as in ActiveMQ, OpenWire and STOMP clients need no password";
+    "access.activemq_anonymous: as in ActiveMQ, OpenWire, STOMP and MQTT clients need no password";
 pub(super) const ANONYMOUS_GROUP: &str = "access.activemq_anonymous_group";
 const AUTHORIZATION: &str = "activemq.authorization";
 const GROUP_CLASS: &str = "org.apache.activemq.jaas.GroupPrincipal";

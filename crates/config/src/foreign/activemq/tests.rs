@@ -172,9 +172,51 @@ fn the_plain_port_of_amqp_admits_no_client_that_the_connectors_keep_out() {
 }
 
 #[test]
+fn mqtt_connectors_become_listeners_that_keep_no_server_from_starting() {
+    use crate::ListenerName::{Mqtt, Mqtts, Openwire};
+    let of = |uris: &[&str]| config(&with_connectors(uris, ""), &[]);
+    let found = of(&[
+        "mqtt+nio://0.0.0.0:2?maximumConnections=7&amp;wireFormat.maxFrameSize=9000&amp;\
+         transport.defaultKeepAlive=1500&amp;transport.connectAttemptTimeout=500",
+        "ws://h:3?transport.activeMQSubscriptionPrefetch=5&amp;wireFormat.maxFrameSize=20000",
+    ]);
+    let expected = crate::MqttConfig {
+        max_packet_size: Some(9000),
+        default_keep_alive: 2,
+        login_timeout: 500,
+        prefetch: 5,
+        ignore_colons_in_username: true,
+        ..Default::default()
+    };
+    assert_eq!(
+        (found.mqtt, found.openwire.max_frame_size),
+        (expected, 20_000)
+    );
+    let listeners = found.listeners;
+    assert_eq!(listeners.connections_max(Mqtt), Some(7));
+    assert!(listeners.exposed().any(|it| it == (Mqtt, 2)) && listeners.may_be_skipped(Mqtt));
+
+    for (uri, name, warning) in [
+        ("mqtt://h:9876", Mqtt, "listeners.nameserver has its port"),
+        ("mqtt+ssl://h:2", Mqtts, "it needs tls.certificate"),
+    ] {
+        let found = of(&[uri]);
+        assert_eq!(
+            [name, Openwire].map(|it| found.listeners.port(it)),
+            [None, Some(61616)]
+        );
+        assert!(
+            found.warnings.iter().any(|it| it.contains(warning)),
+            "{uri}"
+        );
+    }
+    assert_eq!(of(&["tcp://h:61616"]).listeners.port(Mqtt), None);
+}
+
+#[test]
 fn each_element_and_attribute_is_reported_with_its_line() {
     let xml = "<broker useJmx='true'\n  colour='red'>\n<!-- <x/> -->\n<transportConnectors>\n\
-               <transportConnector uri='http://h:1'/>\n<transportConnector uri='mqtt+nio://h:1'/>\n\
+               <transportConnector uri='http://h:1'/>\n<transportConnector uri='udp://h:1'/>\n\
                <transportConnector\n uri='tcp://h:1?trace=true'/></transportConnectors></broker>";
     let translation = read(xml.as_bytes(), &[]).unwrap();
     let expected = [
@@ -184,7 +226,7 @@ fn each_element_and_attribute_is_reported_with_its_line() {
         "1: the lack of an authentication plugin is taken as access.activemq_anonymous",
         "4: <transportConnectors> is taken as a container",
         "5: <transportConnector> is refused, and left out: Troika does not serve OpenWire over HTTP",
-        "6: <transportConnector> is refused, and left out: Troika does not serve MQTT",
+        "6: <transportConnector> is refused, and left out: Troika does not serve this transport",
         "7: <transportConnector> is taken as listeners.openwire",
         "8: uri of <transportConnector> is taken as listeners.openwire and listeners.bind_of",
         "7: the option trace of <transportConnector> is without effect",

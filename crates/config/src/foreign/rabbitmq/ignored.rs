@@ -58,6 +58,10 @@ const REFUSED: &ReasonedKeys = &[
 /// Troika does at least what any value asks for.
 const FULFILLED: &ReasonedKeys = &[
     (
+        "in a cluster, the queues of all sessions are replicated",
+        "mqtt.durable_queue_type",
+    ),
+    (
         "Troika stores new passwords as Argon2id, and reads RabbitMQ's hashes",
         "password_hashing_module",
     ),
@@ -108,14 +112,30 @@ const OMITTED: &ReasonedKeys = &[
     ),
     (
         "this port serves no pages; management.hsts.policy sets the header for the host",
-        "web_stomp.hsts",
+        "web_stomp.hsts web_mqtt.hsts",
+    ),
+    (
+        "Troika limits the number of retained messages itself, and `troika limit` shows it",
+        "mqtt.retained_message_store.* mqtt.retained_message_store_max_*",
+    ),
+    (
+        "MQTT clients get a topic as it was sent, and its routing key has the dots of spBv1.0",
+        "mqtt.sparkplug",
+    ),
+    (
+        "Troika adds no client id to a message",
+        "mqtt.message_interceptors",
+    ),
+    (
+        "Troika does not compare a client id with a certificate",
+        "mqtt.ssl_cert_login_san_*",
     ),
 ];
 
 const WITHOUT_EFFECT: &ReasonedKeys = &[
     (
         "Troika does not have this protocol or plugin",
-        "mqtt web_mqtt stream amqp10_client message_interceptors channel_interceptor tracing aws",
+        "stream amqp10_client message_interceptors channel_interceptor tracing aws",
     ),
     (
         "Troika chooses this for its shovels and federation links itself",
@@ -123,7 +143,7 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
     ),
     (
         "Troika accepts a WebSocket at any path",
-        "web_stomp.ws_path",
+        "web_stomp.ws_path web_mqtt.ws_path",
     ),
     (
         "Troika sends a text message if a frame is UTF-8, else a binary one",
@@ -135,6 +155,12 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
          stomp.num_acceptors stomp.tcp_listen_options stomp.proxy_protocol web_stomp.proxy_protocol \
          web_stomp.cowboy_opts web_stomp.ws_opts web_stomp.num_acceptors web_stomp.tcp.backlog \
          web_stomp.use_file_handle_cache",
+    ),
+    (
+        "Troika has no such setting for MQTT",
+        "mqtt.num_acceptors mqtt.tcp_listen_options mqtt.retained_message_store_dets_sync_interval \
+         web_mqtt.cowboy_opts web_mqtt.ws_opts web_mqtt.num_acceptors web_mqtt.tcp.backlog \
+         web_mqtt.use_file_handle_cache",
     ),
     (
         "a new node asks the others directly, until it has a cluster; it needs no lock, delay or registration",
@@ -181,7 +207,7 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
 
 /// The groups of keys that describe one port or one kind of connection.
 const PORTS: &str = "ssl_options amqp_client.ssl_options management.tcp management.ssl management.listener.ssl_opts \
-    prometheus.tcp prometheus.ssl web_stomp.ssl";
+    prometheus.tcp prometheus.ssl web_stomp.ssl web_mqtt.ssl";
 /// Their options that only tune it.
 const PORT_TUNING: &str = "backlog compress idle_timeout inactivity_timeout request_timeout shutdown_timeout \
     max_keepalive log_alert log_level bypass_pem_cache";

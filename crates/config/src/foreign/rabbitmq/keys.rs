@@ -5,6 +5,7 @@ mod formation;
 mod http;
 mod limits;
 mod listeners;
+mod mqtt;
 mod plugin_ports;
 mod stomp;
 mod tls;
@@ -53,6 +54,8 @@ struct ConfTranslator<'a> {
     versions: HashMap<&'static str, Vec<TlsVersion>>,
     ciphers: HashMap<&'static str, Vec<TlsCipher>>,
     allows_client_tls_1_2: bool,
+    /// The keys of the ports that stay closed whatever other lines say, each with a line that is the reason.
+    closed_ports: BTreeMap<&'static str, &'a ConfLine>,
     translation: TranslatedSettings,
 }
 
@@ -73,6 +76,7 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
         versions: HashMap::new(),
         ciphers: HashMap::new(),
         allows_client_tls_1_2: false,
+        closed_ports: BTreeMap::new(),
         translation: TranslatedSettings::default(),
     };
     let allows = translator
@@ -81,7 +85,10 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
     translator.allows_client_tls_1_2 = allows;
     for (line, successor) in lines.iter().zip(successors) {
         let outcome = match successor {
-            None => translator.outcome(line),
+            None => {
+                let outcome = translator.outcome(line);
+                translator.soften_for_mqtt(outcome, line)
+            }
             Some(later) => KeyOutcome::WithoutEffect(format!("{} sets it again", later.place)),
         };
         translator.translation.keys.push(TranslatedKey {
@@ -92,6 +99,7 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
     }
     translator.add_addresses();
     translator.restrict_other_stomp_ports();
+    translator.finish_mqtt();
     translator.add_http_ports();
     translator.add_vhosts(lines);
     translator.translation.users.extend(translator.user.entry);
@@ -216,6 +224,7 @@ impl<'a> ConfTranslator<'a> {
             ["listeners", _, ..] => self.take_listener(&key["listeners.".len()..], line),
             ["management" | "prometheus", _, ..] => self.take_http(line),
             ["stomp" | "web_stomp", _, ..] => self.take_stomp_safeguard(line),
+            ["mqtt" | "web_mqtt", _, ..] => self.take_mqtt(line),
             ["ssl_options"] | ["amqp_client", "ssl_options"] => nothing(value, "it sets no option"),
             ["ssl_options", _, ..] => self.take_tls(tls::AMQP, line),
             ["amqp_client", "ssl_options", name] => self.take_client_tls(name, line),

@@ -24,6 +24,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::TranslatedSettings;
+use super::regular_file::read_regular;
 use crate::ConfigError;
 use variables::RabbitmqVariables;
 
@@ -50,6 +51,8 @@ pub(crate) struct ConfSurroundings {
     pub has_links: bool,
     /// `cluster.nodes` is set.
     pub has_nodes: bool,
+    /// RabbitMQ would run a plugin for MQTT. [`translate`] finds that out.
+    pub has_mqtt_plugin: bool,
 }
 
 /// Variables override files, as in RabbitMQ.
@@ -58,6 +61,10 @@ pub(crate) fn translate(
     environment: &[(String, String)],
     around: ConfSurroundings,
 ) -> Result<TranslatedSettings, ConfigError> {
+    let around = ConfSurroundings {
+        has_mqtt_plugin: enabled_plugins(path, environment).contains("_mqtt"),
+        ..around
+    };
     let mut variables = RabbitmqVariables::new(environment);
     let mut lines = match path {
         Some(path) => sources::read(path, &mut variables)?,
@@ -76,6 +83,20 @@ pub(crate) fn translate(
     }
     translation.keys.extend(variables.unread(around.is_image));
     Ok(translation)
+}
+
+/// The text that lists them. Empty if none can be read: the functions of all plugins are built in.
+fn enabled_plugins(conf: Option<&Path>, environment: &[(String, String)]) -> String {
+    let variable = |wanted: &str| {
+        let mut set = environment.iter().filter(|(_, value)| !value.is_empty());
+        set.find(|(name, _)| name == wanted).map(|(_, value)| value)
+    };
+    let folder = conf.and_then(|it| if it.is_dir() { Some(it) } else { it.parent() });
+    let file = variable("RABBITMQ_ENABLED_PLUGINS_FILE").map(PathBuf::from);
+    let file = file.or(folder.map(|folder| folder.join("enabled_plugins")));
+    let read = || String::from_utf8(read_regular(&file?).ok()?).ok();
+    let listed = variable("RABBITMQ_ENABLED_PLUGINS").cloned();
+    listed.or_else(read).unwrap_or_default()
 }
 
 pub(crate) fn translate_text(

@@ -113,7 +113,11 @@ fn each_key_is_taken_without_effect_or_refused() {
         ),
         ("chanel_max = 100", "refused: Troika does not know"),
         ("version = 1", "refused: Troika does not know"),
-        ("mqtt.listeners.tcp.default = 1883", "without effect"),
+        ("stream.listeners.tcp.default = 5552", "without effect"),
+        (
+            "mqtt.listeners.tcp.default = 1883",
+            "taken as listeners.mqtt",
+        ),
         ("cluster_partition_handling = autoheal", "taken as it is"),
         (
             "cluster_formation.classic_config.nodes.1 = rabbit@a",

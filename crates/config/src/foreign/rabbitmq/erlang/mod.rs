@@ -18,12 +18,14 @@ const KEY_BYTES_MAX: usize = 255;
 const LISTED_NODES: &str = "cluster_formation.classic_config.nodes";
 
 /// The applications whose settings become lines, each with the beginning of its keys.
-const APPLICATIONS: [(&str, &str); 8] = [
+const APPLICATIONS: [(&str, &str); 10] = [
     ("rabbit", ""),
     ("rabbitmq_management", "management."),
     ("rabbitmq_prometheus", "prometheus."),
     ("rabbitmq_stomp", "stomp."),
     ("rabbitmq_web_stomp", "web_stomp."),
+    ("rabbitmq_mqtt", "mqtt."),
+    ("rabbitmq_web_mqtt", "web_mqtt."),
     ("rabbitmq_web_dispatch", "http_dispatch."),
     ("amqp_client", "amqp_client."),
     ("kernel", "kernel."),
@@ -31,7 +33,7 @@ const APPLICATIONS: [(&str, &str); 8] = [
 
 /// Keys that `rabbitmq.conf` spells differently.
 #[rustfmt::skip]
-const RENAMED: [(&str, &str); 31] = [
+const RENAMED: [(&str, &str); 37] = [
     ("tcp_listeners", "listeners.tcp"),
     ("ssl_listeners", "listeners.ssl"),
     ("disk_free_limit.mem_relative", "disk_free_limit.relative"),
@@ -58,6 +60,12 @@ const RENAMED: [(&str, &str); 31] = [
     ("stomp.default_user.passcode", "stomp.default_pass"),
     ("web_stomp.tcp_config", "web_stomp.tcp"),
     ("web_stomp.ssl_config", "web_stomp.ssl"),
+    ("mqtt.tcp_listeners", "mqtt.listeners.tcp"),
+    ("mqtt.ssl_listeners", "mqtt.listeners.ssl"),
+    ("mqtt.num_tcp_acceptors", "mqtt.num_acceptors.tcp"),
+    ("mqtt.num_ssl_acceptors", "mqtt.num_acceptors.ssl"),
+    ("web_mqtt.tcp_config", "web_mqtt.tcp"),
+    ("web_mqtt.ssl_config", "web_mqtt.ssl"),
     ("num_tcp_acceptors", "num_acceptors.tcp"),
     ("num_ssl_acceptors", "num_acceptors.ssl"),
     ("stomp.num_ssl_acceptors", "stomp.num_acceptors.ssl"),
@@ -217,6 +225,7 @@ fn flatten(key: &str, term: &ConfigTerm, found: &mut Vec<FlatSetting>) {
         "default_user_tags" if items.is_empty() => add(".administrator", text("false")),
         "prometheus.tcp" if items.is_empty() => add(".listener", text("none")),
         "management.tcp" | "management.ssl" | "prometheus.ssl" | "web_stomp.ssl"
+        | "web_mqtt.ssl" | "web_mqtt.tcp"
             if items.is_empty() => {}
         _ if items.is_empty() => add("", text("none")),
         "loopback_users" | "default_user_tags" => {

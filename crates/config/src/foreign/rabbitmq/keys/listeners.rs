@@ -17,6 +17,7 @@ const OF_ACTIVEMQ: [&str; 3] = [
     "listeners.stomp_ws",
 ];
 const OF_STOMP: [&str; 3] = ["listeners.stomp", "listeners.stomps", "listeners.web_stomp"];
+const OF_MQTT: [&str; 3] = ["listeners.mqtt", "listeners.mqtts", "listeners.web_mqtt"];
 
 /// The addresses that the file names for one kind of listener, and its first line with one.
 #[derive(Default)]
@@ -100,7 +101,7 @@ impl<'a> ConfTranslator<'a> {
             return;
         }
         // The image has set `listeners.bind`, and not its operator.
-        let has_stomp = self.has_stomp_keys();
+        let (has_stomp, has_mqtt) = (self.has_stomp_keys(), self.has_mqtt());
         let is_limited =
             |named: &NamedAddresses<'_>| !named.hosts.iter().any(|host| is_everywhere(host));
         if is_limited(first)
@@ -108,6 +109,7 @@ impl<'a> ConfTranslator<'a> {
         {
             self.bind(&PLAIN, first);
             self.bind(&["stomp_ws"], first);
+            self.bind(if has_mqtt { &[] } else { &["mqtt", "web_mqtt"] }, first);
             self.bind(
                 if has_stomp {
                     &[]
@@ -125,6 +127,7 @@ impl<'a> ConfTranslator<'a> {
         if is_limited(encrypted) {
             self.bind(&["amqps", "openwires"], encrypted);
             self.bind(if has_stomp { &[] } else { &["stomps"] }, encrypted);
+            self.bind(if has_mqtt { &[] } else { &["mqtts"] }, encrypted);
         }
     }
 
@@ -162,7 +165,8 @@ impl<'a> ConfTranslator<'a> {
             return Ok(taken);
         }
         let of_stomp = OF_STOMP.into_iter().filter(|_| !self.has_stomp_keys());
-        let closed = Vec::from_iter(OF_ACTIVEMQ.into_iter().chain(of_stomp));
+        let of_mqtt = OF_MQTT.into_iter().filter(|_| !self.has_mqtt());
+        let closed = Vec::from_iter(OF_ACTIVEMQ.into_iter().chain(of_stomp).chain(of_mqtt));
         for key in &closed {
             self.set(key, false, line)?;
         }

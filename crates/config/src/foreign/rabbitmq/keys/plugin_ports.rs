@@ -31,7 +31,9 @@ impl ConfTranslator<'_> {
         let (Ok(port), true) = (port, ip.iter().all(|ip| ip.parse::<IpAddr>().is_ok())) else {
             return self.keep_closed(ours, line);
         };
-        if ListenerName::of_key(ours).is_some_and(ListenerName::is_tls) && !self.has_certificate() {
+        if ListenerName::of_key(ours).is_some_and(ListenerName::is_tls)
+            && !self.has_certificate_for(ours)
+        {
             return without_effect("there is no certificate in ssl_options");
         }
         match self
@@ -85,6 +87,13 @@ impl ConfTranslator<'_> {
         Ok(KeyOutcome::Changed(format!(
             "the port stays closed, because this is no IP address or port; {ours} opens it"
         )))
+    }
+
+    /// Web MQTT lends its certificate to no other port.
+    pub(super) fn has_certificate_for(&self, ours: &str) -> bool {
+        let has_own =
+            ours == "listeners.web_mqtt_tls" && self.value("web_mqtt.ssl.certfile").is_some();
+        has_own || self.has_certificate()
     }
 
     pub(super) fn has_certificate(&self) -> bool {

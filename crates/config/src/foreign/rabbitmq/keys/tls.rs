@@ -29,6 +29,7 @@ pub(super) const OLD_MANAGEMENT: TlsScope =
     scope("management.listener.ssl_opts.", Some("management_tls"));
 pub(super) const METRICS: TlsScope = scope("prometheus.ssl.", Some("metrics_tls"));
 pub(super) const WEB_STOMP: TlsScope = scope("web_stomp.ssl.", Some("web_stomp_tls"));
+pub(super) const WEB_MQTT: TlsScope = scope("web_mqtt.ssl.", Some("web_mqtt_tls"));
 
 /// Without one in `ssl_options`, the first certificate of these is also that of all other ports.
 const LENDERS: [TlsScope; 3] = [MANAGEMENT, OLD_MANAGEMENT, WEB_STOMP];
@@ -142,6 +143,9 @@ impl<'a> ConfTranslator<'a> {
         }
         if self.is_set_to_on("stomp.ssl_cert_login") {
             listeners.extend(["stomp", "stomps", "web_stomp_tls"]);
+        }
+        if self.is_set_to_on("mqtt.ssl_cert_login") {
+            listeners.extend(["mqtt", "mqtts", "web_mqtt_tls"]);
         }
         self.translation
             .set("tls.cert_login_listeners", listeners.into(), &line.place);
