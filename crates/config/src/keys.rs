@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 222] = [
+pub(super) const KEYS: [&str; 224] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -54,6 +54,8 @@ pub(super) const KEYS: [&str; 222] = [
     "listeners.mqtts",
     "listeners.web_mqtt",
     "listeners.web_mqtt_tls",
+    "listeners.amqp10",
+    "listeners.amqp10s",
     "listeners.auto",
     "listeners.auto_tls",
     "listeners.stomp_dialect",

@@ -24,6 +24,7 @@ const VIP_DISTANCE: u16 = 2;
 
 pub(crate) const AMQP_PORT: u16 = 5672;
 pub(crate) const MQTT_PORT: u16 = 1883;
+pub(crate) const AMQPS_PORT: u16 = 5671;
 const OPENWIRE_PORT: u16 = 61616;
 
 impl ListenersConfig {

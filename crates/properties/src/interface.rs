@@ -45,6 +45,8 @@ impl Interface {
             ListenerName::Management => Some(Interface::Management),
             ListenerName::ActivemqApi => Some(Interface::ActivemqApi),
             ListenerName::Amqps
+            | ListenerName::Amqp10
+            | ListenerName::Amqp10s
             | ListenerName::Openwires
             | ListenerName::Stomps
             | ListenerName::StompWs

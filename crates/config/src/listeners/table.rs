@@ -11,7 +11,7 @@ use super::per_listener::{ListenHosts, PerListener};
 use super::spec::TlsMode::{Optional, Required};
 use super::spec::TransportOpening::{Detection, Grpc, WebSocket};
 use super::spec::{ConfiguredDialect, ListenerSpec};
-use super::{AMQP_PORT, ListenHost, MQTT_PORT, OPENWIRE_PORT};
+use super::{AMQP_PORT, AMQPS_PORT, ListenHost, MQTT_PORT, OPENWIRE_PORT};
 use crate::list::{one_or_more, texts};
 use crate::networks::Network;
 
@@ -61,7 +61,7 @@ listeners! {
         purpose: "ActiveMQ HTTP API", rabbitmq_name: Some("http/activemq"),
     }
     Amqps(amqps: Option<u16> = None, AMQP) {
-        tls: Some(Required), port_with_certificate: Some(5671), may_be_off: true,
+        tls: Some(Required), port_with_certificate: Some(AMQPS_PORT), may_be_off: true,
         help: "Port for AMQP over TLS",
         purpose: "AMQP 0-9-1 and AMQP 1.0 over TLS",
         rabbitmq_name: Some("amqp/ssl"), activemq_scheme: Some("amqp+ssl"),
@@ -143,5 +143,15 @@ listeners! {
         tls: Some(Required), opening: WebSocket,
         help: "Port for MQTT over WebSocket with TLS",
         purpose: "MQTT over WebSockets with TLS", rabbitmq_name: Some("https/web-mqtt"),
+    }
+    Amqp10(amqp10: OptionalPort = Unset, AMQP) {
+        help: "Second port for AMQP, as for a connector of ActiveMQ",
+        purpose: "AMQP 0-9-1 and AMQP 1.0", activemq_scheme: Some("amqp"),
+    }
+    Amqp10s(amqp10s: OptionalPort = Unset, AMQP) {
+        tls: Some(Required),
+        help: "Second port for AMQP over TLS",
+        purpose: "AMQP 0-9-1 and AMQP 1.0 over TLS",
+        rabbitmq_name: Some("amqp10/ssl"), activemq_scheme: Some("amqp+ssl"),
     }
 }

@@ -10,12 +10,15 @@ use super::translator::XmlTranslator;
 use super::translator::XmlType::{Flag, Text};
 use crate::ListenHost;
 use crate::foreign::KeyOutcome::Taken;
-use crate::listeners::AMQP_PORT;
+use crate::listeners::{AMQP_PORT, AMQPS_PORT};
 
 const OPENWIRE: &str = "listeners.openwire";
 const OPENWIRES: &str = "listeners.openwires";
 pub(super) const AMQP: &str = "listeners.amqp";
 pub(super) const AMQPS: &str = "listeners.amqps";
+/// For connectors at other ports than those, where clients of AMQP 0-9-1 must still find the server.
+pub(super) const AMQP10: &str = "listeners.amqp10";
+pub(super) const AMQP10S: &str = "listeners.amqp10s";
 pub(super) const MQTT: &str = "listeners.mqtt";
 pub(super) const MQTTS: &str = "listeners.mqtts";
 const AUTO: &str = "listeners.auto";
@@ -67,8 +70,10 @@ impl<'a> ConnectorUri<'a> {
             "wss" => "listeners.stomp_wss",
             "auto" => AUTO,
             "auto+ssl" => "listeners.auto_tls",
-            "amqp" => AMQP,
-            "amqp+ssl" => AMQPS,
+            "amqp" if self.port.parse() == Ok(AMQP_PORT) => AMQP,
+            "amqp" => AMQP10,
+            "amqp+ssl" if self.port.parse() == Ok(AMQPS_PORT) => AMQPS,
+            "amqp+ssl" => AMQP10S,
             "mqtt" => MQTT,
             "mqtt+ssl" => MQTTS,
             "http" | "https" => return Err("Troika does not serve OpenWire over HTTP"),
@@ -153,23 +158,27 @@ impl XmlTranslator<'_> {
 
     /// AMQP's plain listener cannot be closed. Without a connector, it must not admit clients that the file keeps out.
     fn restrict_amqp(&mut self, broker: &XmlElement, served: &[ConnectorOptions<'_>]) {
-        if self.settings.get(AMQP).is_some() {
+        for (key, usual, second) in [(AMQP, AMQP_PORT, AMQP10S), (AMQPS, AMQPS_PORT, AMQP10)] {
+            if self.settings.get(second).and_then(|it| it.as_integer()) == Some(usual.into()) {
+                self.set(key, 0, broker);
+            }
+        }
+        if served.iter().any(|it| it.listener == "amqp10")
+            || self.settings.get(AMQP).and_then(|it| it.as_integer()) == Some(AMQP_PORT.into())
+        {
             return;
         }
         let tls_of = |listener| Some(served.iter().find(|it| it.listener == listener)?.tls);
         let needs_certificate = |tls| tls == ConnectorTls::RequiredCertificates;
         let is_detected = tls_of("auto").is_some()
             || tls_of("auto_tls").is_some_and(|tls| !needs_certificate(tls));
-        match tls_of("amqps") {
+        match tls_of("amqps").or(tls_of("amqp10s")) {
             _ if is_detected => {}
             Some(tls) if needs_certificate(tls) => {
                 self.append("listeners.tls_required", ["amqp"], broker)
             }
             Some(_) => {}
             None => self.set("amqp.activemq_anonymous", false, broker),
-        }
-        if self.settings.get(AMQPS).and_then(|it| it.as_integer()) == Some(AMQP_PORT.into()) {
-            self.set(AMQP, 0, broker);
         }
     }
 

@@ -1,7 +1,6 @@
 //! The options in the URI of a transport connector.
 
-use super::connectors::{AMQP, AMQPS};
-use super::connectors::{MQTT, MQTTS};
+use super::connectors::{AMQP, AMQP10, AMQP10S, AMQPS, MQTT, MQTTS};
 use super::element::{CATALOG, USUAL, XmlElement};
 use super::ssl_context::{CLIENT_CA, ConnectorTls, NEEDS_CERTIFICATE};
 use super::translator::XmlTranslator;
@@ -34,15 +33,16 @@ pub(super) struct ConnectorOptions<'e> {
 
 impl ConnectorOptions<'_> {
     fn is_amqp(&self) -> bool {
-        [AMQP, AMQPS]
-            .iter()
+        self.is_one_of(&[AMQP, AMQPS, AMQP10, AMQP10S])
+    }
+
+    fn is_one_of(&self, keys: &[&str]) -> bool {
+        keys.iter()
             .any(|key| key.strip_prefix("listeners.") == Some(self.listener))
     }
 
     pub fn is_mqtt(&self) -> bool {
-        [MQTT, MQTTS]
-            .iter()
-            .any(|key| key.strip_prefix("listeners.") == Some(self.listener))
+        self.is_one_of(&[MQTT, MQTTS])
     }
 
     /// The name of an option without its prefix, if it may be one of AMQP 1.0.
@@ -113,7 +113,7 @@ impl XmlTranslator<'_> {
         found
     }
 
-    /// One value holds for all ports, and for AMQP 0-9-1: the highest.
+    /// One value holds for all ports: the highest. It lowers no limit that AMQP 0-9-1 has, too.
     fn read_amqp_number(
         &mut self,
         connector: &XmlElement,
@@ -127,9 +127,16 @@ impl XmlTranslator<'_> {
         };
         let wanted = number.div_ceil(unit);
         let earlier = self.settings.get(key).and_then(|it| it.as_integer());
+        let usual = AmqpConfig::default();
+        let least = match key {
+            "amqp.max_message_size" => usual.max_message_size,
+            "amqp.frame_max" => usual.frame_max,
+            "amqp.heartbeat" => usual.heartbeat,
+            _ => 0,
+        };
         let taken = wanted
             .clamp(*range.start(), *range.end())
-            .max(earlier.unwrap_or(0) as u64);
+            .max(earlier.map_or(least, |it| it as u64));
         self.set(key, taken as i64, connector);
         match taken == wanted {
             true => Taken(key.into()),
@@ -170,6 +177,9 @@ impl XmlTranslator<'_> {
             }
             "enabledProtocols" => found.offer.allow_protocols(&list()),
             "enabledCipherSuites" => found.offer.allow_suites(&list()),
+            "maximumConnections" if found.is_one_of(&[AMQP, AMQPS]) => Omitted(format!(
+                "this port also serves AMQP 0-9-1; {CONNECTIONS} limits both"
+            )),
             "maximumConnections" => match value.parse::<u32>() {
                 Ok(count @ 1..) => {
                     self.insert(CONNECTIONS, found.listener, i64::from(count), connector);

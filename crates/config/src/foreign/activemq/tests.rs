@@ -122,25 +122,35 @@ fn amqp_connectors_become_the_listeners_of_amqp() {
         "tcp://h:1?wireFormat.maxFrameSize=9000",
         "amqp+nio://0.0.0.0:2?maximumConnections=7&amp;wireFormat.maxFrameSize=104857600&amp;\
          wireFormat.idleTimeout=1500&amp;transport.producerCredit=50&amp;transport.transformer=jms",
-        "auto://h:3?wireFormat.amqp.maxAmqpFrameSize=8192&amp;wireFormat.maxFrameSize=9000",
+        "auto://h:3?wireFormat.amqp.maxAmqpFrameSize=1048576&amp;wireFormat.maxFrameSize=9000",
     ]);
-    let (listeners, name) = (&found.listeners, crate::ListenerName::Amqp);
+    let (listeners, name) = (&found.listeners, crate::ListenerName::Amqp10);
     assert_eq!(
-        (listeners.amqp, listeners.connections_max(name)),
-        (2, Some(7))
+        (
+            listeners.amqp,
+            listeners.port(name),
+            listeners.connections_max(name)
+        ),
+        (5672, Some(2), Some(7))
     );
     assert!(listeners.exposed().any(|(exposed, _)| exposed == name));
     let expected = crate::AmqpConfig {
         max_message_size: 100 << 20,
-        heartbeat: 2,
         max_link_credit: 50,
-        frame_max: 8192,
+        frame_max: 1 << 20,
         ..Default::default()
     };
     assert_eq!(
         (found.amqp, found.openwire.max_frame_size),
         (expected, 9000)
     );
+    let shared = of(&["amqp://0.0.0.0:5672?maximumConnections=7"]).listeners;
+    let usual = crate::ListenerName::Amqp;
+    assert_eq!(
+        (shared.port(name), shared.connections_max(usual)),
+        (None, None)
+    );
+    assert!(shared.exposed().any(|(exposed, _)| exposed == usual));
 }
 
 #[test]
@@ -165,7 +175,7 @@ fn the_plain_port_of_amqp_admits_no_client_that_the_connectors_keep_out() {
         );
         assert_eq!(found, (admits_all, requires_tls), "{text}");
         assert_ne!(
-            listeners.get("amqps"),
+            listeners.get("amqp10s"),
             Some(listeners.get("amqp").unwrap_or(&5672.into()))
         );
     }
