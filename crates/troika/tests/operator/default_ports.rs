@@ -1,4 +1,4 @@
-//! The default ports of STOMP must not keep other servers on the machine from starting.
+//! The default ports of STOMP and MQTT must not keep other servers on the machine from starting.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -78,4 +78,21 @@ fn a_port_that_is_set_is_kept() {
     let _first = start(&root.path().join("first"), address, "web_stomp = 15674");
     let error = refusal(serve(&root.path().join("second"), address, SECOND));
     assert!(error.contains(":15674 for management"), "{error}");
+}
+
+#[test]
+fn another_broker_keeps_the_port_of_mqtt_unless_our_own_settings_name_it() {
+    let (root, address) = (tempfile::tempdir().unwrap(), own_address(3));
+    let _other = TcpListener::bind((address, 1883)).unwrap();
+    let conf = root.path().join("rabbitmq.conf");
+    fs::write(&conf, "mqtt.listeners.tcp.default = 1883").unwrap();
+    for (name, settings) in [
+        ("usual", String::new()),
+        ("foreign", format!("[rabbitmq]\nfile = {conf:?}")),
+    ] {
+        let (server, _) = start(&root.path().join(name), address, &settings);
+        server.says(":1883, the default of listeners.mqtt, is skipped");
+    }
+    let error = refusal(serve(&root.path().join("own"), address, "mqtt = 1883"));
+    assert!(error.contains(":1883 for mqtt"), "{error}");
 }

@@ -184,7 +184,15 @@ fn the_plain_port_of_amqp_admits_no_client_that_the_connectors_keep_out() {
 #[test]
 fn mqtt_connectors_become_listeners_that_keep_no_server_from_starting() {
     use crate::ListenerName::{Mqtt, Mqtts, Openwire};
-    let of = |uris: &[&str]| config(&with_connectors(uris, ""), &[]);
+    let of = |uris: &[&str]| {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, xml) = (
+            folder.path().join("activemq.xml"),
+            with_connectors(uris, ""),
+        );
+        std::fs::write(&file, &xml).unwrap();
+        ServerConfig::parse(&file, &xml, [], []).unwrap()
+    };
     let found = of(&[
         "mqtt+nio://0.0.0.0:2?maximumConnections=7&amp;wireFormat.maxFrameSize=9000&amp;\
          transport.defaultKeepAlive=1500&amp;transport.connectAttemptTimeout=500",
