@@ -235,7 +235,7 @@ fn the_copy_of_a_job_starts_no_other() {
         job: "job",
         ..Schedule::default()
     };
-    let copy = super::job_copies::copy_of_job(&stored.record(), &schedule).unwrap();
+    let copy = crate::amqp10::job_copies::copy_of_job(&stored.record(), &schedule).unwrap();
     let copy = StoredSample::new(
         &Envelope {
             body: copy.body,
