@@ -6,6 +6,7 @@ mod connecting;
 mod exactly_once;
 mod flow;
 mod other_protocols;
+mod logins;
 mod publishing;
 mod retained;
 mod sessions;

@@ -1,0 +1,214 @@
+//! Who a client is, in which virtual host it works, and what its client id gives it.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use broker::topology::{
+    NamespaceSpec, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec,
+};
+use front_mqtt::{MqttFrontend, MqttLoginSettings, MqttSettings};
+use gateway::access::Action;
+use gateway::frontend::{Frontend, Protocol, TlsIdentity};
+use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
+use jms::{ActivemqSettings, SharedJms};
+use mqtt::{MqttConnect, MqttPacket, MqttVersion};
+use testbed::harness::GatewayHarness;
+use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
+use testbed::openwire_client::{self, OpenwireTestClient};
+
+fn by<'a>(user: &'a str, connect: MqttConnect<'a>) -> MqttConnect<'a> {
+    MqttConnect {
+        user: Some(user),
+        password: user.rsplit(':').next().map(str::as_bytes),
+        ..connect
+    }
+}
+
+fn grant(node: &mut GatewayHarness, user: &str, names: &str, keys: &str) {
+    node.change(TopologyChange::SetUser(UserSpec::created(user)));
+    node.change(TopologyChange::SetPermission(PermissionSpec {
+        configure: names.into(),
+        write: names.into(),
+        read: names.into(),
+        ..PermissionSpec::new(user)
+    }));
+    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
+        write: keys.into(),
+        read: keys.into(),
+        ..TopicPermissionSpec::new(user, "amq.topic")
+    }));
+}
+
+/// The user and the virtual host of a client from another machine, or its refusal.
+fn entered(node: &mut GatewayHarness, port: u16, certificate: &str, user: &str) -> String {
+    let client_id = format!("{port}-{certificate}-{user}");
+    let mut peer = MqttPeer::dial(node, MqttVersion::V5);
+    let to = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    peer.session = node.connect_at(Protocol::Mqtt, [10, 0, 0, 7].into(), to);
+    if !certificate.is_empty() {
+        node.set_tls_identity(peer.session, TlsIdentity::User(certificate.into()));
+    }
+    let answer = peer.send(node, MqttPacket::Connect(by(user, lasting(&client_id))));
+    let (topology, name) = (
+        node.topology(),
+        format!("mqtt-subscription-{client_id}qos1"),
+    );
+    let found = topology.namespaces().find_map(|namespace| {
+        let owner = topology
+            .scope(namespace.id)
+            .queue(&name)?
+            .spec
+            .declared_by
+            .clone()?;
+        Some(format!("{owner} in {}", namespace.spec.name))
+    });
+    found.unwrap_or(answer)
+}
+
+#[test]
+fn the_virtual_host_is_found_in_the_order_of_rabbitmq() {
+    let node = &mut harness();
+    for name in ["a:b", "port", "certificate"] {
+        node.change(TopologyChange::SetNamespace(NamespaceSpec::new(name)));
+    }
+    node.change(TopologyChange::SetUser(UserSpec {
+        needs_permissions: false,
+        ..UserSpec::created("admin")
+    }));
+    let set = |node: &mut GatewayHarness, name: &str, value: &str| {
+        let (name, value) = (name.into(), value.into());
+        node.change(TopologyChange::SetParameter { name, value });
+    };
+    set(
+        node,
+        "mqtt_port_to_vhost_mapping",
+        r#"{"1884": "port", "1885": 7}"#,
+    );
+    set(node, "mqtt_default_vhosts", r#"{"admin": "certificate"}"#);
+    for (port, certificate, user, expected) in [
+        (1883, "", "guest", "guest in /"),
+        (1885, "", "guest", "guest in /"),
+        (1884, "", "guest", "guest in port"),
+        (1884, "", "a:b:guest", "guest in a:b"),
+        (1883, "", "missing:guest", "connack 0x87; closed"),
+        (1883, "", "", "connack 0x86; closed"),
+        (1884, "admin", "", "admin in certificate"),
+        (1884, "admin", "guest", "guest in certificate"),
+        (1884, "other", "guest", "guest in port"),
+        (1883, "other", "a:b:guest", "guest in a:b"),
+        (1884, "other", "a:b:guest", "connack 0x86; closed"),
+        (1883, "other", "", "connack 0x86; closed"),
+    ] {
+        assert_eq!(
+            entered(node, port, certificate, user),
+            expected,
+            "{port} {certificate} {user}"
+        );
+    }
+    set(node, "mqtt_port_to_vhost_mapping", r#"{"1884": "a:b"}"#);
+    assert_eq!(entered(node, 1884, "", "account"), "account in a:b");
+}
+
+#[test]
+fn the_settings_decide_about_a_client_without_credentials() {
+    let with = |change: fn(&mut MqttLoginSettings)| {
+        let mut settings = MqttSettings::default();
+        settings.login.default_user = Some(("guest".into(), "guest".into()));
+        change(&mut settings.login);
+        let mut node = harness_with(settings);
+        grant(&mut node, "admin", ".*", ".*");
+        node
+    };
+    assert_eq!(entered(&mut with(|_| {}), 1883, "", ""), "guest in /");
+    let node = &mut with(|it| it.cert_login = false);
+    assert_eq!(entered(node, 1883, "admin", ""), "guest in /");
+    let node = &mut with(|it| it.ignores_colons = true);
+    assert_eq!(entered(node, 1883, "", "/:guest"), "connack 0x86; closed");
+    let node = &mut with(|it| it.allow_anonymous = false);
+    assert_eq!(
+        MqttPeer::connect(node, clean("a")).1,
+        "connack 0x86; closed"
+    );
+    assert_eq!(entered(node, 1883, "admin", ""), "admin in /");
+}
+
+#[test]
+fn the_session_of_another_user_needs_the_right_for_its_filters() {
+    let node = &mut harness();
+    grant(node, "account", ".*", "^open");
+    for (client_id, filter, expected) in [
+        ("a", "secret", "connack 0x87; closed"),
+        ("b", "open", "connack present"),
+    ] {
+        MqttPeer::subscriber(node, by("guest", lasting(client_id)), filter, 1).leave(node);
+        assert_eq!(
+            MqttPeer::connect(node, by("account", lasting(client_id))).1,
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_client_id_is_a_literal_in_a_permission() {
+    let node = &mut harness();
+    // As for a client of RabbitMQ that subscribes only with QoS 0.
+    grant(
+        node,
+        "guest",
+        "^amq.topic$|qos0$",
+        r"^devices\.{client_id}$",
+    );
+    let mut sender = MqttPeer::open(node, clean("p"));
+    sender.retain(node, "devices/other", "x", 0);
+    for (client_id, filter, expected) in [
+        ("a.1", "devices/a.1", "suback 0"),
+        ("a.1", "devices/ab1", "suback 0x87"),
+        (".*", "devices/other", "suback 0x87"),
+        ("#", "devices/#", "suback 0"),
+        ("+", "devices/+", "suback 0"),
+    ] {
+        let mut peer = MqttPeer::open(node, by("guest", clean(client_id)));
+        assert_eq!(peer.subscribe(node, filter, 0), expected, "{client_id}");
+        sender.publish(node, "devices/other", "x", 0);
+        assert_eq!(peer.read(node), "", "{client_id}");
+    }
+}
+
+#[test]
+fn activemqs_authorization_applies_to_topics() {
+    let entries = [(Action::Read, "open.>"), (Action::Write, "*.in")].map(|(action, topics)| {
+        AuthorizationEntry {
+            places: AuthorizedPlaces::Topics(topics.into()),
+            action,
+            tags: ["*".to_owned()].into(),
+        }
+    });
+    let jms = SharedJms::new(ActivemqSettings {
+        authorization: Some(entries.into()),
+        ..ActivemqSettings::default()
+    });
+    let frontend: Box<dyn Frontend> = Box::new(MqttFrontend::new(MqttSettings::default(), jms));
+    let node = &mut GatewayHarness::new(vec![(Protocol::Mqtt, frontend)]);
+    node.run();
+    let mut peer = MqttPeer::open(node, by("guest", lasting("a")));
+    let filters = ["open/#", "#", "+/in", "$share/g/open/x", "$share/g/#"].map(|it| (it, 0));
+    assert_eq!(
+        peer.subscribe_all(node, &filters, &[]),
+        "suback 0 0x87 0x87 0 0x87"
+    );
+    assert_eq!(peer.publish(node, "open/in", "x", 0), "publish open/in=x");
+    assert_eq!(peer.publish(node, "open/out", "x", 1), "puback #1 0x87");
+}
+
+#[test]
+fn a_wildcard_for_the_queues_of_jms_takes_no_message_of_a_session() {
+    let mut frontends = openwire_client::frontends();
+    let frontend = MqttFrontend::new(MqttSettings::default(), SharedJms::default());
+    frontends.push((Protocol::Mqtt, Box::new(frontend)));
+    let node = &mut GatewayHarness::new(frontends);
+    node.run();
+    MqttPeer::subscriber(node, lasting("a"), "a", 1).leave(node);
+    MqttPeer::open(node, clean("p")).publish(node, "a", "x", 1);
+    let mut client = OpenwireTestClient::open(node, "jms");
+    client.consume(node, 1, openwire_client::queue(">"), 10);
+    assert_eq!(crate::counts(node, "a"), Some((1, 0)));
+}
