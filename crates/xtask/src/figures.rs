@@ -1,4 +1,5 @@
-//! Checks that the numbers in the README match those in `docs/reference/benchmarks.md`, rounded.
+//! Checks that the numbers in the README match those in `docs/reference/benchmarks.md`, or those of LavinMQ and clusters
+//! in `docs/decisions/measurements.md`, rounded.
 //!
 //! Caveat: a number passes if any number in the document rounds to it.
 
@@ -68,7 +69,9 @@ fn mismatches(readme: &str, document: &str) -> Vec<PrintedFigure> {
 
 #[test]
 fn the_readme_tells_what_was_measured() {
-    let (readme, document) = (read("README.md"), read("docs/reference/benchmarks.md"));
+    let (readme, further) = (read("README.md"), read("docs/decisions/measurements.md"));
+    let (_, cited) = further.split_once("## LavinMQ").unwrap();
+    let document = read("docs/reference/benchmarks.md") + cited;
     assert_eq!(mismatches(&readme, &document), []);
     // A wrong number must be detected.
     let stale = readme.replacen(" k msg/s", "777 k msg/s", 1);

@@ -14,15 +14,12 @@ pub const AMQP10_HEADLINE: &str = "amqp10-headline";
 pub const MQTT_HEADLINE: &str = "mqtt-headline";
 
 /// The sections of the manual's page. All others are in a decision.
-const IN_MANUAL: [&str; 9] = [
+const IN_MANUAL: [&str; 6] = [
     "amqp",
     "openwire",
     "rocketmq",
-    "peer",
     AMQP10_HEADLINE,
     MQTT_HEADLINE,
-    "cluster",
-    "masters",
     "memory",
 ];
 
