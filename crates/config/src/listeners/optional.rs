@@ -100,17 +100,20 @@ impl ListenersConfig {
         self.is_usual(name) || self.skippable.contains(&name)
     }
 
-    /// Lets the ports of MQTT give way that only another broker's file names: releases without MQTT start with that
-    /// file. `own` are named by our settings. Returns a warning for each port that stays closed.
+    /// Lets the ports of MQTT and AMQP 1.0 give way that only another broker's file names: earlier releases start with
+    /// that file. `own` are named by our settings. Returns a warning for each port that stays closed.
     pub(crate) fn let_foreign_ports_yield(
         &mut self,
         own: &[ListenerName],
         has_certificate: bool,
     ) -> Vec<String> {
         let is_named = |name| matches!(self.setting(name), OptionalPort::Chosen(_));
+        let is_recent = |name: ListenerName| {
+            name.is_of_mqtt() || [ListenerName::Amqp10, ListenerName::Amqp10s].contains(&name)
+        };
         let foreign = ListenerName::ALL
             .into_iter()
-            .filter(|it| it.is_of_mqtt() && is_named(*it) && !own.contains(it));
+            .filter(|it| is_recent(*it) && is_named(*it) && !own.contains(it));
         self.skippable = foreign.collect();
         let mut warnings = Vec::new();
         for name in self.skippable.clone() {
@@ -118,7 +121,9 @@ impl ListenersConfig {
             let other = self.open().find(|it| it.0 != name && Some(it.1) == port);
             let why = match other {
                 Some((other, port)) => format!("listeners.{other} has its port, {port}"),
-                None if name == ListenerName::Mqtts && !has_certificate => {
+                None if [ListenerName::Mqtts, ListenerName::Amqp10s].contains(&name)
+                    && !has_certificate =>
+                {
                     "it needs tls.certificate".into()
                 }
                 None => continue,
