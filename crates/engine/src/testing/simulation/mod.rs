@@ -3,8 +3,8 @@
 //! slow, loses data, tears writes, fills up and fails. Some messages fit into no cache, and in some
 //! scenarios each read takes up to a second.
 //!
-//! [`frontends`] adds the protocols. [`cluster`] runs both kinds of scenarios on three members. [`jobs`] and
-//! [`leases`] have scenarios of their own. [`bridges`] has two brokers.
+//! [`frontends`] adds the protocols. [`cluster`] runs both kinds of scenarios on three members. [`jobs`],
+//! [`leases`] and [`retained`] have scenarios of their own. [`bridges`] has two brokers.
 //!
 //! Both simulations report to the same [`judge`], which knows nothing of protocols, pages, log
 //! entries and checkpoints. This simulation sees more than clients do: the positions of messages,
@@ -52,6 +52,7 @@ mod partitions;
 mod publishers;
 mod queues;
 mod recovery;
+mod retained;
 mod scenario;
 mod small_limits;
 mod streams;
