@@ -176,7 +176,7 @@ impl Dispatch {
     }
 
     /// Puts a queue back after its step.
-    fn keep(&mut self, id: QueueId, mut queue: QueueDispatch, must_go_on: bool) {
+    fn keep(&mut self, id: QueueId, mut queue: Box<QueueDispatch>, must_go_on: bool) {
         if must_go_on && !std::mem::replace(&mut queue.is_dirty, true) {
             self.dirty.push_back(id);
         }

@@ -90,7 +90,8 @@ const VISITED_QUEUES_MAX: usize = 2048;
 
 pub struct Dispatch {
     shard: ShardId,
-    queues: IdMap<QueueId, QueueDispatch>,
+    /// Boxed, because a value has a kilobyte: a map has up to twice as many slots, and moves them all when it grows.
+    queues: IdMap<QueueId, Box<QueueDispatch>>,
     consumers: IdMap<ConsumerId, Consumer>,
     sessions: IdMap<SessionId, SessionDispatch>,
     /// Queues that may have a message to deliver.
@@ -167,7 +168,7 @@ impl Dispatch {
 
     /// Looks up a queue in the shard state and in dispatch, where it is created on first use.
     fn queue<'a, 'b>(
-        queues: &'a mut IdMap<QueueId, QueueDispatch>,
+        queues: &'a mut IdMap<QueueId, Box<QueueDispatch>>,
         id: QueueId,
         shard_state: &'b ShardState,
     ) -> Option<(&'a mut QueueDispatch, &'b QueueState)> {
@@ -178,7 +179,7 @@ impl Dispatch {
                 ..QueueDispatch::default()
             };
             state.count_bytes(known);
-            state
+            Box::new(state)
         });
         Some((state, known))
     }

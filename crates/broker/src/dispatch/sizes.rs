@@ -21,7 +21,7 @@ impl Dispatch {
         let unsettled_bytes = state.map_or(0, |state| state.unsettled_bytes(known));
         let unsettled_bytes = unsettled_bytes.min(body_bytes);
         let undelivered_bytes = state.map_or(0, |state| state.undelivered.body_bytes);
-        let dispatch_bytes = state.map_or(0, QueueDispatch::memory_bytes);
+        let dispatch_bytes = state.map_or(0, |state| state.memory_bytes());
         Some(QueueSizes {
             body_bytes,
             unsettled_bytes,
