@@ -65,18 +65,6 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
         },
     },
     SharedTable {
-        name: "retained-messages",
-        unit: "bytes",
-        usage: |frontend, _| frontend.jms.state().retained.usage(),
-        release: TableRelease::Free {
-            effect: "drops the retained messages that the user has sent",
-            free: |frontend, user, _| {
-                frontend.jms.state().retained.drop_sent_by(user);
-                Vec::new()
-            },
-        },
-    },
-    SharedTable {
         name: "recovery-buffers",
         unit: "bytes",
         usage: |frontend, _| frontend.jms.state().recovery_buffers.usage(),

@@ -65,7 +65,9 @@ pub use limits::{ATTACHMENTS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, 
 pub use redelivery::{
     RedeliveryPlugin, RedeliveryPolicy, delayed_redeliveries, redelivery_counter,
 };
-pub use retained_messages::{RETAIN, RetainAction, is_marked};
+pub use retained_messages::{
+    RETAIN, add_retained_property, can_retain, is_marked, take_retain_change,
+};
 pub use rights::JmsRights;
 pub use scheduled_job::{JobSender, JobTimes, ScheduledJob, set_first_time};
 pub use selection::{

@@ -15,9 +15,6 @@ pub(crate) const TOPICS_MAX: usize = 10_000;
 /// The largest share of a user in the messages that recovery policies keep. Each counts 1 KB more than its size.
 pub(crate) const RECOVERY_BUFFER_BYTES_MAX: usize = 32 << 20;
 
-/// The largest share of a user in the messages retained for retroactive consumers.
-pub(crate) const RETAINED_BYTES_MAX: usize = 16 << 20;
-
 /// Queues attached to one composite or wildcard consumer.
 pub const ATTACHMENTS_MAX: usize = 4_096;
 

@@ -15,7 +15,6 @@ use crate::flow_control::system_usage::SystemUsage;
 use crate::housekeeping::Housekeeping;
 use crate::policy::PolicySteps;
 use crate::recovery_buffers::RecoveryBuffers;
-use crate::retained_messages::RetainedMessages;
 use crate::settings::ActivemqSettings;
 use crate::temporaries::TemporaryDestinations;
 use crate::topics::KnownTopics;
@@ -36,7 +35,6 @@ pub struct JmsState {
     pub producers: UsageCounts,
     pub consumer_shares: ConsumerShares,
     pub recovery_buffers: RecoveryBuffers,
-    pub retained: RetainedMessages,
     pub system_usage: SystemUsage,
     /// Those of the current batch.
     pub notices: Vec<ClientNotice>,
@@ -64,7 +62,6 @@ impl SharedJms {
             producers: UsageCounts::default(),
             consumer_shares: ConsumerShares::default(),
             recovery_buffers: RecoveryBuffers::default(),
-            retained: RetainedMessages::default(),
             notices: Vec::new(),
             woken: BTreeSet::new(),
             memory_usage: MemoryUsage::default(),

@@ -102,7 +102,7 @@ const TABLES: &[NodeTable] = &[
         },
     },
     SharedTable {
-        name: "retained-topics",
+        name: "retained-messages",
         unit: "retained messages",
         usage: |node| node.retained_usage(RetainedKind::Message),
         release: TableRelease::Free {

@@ -382,7 +382,7 @@ fn they_expire_and_operators_remove_them() {
         test.done(S, remove),
         Some(Ok(CommandAnswer::Purged { messages: 600 }))
     );
-    for command in test.node.table_freeing("retained-topics", "bob") {
+    for command in test.node.table_freeing("retained-messages", "bob") {
         test.commands.push(S, command);
     }
     test.run();

@@ -6,17 +6,19 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use amqp::Content;
-use broker::command_batch::Destination as Target;
+use broker::command_batch::{Destination as Target, IfDeleted, PublishCommand, RetainChange};
 use broker::id::Millis;
 use broker::record::Envelope;
 use broker::topology::{OtherTargets, RulePlace};
 use declarations::activemq::destination::DestinationName;
+use declarations::activemq::names::TOPICS;
 use declarations::rabbitmq::error::AmqpError;
 use formats::language::StoredLanguage;
+use gateway::guard::SendPermit;
 use jms::map_forms::{self, StompForm};
 use jms::{
-    ClientNotice, JobSender, RETAIN, RetainAction, RoutedJmsMessage, ScheduledJob, is_marked,
-    set_first_time,
+    ClientNotice, JobSender, RETAIN, RoutedJmsMessage, ScheduledJob, is_marked, set_first_time,
+    take_retain_change,
 };
 use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{
@@ -49,7 +51,8 @@ pub(super) struct StoredJmsMessage {
     body: Range<usize>,
     persistent: bool,
     expires: Option<Millis>,
-    retain: RetainAction,
+    priority: u8,
+    retain: Option<RetainChange>,
     job: Option<Box<ScheduledJob>>,
 }
 
@@ -58,6 +61,7 @@ pub(super) struct SentToTopic {
     topic: DestinationName,
     message: StoredJmsMessage,
     sender: Arc<str>,
+    permit: SendPermit,
     is_routed: bool,
 }
 
@@ -202,10 +206,9 @@ impl StoredJmsMessage {
         if job.is_some() && is_marked(&message, &place) {
             return Err(refused("A scheduled message cannot be retained".into()));
         }
-        let user = conn.client.user().map(|user| &user.name);
         let retain = match sender.is_announced && place.kind == DestinationKind::Topic {
-            true => jms.retained.retain_action(&mut message, &place, user)?,
-            false => RetainAction::Nothing,
+            true => take_retain_change(&mut message, &place, scope.cx.topology),
+            false => None,
         };
         let mut native = Vec::new();
         let body = encode_canonical(&message, &mut native);
@@ -217,6 +220,7 @@ impl StoredJmsMessage {
             body,
             persistent: message.persistent,
             expires: expires.map(|at| Millis(at).plus(scope.cx.ahead_ms)),
+            priority: message.priority.cast_unsigned(),
             retain,
             job,
         })
@@ -226,16 +230,17 @@ impl StoredJmsMessage {
     pub fn sent_to(
         self,
         topic: &DestinationName,
-        is_routed: bool,
+        (permit, is_routed): (SendPermit, bool),
         conn: &AmqpConnection,
         scope: &AmqpScope<'_, '_>,
     ) -> Option<SentToTopic> {
         let has_policies = scope.shared.jms.state().policy_steps.publishing;
-        let has_effects = has_policies || self.retain != RetainAction::Nothing;
+        let has_effects = has_policies || self.retain.is_some();
         (has_effects && self.job.is_none()).then(|| SentToTopic {
             topic: topic.clone(),
             message: self,
             sender: conn.client.user_name().into(),
+            permit,
             is_routed,
         })
     }
@@ -274,9 +279,11 @@ impl StoredJmsMessage {
 
 impl SentToTopic {
     /// Retains the message, and applies the policy of its topic.
-    pub fn apply(&self, scope: &AmqpScope<'_, '_>) {
+    pub fn apply(&self, conn: &AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
+        if let Some(change) = self.message.retain {
+            self.retain(change, conn, scope);
+        }
         let (mut jms, message) = (scope.shared.jms.state(), &self.message);
-        jms.retained.apply(&self.topic.name, &message.retain);
         if !jms.policy_steps.publishing {
             return;
         }
@@ -295,5 +302,36 @@ impl SentToTopic {
         for advisory in advisories {
             scope.shared.jms.notify(ClientNotice::Advised(advisory));
         }
+    }
+
+    /// With a record of its own, so that AMQP's publishes need no extras. At the limit, it counts as a refused message.
+    fn retain(&self, change: RetainChange, conn: &AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
+        let (message, cx) = (&self.message, &mut *scope.cx);
+        let envelope = Envelope {
+            persistent: message.persistent,
+            priority: Some(message.priority),
+            expires: message.expires,
+            namespace: cx.names.namespace(),
+            body: message.body.start as u32..message.body.end as u32,
+            ..Envelope::new(
+                StoredLanguage::Openwire.id(),
+                TOPICS,
+                &self.topic.name,
+                cx.now,
+            )
+        };
+        let publish = PublishCommand {
+            token: None,
+            envelope: &envelope,
+            destinations: &[],
+            tag_hash: 0,
+            producer: None,
+            if_deleted: IfDeleted::Notify,
+        };
+        let (extras, native) = (
+            conn.client.rights().permit_retain(change),
+            &[&*message.native],
+        );
+        (cx.commands).publish_with_extras(conn.session, self.permit, publish, &[], extras, native);
     }
 }

@@ -187,9 +187,9 @@ fn publish(
         None => Cow::Borrowed(frame.body),
     };
     let permitted = permit_by_entries(route, conn, scope)?;
-    let mut is_routed = false;
+    let mut routing = None;
     conn.publish_as(&content, permitted, scope, |conn, routed, scope| {
-        is_routed = !scope.shared.routing.destinations.is_empty();
+        routing = Some((routed.permit, !scope.shared.routing.destinations.is_empty()));
         let envelope = Envelope {
             message_group: group,
             ..routed.envelope.clone()
@@ -205,8 +205,8 @@ fn publish(
         }
     })?;
     Ok(jms
-        .zip(topic)
-        .and_then(|(jms, topic)| jms.sent_to(topic, is_routed, conn, scope)))
+        .zip(topic.zip(routing))
+        .and_then(|(jms, (topic, routing))| jms.sent_to(topic, routing, conn, scope)))
 }
 
 impl StompAdapter {
@@ -284,7 +284,7 @@ impl StompAdapter {
             published?
         };
         if let Some(sent) = sent {
-            sent.apply(scope);
+            sent.apply(conn, scope);
         }
         Ok(FrameProgress::Consumed)
     }

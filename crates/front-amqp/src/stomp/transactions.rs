@@ -145,7 +145,7 @@ impl StompAdapter {
         }
         // Not after the answer: the client may close its socket before that.
         if frame.command == StompCommand::Commit {
-            transaction.sent.iter().for_each(|it| it.apply(scope));
+            transaction.sent.iter().for_each(|it| it.apply(conn, scope));
         }
         self.steps.push_back(AdapterStep::Finish);
         Ok(())

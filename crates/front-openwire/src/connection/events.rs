@@ -36,6 +36,12 @@ impl OpenwireConnection {
                     }
                     self.answered(token, Ok(()), scope);
                 }
+                Ok(CommandAnswer::Retained(page)) => {
+                    if let Some(retained) = &mut consumers.retained {
+                        retained.add_page(*page, scope);
+                    }
+                    self.answered(token, Ok(()), scope);
+                }
                 result => self.answered(token, result.map(drop), scope),
             },
             Event::Got {

@@ -11,6 +11,7 @@ use super::attachments::QueueAttachment;
 use super::consumer::OpenwireConsumer;
 use super::requeue::PendingRequeues;
 use super::subscription_recovery::SubscriptionRecovery;
+use crate::destination::retained_messages::RetainedRecovery;
 use crate::limits::CONSUMERS_MAX;
 
 #[derive(Default)]
@@ -25,6 +26,8 @@ pub(crate) struct OpenwireConsumers {
     pub requeues: PendingRequeues,
     /// Set while a retroactive subscription is created.
     pub(super) recovering: Option<Box<SubscriptionRecovery>>,
+    /// Set while a retroactive consumer is opened.
+    pub retained: Option<Box<RetainedRecovery>>,
 }
 
 impl OpenwireConsumers {

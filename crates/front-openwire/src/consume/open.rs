@@ -26,6 +26,7 @@ use crate::advisory::announced;
 use crate::advisory::messages::ConsumerAdvisories;
 use crate::connection::client::OpenwireClientInfo;
 use crate::connection::commands::{no_destination, required};
+use crate::destination::retained_messages::RetainedRecovery;
 use crate::network::Forwarder;
 use crate::produce::sessions::OpenwireSessions;
 use crate::wire::scope::OpenwireScope;
@@ -47,6 +48,7 @@ impl OpenwireConsumers {
         forwarder: Option<&Forwarder>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> CommandResult {
+        let retained = self.retained.take();
         let id = required(&info.consumer_id, "Consumer")?.clone();
         let key = (id.session_id, id.value);
         sessions.check_open(&id.session(), "consumer")?;
@@ -104,6 +106,14 @@ impl OpenwireConsumers {
         if !wanted.topics.is_empty() {
             subscribed = self.prepare_subscription(key, &info, &wanted, filter.clone(), scope)?;
             if subscribed.is_none() {
+                return Ok(CommandProgress::Retry);
+            }
+            // After the binding, so that a message is retained by now or reaches the subscription.
+            let mut retained = (retained.filter(|it| it.key == key))
+                .or_else(|| RetainedRecovery::of(key, &info, &wanted.topics, &filter, scope));
+            let is_complete = (retained.as_mut()).map_or(Ok(true), |it| it.is_complete(scope))?;
+            self.retained = retained;
+            if !is_complete {
                 return Ok(CommandProgress::Retry);
             }
         }
@@ -171,6 +181,7 @@ impl OpenwireConsumers {
             subscribed.map(|(queue, mode)| (queue, AttachmentSource::Topic { last: None }, mode));
         for (queue, source, mode) in queues.chain(topics) {
             if let Err(failure) = self.attach(key, queue, source, mode, scope) {
+                self.retained = None;
                 self.close(key, LastDelivered::Nothing, scope);
                 return Err(failure);
             }
@@ -223,6 +234,7 @@ impl OpenwireConsumers {
 
     /// All attachments are answered: respond to the client.
     fn consumer_opened(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
+        let retained = self.retained.take_if(|it| it.key == key);
         let Some(consumer) = self.get_mut(key) else {
             return;
         };
@@ -242,7 +254,7 @@ impl OpenwireConsumers {
                     scope.respond(std::mem::take(&mut base));
                 }
                 self.advise_consumer_opened(&info, announced(info.destination.as_ref()), scope);
-                self.recover(key, scope);
+                self.recover(key, retained, scope);
                 self.touch(key);
                 scope.respond(base);
             }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use broker::command_batch::{ProducerSequence as Numbered, PublishCommand};
+use broker::command_batch::{ProducerSequence as Numbered, PublishCommand, RetainChange};
 use broker::id::{Millis, Token};
 use broker::message_group::MessageGroup;
 use broker::record::Envelope;
@@ -14,10 +14,11 @@ use formats::language::StoredLanguage;
 use formats::openwire::view::OpenwireView;
 use formats::partition::{self, Order};
 use gateway::frontend::Context;
-use gateway::guard::SendPermit;
-use jms::{RetainAction, RoutedJmsMessage, ScheduledJob};
+use gateway::guard::{PermittedExtras, SendPermit};
+use jms::{RoutedJmsMessage, ScheduledJob};
 use openwire::{DestinationKind, Message};
 
+use crate::connection::client::OpenwireClientInfo;
 use crate::consume::consumers::OpenwireConsumers;
 use crate::transaction::transactions::OpenwireTransactions;
 use crate::wire::scope::OpenwireScope;
@@ -41,7 +42,7 @@ pub(crate) struct PreparedMessage {
     /// time in a queue.
     pub group: Option<Box<str>>,
     pub message_group: Option<MessageGroup>,
-    pub retain: RetainAction,
+    pub retain: Option<RetainChange>,
     pub job: Option<Box<ScheduledJob>>,
 }
 
@@ -108,7 +109,7 @@ impl PreparedMessage {
         Ok(())
     }
 
-    /// Routes a message and stores it; returns false if it has no route.
+    /// Routes a message and stores it; returns false if it has no route and is not retained.
     pub fn publish(
         &self,
         token: Option<Token>,
@@ -120,9 +121,6 @@ impl PreparedMessage {
         }
         let place = &self.destination;
         self.count_sent(place, token.is_some(), scope);
-        if !scope.cx.commands.is_preparing() {
-            scope.jms.retained.apply(&place.name, &self.retain);
-        }
         let object = place.object();
         let (address, key) = object.route();
         let Some(routed) = scope.cx.names.address(address) else {
@@ -141,7 +139,9 @@ impl PreparedMessage {
         let order = self.group.as_deref().map_or(Order::Free, Order::Key);
         (routing.chooser).add_destinations(route, topology, None, order, &mut routing.destinations);
         let destinations = routing.destinations.len();
-        if destinations == 0 && route.others.holds().is_empty() {
+        let is_dropped = destinations == 0 && route.others.holds().is_empty();
+        let extras = self.extras(scope.client, scope.cx);
+        if is_dropped && extras.is_none() {
             scope.count(|it| it.dropped += 1);
             self.apply_policy_to_sent(place, false, consumers, scope);
             return false;
@@ -163,16 +163,42 @@ impl PreparedMessage {
             }),
             if_deleted: place.if_deleted(),
         };
-        scope.cx.commands.publish_and_hold(
-            scope.session,
-            self.permit,
-            publish,
-            route.others.holds(),
-            &[&self.record],
-        );
+        let (commands, session) = (&mut scope.cx.commands, scope.session);
+        let (holds, native) = (route.others.holds(), &[&*self.record]);
+        match extras {
+            None => commands.publish_and_hold(session, self.permit, publish, holds, native),
+            Some(extras) => {
+                commands.publish_with_extras(session, self.permit, publish, holds, extras, native)
+            }
+        }
         self.count_routed(place, destinations, scope);
         self.apply_policy_to_sent(place, destinations > 0, consumers, scope);
         true
+    }
+
+    /// A branch has none: its messages are retained when it is committed.
+    #[inline]
+    fn extras(&self, client: &OpenwireClientInfo, cx: &Context<'_>) -> Option<PermittedExtras> {
+        let retain = self.retain.filter(|_| !cx.commands.is_preparing())?;
+        Some(client.rights().permit_retain(retain))
+    }
+
+    /// Changes the retained message of the topic, without a delivery.
+    fn retain_only(&self, scope: &mut OpenwireScope<'_, '_>) {
+        let Some(extras) = self.extras(scope.client, scope.cx) else {
+            return;
+        };
+        let object = self.destination.object();
+        let publish = PublishCommand {
+            token: None,
+            envelope: &self.envelope(object.route(), scope.cx),
+            destinations: &[],
+            tag_hash: 0,
+            producer: None,
+            if_deleted: self.destination.if_deleted(),
+        };
+        let (commands, native) = (&mut scope.cx.commands, &[&*self.record]);
+        commands.publish_with_extras(scope.session, self.permit, publish, &[], extras, native);
     }
 
     #[inline]
@@ -218,8 +244,7 @@ impl PreparedMessage {
 
     /// A prepared message is committed: it has the effects outside its queues that others have at once.
     pub fn show_sent(&self, consumers: &mut OpenwireConsumers, scope: &mut OpenwireScope<'_, '_>) {
-        let retained = &mut scope.jms.retained;
-        retained.apply(&self.destination.name, &self.retain);
+        self.retain_only(scope);
         let is_routed = !scope.shared.routing.destinations.is_empty();
         for place in self.destinations().filter(|_| self.job.is_none()) {
             self.apply_policy_to_sent(place, is_routed, consumers, scope);

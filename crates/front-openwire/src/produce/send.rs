@@ -8,7 +8,7 @@ use declarations::activemq::destination::{DestinationName, is_plain, split_compo
 use declarations::activemq::error::OpenwireError;
 use formats::openwire::message_group::message_group;
 use gateway::guard::SendPermit;
-use jms::{RetainAction, is_management, missing_target};
+use jms::{is_management, missing_target, take_retain_change};
 use openwire::{Message, OpenwireCommand, ProducerAck};
 
 use super::prepared::PreparedMessage;
@@ -114,10 +114,9 @@ impl OpenwireSessions {
         message.broker_in_time = scope.cx.now.0.cast_signed();
 
         let job = job_of(message, &place, copy, scope)?;
-        let retained = &scope.jms.retained;
         let retain = match job {
-            Some(_) => RetainAction::Nothing,
-            None => retained.retain_action(message, &place, scope.client.user_name())?,
+            Some(_) => None,
+            None => take_retain_change(message, &place, scope.cx.topology),
         };
         let body = encode_stored(message, &mut record)?;
         let resendable = message.persistent && scope.client.info().fault_tolerant;

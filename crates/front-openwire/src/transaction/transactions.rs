@@ -309,7 +309,6 @@ impl OpenwireTransactions {
 mod tests {
     use super::*;
     use declarations::activemq::destination::DestinationName;
-    use jms::RetainAction;
     use openwire::{ConnectionId, DestinationKind, LocalTransactionId};
 
     fn id(value: i64) -> TransactionId {
@@ -334,7 +333,7 @@ mod tests {
             producer: None,
             group: None,
             message_group: None,
-            retain: RetainAction::Nothing,
+            retain: None,
             job: None,
         }]
     }

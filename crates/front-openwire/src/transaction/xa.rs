@@ -28,7 +28,7 @@ use broker::shard_state::TransactionDecision;
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
 use gateway::frontend::Context;
 use gateway::guard::Exception;
-use jms::{ConsumerKey, RetainAction};
+use jms::ConsumerKey;
 use openwire::{
     AnyStructure, BaseCommand, DataArrayResponse, IntegerResponse, OpenwireCommand,
     OpenwireIdentity, TransactionId, TransactionStep, XaTransactionId,
@@ -105,7 +105,7 @@ impl XaRequests {
 
 /// Whether [`PreparedMessage::show_sent`] needs a prepared message at the commit.
 fn is_shown_later(send: &PreparedMessage, scope: &OpenwireScope<'_, '_>) -> bool {
-    send.retain != RetainAction::Nothing || scope.jms.policy_steps.publishing
+    send.retain.is_some() || scope.jms.policy_steps.publishing
 }
 
 fn rolled_back(id: &TransactionId) -> OpenwireError {

@@ -3,7 +3,9 @@
 use gateway::frontend::Protocol;
 use openwire::*;
 
-use testbed::openwire_client::{OpenwireTestClient, harness, queue, topic};
+use testbed::harness::GatewayHarness;
+use testbed::mqtt_client::{self, MqttPeer, clean};
+use testbed::openwire_client::{OpenwireTestClient, frontends, harness, queue, step, topic, xid};
 
 #[test]
 fn virtual_topics_copy_to_the_queues_of_their_consumers() {
@@ -169,6 +171,83 @@ fn a_retroactive_consumer_gets_what_its_topic_retains() {
     assert_eq!(listen(&mut client, &mut world, topic("t.a"), true), 1);
     client.request(&mut world, client.step(7, TransactionStep::CommitOnePhase));
     assert_eq!(listen(&mut client, &mut world, topic("t.a"), true), 0);
+}
+
+/// The topics of the messages that a new retroactive consumer gets.
+fn recovered(world: &mut GatewayHarness, from: &str, selector: Option<&str>) -> Vec<String> {
+    let mut client = OpenwireTestClient::open(world, "ID:reader");
+    let mut info = client.consumer(1, topic(from), 1000);
+    (info.retroactive, info.selector) = (true, selector.map(Into::into));
+    let received = client.request(world, OpenwireCommand::ConsumerInfo(info));
+    assert!(
+        received.last().unwrap().starts_with("Response"),
+        "{received:?}"
+    );
+    world.disconnect(client.session);
+    let topics = client.dispatched.iter();
+    Vec::from_iter(topics.map(|it| it.destination.physical_name.to_string()))
+}
+
+#[test]
+fn retained_messages_outlast_a_crash() {
+    let mut world = harness();
+    let mut client = OpenwireTestClient::open(&mut world, "ID:1");
+    // More than two pages.
+    let names = Vec::from_iter((100..400).map(|number| format!("t.{number}")));
+    for name in &names {
+        let mut message = retained(&mut client, topic(name), "kept", true);
+        (message.persistent, message.correlation_id) = (true, Some(name.as_str().into()));
+        client.request(&mut world, OpenwireCommand::Message(message));
+    }
+    world.crash(frontends());
+    assert_eq!(recovered(&mut world, "t.*,t.>,t.150", None), names);
+    let selector = Some("JMSCorrelationID = 't.399'");
+    assert_eq!(recovered(&mut world, "t.*", selector), ["t.399"]);
+}
+
+#[test]
+fn jms_and_mqtt_share_the_retained_messages() {
+    let mut both = mqtt_client::frontends();
+    both.extend(frontends());
+    let mut world = GatewayHarness::new(both);
+    let mut client = OpenwireTestClient::open(&mut world, "ID:1");
+    let message = retained(&mut client, topic("t.jms"), "one", true);
+    client.request(&mut world, OpenwireCommand::Message(message));
+    let mut peer = MqttPeer::open(&mut world, clean("a"));
+    let answer = peer.subscribe(&mut world, "t/jms", 0);
+    assert_eq!(answer, "suback 0; publish t/jms=one retain");
+    peer.retain(&mut world, "t/mqtt", "two", 1);
+    assert_eq!(recovered(&mut world, "t.*", None), ["t.jms", "t.mqtt"]);
+}
+
+#[test]
+fn a_branch_retains_when_it_is_committed() {
+    let mut world = harness();
+    let mut client = OpenwireTestClient::open(&mut world, "ID:1");
+    for (number, name) in [(1, "t.committed"), (2, "t.undone")] {
+        let mut message = retained(&mut client, topic(name), "kept", true);
+        message.transaction_id = Some(xid(number));
+        let begin = step(xid(number), TransactionStep::Begin);
+        client.send_commands(&mut world, [begin, OpenwireCommand::Message(message)]);
+        client.request(&mut world, step(xid(number), TransactionStep::Prepare));
+    }
+    assert_eq!(recovered(&mut world, "t.*", None), [""; 0]);
+    client.request(&mut world, step(xid(1), TransactionStep::CommitTwoPhase));
+    client.request(&mut world, step(xid(2), TransactionStep::Rollback));
+    assert_eq!(recovered(&mut world, "t.*", None), ["t.committed"]);
+}
+
+#[test]
+fn a_marked_message_is_delivered_during_a_rolling_upgrade() {
+    let mut world = harness();
+    world.set_machine_version(3);
+    let mut client = OpenwireTestClient::open(&mut world, "ID:1");
+    client.consume(&mut world, 1, topic("t.a"), 10);
+    let message = retained(&mut client, topic("t.a"), "live", true);
+    let mut received = client.request(&mut world, OpenwireCommand::Message(message));
+    received.sort();
+    assert_eq!(received, ["Dispatch 1 topic://t.a live", "Response 4"]);
+    assert_eq!(recovered(&mut world, "t.a", None), [""; 0]);
 }
 
 /// For a topic consumer that stops reading, the broker keeps its window and the newest 1000

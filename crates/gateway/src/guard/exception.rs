@@ -23,7 +23,8 @@ pub enum Exception {
     Housekeeping,
     /// The broker publishes events and traces to its own exchanges. Binding to these needs the right to read them.
     Observation,
-    /// A retroactive subscriber gets copies from other subscriptions, but only of the topics that it may read.
+    /// A retroactive subscriber gets retained messages and copies from other subscriptions, but only of the topics that
+    /// it may read.
     Recovery,
     /// RocketMQ's transactions wait in the broker's own topics. The right for the real topic was checked at the send,
     /// and again at the decision.
@@ -136,9 +137,19 @@ impl Exception {
                 ) => MqttQueue::of(name).is_some(),
                 _ => false,
             },
-            Exception::Recovery => {
-                matches!(command, Command::Attach { options, .. } if options.ack_mode == AckMode::Browse)
-            }
+            Exception::Recovery => match command {
+                Command::Attach { options, .. } => options.ack_mode == AckMode::Browse,
+                Command::Retained(command) => {
+                    matches!(
+                        **command,
+                        RetainedCommand::Read {
+                            set: RetainedSet::Address(_),
+                            ..
+                        }
+                    )
+                }
+                _ => false,
+            },
             Exception::HalfMessages => {
                 matches!(
                     command,

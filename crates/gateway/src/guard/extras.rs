@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::{PublishCommand, PublishExtras};
+use broker::command_batch::{PublishCommand, PublishExtras, RetainChange};
 use broker::id::SessionId;
 use broker::retained::{RetainedCommand, RetainedKeys, RetainedSet};
 use broker::topology::{BindingTargetName, Hold, TopologyChange};
@@ -29,11 +29,22 @@ impl Rights {
         if let Some(bookmarks) = &extras.bookmarks {
             self.check_any_of_queue(bookmarks.queue, cx)?;
         }
+        Ok(self.in_own_share(extras))
+    }
+
+    pub fn permit_retain(&self, change: RetainChange) -> PermittedExtras {
+        self.in_own_share(PublishExtras {
+            retain: Some(change),
+            ..PublishExtras::default()
+        })
+    }
+
+    fn in_own_share(&self, extras: PublishExtras) -> PermittedExtras {
         let user = self.user().map(|user| Arc::clone(&user.name));
-        Ok(PermittedExtras(PublishExtras {
+        PermittedExtras(PublishExtras {
             user: user.unwrap_or_default(),
             ..extras
-        }))
+        })
     }
 
     pub(super) fn check_retained(
