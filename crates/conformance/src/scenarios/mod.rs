@@ -8,6 +8,7 @@ pub mod compared;
 pub mod compared_rocketmq;
 mod cross_protocol;
 pub mod follower;
+pub mod mqtt;
 mod rocketmq_clients;
 mod short;
 mod stomp;
@@ -499,6 +500,7 @@ fn by_subject() -> Vec<Case> {
     activemq_xml::activemq_xml(&mut cases);
     cases.push(broker_conf::case());
     cases.extend(amqp10::cases());
+    cases.extend(mqtt::PROGRAMS.iter().map(mqtt::MqttProgram::case));
     cases.extend(stomp::cases());
     cases.extend(stomp::differential_cases());
     cases.extend(rocketmq_clients::cases());

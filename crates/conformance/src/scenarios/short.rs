@@ -1,7 +1,7 @@
 //! The scenarios of `cargo xtask test`.
 //!
 //! With their installation, they must stay near 150 s of processor time. They use what the README's examples use:
-//! Python, Java and Maven. The clients of AMQP 1.0 also need Go and Node.js.
+//! Python, Java and Maven. The clients of AMQP 1.0 and MQTT also need Go, and the former Node.js.
 
 pub const SHORT_RUN: &[&str] = &[
     // Each protocol.
@@ -19,6 +19,13 @@ pub const SHORT_RUN: &[&str] = &[
     "amqp10_rabbitmq_go",
     "amqp10_rhea",
     "amqp10_tls",
+    // Those of MQTT, likewise.
+    "mqtt.JavaClients",
+    "mqtt_packets",
+    "mqtt_paho",
+    "mqtt_paho_go",
+    "mqtt_partners",
+    "mqtt_tools",
     // Messages across protocols.
     "stomp_to_jms",
     "matrix queue pika to jms openwire-5.18",

@@ -8,7 +8,7 @@ use crate::{guides, paths, run};
 
 /// How a program makes a client, and what it must have as often: the use of its language's time-outs. Java's clients of
 /// RocketMQ and pika get theirs without that.
-const CLIENTS: [(&str, &str); 17] = [
+const CLIENTS: [(&str, &str); 23] = [
     ("new ConnectionFactory(", "patient(new ConnectionFactory("),
     (
         "new CachingConnectionFactory(",
@@ -49,6 +49,18 @@ const CLIENTS: [(&str, &str); 17] = [
         "producer.WithGroupName(",
         "producer.WithSendMsgTimeout(timeouts.Answer)",
     ),
+    ("paho.Client(", "connect_timeout = ANSWER_S"),
+    (
+        "mqtt3.NewClientOptions(",
+        "SetConnectTimeout(timeouts.Answer)",
+    ),
+    ("paho.ClientConfig{", "PacketTimeout: timeouts.Answer"),
+    ("new MqttClient(", "setTimeToWait(ANSWER_MS)"),
+    (
+        "new MqttConnectionOptions(",
+        "setConnectionTimeout(ANSWER_MS / 1000)",
+    ),
+    ("MqttClient.builder(", "mqttConnectTimeout(ANSWER_MS"),
     ("Bunny.new(", "BUNNY_TIMEOUTS"),
 ];
 
@@ -102,6 +114,12 @@ fn every_program_on_disk_is_run() {
         "amqp10.QpidPartners".into(),
         "amqp10.QpidTopics".into(),
         "amqp10.Steps".into(),
+        "mqtt_steps".into(),
+        "mqtt_wire".into(),
+        "mqtt.Hivemq".into(),
+        "mqtt.HivemqPeer".into(),
+        "mqtt.Paho".into(),
+        "mqtt.Partners".into(),
         "Certificates".into(),
         "BranchId".into(),
         "xa.Shop".into(),
