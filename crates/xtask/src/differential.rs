@@ -6,6 +6,7 @@
 
 mod amqp10;
 mod bridges;
+mod mqtt;
 mod networks;
 mod outcomes;
 mod rocketmq;
@@ -25,11 +26,12 @@ pub const USAGE: &str =
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
        cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]
        cargo xtask differential rocketmq-migration [--only VERSION] [--troika FILE]
-       cargo xtask differential amqp10 [--only TEXT] [--troika FILE]";
+       cargo xtask differential amqp10|mqtt [--only TEXT] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
         amqp10       compares what the clients of AMQP 1.0 see, with RabbitMQ and with ActiveMQ
+        mqtt         the same for MQTT, also with Mosquitto
         stomp        compares RabbitMQ's dialect of STOMP, and stomp-activemq the other one
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
@@ -47,6 +49,7 @@ enum ComparedApi {
     Amqp,
     /// Both dialects.
     Amqp10,
+    Mqtt,
     /// RabbitMQ's.
     Http,
     /// ActiveMQ's.
@@ -81,6 +84,7 @@ impl DifferentialPlan {
         let (api, mut rest) = match words.split_first() {
             Some((&"amqp", rest)) => (ComparedApi::Amqp, rest),
             Some((&"amqp10", rest)) => (ComparedApi::Amqp10, rest),
+            Some((&"mqtt", rest)) => (ComparedApi::Mqtt, rest),
             Some((&"http", rest)) => (ComparedApi::Http, rest),
             Some((&"activemq", rest)) => (ComparedApi::Activemq, rest),
             Some((&"stomp", rest)) => (ComparedApi::Stomp, rest),
@@ -139,6 +143,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
     let (only, troika) = (only.unwrap_or_default(), plan.troika.as_deref());
     let original = match plan.api {
         ComparedApi::Amqp10 => return amqp10::run(only, troika),
+        ComparedApi::Mqtt => return mqtt::run(only, troika),
         ComparedApi::ActivemqXml => return same_xml::run(only, troika),
         ComparedApi::Rocketmq => return rocketmq::run(only, troika),
         ComparedApi::SeveralBrokers => return several_brokers::run(only, troika),
@@ -191,6 +196,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             .arg(format!("stomp={}", troika.ports.stomp()))
             .arg(format!("management={}", troika.ports.management())),
         ComparedApi::Amqp10
+        | ComparedApi::Mqtt
         | ComparedApi::ActivemqXml
         | ComparedApi::Rocketmq
         | ComparedApi::SeveralBrokers
@@ -227,7 +233,7 @@ mod tests {
         assert_eq!(plan.api, ComparedApi::Amqp);
         for wrong in [
             &[][..],
-            &["mqtt"],
+            &["kafka"],
             &["amqp", "--only"],
             &["amqp", "--z", "1"],
             &["http", "--random", "1"],

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use conformance::program::{ProgramEvent, ProgramLaunch};
+use conformance::program::ProgramLaunch;
 use conformance::scenarios::amqp10::{Amqp10Program, PROGRAMS};
 use conformance::server::{ServerPorts, ServerUnderTest, TroikaProcess};
 use conformance::toolchain;
@@ -116,16 +116,6 @@ impl DialectComparison<'_> {
             run: "",
             dir: &self.dir,
         };
-        let mut running = launch.start()?;
-        let mut outcomes = StepOutcomes::default();
-        loop {
-            match running.next_event() {
-                ProgramEvent::Line(line) => outcomes.read(&line),
-                ProgramEvent::Ended { passed } => {
-                    outcomes.failure = (!passed).then(|| running.tail());
-                    return Ok(outcomes);
-                }
-            }
-        }
+        StepOutcomes::of_program(&launch)
     }
 }

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::fs;
 
+use conformance::program::{ProgramEvent, ProgramLaunch};
+
 /// An original broker, and the file that lists its known differences.
 #[derive(Clone, Copy)]
 pub struct ComparedOriginal {
@@ -31,6 +33,31 @@ pub const ACTIVEMQ_AMQP10: ComparedOriginal = ComparedOriginal {
     differences: "crates/conformance/amqp10/activemq-differences.txt",
 };
 
+/// With their names for the argument `original`.
+pub const MQTT_ORIGINALS: [(&str, ComparedOriginal); 3] = [
+    (
+        "mosquitto",
+        ComparedOriginal {
+            name: "Mosquitto",
+            differences: "crates/conformance/mqtt/mosquitto-differences.txt",
+        },
+    ),
+    (
+        "rabbitmq",
+        ComparedOriginal {
+            name: "RabbitMQ",
+            differences: "crates/conformance/mqtt/rabbitmq-differences.txt",
+        },
+    ),
+    (
+        "activemq",
+        ComparedOriginal {
+            name: "ActiveMQ",
+            differences: "crates/conformance/mqtt/activemq-differences.txt",
+        },
+    ),
+];
+
 /// What one program has reported of one broker.
 #[derive(Default)]
 pub struct StepOutcomes {
@@ -57,6 +84,21 @@ pub struct StepTotals {
 }
 
 impl StepOutcomes {
+    /// Runs a program that asks nothing of the harness.
+    pub fn of_program(launch: &ProgramLaunch) -> Result<StepOutcomes, String> {
+        let mut running = launch.start()?;
+        let mut outcomes = StepOutcomes::default();
+        loop {
+            match running.next_event() {
+                ProgramEvent::Line(line) => outcomes.read(&line),
+                ProgramEvent::Ended { passed } => {
+                    outcomes.failure = (!passed).then(|| running.tail());
+                    return Ok(outcomes);
+                }
+            }
+        }
+    }
+
     /// Takes `ok STEP` or `ok STEP => OUTCOME`.
     pub fn read(&mut self, line: &str) {
         if let Some(text) = line.strip_prefix("ok ") {
@@ -186,7 +228,7 @@ impl StepTotals {
 #[cfg(test)]
 mod tests {
     use conformance::scenarios::compared::GROUPS;
-    use conformance::scenarios::{amqp10, compared_rocketmq};
+    use conformance::scenarios::{amqp10, compared_rocketmq, mqtt};
 
     use super::*;
 
@@ -206,6 +248,12 @@ mod tests {
         for original in [RABBITMQ_AMQP10, ACTIVEMQ_AMQP10] {
             for known in known_differences(original).unwrap() {
                 let is_run = amqp10::PROGRAMS.iter().any(|it| it.name == known.program);
+                assert!(is_run, "{}", known.program);
+            }
+        }
+        for (_, original) in MQTT_ORIGINALS {
+            for known in known_differences(original).unwrap() {
+                let is_run = mqtt::PROGRAMS.iter().any(|it| it.name == known.program);
                 assert!(is_run, "{}", known.program);
             }
         }

@@ -63,6 +63,7 @@ impl XmlBroker {
             ("stomp", self.ports.stomp),
             ("stomps", self.ports.stomps),
             ("ws", self.ports.stomp_ws),
+            ("mqtt", self.ports.mqtt),
             ("auto", self.ports.auto),
         ] {
             command.env(format!("{name}.port"), port.to_string());
