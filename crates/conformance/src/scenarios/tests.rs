@@ -114,6 +114,7 @@ fn every_program_on_disk_is_run() {
         "amqp10.QpidPartners".into(),
         "amqp10.QpidTopics".into(),
         "amqp10.Steps".into(),
+        "amqp10_upgrade".into(),
         "mqtt_steps".into(),
         "mqtt_wire".into(),
         "mqtt.Hivemq".into(),
