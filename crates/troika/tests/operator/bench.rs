@@ -26,7 +26,7 @@ impl BenchTestServer {
             .args(["serve", "--data-dir"])
             .arg(dir.join("data"));
         ports::choose(&mut command, free_address().port());
-        command.args(["--stomp-port", "0", "--grpc-port", "0"]);
+        command.args(["--stomp-port", "0", "--grpc-port", "0", "--mqtt-port", "0"]);
         let spawned = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         let mut running = BenchTestServer {
             child: spawned.unwrap(),
@@ -108,6 +108,15 @@ fn amqp10_counts_agree() {
         "amqp10 --messages 2000 --producers 3 --consumers 2 --queues 4 --prefetch 50 --ack-every 20",
     );
     check("amqp", "amqp10 --messages 2000 --convert");
+}
+
+#[test]
+fn mqtt_counts_agree() {
+    check("mqtt", "mqtt --messages 2000");
+    check(
+        "mqtt",
+        "mqtt --messages 2000 --qos 2 --mqtt-version 3.1.1 --producers 3 --idle 2 --subscriptions 5 --retained 5",
+    );
 }
 
 #[test]
