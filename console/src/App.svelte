@@ -20,6 +20,7 @@
   import Group from './pages/Group.svelte';
   import Login from './pages/Login.svelte';
   import Messages from './pages/Messages.svelte';
+  import Mqtt from './pages/Mqtt.svelte';
   import Overview from './pages/Overview.svelte';
   import Policies from './pages/Policies.svelte';
   import Queue from './pages/Queue.svelte';
@@ -45,6 +46,7 @@
     'dead-letters': [DeadLetters],
     connections: [Connections],
     'connections/': [Connection, 'name'],
+    mqtt: [Mqtt],
     users: [Access],
     'users/': [User, 'name'],
     'vhosts/': [Vhost, 'name'],

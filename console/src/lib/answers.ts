@@ -235,6 +235,8 @@ export interface ConnectionRow {
   id: string;
   links: number;
   local_address: string;
+  /** Only of MQTT. */
+  mqtt?: MqttConnectionFields;
   /** The member of the cluster that the client has dialled. */
   node: string | null;
   protocol: string;
@@ -458,7 +460,7 @@ export interface ExpiringQueues {
 export interface ExplainRequest {
   /** The size of the body. */
   body_bytes?: number;
-  /** An exchange or a RocketMQ topic. `queue://NAME` and `topic://NAME` are those of JMS; the first is also the default exchange with this key. */
+  /** An exchange or a RocketMQ topic. `queue://NAME` and `topic://NAME` are those of JMS; the first is also the default exchange with this key. `mqtt://TOPIC` is a topic of MQTT. */
   destination: string;
   /** The queue where the message is expected. */
   expected?: string | null;
@@ -951,6 +953,8 @@ export interface MessageRow {
   id: string | null;
   /** Only of a message that a JMS or STOMP client has sent. */
   jms?: JmsView;
+  /** Only of a message that an MQTT client has sent. */
+  mqtt?: MqttMessageFields;
   /** The beginning of the body. */
   payload: string;
   /** The size of the whole body. */
@@ -1035,6 +1039,60 @@ export interface MessageStats {
 
 /** The wanted port or protocols that have no listener. */
 export type MissingListeners = number | string[];
+
+/** What only a connection of MQTT has. */
+export interface MqttConnectionFields {
+  /** The session began with the connection, and ends with it. */
+  clean_session: boolean;
+  client_id: string;
+  keep_alive_s: number;
+  unacknowledged: number;
+  /** `3.1`, `3.1.1` or `5.0`. */
+  version: string;
+  will_topic: string | null;
+  /** How many deliveries may be unacknowledged. */
+  window: number;
+}
+
+/** A message as an MQTT client has published it. */
+export interface MqttMessageFields {
+  /** Empty for an operator. */
+  client_id: string;
+  qos: number;
+  retain: boolean;
+  topic: string;
+}
+
+/** A session that has an expiry or a subscription. */
+export interface MqttSessionRow {
+  client_id: string;
+  connected: boolean;
+  /** Messages that its length limit has removed. */
+  dropped: number;
+  /** How long it outlasts its connection; `null` for ever. */
+  expiry_s: number | null;
+  /** The queue that stores it. */
+  queue: string;
+  ready: number;
+  subscriptions: number;
+  unacknowledged: number;
+  /** The user who has created it. */
+  user: string | null;
+  /** Of a connected client: `3.1`, `3.1.1` or `5.0`. */
+  version: string | null;
+  vhost: string;
+}
+
+export interface MqttSubscriptionRow {
+  client_id: string;
+  filter: string;
+  /** The subscription identifier. */
+  id: number | null;
+  no_local: boolean;
+  qos: number;
+  retain_as_published: boolean;
+  vhost: string;
+}
 
 /** The messages of a topic that a group has not consumed. The name is that of the other one. */
 export interface NamedLag {
@@ -1301,6 +1359,8 @@ export interface RabbitConnection {
   container_id?: string;
   frame_max?: number;
   host: string;
+  /** Only of MQTT. */
+  mqtt?: MqttConnectionFields;
   /** Both addresses. */
   name: string;
   node: string;
@@ -2050,6 +2110,17 @@ export interface ReleasedObjects {
 
 export type RemainingMessages = number | string;
 
+export interface RetainedRow {
+  expires_ms: number | null;
+  /** Of payload, topic and properties. */
+  stored_bytes: number;
+  /** With `mqtt.dots_separate`, its dots are shown as `/`. */
+  topic: string;
+  /** The user who has published it; empty for an operator. */
+  user: string;
+  vhost: string;
+}
+
 /** What a user may do with one object. */
 export interface RightsRow {
   configure: boolean;
@@ -2176,6 +2247,11 @@ export interface SettingRow {
 }
 
 export type SettingSource = "default" | "file" | "environment" | "flag" | "command";
+
+export interface ShownMqttSession {
+  session: MqttSessionRow;
+  subscriptions: MqttSubscriptionRow[];
+}
 
 /** Why messages were not moved. */
 export interface StayingMessages {

@@ -24,6 +24,7 @@ export const NAVIGATION: readonly Place[] = [
   { word: 'page.messages', icon: 'message', path: ['messages'], holds: ['messages'] },
   { word: 'page.dead_letters', icon: 'dead-letter', path: ['dead-letters'], holds: ['dead-letters'] },
   { word: 'page.connections', icon: 'connection', path: ['connections'], holds: ['connections', 'channels'] },
+  { word: 'page.mqtt', icon: 'subscription', path: ['mqtt'], holds: ['mqtt'] },
   { word: 'page.access', icon: 'access', path: ['users'], holds: ['users', 'vhosts'], isFirst: true },
   { word: 'page.policies', icon: 'policy', path: ['policies'], holds: ['policies'] },
   { word: 'page.bridges', icon: 'bridge', path: ['bridges'], holds: ['bridges'] },

@@ -21,4 +21,4 @@ function parse(section: string): Snippet {
 export const SNIPPETS: readonly Snippet[] = text.split('\n== ').slice(1).map(parse);
 
 /** The protocols in the order in which they are offered. */
-export const SNIPPET_PROTOCOLS = ['amqp', 'amqp10', 'openwire', 'nameserver'] as const;
+export const SNIPPET_PROTOCOLS = ['amqp', 'amqp10', 'mqtt', 'openwire', 'nameserver'] as const;

@@ -110,6 +110,12 @@
         {#if message.redelivered}<li>{t('message.redelivered')}</li>{/if}
       </ol>
     </section>
+    {#if message.mqtt}
+      <section>
+        <h3 aria-level="2">MQTT</h3>
+        <Values values={{ ...message.mqtt }} />
+      </section>
+    {/if}
     {#if rocketmq}
       <section>
         <h3 aria-level="2">RocketMQ</h3>

@@ -11,6 +11,7 @@
 //! - [`ignored`]: names the unknown keys of a request or a file.
 //! - [`rabbitmq`]: answers with RabbitMQ's fields. [`node`]: the name and the role of a server.
 //! - [`cluster`]: the members of a cluster, as one node sees them.
+//! - [`mqtt`]: MQTT's sessions, subscriptions and retained messages.
 //! - [`bodies`]: of Troika's own HTTP requests. [`schema`]: describes bodies and answers.
 //! - [`names`], [`features`]: what the server and the command lines both know of RabbitMQ.
 //!
@@ -29,6 +30,7 @@ pub mod json;
 pub mod message_hash;
 pub mod message_request;
 pub mod missing;
+pub mod mqtt;
 pub mod names;
 pub mod node;
 pub mod object_request;

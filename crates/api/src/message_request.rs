@@ -174,7 +174,7 @@ pub struct SelectedMessages {
     pub limit: Option<u64>,
 }
 
-/// A persistent message to send.
+/// A message to send. It is persistent, unless it has QoS 0.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SendRequest {
@@ -188,6 +188,12 @@ pub struct SendRequest {
     pub headers: Map<String, Value>,
     #[serde(default)]
     pub body: String,
+    /// Only for a topic of MQTT. Default: 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub qos: Option<u8>,
+    /// Only for a topic of MQTT. With an empty body, its retained message is deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub retain: bool,
 }
 
 /// The contents of a message must not be printed.
@@ -211,7 +217,7 @@ pub struct ExplainRequest {
     #[serde(default = "default_vhost")]
     pub vhost: String,
     /// An exchange or a RocketMQ topic. `queue://NAME` and `topic://NAME` are those of JMS; the first
-    /// is also the default exchange with this key.
+    /// is also the default exchange with this key. `mqtt://TOPIC` is a topic of MQTT.
     pub destination: String,
     /// The routing key, or RocketMQ's tag.
     #[serde(default)]

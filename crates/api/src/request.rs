@@ -23,6 +23,7 @@ use crate::message_request::{
     SelectedMessages, SendRequest,
 };
 use crate::missing::MissingObject;
+use crate::mqtt::{MqttDeletion, MqttQuery};
 
 /// Asks for all kinds of errors: as a line of its own at the socket, which is answered like a request,
 /// and as a parameter with the value `true` by HTTP. An older server refuses the line, and ignores the
@@ -124,6 +125,7 @@ pub enum ControlRequest {
         vhost: Option<String>,
         definitions: Value,
     },
+    Mqtt(MqttQuery),
     Backup(BackupRequest),
     Cluster(ClusterCommand),
     Affiliation(AffiliationCommand),
@@ -235,6 +237,7 @@ pub enum ChangeRequest {
     RetryMessages(SelectedMessages),
     DeleteMessages(SelectedMessages),
     CancelScheduled(ScheduledSelection),
+    DeleteMqtt(MqttDeletion),
     DeclareExchange(NewExchange),
     DeleteExchange {
         #[serde(default = "default_vhost")]
@@ -546,6 +549,9 @@ pub enum ListedObjects {
     Transactions,
     /// Tables that all users share.
     Tables,
+    MqttSessions,
+    MqttSubscriptions,
+    RetainedMessages,
     /// The configuration in use, and the place where each key is set.
     Settings,
     /// Of the server and of authorities.

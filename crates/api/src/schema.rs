@@ -15,7 +15,8 @@ use std::marker::PhantomData;
 
 use crate::rabbitmq::NoItems;
 use crate::{
-    answer, bodies, bridge, cluster, definitions, message_request, object_request, rabbitmq, report,
+    answer, bodies, bridge, cluster, definitions, message_request, mqtt, object_request, rabbitmq,
+    report,
 };
 
 /// An object with the schema of each type, by name.
@@ -116,6 +117,9 @@ named! {
     }
     definitions::{
         ApproximatedImport, ImportPreview,
+    }
+    mqtt::{
+        MqttSessionRow, MqttSubscriptionRow, RetainedRow, ShownMqttSession,
     }
     rabbitmq::{
         ConsoleLogin, HealthCheck, RabbitBinding, RabbitChannel, RabbitChannelDetails,

@@ -8,6 +8,7 @@ use api::answer::{
 use api::bridge::{BridgeAction, BridgeChange, BridgeRow};
 use api::field;
 use api::json::to_json;
+use api::mqtt::{DeletedMqttObject, MqttDeletion, MqttSessionRow, MqttSubscriptionRow};
 use api::object_request::{BindingChange, GroupReset, NewExchange, TopicDeclaration};
 use api::question::ListedRow;
 use api::rabbitmq::{RabbitParameter, RabbitPermission, RabbitPolicy, RabbitTopicPermission};
@@ -144,6 +145,15 @@ impl ChangedObject {
                 changed!(None => TransactionRow: xid)
             }
             ChangeRequest::CloseConnection { id, .. } => changed!(None => ConnectionRow: id),
+            ChangeRequest::DeleteMqtt(MqttDeletion { vhost, object }) => match object {
+                DeletedMqttObject::Session { client_id } => {
+                    changed!(None => MqttSessionRow: client_id, vhost)
+                }
+                DeletedMqttObject::Subscription { client_id, filter } => {
+                    changed!(None => MqttSubscriptionRow: client_id, vhost, filter)
+                }
+                DeletedMqttObject::Retained { .. } => return None,
+            },
             ChangeRequest::SetVhostLimits { .. }
             | ChangeRequest::ChangeVhostLimits { .. }
             | ChangeRequest::SetUserLimits { .. }

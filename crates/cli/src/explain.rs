@@ -22,10 +22,11 @@ use crate::failure::CommandFailure;
 ///   troika explain Orders TagA              a RocketMQ topic and a tag
 ///   troika explain queue://orders           a JMS queue, or an AMQP queue by its name
 ///   troika explain topic://news             a JMS topic
+///   troika explain mqtt://room/1/temp       an MQTT topic
 #[derive(Args)]
 #[command(verbatim_doc_comment)]
 pub struct ExplainOptions {
-    /// An exchange, a RocketMQ topic, queue://NAME or topic://NAME
+    /// An exchange, a RocketMQ topic, queue://NAME, topic://NAME or mqtt://TOPIC
     destination: String,
     /// The routing key, or RocketMQ's tag
     #[arg(default_value = "")]

@@ -5,6 +5,7 @@ use api::answer::{
     QueueRow, SettingRow, SharedTableRow, TopicRow, TransactionRow, UserRow, VhostRow,
 };
 use api::bridge::BridgeRow;
+use api::mqtt::{MqttSessionRow, MqttSubscriptionRow, RetainedRow};
 use api::question::ListTotal;
 use api::rabbitmq::{RabbitParameter, RabbitPermission, RabbitPolicy, RabbitTopicPermission};
 use api::request::{ControlRequest, FieldNames, ListRequest, ListedObjects, ShownObject};
@@ -84,7 +85,7 @@ impl ListKind {
     }
 }
 
-const KINDS: [ListKind; 20] = [
+const KINDS: [ListKind; 23] = [
     ListKind {
         name: "queues",
         objects: ListedObjects::Queues,
@@ -135,6 +136,26 @@ const KINDS: [ListKind; 20] = [
         columns: &fields!(ConsumerRow:
             name, connection, queues, group, prefetch, unacknowledged, delivered, acknowledged,
         ),
+    },
+    ListKind {
+        name: "mqtt-sessions",
+        objects: ListedObjects::MqttSessions,
+        columns: &fields!(MqttSessionRow:
+            client_id, user, connected, version, expiry_s, subscriptions, ready, unacknowledged,
+            dropped,
+        ),
+    },
+    ListKind {
+        name: "mqtt-subscriptions",
+        objects: ListedObjects::MqttSubscriptions,
+        columns: &fields!(MqttSubscriptionRow:
+            client_id, filter, qos, no_local, retain_as_published, id,
+        ),
+    },
+    ListKind {
+        name: "retained-messages",
+        objects: ListedObjects::RetainedMessages,
+        columns: &fields!(RetainedRow: topic, stored_bytes, user, expires_ms),
     },
     ListKind {
         name: "vhosts",

@@ -196,6 +196,14 @@ pub fn print_message(row: &MessageRow, format: OutputFormat) {
     place.push(format!("received {}", at(Some(row.received_ms))));
     // In a queue, a RocketMQ client's message is shown as the consumers there get it.
     let in_topic = row.rocketmq.as_ref().filter(|it| it.queue_id.is_some());
+    if let Some(fields) = &row.mqtt {
+        place.push(format!("topic {}", shown_text(&fields.topic)));
+        place.push(format!("QoS {}", fields.qos));
+        place.extend(fields.retain.then(|| "retain".to_owned()));
+        if !fields.client_id.is_empty() {
+            place.push(format!("client {}", shown_text(&fields.client_id)));
+        }
+    }
     if in_topic.is_none() {
         if !row.exchange.is_empty() {
             place.push(format!("exchange {}", shown_text(&row.exchange)));

@@ -17,11 +17,11 @@ use crate::failure::CommandFailure;
 
 /// Send a test message
 ///
-/// The message is persistent, and is published as an AMQP client would. The command shows where it went, and fails
-/// if nothing keeps it.
+/// The message is persistent unless it has QoS 0, and is published as an AMQP or MQTT client would. The command shows
+/// where it went, and fails if nothing keeps it.
 #[derive(Args)]
 pub struct SendOptions {
-    /// An exchange, a RocketMQ topic, queue://NAME or topic://NAME
+    /// An exchange, a RocketMQ topic, queue://NAME, topic://NAME or mqtt://TOPIC
     destination: String,
     /// The routing key, or RocketMQ's tag
     #[arg(default_value = "")]
@@ -32,6 +32,12 @@ pub struct SendOptions {
     /// A header or property; numbers, true and false keep their type, other values are strings
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, Value)>,
+    /// The QoS for an MQTT topic [default: 1]
+    #[arg(long, value_name = "QOS", value_parser = clap::value_parser!(u8).range(0..=2))]
+    qos: Option<u8>,
+    /// Keep it as the retained message of an MQTT topic; an empty body deletes that
+    #[arg(long)]
+    retain: bool,
     #[command(flatten)]
     place: VhostOption,
     #[command(flatten)]
@@ -46,13 +52,15 @@ pub fn send(options: SendOptions) -> Result<(), CommandFailure> {
         key: options.key,
         headers: options.headers.into_iter().collect(),
         body,
+        qos: options.qos,
+        retain: options.retain,
     });
     let sent = options.server.ask_printing_result(&message)?;
     let is_kept = match options.server.format() {
         OutputFormat::Json => destinations(&sent).next().is_some(),
         OutputFormat::Table | OutputFormat::Wide => print_destinations(&sent),
     };
-    match is_kept {
+    match is_kept || sent.retained.is_some() {
         true => Ok(()),
         false => Err("no queue keeps the message".to_owned().into()),
     }
@@ -82,6 +90,11 @@ fn print_destinations(sent: &SentMessage) -> bool {
         let notes = queue.notes.iter();
         let notes: Vec<String> = notes.map(|note| shown_text(&note.text)).collect();
         say!("queue {} {}", shown_text(&queue.name), notes.join("; "));
+    }
+    match sent.retained {
+        Some(true) => say!("kept as the retained message of its topic"),
+        Some(false) => say!("the topic has no retained message any more"),
+        None => {}
     }
     let others = sent.queue_count.saturating_sub(sent.queues.len()) as u64;
     if others > 0 {

@@ -33,6 +33,7 @@ pub struct SnippetOptions {
 enum SnippetProtocol {
     Amqp,
     Amqp10,
+    Mqtt,
     #[value(alias = "jms")]
     Openwire,
     Rocketmq,
@@ -62,6 +63,7 @@ pub fn snippet(options: &SnippetOptions) -> Result<(), CommandFailure> {
     let (protocol, listener) = match options.protocol {
         SnippetProtocol::Amqp => ("amqp", "amqp"),
         SnippetProtocol::Amqp10 => ("amqp10", "amqp"),
+        SnippetProtocol::Mqtt => ("mqtt", "mqtt"),
         SnippetProtocol::Openwire => ("openwire", "openwire"),
         SnippetProtocol::Rocketmq => ("nameserver", "nameserver"),
     };

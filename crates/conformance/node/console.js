@@ -621,6 +621,7 @@ const PAGES = [
   ['messages', { view: 'scheduled' }],
   ['dead-letters'],
   ['connections'],
+  ...['sessions', 'subscriptions', 'retained'].map((view) => ['mqtt', { view }]),
   ['users'],
   ['users', 'guest'],
   ['users', hostile],

@@ -27,9 +27,13 @@ impl<'t> AuthorRights<'t> {
         Ok((self.0.iter()).try_for_each(|rights| rights.check(action, resource))?)
     }
 
+    pub fn check_queue(&self, action: Action, queue: &Queue) -> Result<(), ControlError> {
+        Ok((self.0.iter()).try_for_each(|rights| rights.check_queue(action, queue))?)
+    }
+
     /// To look at the messages of a queue, or to remove them.
     pub fn check_reading(&self, queue: &Queue) -> Result<(), ControlError> {
-        Ok((self.0.iter()).try_for_each(|rights| rights.check_queue(Action::Read, queue))?)
+        self.check_queue(Action::Read, queue)
     }
 
     /// To put messages into a queue, as a client of AMQP or of JMS could.

@@ -166,6 +166,9 @@ impl ControlState {
             ChangeRequest::CancelScheduled(wanted) => {
                 scheduled::cancel(handle, wanted).map(messages)
             }
+            ChangeRequest::DeleteMqtt(deletion) => {
+                crate::mqtt::delete(handle, deletion).map(Into::into)
+            }
             ChangeRequest::DeclareExchange(declaration) => {
                 addresses::declare_exchange(handle, declaration)?;
                 Ok(logged(without_effect::of_exchange(&declaration.arguments)))

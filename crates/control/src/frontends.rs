@@ -1,6 +1,7 @@
 //! The interfaces that only one front end has. Each is `None` while that front end does not serve.
 
 use gateway::frontend::Protocol;
+use gateway::mqtt_report::OperatedMqtt;
 use gateway::operated::{OperatedActivemq, OperatedRabbitmq, OperatedRocketmq};
 use server::mailbox::LoopView;
 
@@ -13,6 +14,10 @@ pub(crate) fn activemq<'a>(view: &'a mut LoopView<'_>) -> Option<&'a mut dyn Ope
         .frontends
         .at(Protocol::Openwire)?
         .as_activemq()
+}
+
+pub(crate) fn mqtt<'a>(view: &'a mut LoopView<'_>) -> Option<&'a mut dyn OperatedMqtt> {
+    view.event_loop.frontends.at(Protocol::Mqtt)?.as_mqtt()
 }
 
 pub(crate) fn rocketmq<'a>(view: &'a mut LoopView<'_>) -> Option<&'a mut dyn OperatedRocketmq> {

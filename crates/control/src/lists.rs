@@ -26,6 +26,7 @@ use super::queries::{
 use super::{access_lists, parameters, rows, settings, transactions};
 use crate::error::ControlError;
 use crate::kinds::is_exchange;
+use crate::mqtt::{retained, sessions};
 use crate::rabbitmq;
 
 /// The names of a virtual host.
@@ -98,6 +99,9 @@ pub(super) fn list(
         ListedObjects::Bridges => crate::bridges::status::list(handle, request, emit),
         ListedObjects::Transactions => transactions::list(handle, request, emit),
         ListedObjects::Tables => unreachable!("the service lists them"),
+        ListedObjects::MqttSessions => sessions::list(handle, request, emit),
+        ListedObjects::MqttSubscriptions => sessions::list_subscriptions(handle, request, emit),
+        ListedObjects::RetainedMessages => retained::list(handle, request, emit),
         ListedObjects::Settings => settings::list(handle, request, emit),
         ListedObjects::Certificates => settings::list_certificates(handle, request, emit),
     }

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use api::bridge::{BridgeAction, BridgeChange};
 use api::message_request::SelectedMessages;
+use api::mqtt::DeletedMqttObject;
 use api::object_request::BindingChange;
 use api::request::{AlarmResource, ChangeRequest, UserChange, VhostChange};
 use gateway::refused_change::{ChangeKind, binding_name};
@@ -152,6 +153,17 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
                 ..done("cancel scheduled messages", name.unwrap_or_default())
             }
         }
+        ChangeRequest::DeleteMqtt(deletion) => AuditedAction {
+            vhost: Some(deletion.vhost.clone()),
+            ..match &deletion.object {
+                DeletedMqttObject::Session { client_id } => done("delete MQTT session", client_id),
+                DeletedMqttObject::Subscription { client_id, filter } => done(
+                    "delete MQTT subscription",
+                    &format!("{filter} of {client_id}"),
+                ),
+                DeletedMqttObject::Retained { filter } => done("delete retained messages", filter),
+            }
+        },
         ChangeRequest::ResetGroup(reset) => AuditedAction {
             vhost: Some(reset.vhost.clone()),
             value: json!({ "topic": reset.topic, "start": reset.start }),
@@ -266,6 +278,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::RetryMessages(_)
         | ChangeRequest::DeleteMessages(_)
         | ChangeRequest::CancelScheduled(_)
+        | ChangeRequest::DeleteMqtt(_)
         | ChangeRequest::ResetGroup(_)
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }

@@ -14,6 +14,7 @@ use broker::id::{
 };
 use engine::progress::LogProgress;
 use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
+use gateway::mqtt_report::MqttClientReport;
 use gateway::operated::OperatedFrontend;
 use gateway::report::{
     ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport,
@@ -207,6 +208,9 @@ pub struct ConnectionDetails {
     /// The name of the member that relays it.
     pub relayed_by: Option<String>,
     pub report: ConnectionReport,
+    pub is_websocket: bool,
+    /// Of an MQTT client that has its session.
+    pub mqtt: Option<Box<MqttClientReport>>,
 }
 
 /// Slots that one query visits, also if they have nothing to report.
@@ -243,6 +247,7 @@ fn connection_at(view: &mut LoopView<'_>, slot: ConnectionSlot) -> Option<Connec
     }
     let frontend = view.event_loop.frontends.of(connection.session)?;
     let report = frontend.connection_report(connection.session)?;
+    let mqtt = (frontend.as_mqtt()).and_then(|it| it.client_report(connection.session));
     let client = connection.client.as_ref();
     Some(ConnectionDetails {
         session: connection.session,
@@ -256,6 +261,8 @@ fn connection_at(view: &mut LoopView<'_>, slot: ConnectionSlot) -> Option<Connec
         tls: connection.client_tls().map(|tls| tls.details),
         relayed_by: connection.relayed.as_ref().map(|it| it.member.name.clone()),
         report,
+        is_websocket: connection.websocket.is_some(),
+        mqtt: mqtt.map(Box::new),
     })
 }
 

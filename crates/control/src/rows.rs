@@ -240,6 +240,10 @@ pub(super) fn connection(
         seconds: connection.opened_at.elapsed().as_secs(),
         channels: report.channels.len(),
         consumers: report.consumers,
+        mqtt: connection
+            .mqtt
+            .as_deref()
+            .map(crate::mqtt::connection_fields),
         container_id: container.map(|it| it.id.to_string()),
         sessions: container.map_or(0, |it| it.sessions),
         links: container.map_or(0, |it| it.incoming_links + it.outgoing_links),

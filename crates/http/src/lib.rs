@@ -58,6 +58,7 @@ mod login;
 mod members;
 mod messages;
 mod metrics;
+mod mqtt;
 mod node;
 mod open_connections;
 mod openapi;

@@ -6,7 +6,7 @@ use super::login::Permitted::{
 use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, bridges, connections, definitions, destinations, events, exchanges,
-    features, federation, health, limits, members, messages, openapi, overview, parameters,
+    features, federation, health, limits, members, messages, mqtt, openapi, overview, parameters,
     policies, queues, quorum, rights, sessions, shovels, topics, troika, users, vhosts,
 };
 
@@ -392,6 +392,21 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         delete(VhostPolicymaker, bridges::delete, "Deletes a bridge; an internal shovel only with force=true");
     "/troika/bridges/{vhost}/{kind}/{name}/{action}":
         post(VhostPolicymaker, bridges::act, "The action is pause, resume, restart or skip");
+    "/troika/mqtt/sessions": get(Vhost, mqtt::list_sessions, "MQTT sessions with an expiry or a subscription");
+    "/troika/mqtt/sessions/{vhost}": get(Vhost, mqtt::list_sessions, "The MQTT sessions of a virtual host");
+    "/troika/mqtt/sessions/{vhost}/{client}":
+        get(Vhost, mqtt::session, "An MQTT session with its subscriptions"),
+        delete(Vhost, mqtt::delete_session, "Deletes an MQTT session with its messages, and disconnects its client");
+    "/troika/mqtt/subscriptions": get(Vhost, mqtt::list_subscriptions, "MQTT subscriptions; name selects by filter");
+    "/troika/mqtt/subscriptions/{vhost}":
+        get(Vhost, mqtt::list_subscriptions, "The MQTT subscriptions of a virtual host");
+    "/troika/mqtt/subscriptions/{vhost}/{client}/{filter}":
+        delete(Vhost, mqtt::delete_subscription, "Deletes an MQTT subscription, and disconnects its client");
+    "/troika/mqtt/retained": get(Vhost, mqtt::list_retained, "The retained messages that the user may read");
+    "/troika/mqtt/retained/{vhost}": get(Vhost, mqtt::list_retained, "The same of a virtual host");
+    "/troika/mqtt/retained/{vhost}/{topic}":
+        get(Vhost, mqtt::retained_message, "The retained message of a topic"),
+        delete(Vhost, mqtt::delete_retained, "Deletes the retained messages of a topic, or of a filter");
     "/troika/users/{user}/secret-key":
         get(Administrator, users::secret_key, "Whether a user has a key for the requests of RocketMQ clients"),
         put(Administrator, users::put_secret_key, "Sets this key"),

@@ -128,6 +128,11 @@ fn limits(request: &ApiRequest) -> Result<(usize, usize), ApiError> {
     Ok((limit, body_bytes_max.min(BODIES_BYTES_MAX / limit.max(1))))
 }
 
+/// How much of a single body is shown.
+pub(super) fn body_limit(request: &ApiRequest) -> Result<usize, ApiError> {
+    Ok(number(request, "body_bytes", BODY_BYTES)?.min(BODIES_BYTES_MAX))
+}
+
 fn number(request: &ApiRequest, name: &str, default: usize) -> Result<usize, ApiError> {
     let Some(text) = request.query(name) else {
         return Ok(default);

@@ -1,6 +1,7 @@
 //! The columns of the lists in which the user chooses them. A row is printed from its JSON; the
 //! compiler checks each field against the type of the row.
 
+use api::mqtt::MqttConnectionFields;
 use api::rabbitmq::{
     ConsumedQueue, RabbitBinding, RabbitChannel, RabbitConnection, RabbitConsumer, RabbitExchange,
     RabbitQueue, RabbitVhost,
@@ -10,7 +11,10 @@ use api::{field, fields};
 use serde_json::Value;
 
 use super::output::Cell;
-use ColumnSource::{Arguments, Computed, Nodes, Renamed};
+use ColumnSource::{Arguments, Computed, Nodes, OfMqtt, Renamed};
+
+/// The field that only a connection of MQTT has.
+pub(super) const MQTT: &str = field!(RabbitConnection, mqtt);
 
 /// What a command lists.
 pub(super) struct List {
@@ -30,6 +34,8 @@ pub(super) struct List {
 pub(super) enum ListScope {
     Vhost,
     Everything,
+    /// The connections of MQTT, in all virtual hosts.
+    MqttClients,
 }
 
 #[derive(Clone, Copy)]
@@ -40,11 +46,13 @@ enum ColumnSource {
     Arguments(&'static str),
     /// This list of nodes, or else the one node of the queue.
     Nodes(&'static str),
+    /// This field of a connection's part for MQTT.
+    OfMqtt(&'static str),
     /// The cell is made from this field.
     Computed(&'static str, fn(&Value) -> Cell),
 }
 
-pub(super) static LISTS: [List; 7] = [
+pub(super) static LISTS: [List; 8] = [
     List {
         verb: "list_queues",
         objects: ListedObjects::Queues,
@@ -137,6 +145,37 @@ pub(super) static LISTS: [List; 7] = [
         empty: "recv_cnt send_cnt send_pend",
     },
     List {
+        verb: "list_mqtt_connections",
+        objects: ListedObjects::Connections,
+        scope: ListScope::MqttClients,
+        default_columns: "client_id conn_name",
+        fields: &fields!(RabbitConnection:
+            user, vhost, node, host, port, peer_host, peer_port, connected_at, timeout, ssl,
+            ssl_protocol, ssl_key_exchange, ssl_cipher, ssl_hash,
+        ),
+        derived: &[
+            ("conn_name", Renamed(field!(RabbitConnection, name))),
+            ("connection", Renamed(field!(RabbitConnection, pid))),
+            ("connection_state", Renamed(field!(RabbitConnection, state))),
+            (
+                "protocol",
+                Computed(field!(RabbitConnection, protocol), protocol),
+            ),
+            ("client_id", OfMqtt(field!(MqttConnectionFields, client_id))),
+            (
+                "clean_sess",
+                OfMqtt(field!(MqttConnectionFields, clean_session)),
+            ),
+            ("prefetch", OfMqtt(field!(MqttConnectionFields, window))),
+            ("will_msg", OfMqtt(field!(MqttConnectionFields, will_topic))),
+            (
+                "messages_unacknowledged",
+                OfMqtt(field!(MqttConnectionFields, unacknowledged)),
+            ),
+        ],
+        empty: "exchange messages_unconfirmed retainer_pid ssl_login_name",
+    },
+    List {
         verb: "list_channels",
         objects: ListedObjects::Channels,
         scope: ListScope::Everything,
@@ -207,6 +246,7 @@ impl List {
             Some(&(_, Arguments(field))) => Cell::Arguments(row[field].clone()),
             Some(&(_, Nodes(field))) if row[field].is_array() => Cell::Value(row[field].clone()),
             Some(&(_, Nodes(_))) => only_item(&row[field!(RabbitQueue, node)]),
+            Some(&(_, OfMqtt(name))) => Cell::Value(row[MQTT][name].clone()),
             Some(&(_, Computed(field, cell))) => cell(&row[field]),
             None if self.fields.contains(&column) => Cell::Value(row[column].clone()),
             None => Cell::Value(Value::Null),
@@ -222,6 +262,12 @@ fn protocol(name: &Value) -> Cell {
     match name.as_str() {
         Some("AMQP 0-9-1") => Cell::of("{0,9,1}"),
         Some("AMQP 1-0") => Cell::of("{1,0}"),
+        Some(name) if name.contains("MQTT ") => {
+            let (family, version) = name.rsplit_once(' ').unwrap_or_default();
+            let version = version.replace('-', ",");
+            let patch = if version == "3,1" { ",0" } else { "" };
+            Cell::of(&format!("{{'{family}', {{{version}{patch}}}}}"))
+        }
         _ => Cell::Value(name.clone()),
     }
 }

@@ -4,13 +4,13 @@ use api::request::{ControlRequest, FieldNames, ListRequest};
 use serde_json::Value;
 
 use super::call::{Call, list_request};
-use super::columns::{LISTS, List, ListScope};
+use super::columns::{LISTS, List, ListScope, MQTT};
 use super::failure::{AskError, CtlError, UsageError};
 use super::options::{SwitchKind, switch};
 use super::output::Answer;
 use super::verbs::{CtlVerb, verb};
 
-pub(super) static VERBS: [CtlVerb; 7] = [
+pub(super) static VERBS: [CtlVerb; 8] = [
     verb(
         "list_queues",
         "[--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...] \
@@ -49,6 +49,13 @@ pub(super) static VERBS: [CtlVerb; 7] = [
     )
     .checked(check_columns)
     .banner(|_| "Listing connections ...".to_owned()),
+    verb(
+        "list_mqtt_connections",
+        "[--no-table-headers] [<column> ...]",
+        list,
+    )
+    .checked(check_columns)
+    .banner(|_| "Listing MQTT connections ...".to_owned()),
     verb("list_channels", "[--no-table-headers] [<column> ...]", list)
         .checked(check_columns)
         .banner(|_| "Listing channels ...".to_owned()),
@@ -98,7 +105,7 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
     let list = list_of(call);
     let vhost = match list.scope {
         ListScope::Vhost => Some(call.vhost()),
-        ListScope::Everything => None,
+        ListScope::Everything | ListScope::MqttClients => None,
     };
     let columns = chosen_columns(call, &list.columns().collect::<Vec<_>>());
     let columns = columns.unwrap_or_else(|| list.default_columns.split_whitespace().collect());
@@ -121,7 +128,8 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
             .map(|column| list.cell(row, column))
             .collect()
     };
-    let rows = rows.iter().map(cells).collect();
+    let is_listed = |row: &&Value| list.scope != ListScope::MqttClients || row[MQTT].is_object();
+    let rows = rows.iter().filter(is_listed).map(cells).collect();
     Ok(Answer::Rows { columns, rows })
 }
 

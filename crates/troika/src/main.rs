@@ -84,6 +84,8 @@ enum Verb {
     #[command(subcommand)]
     Connection(cli::ConnectionVerb),
     #[command(subcommand)]
+    Mqtt(cli::MqttVerb),
+    #[command(subcommand)]
     Bridge(cli::BridgeVerb),
     #[command(subcommand)]
     Transaction(cli::TransactionVerb),
@@ -209,6 +211,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Connection(verb)) => cli::change_connection(verb)?,
         Some(Verb::Vhost(verb)) => cli::change_vhost(verb)?,
         Some(Verb::Policy(verb)) => cli::change_policy(verb)?,
+        Some(Verb::Mqtt(verb)) => cli::mqtt(verb)?,
         Some(Verb::Bridge(verb)) => cli::change_bridge(verb)?,
         Some(Verb::Transaction(verb)) => cli::change_transaction(verb)?,
         Some(Verb::Table(verb)) => cli::change_table(verb)?,

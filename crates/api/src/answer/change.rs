@@ -34,6 +34,9 @@ pub struct SentMessage {
     pub queue_count: usize,
     pub topics: Vec<String>,
     pub held_by: Vec<HoldingExchange>,
+    /// With the retain flag: whether the topic has a retained message afterwards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retained: Option<bool>,
 }
 
 /// An exchange that holds a message before it routes it.

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::mqtt::MqttConnectionFields;
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConnectionRow {
@@ -29,6 +31,9 @@ pub struct ConnectionRow {
     pub sessions: usize,
     #[serde(default)]
     pub links: usize,
+    /// Only of MQTT.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mqtt: Option<MqttConnectionFields>,
     /// The version of TLS.
     pub tls: Option<String>,
     pub received_bytes: u64,

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::present;
+use crate::mqtt::MqttMessageFields;
 use crate::rabbitmq::RabbitProperties;
 
 /// A message as a JMS client sees it.
@@ -73,6 +74,9 @@ pub struct MessageRow {
     /// Only of a message that a RocketMQ client has sent, or that is in a RocketMQ topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rocketmq: Option<RocketmqFields>,
+    /// Only of a message that an MQTT client has sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mqtt: Option<MqttMessageFields>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redelivered: Option<bool>,
     /// Failed attempts to process it.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{FreeFields, MessageStats, NoItems, RateDetails, TypedFields, present};
+use crate::mqtt::MqttConnectionFields;
 
 /// A connection of any protocol. Without TLS, the fields `ssl_*` and `peer_cert_*` are `null`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -60,6 +61,9 @@ pub struct RabbitConnection {
     /// Only of AMQP 1.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container_id: Option<String>,
+    /// Only of MQTT.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mqtt: Option<MqttConnectionFields>,
     /// Only for `rabbitmqctl`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub typed_client_properties: Option<TypedFields>,

@@ -31,6 +31,7 @@ impl RequestPlace {
             | ControlRequest::PreviewPolicyDeletion { .. }
             | ControlRequest::PreviewTableFreeing { .. }
             | ControlRequest::Explain(_)
+            | ControlRequest::Mqtt(_)
             | ControlRequest::Peek(_)
             | ControlRequest::HashMessages(_)
             | ControlRequest::Find(_)
@@ -73,6 +74,9 @@ impl RequestPlace {
             | ListedObjects::Bridges
             | ListedObjects::Transactions
             | ListedObjects::Tables
+            | ListedObjects::MqttSessions
+            | ListedObjects::MqttSubscriptions
+            | ListedObjects::RetainedMessages
             | ListedObjects::Parameters => RequestPlace::Leader,
         }
     }
@@ -109,6 +113,7 @@ impl RequestPlace {
             | ChangeRequest::RetryMessages(_)
             | ChangeRequest::DeleteMessages(_)
             | ChangeRequest::CancelScheduled(_)
+            | ChangeRequest::DeleteMqtt(_)
             | ChangeRequest::DeclareExchange(_)
             | ChangeRequest::DeleteExchange { .. }
             | ChangeRequest::Bind(_)

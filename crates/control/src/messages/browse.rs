@@ -294,7 +294,7 @@ pub(super) fn read_first_messages(
 }
 
 /// A session whose events contain the records of their messages.
-pub(super) fn open_reader(handle: &ControlHandle) -> Result<ControlSession, LoopEnded> {
+pub(crate) fn open_reader(handle: &ControlHandle) -> Result<ControlSession, LoopEnded> {
     let session = ControlSession::open(handle)?;
     handle.ask(ReadRecords(session.id()))?;
     Ok(session)

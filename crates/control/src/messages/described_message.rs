@@ -1,24 +1,42 @@
-//! A message that an operator describes: as one of an AMQP client with these headers.
+//! A message that an operator describes: as one of an AMQP client with these headers, or of an MQTT client.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use amqp::{BasicProperties, TableRef};
+use api::mqtt::MQTT_SCHEME;
 use broker::id::Millis;
 use broker::record::{Envelope, Record};
 use broker::topology::{Address, TopologyScope};
 use formats::language::StoredLanguage;
+use formats::mqtt::stored::ReceivedMqtt;
+use mqtt::{MqttProperties, MqttProperty, MqttPublish, Qos};
 use serde_json::{Map, Value};
+use server::mailbox::ControlHandle;
 
 use crate::error::ControlError;
+use crate::mqtt::{TakeMqttTopics, check_topic};
 use crate::rabbitmq::arguments;
 
-pub(super) struct DescribedMessage<'r> {
-    pub exchange: &'r str,
+/// The fields of a request.
+pub(super) struct MessageDescription<'r> {
+    pub destination: &'r str,
     pub key: &'r str,
-    /// Properties and body as an AMQP client encodes them.
+    pub headers: &'r Map<String, Value>,
+    pub body: &'r [u8],
+    /// These two are only for MQTT.
+    pub qos: Option<u8>,
+    pub retain: bool,
+}
+
+pub(super) struct DescribedMessage {
+    pub exchange: String,
+    pub key: String,
+    language: StoredLanguage,
+    persistent: bool,
+    /// Properties and body as they are stored.
     native: Vec<u8>,
-    /// Where the body begins.
-    body: usize,
+    body: Range<u32>,
 }
 
 /// `queue://NAME` and `topic://NAME` are destinations of JMS, which are keys of exchanges.
@@ -31,18 +49,26 @@ pub(super) fn address_and_key(destination: &str) -> (&str, Option<&str>) {
     }
 }
 
-impl DescribedMessage<'_> {
+fn invalid(text: &str) -> ControlError {
+    ControlError::Invalid(text.to_owned())
+}
+
+impl MessageDescription<'_> {
     const PERSISTENT: u8 = 2;
 
-    pub fn new<'r>(
-        destination: &'r str,
-        key: &'r str,
-        headers: &Map<String, Value>,
-        body: &[u8],
-    ) -> Result<DescribedMessage<'r>, ControlError> {
-        let (exchange, own_key) = address_and_key(destination);
-        let key = own_key.unwrap_or(key);
-        let headers = arguments::to_table(headers).map_err(ControlError::Invalid)?;
+    pub fn message(&self, handle: &ControlHandle) -> Result<DescribedMessage, ControlError> {
+        match self.destination.strip_prefix(MQTT_SCHEME) {
+            Some(topic) => self.of_mqtt(handle, topic),
+            None if self.qos.is_some() || self.retain => {
+                Err(invalid("QoS and retain are only for mqtt://TOPIC"))
+            }
+            None => self.of_amqp(),
+        }
+    }
+
+    fn of_amqp(&self) -> Result<DescribedMessage, ControlError> {
+        let (exchange, own_key) = address_and_key(self.destination);
+        let headers = arguments::to_table(self.headers).map_err(ControlError::Invalid)?;
         let headers = headers.to_bytes();
         let table = TableRef::parse(&headers).ok();
         let properties = BasicProperties {
@@ -50,24 +76,72 @@ impl DescribedMessage<'_> {
             delivery_mode: Some(Self::PERSISTENT),
             ..BasicProperties::default()
         };
-        let too_large = |_| ControlError::Invalid("the headers are too large".to_owned());
-        let mut native = properties.to_bytes().map_err(too_large)?;
-        let start = native.len();
-        native.extend_from_slice(body);
+        let too_large = |_| invalid("the headers are too large");
+        let head = properties.to_bytes().map_err(too_large)?;
         Ok(DescribedMessage {
-            exchange,
-            key,
-            native,
-            body: start,
+            exchange: exchange.to_owned(),
+            key: own_key.unwrap_or(self.key).to_owned(),
+            language: StoredLanguage::Amqp,
+            persistent: true,
+            native: [&head[..], self.body].concat(),
+            body: head.len() as u32..(head.len() + self.body.len()) as u32,
         })
     }
 
+    /// Headers become user properties.
+    fn of_mqtt(
+        &self,
+        handle: &ControlHandle,
+        topic: &str,
+    ) -> Result<DescribedMessage, ControlError> {
+        check_topic(topic)?;
+        if !self.key.is_empty() {
+            return Err(invalid("mqtt://TOPIC takes no routing key"));
+        }
+        let qos = Qos::of(self.qos.unwrap_or(1)).ok_or_else(|| invalid("QoS is 0, 1 or 2"))?;
+        let topics = handle.ask(TakeMqttTopics)?;
+        if self.retain && !topics.retain_available {
+            let text = "no message is retained: mqtt.retain_available is false";
+            return Err(ControlError::Refused(text.to_owned()));
+        }
+        let text = |value: &Value| (value.as_str()).map_or_else(|| value.to_string(), Into::into);
+        let users = Vec::from_iter(self.headers.iter().map(|(name, it)| (name, text(it))));
+        let fits = |text: &str| text.len() <= mqtt::FIELD_BYTES_MAX && !text.contains('\0');
+        if !users.iter().all(|(name, value)| fits(name) && fits(value)) {
+            return Err(invalid("a user property is too long, or contains U+0000"));
+        }
+        let users = (users.iter()).map(|(name, value)| MqttProperty::User(name, value));
+        let (mut properties, mut scratch) = (Vec::new(), Vec::new());
+        let publish = MqttPublish {
+            qos,
+            retain: self.retain,
+            properties: MqttProperties::write(users, &mut properties),
+            ..MqttPublish::new(topic, self.body)
+        };
+        let key = topics.mapping.binding_key(topic);
+        let received =
+            ReceivedMqtt::new(&publish, "", topics.mapping, &topics.exchange, &mut scratch);
+        let Envelope {
+            persistent, body, ..
+        } = received.envelope("", "", Millis(0));
+        Ok(DescribedMessage {
+            exchange: topics.exchange.clone(),
+            key,
+            language: StoredLanguage::Mqtt,
+            persistent,
+            native: received.native().concat(),
+            body,
+        })
+    }
+}
+
+impl DescribedMessage {
     pub fn record(&self, scope: TopologyScope<'_>, now: Millis) -> Record<'_> {
         let envelope = Envelope {
             namespace: scope.namespace(),
-            persistent: true,
-            body: self.body as u32..self.native.len() as u32,
-            ..Envelope::new(StoredLanguage::Amqp.id(), self.exchange, self.key, now)
+            persistent: self.persistent,
+            body: self.body.clone(),
+            ..Envelope::new(self.language.id(), &self.exchange, &self.key, now)
         };
         Record {
             envelope,
@@ -79,7 +153,7 @@ impl DescribedMessage<'_> {
         &self,
         scope: TopologyScope<'t>,
     ) -> Result<&'t Arc<Address>, ControlError> {
-        let name = self.exchange;
+        let name = &*self.exchange;
         scope.address(name).ok_or_else(|| {
             let advice = match scope.queue(name) {
                 Some(_) => format!("; there is a queue, queue://{name}"),

@@ -4,7 +4,7 @@
 //! that would store it, with what they would do to it; and what would refuse it before. Everything
 //! that can be wrong has a code, for programs and translations, and an English text.
 //!
-//! Caveat: the message is taken for one of an AMQP client with these headers and no other
+//! Caveat: the message is taken for one of an AMQP or MQTT client with these headers and no other
 //! properties. Each key is one that it was sent with, never one of the headers `CC` and `BCC`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ use gateway::report::SubscriptionReport;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
 use super::dead_letter_path::DeadLetterPath;
-use super::described_message::DescribedMessage;
+use super::described_message::MessageDescription;
 use super::explained_queue::ReachedQueue;
 use super::network_notes::network_notes;
 use super::selection::parse_selector;
@@ -52,8 +52,16 @@ pub(crate) fn explain(
 ) -> Result<Explanation, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let scope = lists::scope(&topology, &request.vhost)?;
-    let message = DescribedMessage::new(&request.destination, &request.key, &request.headers, b"")?;
-    let (address, key) = (message.find_exchange(scope)?, message.key);
+    let description = MessageDescription {
+        destination: &request.destination,
+        key: &request.key,
+        headers: &request.headers,
+        body: b"",
+        qos: None,
+        retain: false,
+    };
+    let message = description.message(handle)?;
+    let (address, key) = (message.find_exchange(scope)?, &*message.key);
     let expected = request.expected.as_deref();
     let expected = expected.map(|name| find(scope, name)).transpose()?;
     let record = message.record(scope, Millis(0));

@@ -14,7 +14,7 @@
 //!
 //! The requests are in [`api::message_request`].
 
-mod browse;
+pub(crate) mod browse;
 pub(super) mod dead_letter_path;
 pub(super) mod dead_letters;
 pub(crate) mod delayed;
@@ -31,6 +31,6 @@ mod rocketmq;
 pub(super) mod scheduled;
 mod selection;
 pub(super) mod send;
-pub(super) mod show;
+pub(crate) mod show;
 pub(super) mod transfer;
 pub mod transferred;

@@ -27,7 +27,7 @@ pub(super) struct MessageFilter {
 /// How rows and requests name a message within its queue or topic: `@1f`, or `@3.1f` in queue 3 of a
 /// topic. Ordered as messages are read.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct MessagePlace {
+pub(crate) struct MessagePlace {
     /// The number of the partition.
     pub partition: Option<u32>,
     pub position: Position,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::answer::{HoldingExchange, SentMessage};
 use api::message_request::SendRequest;
-use broker::command_batch::{Destination, IfDeleted, PublishCommand};
+use broker::command_batch::{Destination, IfDeleted, PublishCommand, PublishExtras, RetainChange};
 use broker::event::Event;
 use broker::id::{SessionId, Token};
 use broker::record::Record;
@@ -13,14 +13,14 @@ use formats::partition::{Order, PartitionChooser, tag_hash};
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
-use super::described_message::DescribedMessage;
+use super::described_message::MessageDescription;
 use super::explain::{find_known, reached_queues};
 use crate::error::ControlError;
 use crate::lists;
 use crate::queries::TakeTime;
 
-/// Refused if the message would reach no queue. The answer has the queues, with what they do to the
-/// message, the topics, and the exchanges that hold it first.
+/// Refused if the message would reach no queue and is not retained. The answer has the queues, with what they do
+/// to the message, the topics, and the exchanges that hold it first.
 pub(crate) fn send(
     handle: &ControlHandle,
     request: &SendRequest,
@@ -28,8 +28,19 @@ pub(crate) fn send(
     let topology = handle.ask(TakeTopology)?;
     let scope = lists::scope(&topology, &request.vhost)?;
     let body = request.body.as_bytes();
-    let message =
-        DescribedMessage::new(&request.destination, &request.key, &request.headers, body)?;
+    let description = MessageDescription {
+        destination: &request.destination,
+        key: &request.key,
+        headers: &request.headers,
+        body,
+        qos: request.qos,
+        retain: request.retain,
+    };
+    let message = description.message(handle)?;
+    let retain = request.retain.then_some(match body.is_empty() {
+        true => RetainChange::Clear,
+        false => RetainChange::Keep,
+    });
     let address = message.find_exchange(scope)?;
     if address.spec.internal {
         let text = format!(
@@ -39,10 +50,11 @@ pub(crate) fn send(
         return Err(ControlError::Refused(text));
     }
     let record = message.record(scope, handle.ask(TakeTime)?);
+    topology.require_language(record.envelope.language)?;
     let (mut destinations, mut holds) = (Vec::new(), Vec::new());
     formats::view::with_properties(&record, &mut |properties| {
         let mut cache = RouteCache::new();
-        let route = cache.route(&topology, address, message.key, properties);
+        let route = cache.route(&topology, address, &message.key, properties);
         PartitionChooser::new().add_destinations(
             route,
             &topology,
@@ -56,7 +68,7 @@ pub(crate) fn send(
         let text = "the message reaches no queue; `troika explain` says why";
         ControlError::Refused(text.to_owned())
     };
-    if destinations.is_empty() && holds.is_empty() {
+    if destinations.is_empty() && holds.is_empty() && retain.is_none() {
         return Err(unroutable());
     }
     let reached = reached(handle, &topology, &record, &destinations, &holds)?;
@@ -69,13 +81,17 @@ pub(crate) fn send(
         record: bytes,
         destinations,
         holds,
+        retain,
     })?;
     match session.next_event()?.event {
         Event::Done { result, .. } => drop(result?),
         Event::Unroutable { .. } => return Err(unroutable()),
         _ => {}
     }
-    Ok(reached)
+    Ok(SentMessage {
+        retained: retain.map(|it| it == RetainChange::Keep),
+        ..reached
+    })
 }
 
 fn reached(
@@ -107,6 +123,7 @@ fn reached(
         queue_count: queues.len(),
         topics: topics.collect(),
         held_by: holds.collect(),
+        retained: None,
     })
 }
 
@@ -115,6 +132,7 @@ struct Publish {
     record: Vec<u8>,
     destinations: Vec<Destination>,
     holds: Vec<Hold>,
+    retain: Option<RetainChange>,
 }
 
 impl LoopQuery for Publish {
@@ -131,6 +149,14 @@ impl LoopQuery for Publish {
             if_deleted: IfDeleted::Notify,
         };
         let commands = &mut view.event_loop.commands;
-        commands.publish_and_hold(self.session, publish, &self.holds, &[record.native]);
+        let (session, holds, native) = (self.session, &self.holds, &[record.native]);
+        if self.retain.is_none() {
+            return commands.publish_and_hold(session, publish, holds, native);
+        }
+        let extras = PublishExtras {
+            retain: self.retain,
+            ..PublishExtras::default()
+        };
+        commands.publish_with_extras(session, publish, holds, extras, native);
     }
 }

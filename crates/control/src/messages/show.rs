@@ -10,6 +10,7 @@ use api::answer::{DeathRow, FoundState, MessageRow, PayloadEncoding, SearchExten
 use api::json::to_json;
 use api::message_request::{FindRequest, PeekRequest};
 use api::missing::ObjectKind;
+use api::mqtt::MqttMessageFields;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::counters::MessageState;
@@ -19,6 +20,7 @@ use broker::topology::{Action, Topology, TopologyScope};
 use declarations::resource::Resource;
 use formats::amqp::rendering::{AddedHeaders, with_readable};
 use formats::language::StoredLanguage;
+use formats::mqtt::stored::StoredMqtt;
 use gateway::frontend::Protocol;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
@@ -312,7 +314,7 @@ fn matching_row(
 }
 
 /// The message as an AMQP client sees it, because the names of these fields are known best.
-pub(super) fn row(
+pub(crate) fn row(
     place: Option<MessagePlace>,
     record: &Record<'_>,
     body_bytes_max: usize,
@@ -327,6 +329,12 @@ pub(super) fn row(
         dead_lettered: envelope.deaths.iter().map(death).collect(),
         jms: super::jms::view(record, body_bytes_max),
         rocketmq: super::rocketmq::fields(place, record),
+        mqtt: StoredMqtt::of(record).map(|it| MqttMessageFields {
+            topic: it.topic.to_owned(),
+            qos: it.qos.number(),
+            retain: it.retain,
+            client_id: it.client_id.to_owned(),
+        }),
         ..MessageRow::default()
     };
     with_readable(record, AddedHeaders::default(), |raw, body| {
@@ -347,7 +355,8 @@ fn protocol(record: &Record<'_>) -> Option<Protocol> {
         StoredLanguage::Openwire => Some(Protocol::Openwire),
         StoredLanguage::Rocketmq => Some(Protocol::Rocketmq),
         StoredLanguage::Amqp10 => Some(Protocol::Amqp10),
-        StoredLanguage::Mqtt | StoredLanguage::Note => None,
+        StoredLanguage::Mqtt => Some(Protocol::Mqtt),
+        StoredLanguage::Note => None,
     }
 }
 

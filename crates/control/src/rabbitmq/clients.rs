@@ -42,14 +42,22 @@ pub fn connection(
 ) -> RabbitConnection {
     let ConnectionDetails { peer, report, .. } = connection;
     let (amqp, container) = (report.amqp.as_ref(), report.container.as_ref());
-    let properties = match amqp {
+    let mqtt = connection.mqtt.as_deref();
+    let mut properties = match amqp {
         Some(amqp) => arguments::to_shown_json(&amqp.client_properties),
         None => FreeFields::from_iter([(CONNECTION_NAME.into(), (*connection.client).into())]),
     };
-    let protocol = match peer.protocol {
-        Protocol::Amqp => "AMQP 0-9-1",
-        Protocol::Amqp10 => "AMQP 1-0",
-        other => other.name(),
+    if let Some(client) = mqtt {
+        properties.insert("client_id".into(), (*client.client_id).into());
+    }
+    let protocol = match (peer.protocol, mqtt) {
+        (Protocol::Amqp, _) => "AMQP 0-9-1".to_owned(),
+        (Protocol::Amqp10, _) => "AMQP 1-0".to_owned(),
+        (_, Some(client)) => {
+            let web = if connection.is_websocket { "Web " } else { "" };
+            format!("{web}MQTT {}", client.version.replace('.', "-"))
+        }
+        (other, None) => other.name().to_owned(),
     };
     let state = match report.state {
         ConnectionState::Opening => "opening",
@@ -62,7 +70,7 @@ pub fn connection(
         name: connection_name(peer),
         node: dialled_node(connection, node),
         r#type: "network".to_owned(),
-        protocol: protocol.to_owned(),
+        protocol,
         state: state.to_owned(),
         user: connection.user.to_string(),
         vhost: vhost(connection, topology),
@@ -90,7 +98,8 @@ pub fn connection(
         user_provided_name: amqp.map(|_| given_name.unwrap_or_default()),
         channel_max: amqp.map(|amqp| amqp.channel_max),
         frame_max: amqp.map(|amqp| amqp.frame_max),
-        timeout: amqp.map(|amqp| amqp.heartbeat_s),
+        timeout: (amqp.map(|amqp| amqp.heartbeat_s)).or(mqtt.map(|it| it.keep_alive_s)),
+        mqtt: mqtt.map(crate::mqtt::connection_fields),
         container_id: container.map(|it| it.id.to_string()),
         typed_client_properties: amqp.map(|amqp| arguments::to_typed_json(&amqp.client_properties)),
         pid: Some(pid::connection(node, connection.session)),

@@ -79,6 +79,9 @@ pub fn list(
         | ListedObjects::Bridges
         | ListedObjects::Transactions
         | ListedObjects::Tables
+        | ListedObjects::MqttSessions
+        | ListedObjects::MqttSubscriptions
+        | ListedObjects::RetainedMessages
         | ListedObjects::Settings
         | ListedObjects::Certificates => {
             let text = "RabbitMQ has no such objects";

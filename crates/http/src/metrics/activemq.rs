@@ -8,6 +8,7 @@
 use broker::counters::QueueReport;
 use control::lists::jms_topics;
 use control::queries::{FindNamespace, ReportActivemq};
+use declarations::mqtt_queues::MqttQueue;
 use gateway::frontend::Protocol;
 use gateway::report::{ActivemqReport, UsedBytes};
 
@@ -89,8 +90,10 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
         .map(|one| (&*one.name, one.published))
         .collect();
     for attribute in &QUEUE_ATTRIBUTES {
+        // A fleet of devices must not add a series for each session.
         let values = queues
             .iter()
+            .filter(|(name, _)| MqttQueue::of(name) != Some(MqttQueue::Session))
             .map(|(name, report)| (*name, (attribute.value)(report)));
         let values: Vec<_> = values.collect();
         let topics = match attribute.name {

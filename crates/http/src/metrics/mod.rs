@@ -4,7 +4,7 @@
 //!   [`rabbitmq`]'s plugin; [`catalog`] lists them by family, a [`selection`] chooses some.
 //! - `/metrics/activemq`, `/metrics/rocketmq`: with the names of the usual exporters for
 //!   [`activemq`] and [`rocketmq`].
-//! - `/metrics/bridges`: each link of the [`bridges`].
+//! - `/metrics/bridges`: each link of the [`bridges`]. [`mqtt`] adds its totals to `/metrics`.
 //! - [`cluster`] adds those of a member. Only the leader reports queues and clients, so sums over nodes are right.
 //! - [`reading`] asks the event loop. [`text`] writes the format while it does.
 //!
@@ -22,6 +22,7 @@ mod catalog;
 mod cluster;
 mod family;
 mod memory;
+mod mqtt;
 mod rabbitmq;
 mod reading;
 mod rocketmq;

@@ -40,6 +40,7 @@ pub(super) fn aggregated(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     let totals = write_client_sums(&closed_connections, scrape, out)?;
     write_totals(&totals, scrape, out)?;
     bridges::write_counts(scrape, out)?;
+    super::mqtt::write_totals(scrape, out)?;
     write_identity("aggregated", scrape, out)
 }
 
@@ -121,6 +122,7 @@ pub(super) fn per_object(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     write_clients(scrape.node.identity(), PREFIX, all, &connections, out)?;
     write_totals(&totals, scrape, out)?;
     bridges::write_counts(scrape, out)?;
+    super::mqtt::write_totals(scrape, out)?;
     write_queue_info(PREFIX, all, scrape, out)?;
     write_identity("per-object", scrape, out)
 }

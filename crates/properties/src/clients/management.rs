@@ -32,6 +32,7 @@ const LISTS: &[&str] = &[
     "/troika/topics",
     "/troika/groups/{v}",
     "/troika/bridges",
+    "/troika/mqtt/retained",
     "/troika/diagnosis",
     "/troika/dead-letters",
     "/troika/dead-letters/{v}",

@@ -30,6 +30,8 @@ PUT /exchanges/{vhost}/federated {"type":"topic"}
 PUT /policies/{vhost}/federated {"pattern":"^federated","definition":{"federation-upstream":"n"}}
 PUT /user-limits/{user}/max-channels {"value":99}
 PUT /topic-permissions/{vhost}/{user} {"exchange":"x","write":".*","read":".*"}
+PUT /queues/{vhost}/mqtt-subscription-nqos1 {"durable":true}
+POST /bindings/{vhost}/e/amq.topic/q/mqtt-subscription-nqos1 {"routing_key":"f"}
 PUT /troika/topics/{vhost}/t {"queues":2}
 PUT /troika/groups/{vhost}/{name} {"retries":2}
 POST /troika/groups/{vhost}/{name}/reset {"topic":"t","start":"first"}
@@ -50,6 +52,7 @@ POST /troika/dead-letters/{vhost}/{name}/retry {"limit":1}
 POST /troika/messages/{vhost}/{name}/move {"to":"q","limit":1}
 POST /troika/messages/{vhost}/{name}/delete {"all":true}
 POST /troika/scheduled/cancel {"all":true}
+DELETE /troika/mqtt/retained/{vhost}/{topic} {}
 "#;
 
 struct DescribedApi {
@@ -224,6 +227,7 @@ fn answers_are_as_described() {
         answered: BTreeSet::new(),
     };
     api.change(CHANGES);
+    done(dir.path(), "send mqtt://n --retain --body a");
     let _consumer = HoldingConsumer::hold(dir.path(), "q", 1);
     let connections = call(address, GUEST, "GET", "/connections", "").json();
     let mut connections = connections.as_array().unwrap().iter();

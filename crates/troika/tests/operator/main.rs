@@ -48,6 +48,7 @@ mod messages;
 mod metrics;
 mod migration;
 mod mq_scripts;
+mod mqtt_objects;
 mod name_servers;
 mod panic_alarm;
 mod password;

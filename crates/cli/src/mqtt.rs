@@ -1,0 +1,174 @@
+//! `troika mqtt`: sessions, subscriptions and retained messages.
+
+use api::json::to_json;
+use api::mqtt::{DeletedMqttObject, MqttDeletion, ShownMqttSession};
+use api::request::ChangeRequest;
+use clap::{Args, Subcommand};
+use terminal::say::say;
+use terminal::table::table_below;
+
+use super::ServerOptions;
+use super::list::{self, ListFilter, list_objects};
+use super::messages::print_message;
+use super::output::shown;
+use super::vhost::VhostOption;
+use crate::failure::CommandFailure;
+
+/// List, show or delete MQTT's sessions, subscriptions and retained messages
+#[derive(Subcommand)]
+pub enum MqttVerb {
+    #[command(subcommand)]
+    Session(MqttSessionVerb),
+    #[command(subcommand)]
+    Subscription(MqttSubscriptionVerb),
+    #[command(subcommand)]
+    Retained(RetainedVerb),
+}
+
+/// List, show or delete sessions
+#[derive(Subcommand)]
+pub enum MqttSessionVerb {
+    /// List the sessions that have an expiry or a subscription
+    List(ListFilter),
+    /// Show a session with its subscriptions
+    Show {
+        client_id: String,
+        #[command(flatten)]
+        place: MqttPlace,
+    },
+    /// Delete a session with its subscriptions and messages, and disconnect its client
+    Delete {
+        client_id: String,
+        #[command(flatten)]
+        place: MqttPlace,
+    },
+}
+
+/// List or delete subscriptions
+#[derive(Subcommand)]
+pub enum MqttSubscriptionVerb {
+    /// List subscriptions
+    List(ListFilter),
+    /// Delete a subscription, and disconnect its client
+    Delete {
+        client_id: String,
+        /// As in the list
+        filter: String,
+        #[command(flatten)]
+        place: MqttPlace,
+    },
+}
+
+/// List, show or delete retained messages
+#[derive(Subcommand)]
+pub enum RetainedVerb {
+    /// List the topics that have a retained message
+    List(ListFilter),
+    /// Show the retained message of a topic
+    Show {
+        topic: String,
+        /// Truncate the body to this size
+        #[arg(long, value_name = "BYTES", default_value_t = 1024)]
+        body_bytes: usize,
+        #[command(flatten)]
+        place: MqttPlace,
+    },
+    /// Delete retained messages; subscribers get no message about it
+    Delete {
+        /// A topic, or a filter with + and #
+        filter: String,
+        #[command(flatten)]
+        place: MqttPlace,
+    },
+}
+
+#[derive(Args)]
+pub struct MqttPlace {
+    #[command(flatten)]
+    within: VhostOption,
+    #[command(flatten)]
+    server: ServerOptions,
+}
+
+impl MqttPlace {
+    fn deletion(&self, object: DeletedMqttObject) -> ChangeRequest {
+        let vhost = self.within.vhost.clone();
+        ChangeRequest::DeleteMqtt(MqttDeletion { vhost, object })
+    }
+}
+
+pub fn mqtt(verb: MqttVerb) -> Result<(), CommandFailure> {
+    match verb {
+        MqttVerb::Session(verb) => session(verb),
+        MqttVerb::Subscription(verb) => subscription(verb),
+        MqttVerb::Retained(verb) => retained(verb),
+    }
+}
+
+fn session(verb: MqttSessionVerb) -> Result<(), CommandFailure> {
+    match verb {
+        MqttSessionVerb::List(filter) => list_objects("mqtt-sessions", &filter),
+        MqttSessionVerb::Show { client_id, place } => {
+            let question = api::mqtt::show_session(place.within.vhost, client_id);
+            let found = place.server.ask_printing_result(&question)?;
+            if !place.server.is_json() {
+                print_session(&found);
+            }
+            Ok(())
+        }
+        MqttSessionVerb::Delete { client_id, place } => {
+            let deletion = place.deletion(DeletedMqttObject::Session { client_id });
+            place.server.change_messages("deleted", deletion)
+        }
+    }
+}
+
+fn subscription(verb: MqttSubscriptionVerb) -> Result<(), CommandFailure> {
+    match verb {
+        MqttSubscriptionVerb::List(filter) => list_objects("mqtt-subscriptions", &filter),
+        MqttSubscriptionVerb::Delete {
+            client_id,
+            filter,
+            place,
+        } => {
+            let deletion = place.deletion(DeletedMqttObject::Subscription { client_id, filter });
+            place.server.change(deletion)
+        }
+    }
+}
+
+fn retained(verb: RetainedVerb) -> Result<(), CommandFailure> {
+    match verb {
+        RetainedVerb::List(filter) => list_objects("retained-messages", &filter),
+        RetainedVerb::Show {
+            topic,
+            body_bytes,
+            place,
+        } => {
+            let question = api::mqtt::show_retained(place.within.vhost, topic, body_bytes);
+            let message = place.server.ask_printing_result(&question)?;
+            if !place.server.is_json() {
+                print_message(&message, place.server.format());
+            }
+            Ok(())
+        }
+        RetainedVerb::Delete { filter, place } => {
+            let deletion = place.deletion(DeletedMqttObject::Retained { filter });
+            place.server.change_messages("deleted", deletion)
+        }
+    }
+}
+
+fn print_session(found: &ShownMqttSession) {
+    for (field, value) in to_json(&found.session).as_object().into_iter().flatten() {
+        say!("{}: {}", field.replace('_', " "), shown(value));
+    }
+    // The first column is the client id.
+    let columns = &list::columns("mqtt-subscriptions")[1..];
+    let mut lines = vec![Vec::from_iter(
+        columns.iter().map(|it| it.replace('_', " ")),
+    )];
+    let rows = found.subscriptions.iter();
+    lines.extend(rows.map(|row| list::cells(&to_json(row), columns)));
+    table_below(&lines);
+}

@@ -1,0 +1,123 @@
+//! MQTT's [`sessions`] with their subscriptions, and its [`retained`] messages.
+//!
+//! A session is a queue and a subscription is a binding, so both are found in a snapshot of the topology, and have
+//! the rights of those objects.
+
+pub mod retained;
+pub mod sessions;
+
+use api::answer::ChangeOutcome;
+use api::json::to_json;
+use api::mqtt::{DeletedMqttObject, MqttConnectionFields, MqttDeletion, MqttQuery};
+use broker::retained::RetainedKind;
+use formats::mqtt::topics::TopicMapping;
+use gateway::mqtt_report::{MqttClientReport, MqttCounters};
+use serde_json::Value;
+use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
+
+use crate::error::ControlError;
+use crate::{frontends, lists};
+
+/// The settings by which topics become keys.
+pub(crate) struct MqttTopics {
+    pub exchange: String,
+    pub mapping: TopicMapping,
+    pub retain_available: bool,
+}
+
+pub(crate) struct TakeMqttTopics;
+
+impl LoopQuery for TakeMqttTopics {
+    type Answer = MqttTopics;
+
+    fn answer(self, view: &mut LoopView<'_>) -> MqttTopics {
+        let settings = &view.config.mqtt;
+        MqttTopics {
+            exchange: settings.exchange.clone(),
+            mapping: match settings.dots_separate {
+                true => TopicMapping::DotsSeparate,
+                false => TopicMapping::Swap,
+            },
+            retain_available: settings.retain_available,
+        }
+    }
+}
+
+/// The counters of the front end, and the number of retained messages.
+pub struct CountMqtt;
+
+impl LoopQuery for CountMqtt {
+    type Answer = (MqttCounters, usize);
+
+    fn answer(self, view: &mut LoopView<'_>) -> (MqttCounters, usize) {
+        let counters = frontends::mqtt(view).map(|it| it.mqtt_counters());
+        let sets = view.event_loop.engine.node().retained_sets();
+        let sets = sets.filter(|(set, _)| set.kind() == RetainedKind::Message);
+        let retained = sets.map(|(_, messages)| messages).sum();
+        (counters.unwrap_or_default(), retained)
+    }
+}
+
+pub(crate) fn answer(handle: &ControlHandle, query: &MqttQuery) -> Result<Value, ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let (MqttQuery::Session { vhost, .. } | MqttQuery::Retained { vhost, .. }) = query;
+    let scope = lists::scope(&topology, vhost)?;
+    Ok(match query {
+        MqttQuery::Session { client_id, .. } => to_json(&sessions::show(handle, scope, client_id)?),
+        MqttQuery::Retained {
+            topic,
+            body_bytes_max,
+            ..
+        } => to_json(&retained::show(handle, scope, topic, *body_bytes_max)?),
+    })
+}
+
+pub(crate) fn delete(
+    handle: &ControlHandle,
+    deletion: &MqttDeletion,
+) -> Result<ChangeOutcome, ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let scope = lists::scope(&topology, &deletion.vhost)?;
+    let messages = match &deletion.object {
+        DeletedMqttObject::Session { client_id } => {
+            Some(sessions::delete(handle, scope, client_id)?)
+        }
+        DeletedMqttObject::Subscription { client_id, filter } => {
+            sessions::unsubscribe(handle, scope, client_id, filter)?;
+            None
+        }
+        DeletedMqttObject::Retained { filter } => Some(retained::delete(handle, scope, filter)?),
+    };
+    Ok(ChangeOutcome {
+        messages,
+        ..ChangeOutcome::default()
+    })
+}
+
+pub(crate) fn connection_fields(client: &MqttClientReport) -> MqttConnectionFields {
+    MqttConnectionFields {
+        client_id: client.client_id.to_string(),
+        version: client.version.to_owned(),
+        keep_alive_s: client.keep_alive_s,
+        clean_session: client.clean_start && client.session_expiry_s == 0,
+        window: client.window,
+        unacknowledged: client.unacknowledged,
+        will_topic: client.will_topic.as_deref().map(str::to_owned),
+    }
+}
+
+/// Refuses what no client could publish to.
+pub(crate) fn check_topic(topic: &str) -> Result<(), ControlError> {
+    let bytes_max = broker::retained::KEY_BYTES_MAX;
+    let is_reserved = matches!(topic.split('/').next(), Some("$SYS" | "$share"));
+    if topic.is_empty()
+        || topic.len() > bytes_max
+        || topic.contains(['+', '#', '\0'])
+        || is_reserved
+    {
+        return Err(ControlError::Invalid(format!(
+            "a topic has 1 to {bytes_max} bytes and no wildcard, and does not begin with $SYS or $share"
+        )));
+    }
+    Ok(())
+}

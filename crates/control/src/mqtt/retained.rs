@@ -1,0 +1,192 @@
+//! Lists, shows and deletes retained messages.
+//!
+//! A list comes from a snapshot of the keys, and reads no message. For a user of the HTTP API, a message exists only if
+//! the user could subscribe to its topic. Deleting it also needs the right to publish there, as it does for a client.
+
+use std::sync::Arc;
+
+use api::answer::MessageRow;
+use api::missing::ObjectKind;
+use api::mqtt::RetainedRow;
+use api::request::ListRequest;
+use broker::event::{CommandAnswer, Event};
+use broker::id::{Millis, Token};
+use broker::record::Record;
+use broker::retained::{RetainedCommand, RetainedIndex, RetainedKeys, RetainedSet};
+use broker::topology::{Action, Pattern, TopologyScope};
+use declarations::activemq::object::JmsObject;
+use declarations::resource::Resource;
+use gateway::guard::AuthorizationEntry;
+use server::mailbox::session::ControlSession;
+use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
+
+use super::{MqttTopics, TakeMqttTopics, check_topic};
+use crate::author::AuthorRights;
+use crate::error::ControlError;
+use crate::lists;
+use crate::messages::browse::open_reader;
+use crate::messages::show;
+use crate::page::{EmitRow, emit_page};
+use crate::queries::{ReportActivemq, SLICE_MAX};
+
+/// The retained messages of a virtual host, with the rights of the user who asks.
+struct RetainedView<'t> {
+    topics: MqttTopics,
+    set: RetainedSet,
+    rights: AuthorRights<'t>,
+    /// ActiveMQ's authorization.
+    entries: Option<Arc<[AuthorizationEntry]>>,
+}
+
+struct TakeRetained(RetainedSet);
+
+impl LoopQuery for TakeRetained {
+    type Answer = (RetainedIndex, Millis);
+
+    fn answer(self, view: &mut LoopView<'_>) -> (RetainedIndex, Millis) {
+        let index = view.event_loop.engine.node().retained(self.0);
+        (index, view.event_loop.now)
+    }
+}
+
+impl<'t> RetainedView<'t> {
+    /// `None` if the virtual host lacks the exchange.
+    fn of(
+        handle: &ControlHandle,
+        scope: TopologyScope<'t>,
+    ) -> Result<Option<RetainedView<'t>>, LoopEnded> {
+        let topics = handle.ask(TakeMqttTopics)?;
+        let Some(address) = scope.address(&topics.exchange) else {
+            return Ok(None);
+        };
+        Ok(Some(RetainedView {
+            set: RetainedSet::Address(address.id),
+            topics,
+            rights: AuthorRights::of(handle, scope),
+            entries: handle.ask(ReportActivemq)?.0.authorization,
+        }))
+    }
+
+    fn permits(&self, action: Action, key: &str) -> bool {
+        let exchange = &*self.topics.exchange;
+        self.rights.restricted().is_none_or(|rights| {
+            rights.check(action, Resource::Address(exchange)).is_ok()
+                && rights.check_key(action, exchange, key).is_ok()
+                && rights.entries_permit(action, &JmsObject::Topic(key), self.entries.as_ref())
+        })
+    }
+}
+
+fn missing(topic: &str) -> ControlError {
+    ControlError::missing(ObjectKind::Other, "retained message for", topic)
+}
+
+/// In the order of their topics.
+pub fn rows(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+) -> Result<Vec<RetainedRow>, LoopEnded> {
+    let Some(view) = RetainedView::of(handle, scope)? else {
+        return Ok(Vec::new());
+    };
+    let vhost = scope.topology().namespace_name(scope.namespace());
+    let (index, now) = handle.ask(TakeRetained(view.set))?;
+    let found = index.matching(&RetainedKeys::All, None);
+    let found = found.filter(|(key, it)| !it.has_expired(now) && view.permits(Action::Read, key));
+    let rows = found.map(|(key, entry)| RetainedRow {
+        vhost: vhost.to_owned(),
+        topic: view.topics.mapping.topic(&key),
+        stored_bytes: entry.size,
+        user: entry.user.to_string(),
+        expires_ms: entry.expires.map(|at| at.0),
+    });
+    Ok(rows.collect())
+}
+
+pub(crate) fn list(
+    handle: &ControlHandle,
+    request: &ListRequest,
+    emit: EmitRow<'_>,
+) -> Result<usize, ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let mut found = rows(handle, lists::requested_scope(request, &topology)?)?;
+    found.retain(|it| request.matches(&[&it.topic]));
+    emit_page(request, &found, emit, |slice| {
+        Ok(slice.iter().map(|row| (*row).clone()).collect())
+    })
+}
+
+pub(super) fn show(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    topic: &str,
+    body_bytes_max: usize,
+) -> Result<MessageRow, ControlError> {
+    check_topic(topic)?;
+    let view = RetainedView::of(handle, scope)?.ok_or_else(|| missing(topic))?;
+    let key = view.topics.mapping.binding_key(topic);
+    if !view.permits(Action::Read, &key) {
+        return Err(missing(topic));
+    }
+    let session = open_reader(handle)?;
+    let read = RetainedCommand::Read {
+        token: Token(0),
+        set: view.set,
+        keys: RetainedKeys::One(key.into()),
+        after: None,
+        messages_max: 1,
+    };
+    session.submit(vec![read.into()])?;
+    let answer = session.next_event()?;
+    if let Event::Done { result, .. } = answer.event {
+        result?;
+    }
+    let record = Record::decode(answer.records.first().ok_or_else(|| missing(topic))?);
+    let damaged = |_| ControlError::Refused("the retained message is damaged".to_owned());
+    Ok(show::row(None, &record.map_err(damaged)?, body_bytes_max))
+}
+
+/// Returns the number of deleted messages. It deletes none if the user may not delete all that it sees.
+pub(super) fn delete(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    filter: &str,
+) -> Result<u64, ControlError> {
+    if filter.len() > broker::retained::KEY_BYTES_MAX || mqtt::check_filter(filter).is_err() {
+        let text = "the filter is not valid: + is a whole level, and # is the whole last one";
+        return Err(ControlError::Invalid(text.to_owned()));
+    }
+    let view = RetainedView::of(handle, scope)?.ok_or_else(|| missing(filter))?;
+    let (index, now) = handle.ask(TakeRetained(view.set))?;
+    let pattern = RetainedKeys::Matching(Pattern::new(view.topics.mapping.binding_key(filter)));
+    let skips_reserved = filter.starts_with(['+', '#']);
+    let found = index.matching(&pattern, None).filter(|(key, entry)| {
+        !(entry.has_expired(now) || skips_reserved && key.starts_with('$'))
+            && view.permits(Action::Read, key)
+    });
+    let keys = Vec::from_iter(found.map(|(key, _)| key));
+    if keys.is_empty() {
+        return Err(missing(filter));
+    }
+    if let Some(key) = keys.iter().find(|key| !view.permits(Action::Write, key)) {
+        let topic = view.topics.mapping.topic(key);
+        let text = format!("nothing is deleted: the user may not publish to \"{topic}\"");
+        return Err(ControlError::Forbidden(text));
+    }
+    let (session, mut deleted) = (ControlSession::open(handle)?, 0);
+    for slice in keys.chunks(SLICE_MAX) {
+        let removals = slice.iter().map(|key| RetainedCommand::Remove {
+            token: Some(Token(0)),
+            set: view.set,
+            keys: RetainedKeys::One(Arc::clone(key)),
+        });
+        for answer in session.run(removals.map(Into::into).collect())? {
+            if let Event::Done { result, .. } = answer
+                && let CommandAnswer::Purged { messages } = result?
+            {
+                deleted += messages;
+            }
+        }
+    }
+    Ok(deleted)
+}

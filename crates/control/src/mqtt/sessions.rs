@@ -1,0 +1,247 @@
+//! Lists, shows and deletes sessions and their subscriptions.
+
+use std::sync::Arc;
+
+use api::missing::ObjectKind;
+use api::mqtt::{MqttSessionRow, MqttSubscriptionRow, ShownMqttSession};
+use api::request::ListRequest;
+use broker::command_batch::DeleteCondition;
+use broker::id::{Durability, NamespaceId, SessionId};
+use broker::topology::{
+    Action, Binding, BindingTarget, BindingTargetName, Queue, TopologyChange, TopologyScope,
+};
+use declarations::mqtt_queues::session_queue;
+use declarations::mqtt_sessions::{StoredSubscription, session_client_id};
+use declarations::resource::Resource;
+use gateway::mqtt_report::MqttClientReport;
+use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
+
+use super::TakeMqttTopics;
+use crate::author::AuthorRights;
+use crate::error::ControlError;
+use crate::page::{EmitRow, emit_page};
+use crate::queries::{CloseConnection, ReportQueues};
+use crate::{changes, frontends, lists};
+
+/// A session whose row is not made yet.
+#[derive(Clone, Copy)]
+pub struct ListedMqttSession<'t> {
+    scope: TopologyScope<'t>,
+    queue: &'t Queue,
+    pub vhost: &'t str,
+    pub client_id: &'t str,
+}
+
+impl<'t> ListedMqttSession<'t> {
+    fn of(scope: TopologyScope<'t>, queue: &'t Queue) -> Option<ListedMqttSession<'t>> {
+        Some(ListedMqttSession {
+            scope,
+            queue,
+            vhost: scope.topology().namespace_name(scope.namespace()),
+            client_id: session_client_id(&queue.spec)?,
+        })
+    }
+
+    fn find(
+        scope: TopologyScope<'t>,
+        client_id: &str,
+    ) -> Result<ListedMqttSession<'t>, ControlError> {
+        let queue = scope.queue(&session_queue(client_id));
+        let found = queue.and_then(|queue| ListedMqttSession::of(scope, queue));
+        found.ok_or_else(|| ControlError::missing(ObjectKind::Other, "MQTT session", client_id))
+    }
+
+    /// An operator can also bind the queue to other exchanges. Those are no subscriptions.
+    fn bindings(&self, exchange: &str) -> Vec<Arc<Binding>> {
+        let source = self.scope.address(exchange).map(|it| it.id);
+        let mut bindings = (self.scope.topology()).bindings_to(BindingTarget::Queue(self.queue.id));
+        bindings.retain(|it| Some(it.spec.source) == source);
+        bindings
+    }
+
+    fn subscriptions(&self, exchange: &str) -> Vec<MqttSubscriptionRow> {
+        let rows = self.bindings(exchange).into_iter().map(|binding| {
+            let stored = StoredSubscription::of(&binding.spec);
+            MqttSubscriptionRow {
+                vhost: self.vhost.to_owned(),
+                client_id: self.client_id.to_owned(),
+                filter: stored.filter.into(),
+                qos: stored.options.qos.number(),
+                no_local: stored.options.no_local,
+                retain_as_published: stored.options.retain_as_published,
+                id: stored.id,
+            }
+        });
+        rows.collect()
+    }
+
+    fn key(&self) -> (NamespaceId, String) {
+        (self.scope.namespace(), self.client_id.to_owned())
+    }
+}
+
+/// The connected clients with these ids.
+struct FindMqttClients(Vec<(NamespaceId, String)>);
+
+impl LoopQuery for FindMqttClients {
+    type Answer = Vec<Option<(SessionId, MqttClientReport)>>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
+        let frontend = frontends::mqtt(view);
+        let found = self.0.iter().map(|(namespace, client_id)| {
+            let frontend = frontend.as_deref()?;
+            let session = frontend.connection_of(*namespace, client_id)?;
+            Some((session, frontend.client_report(session)?))
+        });
+        found.collect()
+    }
+}
+
+pub fn all(scope: TopologyScope<'_>) -> impl Iterator<Item = ListedMqttSession<'_>> {
+    (scope.queues()).filter_map(move |queue| ListedMqttSession::of(scope, queue))
+}
+
+/// For at most [`SLICE_MAX`](crate::queries::SLICE_MAX) sessions. `None` for one that has ended.
+pub fn rows(
+    handle: &ControlHandle,
+    sessions: &[&ListedMqttSession<'_>],
+) -> Result<Vec<Option<MqttSessionRow>>, LoopEnded> {
+    let exchange = handle.ask(TakeMqttTopics)?.exchange;
+    let reports = handle.ask(ReportQueues(
+        sessions.iter().map(|it| it.queue.id).collect(),
+    ))?;
+    let clients = handle.ask(FindMqttClients(
+        sessions.iter().map(|it| it.key()).collect(),
+    ))?;
+    let found = sessions.iter().zip(reports).zip(clients);
+    let rows = found.map(|((session, report), client)| {
+        let (spec, report) = (&session.queue.spec, report?);
+        Some(MqttSessionRow {
+            vhost: session.vhost.to_owned(),
+            client_id: session.client_id.to_owned(),
+            queue: spec.name.to_string(),
+            user: spec.declared_by.as_deref().map(str::to_owned),
+            connected: client.is_some(),
+            version: client.map(|(_, client)| client.version.to_owned()),
+            expiry_s: match spec.durability {
+                Durability::Volatile => Some(0),
+                Durability::Durable => spec.effective_options().idle_ms.map(|ms| ms / 1000),
+            },
+            subscriptions: session.bindings(&exchange).len(),
+            ready: report.status.ready,
+            unacknowledged: report.status.unsettled,
+            dropped: report.counters.dropped,
+        })
+    });
+    Ok(rows.collect())
+}
+
+pub fn subscriptions(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+) -> Result<Vec<MqttSubscriptionRow>, LoopEnded> {
+    let exchange = handle.ask(TakeMqttTopics)?.exchange;
+    Ok(all(scope)
+        .flat_map(|it| it.subscriptions(&exchange))
+        .collect())
+}
+
+pub(crate) fn list(
+    handle: &ControlHandle,
+    request: &ListRequest,
+    emit: EmitRow<'_>,
+) -> Result<usize, ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let sessions = all(lists::requested_scope(request, &topology)?);
+    let sessions = Vec::from_iter(sessions.filter(|it| request.matches(&[it.client_id])));
+    emit_page(request, &sessions, emit, |slice| Ok(rows(handle, slice)?))
+}
+
+pub(crate) fn list_subscriptions(
+    handle: &ControlHandle,
+    request: &ListRequest,
+    emit: EmitRow<'_>,
+) -> Result<usize, ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let mut found = subscriptions(handle, lists::requested_scope(request, &topology)?)?;
+    found.retain(|it| request.matches(&[&it.client_id, &it.filter]));
+    emit_page(request, &found, emit, |slice| {
+        Ok(slice.iter().map(|row| (*row).clone()).collect())
+    })
+}
+
+pub(super) fn show(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    client_id: &str,
+) -> Result<ShownMqttSession, ControlError> {
+    let session = ListedMqttSession::find(scope, client_id)?;
+    let missing = || ControlError::missing(ObjectKind::Other, "MQTT session", client_id);
+    let row = rows(handle, &[&session])?.pop().flatten();
+    Ok(ShownMqttSession {
+        session: row.ok_or_else(missing)?,
+        subscriptions: session.subscriptions(&handle.ask(TakeMqttTopics)?.exchange),
+    })
+}
+
+/// Returns the number of lost messages.
+pub(super) fn delete(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    client_id: &str,
+) -> Result<u64, ControlError> {
+    let session = ListedMqttSession::find(scope, client_id)?;
+    AuthorRights::of(handle, scope).check_queue(Action::Configure, session.queue)?;
+    let condition = DeleteCondition {
+        if_unused: false,
+        if_empty: false,
+    };
+    let had = changes::delete_queue(handle, session.vhost, &session.queue.spec.name, condition)?;
+    Ok(had.lost_with_queue())
+}
+
+/// The client reads its subscriptions again with its next CONNECT.
+pub(super) fn unsubscribe(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    client_id: &str,
+    filter: &str,
+) -> Result<(), ControlError> {
+    let session = ListedMqttSession::find(scope, client_id)?;
+    let (exchange, rights) = (
+        handle.ask(TakeMqttTopics)?.exchange,
+        AuthorRights::of(handle, scope),
+    );
+    rights.check_queue(Action::Write, session.queue)?;
+    rights.check(Action::Read, Resource::Address(&exchange))?;
+    let mut bindings = session.bindings(&exchange);
+    bindings.retain(|it| *StoredSubscription::of(&it.spec).filter == *filter);
+    if bindings.is_empty() {
+        return Err(ControlError::missing(
+            ObjectKind::Other,
+            "subscription",
+            filter,
+        ));
+    }
+    for binding in bindings {
+        if let Some(rights) = rights.restricted() {
+            rights.check_key(Action::Read, &exchange, &binding.spec.key)?;
+        }
+        let change = TopologyChange::Unbind {
+            source: exchange.as_str().into(),
+            target: BindingTargetName::Queue(Arc::clone(&session.queue.spec.name)),
+            key: Arc::clone(&binding.spec.key),
+            arguments: Arc::clone(&binding.spec.arguments),
+        };
+        changes::change_in(handle, scope.namespace(), change)?;
+    }
+    if let Some((session, _)) = handle
+        .ask(FindMqttClients(vec![session.key()]))?
+        .pop()
+        .flatten()
+    {
+        let reason = "an operator has deleted a subscription".to_owned();
+        handle.ask(CloseConnection { session, reason })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,74 @@
+//! A blocking MQTT client with a session that never expires.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+
+use mqtt::{
+    MqttClient, MqttConnect, MqttPacket, MqttProperties, MqttSubscriptionOptions, MqttVersion, Qos,
+};
+
+use crate::holding_consumer::listener;
+use crate::waiting::dial;
+
+pub struct MqttDevice {
+    stream: TcpStream,
+    client: MqttClient,
+    pub has_session: bool,
+}
+
+impl MqttDevice {
+    pub fn connect(dir: &Path, client_id: &str) -> MqttDevice {
+        let connect = MqttConnect {
+            clean_start: false,
+            user: Some("guest"),
+            password: Some(b"guest"),
+            ..MqttConnect::new(MqttVersion::V311, client_id)
+        };
+        let mut device = MqttDevice {
+            stream: dial(listener(dir, "mqtt")),
+            client: MqttClient::connect(&connect),
+            has_session: false,
+        };
+        device.has_session = device.expect(|packet| match packet {
+            MqttPacket::ConnAck(answer) => answer.session_present,
+            other => panic!("{other:?}"),
+        });
+        device
+    }
+
+    pub fn subscribe(&mut self, filter: &str, qos: Qos) {
+        let filters = [(filter, MqttSubscriptionOptions::new(qos))];
+        (self.client.subscribe(&filters, MqttProperties::EMPTY)).unwrap();
+        self.expect(|packet| assert!(matches!(packet, MqttPacket::SubAck(_)), "{packet:?}"));
+    }
+
+    /// Topic, QoS, retain flag and payload of the next message, which stays unacknowledged.
+    pub fn message(&mut self) -> String {
+        self.expect(|packet| {
+            let MqttPacket::Publish(it) = packet else {
+                panic!("{packet:?}");
+            };
+            let (qos, payload) = (it.qos.number(), String::from_utf8_lossy(it.payload));
+            format!("{} {qos} {} {payload}", it.topic, it.retain)
+        })
+    }
+
+    pub fn await_close(mut self) {
+        self.stream.read_to_end(&mut Vec::new()).unwrap();
+    }
+
+    fn expect<T>(&mut self, look: impl FnOnce(MqttPacket<'_>) -> T) -> T {
+        let mut buffer = [0; 4096];
+        loop {
+            let output = std::mem::take(self.client.output());
+            self.stream.write_all(&output).unwrap();
+            if let Some(packet) = self.client.poll().unwrap() {
+                return look(packet);
+            }
+            let bytes = self.stream.read(&mut buffer).unwrap();
+            assert_ne!(bytes, 0, "the server has closed the connection");
+            self.client.receive(&buffer[..bytes]);
+        }
+    }
+}
