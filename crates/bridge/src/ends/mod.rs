@@ -20,8 +20,8 @@ use gateway::dial::Endpoint;
 use crate::end::LinkFault;
 
 pub(crate) use self::amqp10::{Amqp10Remote, Amqp10Source, Amqp10Target, ShovelAnnotations};
-pub(crate) use self::openwire::SubscriptionTakeover;
 pub use self::openwire::{JmsDestination, OpenwireSource, OpenwireTarget};
+pub(crate) use self::openwire::{SubscriptionTakeover, mqtt_session};
 pub use bookmark::SourceIdentity;
 pub(crate) use bookmark::is_of_bookmark;
 pub use partitions::PartitionSource;

@@ -1,17 +1,20 @@
 //! The shovels with which `troika migrate` takes over the queues and durable subscriptions of ActiveMQ.
 //!
 //! `dest-queue` is created as a JMS client would create it. With `src-topic`, it is the queue of a subscription, and
-//! its name has the client id and the subscription's name. A mirror has no `dest-queue`: it publishes the messages of a
+//! its name has the client id and the subscription's name. For an MQTT client, it is the queue of the session, and
+//! `src-consumer-name` names the subscription. A mirror has no `dest-queue`: it publishes the messages of a
 //! subscription of its own to the topics here.
 
 use broker::id::NamespaceId;
 use broker::topology::Topology;
 use declarations::activemq::names::{SubscriptionQueue, TOPICS};
 use declarations::activemq::takeover::queue_declaration;
+use declarations::mqtt_queues::client_id_of;
 
 use super::definition::{EndProtocol, ShovelDefinition};
 use crate::calls::Calls;
 use crate::end::Source;
+use crate::ends::mqtt_session::{mqtt_subscription, session_declaration};
 use crate::ends::{
     JmsDestination, OpenwireSource, RemotePeer, SourceIdentity, SubscriptionTakeover,
 };
@@ -21,13 +24,17 @@ const PRIORITY: i8 = -5;
 
 pub(super) struct JmsMigration<'a> {
     queue: &'a str,
+    /// The client id, and the name of the subscription at the source.
+    mqtt: Option<(&'a str, &'a str)>,
 }
 
 impl ShovelDefinition {
     pub(super) fn jms_migration(&self) -> Option<JmsMigration<'_>> {
         let is_one = self.is_migration && self.source.protocol == EndProtocol::Openwire;
         let queue = self.target.queue.as_deref().filter(|_| is_one)?;
-        Some(JmsMigration { queue })
+        let name = self.consumer_tag.as_deref();
+        let mqtt = client_id_of(queue).zip(name.filter(|it| mqtt_subscription(it).is_some()));
+        Some(JmsMigration { queue, mqtt })
     }
 
     pub(super) fn copies_jms_topic(&self) -> bool {
@@ -44,7 +51,7 @@ impl ShovelDefinition {
         }
         let is_wrong = |it: JmsMigration<'_>| {
             it.subscription().is_some() != self.source.topic.is_some()
-                || self.consumer_tag.is_some()
+                || self.consumer_tag.is_some() != it.mqtt.is_some()
                 || self.target.is_predeclared
                 || self.target.uris.len() > 1
                 || !self.target.queue_arguments.is_empty()
@@ -61,6 +68,9 @@ impl ShovelDefinition {
 impl JmsMigration<'_> {
     /// The client id and the name.
     pub fn subscription(&self) -> Option<(String, String)> {
+        if let Some((client, name)) = self.mqtt {
+            return Some((client.to_owned(), name.to_owned()));
+        }
         match SubscriptionQueue::of(self.queue)? {
             SubscriptionQueue::Durable { client, name } => Some((client, name)),
             SubscriptionQueue::Volatile => None,
@@ -91,7 +101,12 @@ impl JmsMigration<'_> {
     }
 
     pub fn prepare_target(&self, namespace: NamespaceId, topology: &Topology, calls: &mut Calls) {
-        match queue_declaration(self.queue, topology.scope(namespace)) {
+        let names = topology.scope(namespace);
+        let declaration = match self.mqtt {
+            Some((client, _)) => session_declaration(client, names),
+            None => queue_declaration(self.queue, names),
+        };
+        match declaration {
             Some(change) => calls.change(namespace, change),
             None => calls.ready(),
         }
@@ -118,6 +133,22 @@ mod tests {
                 check(&other).unwrap_err().contains("only a mirror"),
                 "{key}"
             );
+        }
+    }
+
+    #[test]
+    fn an_mqtt_session_needs_the_name_of_one_of_its_subscriptions() {
+        for (queue, name, is_valid) in [
+            ("mqtt-subscription-cqos1", "EXACTLY_ONCE:a/#", true),
+            ("mqtt-subscription-cqos1", "EXACTLY_ONCE:a#", false),
+            ("mqtt-subscription-cqos1", "prices", false),
+            ("amq.sub.c.n", "AT_LEAST_ONCE:a", false),
+        ] {
+            let checked = check(&json!({
+                "src-protocol": "openwire", "src-uri": "tcp://h", "src-topic": "a.>", "src-consumer-name": name,
+                "dest-uri": "amqp://", "dest-queue": queue, "migration": {},
+            }));
+            assert_eq!(checked.is_ok(), is_valid, "{name} in {queue}");
         }
     }
 

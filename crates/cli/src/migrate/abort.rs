@@ -94,6 +94,10 @@ fn check_way_back(
 
 fn way_back(it: &QueueMove) -> Option<Value> {
     let forth = |key| it.definition.get(key).filter(|_| !it.is_copy());
+    // A queue that was merged into another one would take messages of that one.
+    if forth("src-queue") != forth("dest-queue") {
+        return None;
+    }
     let mut back = json!({
         "src-uri": forth("dest-uri")?,
         "src-queue": forth("dest-queue")?,
@@ -122,9 +126,11 @@ fn move_back(migration: &Migration, server: &ServerOptions) -> Result<(), Comman
     suspended::warn(&staying, server)?;
     for (queue, it) in &migration.moves {
         let Some(definition) = way_back(it) else {
-            complain(format_args!(
-                "warning: {queue} is no queue, so its messages stay here"
-            ));
+            let fate = match it.definition["src-queue"].is_string() && !it.is_copy() {
+                true => "was merged into the queue of its MQTT session, and gets no messages back",
+                false => "is no queue, so its messages stay here",
+            };
+            complain(format_args!("warning: {queue} {fate}"));
             it.change(queue, BridgeAction::ForceDelete, server)?;
             continue;
         };

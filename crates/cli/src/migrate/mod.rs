@@ -20,6 +20,7 @@ mod check;
 mod cutover;
 mod mirror;
 mod moves;
+mod mqtt;
 mod rabbitmq;
 mod report;
 mod rocketmq;

@@ -112,7 +112,8 @@ pub(super) struct QueueMove {
     pub reason: Option<String>,
     pub moved: u64,
     pub unconfirmed: u64,
-    /// `None` for a topic, and until all nodes are upgraded.
+    /// `None` for a topic, and until all nodes are upgraded. Of several moves into one queue, as for an MQTT session,
+    /// one has the counts of all.
     pub intake: Option<IntakeCounts>,
 }
 
@@ -135,6 +136,13 @@ impl QueueMove {
             unconfirmed: row.unconfirmed,
         };
         Some((queue, found))
+    }
+
+    /// The queue here into which it moves the messages.
+    pub fn target(&self, own: &MoveName) -> Option<MoveName> {
+        let name = self.definition["dest-queue"].as_str()?.to_owned();
+        let vhost = own.vhost.clone();
+        Some(MoveName { vhost, name })
     }
 
     /// Whether it reads a stream, which keeps its messages.
@@ -180,7 +188,17 @@ pub(super) fn bridges(server: &ServerOptions) -> Result<Vec<BridgeRow>, CommandF
 
 impl Migration {
     pub fn among(bridges: Vec<BridgeRow>) -> Option<Migration> {
-        let moves: BTreeMap<_, _> = bridges.into_iter().filter_map(QueueMove::of).collect();
+        let mut moves: BTreeMap<_, _> = bridges.into_iter().filter_map(QueueMove::of).collect();
+        let mut joined = BTreeMap::<_, u64>::new();
+        for (name, it) in moves.iter().filter(|(_, it)| it.intake.is_none()) {
+            *joined.entry(it.target(name)).or_default() += it.moved;
+        }
+        for (name, it) in &mut moves {
+            let others = it.target(name).and_then(|it| joined.get(&Some(it)));
+            if let (Some(counts), Some(moved)) = (&mut it.intake, others) {
+                counts.moved += moved;
+            }
+        }
         let source = moves.values().next()?.record.source.clone();
         Some(Migration { source, moves })
     }

@@ -71,7 +71,8 @@ impl<'a> CutoverReport<'a> {
             let here = it.intake.as_ref().map(ArrivalBalance::of);
             // The source of a mirror has kept its messages.
             let lost_here = here.filter(|_| !it.record.is_mirror);
-            let lost_here = lost_here.map_or(0, |here| here.lost(it.moved));
+            let arrived = it.intake.map_or(0, |counts| counts.moved);
+            let lost_here = lost_here.map_or(0, |here| here.lost(arrived));
             CheckedQueue {
                 queue,
                 moved: it.moved,

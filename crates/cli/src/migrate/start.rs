@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use terminal::say::{complain, say};
 use terminal::table::{row, table_below};
 
-use super::moves::{self, Migration, MoveBaseline, MoveRecord, QueueMove};
+use super::moves::{self, Migration, MoveBaseline, MoveRecord};
 use super::source::{self, MoveName, SourceSurvey, SurveyRequest, SurveyedMove};
 use super::url::{SourceAccess, SourceUrl};
 use super::{Brokers, POLL, QueueSelection, mirror, refuse_if_any};
@@ -184,9 +184,10 @@ fn define_shovels(
     let shovels = definitions::import(None, json!({ "parameters": shovels }));
     check_refused(&server.ask(&shovels)?.rows)?;
     let mut new = Migration::read(server)?;
-    let is_unprotected =
-        |it: &QueueMove| it.intake.is_none() && it.definition["dest-queue"].is_string();
-    if new.moves.values().any(is_unprotected) {
+    let protected = new.moves.iter().filter(|(_, it)| it.intake.is_some());
+    let protected = BTreeSet::from_iter(protected.filter_map(|(name, it)| it.target(name)));
+    let mut targets = new.moves.iter().filter_map(|(name, it)| it.target(name));
+    if targets.any(|it| !protected.contains(&it)) {
         complain(format_args!(
             "warning: until all nodes are upgraded, limits and expiry apply to moved messages, and are not checked"
         ));

@@ -19,7 +19,7 @@ use crate::output::count;
 pub(super) fn warn(migration: &Migration, server: &ServerOptions) -> Result<(), CommandFailure> {
     let moves = migration.moves.iter();
     let filled = moves.filter(|(_, it)| it.intake.is_some_and(|counts| counts.waiting > 0));
-    let filled = BTreeSet::from_iter(filled.map(|(name, _)| name));
+    let filled = BTreeSet::from_iter(filled.filter_map(|(name, it)| it.target(name)));
     for vhost in BTreeSet::from_iter(filled.iter().map(|it| &it.vhost)) {
         let list = question::list::<QueueRow>(ListRequest {
             vhost: Some(vhost.clone()),

@@ -1,6 +1,7 @@
 //! Queues and topics of a broker that speaks OpenWire. To that broker an end is an ordinary client.
 
 mod connection;
+pub(crate) mod mqtt_session;
 mod source;
 mod takeover;
 mod target;

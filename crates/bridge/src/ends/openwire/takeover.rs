@@ -10,9 +10,11 @@ use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId, Token};
 use declarations::activemq::takeover::subscription_changes;
+use declarations::mqtt_queues::MqttQueue;
 use openwire::outgoing::Incoming;
 use openwire::{BrokerInfo, ConsumerInfo, JavaString};
 
+use super::mqtt_session::{mqtt_subscription, session_changes};
 use super::source::OpenwireSource;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
@@ -58,6 +60,8 @@ pub(crate) struct SubscriptionTakeover {
     /// The end stays ready between its turns.
     state: EndState<'static>,
     has_siblings: bool,
+    /// A later turn must not restore an MQTT subscription that its client has ended here.
+    has_subscribed: bool,
     /// The broker's list of all subscriptions, until the login has succeeded.
     list: Option<Vec<ConsumerInfo>>,
 }
@@ -82,6 +86,7 @@ impl SubscriptionTakeover {
             phase: TurnPhase::Connecting,
             state: EndState::Starting,
             has_siblings: false,
+            has_subscribed: false,
             list: None,
         }
     }
@@ -99,8 +104,13 @@ impl SubscriptionTakeover {
                 .fault("there is no such subscription"));
         };
         let (namespace, queue) = (self.queue.0, &self.queue.1);
-        let changes = subscription_changes(queue, &info, cx.cx.topology.scope(namespace));
-        let changes = changes.map_err(LinkFault)?;
+        let names = cx.cx.topology.scope(namespace);
+        let changes = match MqttQueue::of(queue).and_then(|_| mqtt_subscription(&self.name)) {
+            Some(_) if self.has_subscribed => Vec::new(),
+            Some(subscription) => session_changes(&self.client, &subscription, names),
+            None => subscription_changes(queue, &info, names).map_err(LinkFault)?,
+        };
+        self.has_subscribed = true;
         self.phase = TurnPhase::Creating(Box::new(info), changes.len());
         for change in changes {
             let command = Command::change(CHANGE_TOKEN, namespace, change);

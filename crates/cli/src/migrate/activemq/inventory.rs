@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::jolokia::{JolokiaClient, MbeanReference};
 use super::losses::DequeueCounters;
+use super::mqtt::SessionPart;
 use crate::failure::CommandFailure;
 use crate::migrate::mirror;
 use crate::migrate::moves::short_hash;
@@ -80,6 +81,7 @@ pub(super) struct HeldDestination {
     /// Only of a subscription.
     pub topic: Option<String>,
     pub has_selector: bool,
+    pub session: Option<SessionPart>,
     pub reason_to_leave: Option<&'static str>,
 }
 
@@ -159,7 +161,8 @@ impl BrokerInventory {
         let queues = queues.into_iter().map(|it| queue(it, epoch, run));
         let all = queues.chain(subscriptions);
         let checked = all.map(|(name, mut it)| {
-            if name.len() > NAME_BYTES_MAX {
+            let here = it.session.as_ref().map_or(&name, |session| &session.queue);
+            if here.len() > NAME_BYTES_MAX {
                 it.reason_to_leave = Some("its name here would exceed 255 bytes");
             }
             it.gauge.reason_to_leave = it.reason_to_leave;
@@ -196,6 +199,7 @@ impl BrokerInventory {
                 acknowledged: positive(it.dequeue_counter),
                 ..SourceGauge::default()
             },
+            session: SessionPart::of(&it.client_id, &it.subscription_name, &it.destination_name),
             topic: Some(it.destination_name),
             has_selector: it.selector.is_some(),
             reason_to_leave,
@@ -264,6 +268,7 @@ fn queue(it: QueueAttributes, epoch: u32, run: Option<SourceRun>) -> (String, He
             ..SourceGauge::default()
         },
         topic: None,
+        session: None,
         has_selector: false,
         reason_to_leave,
     };

@@ -5,7 +5,7 @@
 //!
 //! - `jolokia`: the HTTP API. `inventory`: what the broker holds. `place`: the OpenWire port.
 //! - `topics`: what a mirror copies. `losses`: what the counters say about messages that no consumer has got.
-//! - `leftovers`: what stays. `forwards`: what must not be moved back.
+//! - `leftovers`: what stays. `forwards`: what must not be moved back. `mqtt`: the subscriptions of its sessions.
 //!
 //! Caveat: a queue or subscription without an MBean is not seen.
 
@@ -14,9 +14,11 @@ mod inventory;
 mod jolokia;
 mod leftovers;
 mod losses;
+mod mqtt;
 mod place;
 mod topics;
 
+use std::collections::BTreeMap;
 use std::thread::sleep;
 
 use api::answer::SettingRow;
@@ -112,6 +114,7 @@ impl MigrationSource for ActivemqSource {
         // Attributes are read one by one. A delivery between two of them must not look like a purge later.
         let before = broker.destinations(&self.api, false)?;
         let held = broker.destinations(&self.api, true)?;
+        let of_mqtt = mqtt_remarks(&broker, &held, request.server)?;
         let moves = held.into_iter().map(|(name, mut it)| {
             it.gauge.dequeues = before.get(&name).and_then(|it| it.gauge.dequeues);
             let vhost = vhost.clone();
@@ -126,6 +129,7 @@ impl MigrationSource for ActivemqSource {
         });
         let (scheduled, mut remarks) = (broker.scheduled(&self.api)?, Vec::new());
         remarks.push(NOT_CARRIED_OVER.to_owned());
+        remarks.extend(of_mqtt);
         remarks.extend(left_schedules(scheduled.repeating));
         if scheduled.once > 0 {
             let due = count(scheduled.once, "scheduled message");
@@ -210,6 +214,26 @@ impl MigrationSource for ActivemqSource {
     }
 }
 
+fn mqtt_remarks(
+    broker: &BrokerInventory,
+    held: &BTreeMap<String, HeldDestination>,
+    server: &ServerOptions,
+) -> Result<Vec<String>, CommandFailure> {
+    let has_sessions = held.values().any(|it| it.session.is_some());
+    let mut connectors = broker.transport_connectors.values();
+    let mut remarks = Vec::new();
+    if has_sessions || connectors.any(|uri| uri.starts_with("mqtt")) {
+        remarks.extend([super::mqtt::NOT_CARRIED_OVER, mqtt::NOT_STORED].map(str::to_owned));
+    }
+    if has_sessions {
+        remarks.extend(super::mqtt::dots_remark(server, false)?);
+    }
+    if held.keys().any(|name| mqtt::is_of_virtual_topic(name)) {
+        remarks.push(mqtt::VIRTUAL_TOPICS.to_owned());
+    }
+    Ok(remarks)
+}
+
 fn left_schedules(repeating: u64) -> Option<String> {
     let schedules = count(repeating, "repeating schedule");
     (repeating > 0).then(|| format!("not carried over: {schedules}; send them to Troika again"))
@@ -230,11 +254,16 @@ fn shovel(queue: &MoveName, it: &HeldDestination, source_uri: &str) -> Result<Va
         Some(topic) => ("src-topic", topic),
         None => ("src-queue", &queue.name),
     };
-    Ok(json!({
+    let mut shovel = json!({
         "src-protocol": "openwire",
         "src-uri": source_uri,
         kind: name,
         "dest-uri": local_uri(&queue.vhost),
         "dest-queue": queue.name,
-    }))
+    });
+    if let Some(session) = &it.session {
+        shovel["dest-queue"] = session.queue.as_str().into();
+        shovel["src-consumer-name"] = session.subscription.as_str().into();
+    }
+    Ok(shovel)
 }

@@ -3,12 +3,13 @@
 //! - `management`: the HTTP API. `plan`: what is imported, moved and left. `place`: the AMQP port.
 //! - `streams`: they are copied, not emptied. `twins`: the queues that a mirror adds.
 //! - `losses`: what the counters say about messages that no consumer has got. `leftovers`: what stays.
-//! - `limits`: what would remove the messages that are moved back.
+//! - `limits`: what would remove the messages that are moved back. `mqtt`: its sessions.
 
 mod leftovers;
 mod limits;
 mod losses;
 mod management;
+mod mqtt;
 mod place;
 mod plan;
 mod streams;
@@ -25,6 +26,7 @@ use terminal::say::complain;
 
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove, local_uri};
+use super::mqtt::{SESSION_PREFIX, dots_remark};
 use super::source::{
     Leftover, MigrationSource, MoveName, SourceGauge, SourceMeasure, SourceRun, SourceSurvey,
     SurveyRequest, SurveyedMove, URL_FORM,
@@ -192,8 +194,15 @@ impl MigrationSource for RabbitmqSource {
             (name.clone(), surveyed)
         });
         let moves = moves.collect();
+        let has_sessions = queues.keys().any(|it| it.name.starts_with(SESSION_PREFIX));
+        let mut listeners = overview.listeners.iter();
+        let has_mqtt = has_sessions || listeners.any(|it| it.protocol.contains("mqtt"));
+        let dots = has_sessions.then(|| dots_remark(request.server, true));
+        let dots = dots.transpose()?.flatten();
         let remarks = [NOT_CARRIED_OVER]
             .into_iter()
+            .chain(has_mqtt.then_some(super::mqtt::NOT_CARRIED_OVER))
+            .chain(dots.as_deref())
             .chain(request.is_mirror.then_some(twins::NOT_COPIED));
         Ok(SourceSurvey {
             product: format!("RabbitMQ {}", overview.rabbitmq_version),
@@ -332,7 +341,7 @@ fn shovel(queue: &SampledQueue, consumed: &str, source_uri: &str) -> Value {
         "src-predeclared": true,
         "src-consumer-args": arguments,
         "dest-uri": local_uri(&queue.vhost),
-        "dest-queue": queue.name,
+        "dest-queue": mqtt::merged_into(&queue.name).unwrap_or_else(|| queue.name.clone()),
         "dest-predeclared": true,
     })
 }

@@ -8,6 +8,7 @@ use patterns::{NamePattern, compile_pattern};
 use serde_json::Value;
 
 use super::management::{SampledQueue, SampledQueues};
+use super::mqtt;
 use crate::migrate::mirror;
 use crate::migrate::source::MoveName;
 
@@ -24,6 +25,8 @@ pub(super) fn reason_to_omit(queue: &SampledQueue) -> Option<&'static str> {
         Some("the source has chosen its name")
     } else if !queue.arguments["x-internal-purpose"].is_null() {
         Some("it belongs to a federation link")
+    } else if queue.name.starts_with(mqtt::WILL_PREFIX) {
+        Some("it holds the delayed will of an MQTT client")
     } else if mirror::is_added(&queue.name) {
         Some(mirror::BELONGS_TO_MIRROR)
     } else {
@@ -31,11 +34,14 @@ pub(super) fn reason_to_omit(queue: &SampledQueue) -> Option<&'static str> {
     }
 }
 
-fn objects<'a>(definitions: &'a mut Value, category: &str) -> Option<&'a mut Vec<Value>> {
+pub(super) fn objects<'a>(
+    definitions: &'a mut Value,
+    category: &str,
+) -> Option<&'a mut Vec<Value>> {
     definitions.get_mut(category)?.as_array_mut()
 }
 
-fn queue_of(object: &Value, key: &str) -> MoveName {
+pub(super) fn queue_of(object: &Value, key: &str) -> MoveName {
     let text = |key: &str| object[key].as_str().unwrap_or_default().to_owned();
     MoveName {
         vhost: text("vhost"),
@@ -76,6 +82,7 @@ pub(super) fn adapt(
             it["destination_type"] != "queue" || !is_omitted(queue_of(it, "destination"))
         });
     }
+    mqtt::merge_sessions(definitions);
     if let Some(parameters) = objects(definitions, "global_parameters") {
         parameters.retain(|it| it["name"] != CLUSTER_ID);
     }

@@ -1,6 +1,7 @@
 //! `troika migrate` between two servers, of which one stands in for RabbitMQ or ActiveMQ.
 
 mod evidence;
+mod mqtt_sessions;
 mod random;
 mod random_definitions;
 mod rights;

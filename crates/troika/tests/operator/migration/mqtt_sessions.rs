@@ -1,0 +1,54 @@
+//! The two queues of a session of RabbitMQ's MQTT plugin become one.
+
+use serde_json::json;
+
+use super::{MigrationSide, checked};
+use crate::control::{done, json as shown};
+use crate::mqtt_objects::WITH_MQTT;
+use crate::mqtt_objects::device::MqttDevice;
+
+#[test]
+fn a_device_finds_its_session_and_its_messages() {
+    let (old, here) = (MigrationSide::start(""), MigrationSide::start(WITH_MQTT));
+    let queue = |name: &str| {
+        let name = format!("mqtt-subscription-{name}");
+        json!({"name": name, "durable": true, "arguments": {"x-expires": 86_400_000}})
+    };
+    let binding = |name: &str, key: &str| {
+        let name = format!("mqtt-subscription-{name}");
+        json!({"source": "amq.topic", "destination": name, "destination_type": "queue", "routing_key": key})
+    };
+    old.import(&json!({
+        "queues": [queue("aqos0"), queue("aqos1"), queue("bqos0"), {"name": "mqtt-will-a", "durable": true}],
+        "bindings": [binding("aqos0", "news.#"), binding("aqos1", "orders.*"), binding("bqos0", "other")],
+    }));
+    for key in ["news.eu", "orders.1", "other"] {
+        old.publish("amq.topic", key, "m", json!({"delivery_mode": 2}));
+    }
+    let start = format!("migrate start {}", old.as_rabbitmq());
+    let preview = done(here.dir(), &format!("{start} --dry-run"));
+    for named in [
+        "retained messages",
+        "delayed will",
+        "mqtt.dots_separate = true",
+    ] {
+        assert!(preview.contains(named), "{named}: {preview}");
+    }
+    done(here.dir(), &start);
+    here.await_length("mqtt-subscription-aqos1", Some(2));
+    here.await_length("mqtt-subscription-bqos1", Some(1));
+    let session = shown(here.dir(), "mqtt session show a");
+    assert_eq!(session["session"]["expiry_s"], 86_400);
+
+    let mut device = MqttDevice::connect(here.dir(), "a");
+    let mut messages = [device.message(), device.message()];
+    messages.sort();
+    assert!(device.has_session);
+    assert_eq!(messages, ["news/eu 0 false m", "orders/1 1 false m"]);
+    let (has_ended, report) = here.cut_over("guest", "--json");
+    assert!(has_ended, "{report}");
+    let report = serde_json::from_str(&report).unwrap();
+    let balance = &checked(&report, "mqtt-subscription-aqos0")["here"];
+    assert_eq!([&balance["added"], &balance["vanished"]], [0, 0]);
+    assert_eq!(here.lengths().len(), 2);
+}
