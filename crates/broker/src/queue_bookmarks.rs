@@ -18,6 +18,8 @@ pub const TOTAL_BYTES_MAX: usize = 256 << 20;
 pub const CHANGED_MAX: usize = 4096;
 /// An answer with fewer is the last one of a list.
 pub const LISTED_MAX: usize = 4096;
+/// The value of a name that begins with this is a position. Its message does not expire while the bookmark exists.
+pub const PIN_PREFIX: &str = "@";
 
 /// It takes effect as a whole, or is refused. Only new names can exceed a limit.
 #[derive(Clone, PartialEq, Eq, Debug)]

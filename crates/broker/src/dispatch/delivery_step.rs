@@ -11,6 +11,7 @@ use crate::drops::DropCounters;
 use crate::event::{Effects, Records};
 use crate::filter::Predicate;
 use crate::id::{Millis, Position, QueueId, ShardId};
+use crate::index_entry::IndexEntry;
 use crate::shard_state::{AnnotationTable, EntryLookup, QueueState, ShardState};
 
 /// One step of one queue examines at most this many messages.
@@ -302,11 +303,24 @@ impl DeliveryStep<'_> {
         }
     }
 
+    pub fn must_expire(
+        &self,
+        queue: &QueueDispatch,
+        position: Position,
+        entry: IndexEntry,
+    ) -> bool {
+        queue.has_expired(position, entry, self.now) && !self.is_pinned(position)
+    }
+
+    fn is_pinned(&self, position: Position) -> bool {
+        self.shard_state.queue_bookmarks().pins(self.id, position)
+    }
+
     fn expire_heads(&mut self, queue: &mut QueueDispatch) {
         while self.entries_left > 0
             && let Some(position) = queue.first_free(self.known)
             && let EntryLookup::Entry(entry) = self.known.entry(position)
-            && queue.has_expired(position, entry, self.now)
+            && self.must_expire(queue, position, entry)
         {
             if self.must_wait_for_removals() {
                 break;
@@ -326,7 +340,10 @@ impl DeliveryStep<'_> {
     fn head_expiry(&self, queue: &QueueDispatch) -> Option<Millis> {
         let head = queue.first_free(self.known)?;
         match self.known.entry(head) {
-            EntryLookup::Entry(entry) => entry.expires(self.now),
+            // The sweep removes the expired messages behind a pinned one.
+            EntryLookup::Entry(entry) => entry
+                .expires(self.now)
+                .filter(|at| *at > self.now || !self.is_pinned(head)),
             EntryLookup::Spilled(_) | EntryLookup::Absent => None,
         }
     }

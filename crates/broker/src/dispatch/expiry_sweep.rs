@@ -107,7 +107,10 @@ impl Dispatch {
             };
             self.sweep.at.1 = match known.entry(position) {
                 EntryLookup::Entry(entry) => {
-                    if entry.has_expired(now) && self.is_free(queue, position, shard_state) {
+                    if entry.has_expired(now)
+                        && !shard_state.queue_bookmarks().pins(queue, position)
+                        && self.is_free(queue, position, shard_state)
+                    {
                         self.remove(queue, position, RemovalReason::EXPIRED, shard_state);
                     }
                     position.next()

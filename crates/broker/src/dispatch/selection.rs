@@ -213,7 +213,7 @@ impl<'a> DeliveryStep<'a> {
                 self.drops.count(DropReason::Damaged, 1);
                 FreeEntry::Removed
             }
-            EntryLookup::Entry(entry) if !queue.has_expired(position, entry, self.now) => {
+            EntryLookup::Entry(entry) if !self.must_expire(queue, position, entry) => {
                 FreeEntry::Entry(entry)
             }
             EntryLookup::Entry(_) if self.must_wait_for_removals() => FreeEntry::Stalled,

@@ -374,7 +374,9 @@ impl Dispatch {
             return false;
         };
         let has_expired = |head| match known.entry(head) {
-            EntryLookup::Entry(entry) => entry.has_expired(now),
+            EntryLookup::Entry(entry) => {
+                entry.has_expired(now) && !shard_state.queue_bookmarks().pins(queue, head)
+            }
             EntryLookup::Spilled(_) => known.may_have_expired(head, now),
             EntryLookup::Absent => false,
         };

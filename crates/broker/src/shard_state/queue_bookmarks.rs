@@ -5,8 +5,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
-use crate::id::QueueId;
-use crate::queue_bookmarks::{QueueBookmarkChange, counted_bytes};
+use crate::id::{Position, QueueId};
+use crate::queue_bookmarks::{PIN_PREFIX, QueueBookmarkChange, counted_bytes};
 
 #[derive(Default)]
 pub(crate) struct QueueBookmarkTable {
@@ -43,6 +43,13 @@ impl QueueBookmarkTable {
 
     pub fn value(&self, queue: QueueId, name: &str) -> Option<u64> {
         self.queues.get(&queue)?.values.get(name).copied()
+    }
+
+    /// Whether a bookmark keeps this message from expiring. It reads all pins of the queue.
+    pub fn pins(&self, queue: QueueId, position: Position) -> bool {
+        self.after(queue, Some(PIN_PREFIX))
+            .take_while(|(name, _)| name.starts_with(PIN_PREFIX))
+            .any(|(_, value)| value == position.0)
     }
 
     /// Sorted by name.
