@@ -105,6 +105,12 @@ impl MqttConnection {
             MqttPhase::Ending | MqttPhase::Ended => return,
         };
         self.phase = token.map_or(MqttPhase::Ended, |_| MqttPhase::Ending);
+        for feed in self.feeds.iter() {
+            scope
+                .shared
+                .share_consumers
+                .remove(&(feed.queue, self.session));
+        }
         (self.hello, self.feeds, self.incoming, self.outgoing) = Default::default();
         self.set_timer(scope);
         scope.shared.blocked.remove(&self.session);
@@ -121,6 +127,7 @@ impl MqttConnection {
         // Without the right for them, the client repeats these steps in its next connection.
         let _ = (self.store_releases(scope), self.store_marks(scope));
         self.park_deliveries(scope);
+        self.release_held(scope);
         self.announce_connection("connection.closed", scope);
         // When the server stops, the next lead waits for the client.
         if let Some(will) = self.will.take().filter(|_| !scope.shared.is_stopping) {

@@ -150,6 +150,19 @@ impl MqttConnection {
         packet.encode_within(self.version(), self.terms.packet_bytes_max, out);
     }
 
+    /// For an answer without which the client would wait for ever.
+    pub fn send_required(
+        &self,
+        packet: &MqttPacket<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let out = scope.cx.connections.out(self.session);
+        match packet.encode_within(self.version(), self.terms.packet_bytes_max, out) {
+            true => Ok(()),
+            false => Err(MqttFault::too_large(packet)),
+        }
+    }
+
     /// Gives a command with the client's rights.
     pub fn request(
         &self,

@@ -9,8 +9,9 @@ use formats::mqtt::delivery::{MqttDelivery, MqttDeliveryHead};
 use mqtt::{MqttSubscriptionOptions, Qos};
 
 use crate::connection::MqttConnection;
+use crate::declined::DeclinedMessage;
 use crate::feeds::ShareTerms;
-use crate::shared::MqttScope;
+use crate::shared::{MqttOrder, MqttScope};
 use crate::subscriptions::MqttSubscription;
 
 /// The subscription that has asked for a copy of a retained message. It is stored with the copy.
@@ -85,14 +86,21 @@ impl MqttConnection {
         let is_window_full =
             feed.is_unlimited() && self.outgoing.unacknowledged() >= usize::from(self.terms.window);
 
+        let share = self.feeds.share(queue);
+        if share.is_some_and(|it| !self.may_receive_shared(it, key, scope.cx)) {
+            let key = key.into();
+            let order = MqttOrder::Decline(DeclinedMessage {
+                queue,
+                position,
+                key,
+            });
+            return scope.shared.orders.push_back((self.session, order));
+        }
+
         let mut ids = std::mem::take(&mut scope.shared.subscription_ids);
         ids.clear();
-        let grant = match &feed.share {
-            Some(share) => grant_of_share(share, key, &message, &mut ids).filter(|_| {
-                let keys = std::iter::once(&*share.key);
-                !self.rights.filters_deliveries(scope.cx)
-                    || self.rights.may_receive_mqtt(keys, key, scope.cx)
-            }),
+        let grant = match share {
+            Some(share) => grant_of_share(share, key, &message, &mut ids),
             None => self.grant(key, label, &message, &mut ids, scope),
         };
         let reserved = is_own_queue

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use broker::refusal::Refusal;
 use declarations::forbidden::Forbidden;
-use mqtt::MqttReason;
+use mqtt::{MqttPacket, MqttReason};
 
 /// CONNACK or DISCONNECT tells the client, as far as its version can. The log gets the text.
 #[derive(Clone, Debug)]
@@ -23,6 +23,12 @@ impl MqttFault {
         MqttFault::new(MqttReason::PROTOCOL_ERROR, text)
     }
 
+    pub fn too_large(answer: &MqttPacket<'_>) -> MqttFault {
+        let name = answer.name();
+        let text = format!("{name} is larger than the client's maximum packet size");
+        MqttFault::new(MqttReason::PACKET_TOO_LARGE, text)
+    }
+
     pub fn forbidden(text: impl Into<Cow<'static, str>>) -> MqttFault {
         MqttFault::new(MqttReason::NOT_AUTHORIZED, text)
     }
@@ -34,7 +40,8 @@ impl From<Forbidden> for MqttFault {
     }
 }
 
-/// Each of these reasons is valid in all answers and in DISCONNECT.
+/// Each of these reasons is valid in DISCONNECT and in all answers.
+/// UNSUBACK has none for a quota, which no removal exceeds.
 impl From<Refusal> for MqttFault {
     fn from(refusal: Refusal) -> MqttFault {
         let reason = match refusal {

@@ -18,6 +18,7 @@ use gateway::guard::SessionCommand;
 use mqtt::MqttSubscriptionOptions;
 
 use crate::connection::MqttConnection;
+use crate::declined::RecentDeclines;
 use crate::fault::MqttFault;
 use crate::limits::{PACE_CHECK_MS, STALL_BYTES};
 use crate::shared::MqttScope;
@@ -29,6 +30,8 @@ const UNLIMITED: u32 = u32::MAX;
 pub(crate) struct MqttFeeds {
     /// Sorted by queue.
     all: Vec<MqttFeed>,
+    /// Until the next check of the pace.
+    pub declined: Option<Box<RecentDeclines>>,
     /// When to check whether the client keeps up.
     pub pace_check: Option<Millis>,
     /// Deliveries have exceeded the window.
@@ -120,6 +123,12 @@ impl MqttFeeds {
         self.all.iter()
     }
 
+    /// `None` unless this is the queue of a shared subscription.
+    pub fn share(&self, queue: QueueId) -> Option<&ShareTerms> {
+        let index = self.all.binary_search_by_key(&queue, |it| it.queue).ok()?;
+        self.all[index].share.as_deref()
+    }
+
     pub fn has(&self, consumer: ConsumerId) -> bool {
         self.all.iter().any(|feed| feed.consumer == consumer)
     }
@@ -158,6 +167,9 @@ impl MqttConnection {
         };
         let attach = permit.attach(MqttToken::Attach.into(), consumer, options);
         scope.cx.commands.push(self.session, attach);
+        if share.is_some() {
+            scope.shared.share_consumers.insert((queue, self.session));
+        }
         let feed = MqttFeed {
             queue,
             consumer,
@@ -181,6 +193,7 @@ impl MqttConnection {
     pub fn detach(&mut self, queue: QueueId, scope: &mut MqttScope<'_, '_>) {
         if let Ok(index) = self.feeds.all.binary_search_by_key(&queue, |it| it.queue) {
             let mut feed = self.feeds.all.remove(index);
+            scope.shared.share_consumers.remove(&(queue, self.session));
             feed.settle(self.session, scope.cx);
             let (token, consumer) = (MqttToken::Ignored.into(), feed.consumer);
             scope
@@ -215,10 +228,12 @@ impl MqttConnection {
         };
         let shares = self.feeds.all.len().saturating_sub(1);
         let takes_bursts = self.takes_bursts(scope);
+        let holds_too_many = self.feeds.declined.as_ref().is_some_and(|it| it.is_full());
         for feed in &mut self.feeds.all {
             let wanted = match feed.share {
                 None if takes_bursts => UNLIMITED,
                 None => free as u32,
+                Some(_) if holds_too_many => 0,
                 Some(_) => free.div_ceil(shares.max(1)) as u32,
             };
             if feed.credit > wanted || feed.credit < wanted && feed.credit <= wanted / 2 {
@@ -247,14 +262,21 @@ impl MqttConnection {
         feeds.is_stalled &= is_behind;
         let may_change =
             is_behind && !feeds.is_stalled || feeds.needs_window && self.outgoing.is_idle();
-        if may_change && feeds.pace_check.is_none() {
-            feeds.pace_check = Some(scope.clock().plus(PACE_CHECK_MS));
-            self.set_timer(scope);
+        if may_change {
+            self.check_pace_later(scope);
         }
         !self.feeds.is_stalled && !self.feeds.needs_window && !self.outgoing.has_backlog()
     }
 
+    pub fn check_pace_later(&mut self, scope: &mut MqttScope<'_, '_>) {
+        if self.feeds.pace_check.is_none() {
+            self.feeds.pace_check = Some(scope.clock().plus(PACE_CHECK_MS));
+            self.set_timer(scope);
+        }
+    }
+
     pub fn check_pace(&mut self, scope: &mut MqttScope<'_, '_>) {
+        self.release_held(scope);
         self.feeds.is_stalled = scope.cx.connections.unsent(self.session) > STALL_BYTES;
         self.feeds.needs_window &= !self.outgoing.is_idle();
         self.finish_later(scope);

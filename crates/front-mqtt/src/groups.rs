@@ -87,6 +87,10 @@ impl SharedGroups {
         *self.counts.entry(group).or_default() += 1;
     }
 
+    pub fn members(&self, group: &SharedQueueKey) -> usize {
+        self.counts.get(group).copied().unwrap_or(0)
+    }
+
     pub fn leave(&mut self, group: SharedQueueKey) {
         let count = self.counts.get_mut(&group).expect("it was joined");
         *count -= 1;

@@ -23,7 +23,7 @@ use crate::router::{PermittedPublish, RoutingOutcome};
 use crate::shared::{MqttScope, MqttWarning};
 use crate::token::MqttToken;
 
-const UNRELEASED: char = 'i';
+const UNRELEASED: &str = "i";
 
 #[derive(Default)]
 pub(crate) struct MqttIncoming {

@@ -26,6 +26,7 @@
 
 mod closing;
 mod connection;
+mod declined;
 mod deliver;
 mod directory;
 mod fault;
@@ -120,10 +121,11 @@ impl MqttFrontend {
 
     fn run_orders(&mut self, cx: &mut Context<'_>) {
         while let Some((session, order)) = self.shared.orders.pop_front() {
-            self.with_one(session, cx, |connection, scope| match order {
-                MqttOrder::Open => connection.open(scope),
-                MqttOrder::Close(fault) => Err(fault),
-            });
+            match order {
+                MqttOrder::Open => self.with_one(session, cx, MqttConnection::open),
+                MqttOrder::Close(fault) => self.with_one(session, cx, |_, _| Err(fault)),
+                MqttOrder::Decline(message) => self.decline(session, &message, cx),
+            }
         }
     }
 

@@ -13,6 +13,8 @@ pub(crate) const ANSWERS_MAX: usize = 16_384;
 pub(crate) const WINDOW_MAX: u16 = 16_384;
 /// Shared subscriptions of a session, whatever the setting for all subscriptions.
 pub(crate) const SHARES_MAX: usize = 4096;
+/// A connection holds this many shared messages that it may not read, and passes on as many in [`PACE_CHECK_MS`].
+pub(crate) const DECLINED_MAX: usize = 1024;
 /// While a connection keeps this much of deliveries that it cannot send yet, it takes no more.
 pub(crate) const BACKLOG_BYTES_MAX: usize = 4 << 20;
 /// A client does not keep up if this much is still unsent after [`PACE_CHECK_MS`].

@@ -173,6 +173,7 @@ impl MqttConnection {
         (self.rights, self.namespace) = entered.map_err(|refusal| login_fault(refusal, hint))?;
         let bytes_max = u32::try_from(shared.settings.packet_bytes_max).unwrap_or(u32::MAX);
         self.decoder.packet_bytes_max = bytes_max.min(mqtt::PACKET_BYTES_MAX);
+        self.check_connack_fits(&shared.settings)?;
         self.check_admission(scope)?;
 
         self.phase = MqttPhase::Queued;
@@ -424,13 +425,20 @@ impl MqttConnection {
         self.open(scope)
     }
 
-    fn accept(&mut self, session_present: bool, scope: &mut MqttScope<'_, '_>) {
-        let hello = self.hello.take().expect("CONNACK is not sent");
-        let (settings, terms) = (&scope.shared.settings, self.terms);
+    /// Without the flag for a present session.
+    fn connack<'b>(
+        &self,
+        expiry_s: u32,
+        settings: &MqttSettings,
+        buffer: &'b mut Vec<u8>,
+    ) -> MqttConnAck<'b> {
+        let (hello, terms) = (
+            self.hello.as_ref().expect("CONNACK is not sent"),
+            self.terms,
+        );
         let aliases_max = settings.topic_aliases_max;
         let properties = [
-            (terms.expiry_s != terms.asked_expiry_s)
-                .then_some(MqttProperty::SessionExpiry(terms.expiry_s)),
+            (expiry_s != terms.asked_expiry_s).then_some(MqttProperty::SessionExpiry(expiry_s)),
             Some(MqttProperty::ReceiveMaximum(settings.receive_max)),
             Some(MqttProperty::MaximumPacketSize(
                 self.decoder.packet_bytes_max,
@@ -441,13 +449,31 @@ impl MqttConnection {
             (hello.has_assigned_keep_alive)
                 .then_some(MqttProperty::ServerKeepAlive(terms.keep_alive_s)),
         ];
+        MqttConnAck {
+            session_present: false,
+            reason: MqttReason::SUCCESS,
+            properties: MqttProperties::write(properties.into_iter().flatten(), buffer),
+        }
+    }
+
+    /// No packet may precede CONNACK (MQTT-3.2.0-1). It is longest if the session gets no expiry.
+    fn check_connack_fits(&self, settings: &MqttSettings) -> Result<(), MqttFault> {
+        let mut buffer = Vec::new();
+        let longest = MqttPacket::ConnAck(self.connack(0, settings, &mut buffer));
+        match longest.encode_within(self.version(), self.terms.packet_bytes_max, &mut Vec::new()) {
+            true => Ok(()),
+            false => Err(MqttFault::too_large(&longest)),
+        }
+    }
+
+    fn accept(&mut self, session_present: bool, scope: &mut MqttScope<'_, '_>) {
         let mut buffer = Vec::new();
         let answer = MqttConnAck {
-            session_present: session_present && self.version() != MqttVersion::V31,
-            reason: MqttReason::SUCCESS,
-            properties: MqttProperties::write(properties.into_iter().flatten(), &mut buffer),
+            session_present,
+            ..self.connack(self.terms.expiry_s, &scope.shared.settings, &mut buffer)
         };
         self.send(&MqttPacket::ConnAck(answer), scope);
+        let hello = self.hello.take().expect("CONNACK is not sent");
         if let Some(will) = &hello.will {
             scope.store_will(self.session, &self.client_key(), self.user_name(), will);
         }

@@ -4,7 +4,7 @@
 //!
 //! | before | bookmark | in the same entry |
 //! |---|---|---|
-//! | PUBLISH | `o<id>`, with the position of the message | |
+//! | PUBLISH | `@<id>`, with the position of the message, which then cannot expire | |
 //! | PUBREL | `r<id>` replaces it, until PUBCOMP | the message is settled |
 //!
 //! The changes of a batch share one command.
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use broker::command_batch::{Command, DeliveryOutcome, Positions};
 use broker::event::Delivery;
 use broker::id::{Position, QueueId};
-use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
+use broker::queue_bookmarks::{BookmarkReply, PIN_PREFIX, QueueBookmarkChange};
 use mqtt::{MqttAck, MqttPacket, MqttReason, Qos};
 
 use crate::connection::MqttConnection;
@@ -24,16 +24,16 @@ use crate::limits::{BACKLOG_BYTES_MAX, KEPT_ITEMS_MAX};
 use crate::shared::MqttScope;
 use crate::token::MqttToken;
 
-const SENT: char = 'o';
-const RELEASED: char = 'r';
+const SENT: &str = PIN_PREFIX;
+const RELEASED: &str = "r";
 /// Half of what the broker takes.
 pub(crate) const MARKS_PER_COMMAND_MAX: usize = 2048;
 
-pub(crate) fn bookmark_name(kind: char, id: u16) -> Arc<str> {
+pub(crate) fn bookmark_name(kind: &str, id: u16) -> Arc<str> {
     format!("{kind}{id}").into()
 }
 
-pub(crate) fn bookmarked_id(kind: char, name: &str) -> Option<u16> {
+pub(crate) fn bookmarked_id(kind: &str, name: &str) -> Option<u16> {
     name.strip_prefix(kind)?.parse().ok().filter(|id| *id > 0)
 }
 
@@ -100,7 +100,7 @@ enum MqttMark {
     Sent(u16, Position),
     Released(u16, Position),
     /// No client waits for it.
-    Removed(char, u16),
+    Removed(&'static str, u16),
 }
 
 impl MqttOutgoing {
@@ -509,11 +509,10 @@ impl MqttConnection {
 mod tests {
     use super::*;
 
-    /// MQTT-2.2.1-4.
     #[test]
     fn identifiers_wrap_around_and_skip_those_in_use() {
         let mut outgoing = MqttOutgoing::default();
-        for name in ["o1", "r3", "o65535", "i2", "o0"] {
+        for name in ["@1", "r3", "@65535", "i2", "@0"] {
             outgoing.restore(name, 0);
         }
         let ids = Vec::from_iter((0..65_534).map(|_| outgoing.new_id()));

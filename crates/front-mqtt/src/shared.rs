@@ -11,6 +11,7 @@ use gateway::frontend::{Alarms, Context, Protocol};
 use gateway::mqtt_report::MqttCounters;
 use jms::SharedJms;
 
+use crate::declined::DeclinedMessage;
 use crate::directory::ClientDirectory;
 use crate::fault::MqttFault;
 use crate::groups::SharedGroups;
@@ -36,6 +37,8 @@ pub(crate) struct MqttShared {
     pub router: MqttRouter,
     pub directory: ClientDirectory,
     pub groups: SharedGroups,
+    /// The connections that consume each shared queue.
+    pub share_consumers: BTreeSet<(QueueId, SessionId)>,
     pub wills: WaitingWills,
     pub timers: MqttTimers,
     /// The unacknowledged deliveries with QoS 1 of durable sessions without a connection.
@@ -64,11 +67,13 @@ pub(crate) struct MqttShared {
     pub subscription_ids: Vec<u32>,
 }
 
-/// What one connection asks of another. It runs when the call of the first has ended.
+/// Work that involves another connection. It runs when the current call has ended.
 pub(crate) enum MqttOrder {
     /// Nothing holds the session of its client id any more.
     Open,
     Close(MqttFault),
+    /// What happens to the message depends on the rights of the other members.
+    Decline(DeclinedMessage),
 }
 
 #[derive(Clone, Copy)]
@@ -92,6 +97,7 @@ impl MqttShared {
             router: MqttRouter::default(),
             directory: ClientDirectory::default(),
             groups: SharedGroups::new(mapping),
+            share_consumers: BTreeSet::new(),
             wills: WaitingWills::default(),
             timers: MqttTimers::default(),
             parked: IdMap::default(),

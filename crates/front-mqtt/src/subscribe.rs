@@ -375,8 +375,8 @@ impl MqttConnection {
             reasons: &pending.reasons,
         };
         match pending.is_unsubscribe {
-            true => self.send(&MqttPacket::UnsubAck(answer), scope),
-            false => self.send(&MqttPacket::SubAck(answer), scope),
+            true => self.send_required(&MqttPacket::UnsubAck(answer), scope)?,
+            false => self.send_required(&MqttPacket::SubAck(answer), scope)?,
         }
         let is_forbidden = pending.reasons.contains(&MqttReason::NOT_AUTHORIZED.0);
         match is_forbidden && scope.shared.settings.disconnect_on_unauthorized {

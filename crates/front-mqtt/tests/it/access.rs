@@ -4,9 +4,9 @@ use broker::topology::{
     NamespaceSpec, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec,
 };
 use front_mqtt::MqttSettings;
-use mqtt::{MqttConnect, MqttProperties, MqttWill, Qos};
+use mqtt::{MqttConnect, MqttPacket, MqttProperties, MqttWill, Qos};
 use testbed::harness::GatewayHarness;
-use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
+use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message};
 
 use crate::counts;
 
@@ -199,4 +199,51 @@ fn a_setting_closes_after_a_forbidden_request() {
         MqttPeer::connect(node, clean("a")).1,
         "connack 0x88; closed"
     );
+}
+
+#[test]
+fn a_member_leaves_forbidden_messages_to_the_others() {
+    const FILTER: &str = "$share/g/#";
+    let node = &mut harness();
+    grant(node, "guest", ".*");
+    grant_topics(node, "^(?!secret)");
+    let waiting = |node: &GatewayHarness| {
+        let status = node.queue_status("amq.mqtt.g/#").unwrap();
+        status.ready + status.unsettled
+    };
+    let mut sender = MqttPeer::open(node, clean("p"));
+    let mut members =
+        ["a", "b", "c"].map(|id| MqttPeer::subscriber(node, by("guest", clean(id)), FILTER, 0));
+    let mut read = |node: &mut GatewayHarness| members.each_mut().map(|it| it.read(node)).concat();
+    sender.publish(node, "secret", "nobody", 1);
+    assert_eq!((&*read(node), waiting(node)), ("", 0));
+
+    let mut entitled = MqttPeer::subscriber(node, lasting("d"), FILTER, 0);
+    for _ in 0..4 {
+        sender.publish(node, "secret", "x", 1);
+        assert_eq!([read(node), entitled.read(node)], ["", "publish secret=x"]);
+    }
+
+    // The message waits for its reader, and delays no other.
+    entitled.leave(node);
+    sender.publish(node, "secret", "kept", 1);
+    sender.publish(node, "open", "x", 1);
+    node.advance_time(2_000);
+    assert_eq!((&*read(node), waiting(node)), ("publish open=x", 1));
+    let (mut entitled, mut answer) = MqttPeer::connect(node, lasting("d"));
+    for _ in 0..4 {
+        node.advance_time(500);
+        answer += &entitled.read(node);
+    }
+    assert_eq!(answer, "connack presentpublish secret=kept");
+
+    // More than the members hold. They are dropped when their last reader is gone.
+    entitled.leave(node);
+    let secret = MqttPacket::Publish(message("secret", "x", 1, 1));
+    sender.send_all(node, vec![secret; 4000]);
+    node.advance_time(500);
+    assert_eq!(waiting(node), 4000);
+    MqttPeer::open(node, clean("d"));
+    node.advance_time(500);
+    assert_eq!((&*read(node), waiting(node)), ("", 0));
 }

@@ -1,12 +1,13 @@
 //! CONNECT, the keep-alive, and packets that close a connection.
 
 use front_mqtt::MqttSettings;
-use mqtt::{MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttVersion};
+use mqtt::{
+    MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttVersion, MqttWill, Qos,
+};
 use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message, properties};
 
 use crate::counts;
 
-/// MQTT-3.1.3-5, MQTT-3.1.4-5, MQTT-3.2.0-1, MQTT-3.12.4-1, MQTT-3.14.4-2.
 #[test]
 fn all_versions_exchange_messages() {
     let node = &mut harness();
@@ -23,7 +24,6 @@ fn all_versions_exchange_messages() {
     assert_eq!(node.topology().queue_count(), 0);
 }
 
-/// MQTT-3.1.2-2, MQTT-3.2.2-7, MQTT-4.12.0-1, MQTT-3.1.3-8; of 3.1.1, MQTT-3.1.3-8 and MQTT-3.1.3-9.
 #[test]
 fn a_refusal_has_the_code_of_its_version() {
     let node = &mut harness();
@@ -86,7 +86,6 @@ fn a_refusal_has_the_code_of_its_version() {
     MqttPeer::open(node, MqttConnect::new(MqttVersion::V31, &long[1..]));
 }
 
-/// MQTT-3.1.3-6, MQTT-3.1.3-7, MQTT-3.2.2-16, MQTT-3.2.2-22, MQTT-3.2.2-13.
 #[test]
 fn connack_names_what_the_server_has_chosen() {
     let node = &mut harness_with(MqttSettings {
@@ -113,7 +112,6 @@ fn connack_names_what_the_server_has_chosen() {
     );
 }
 
-/// MQTT-3.1.4-6.
 #[test]
 fn packets_behind_connect_wait_for_its_answer() {
     let node = &mut harness();
@@ -144,7 +142,6 @@ fn packets_behind_connect_wait_for_its_answer() {
     }
 }
 
-/// MQTT-3.1.2-22.
 #[test]
 fn silence_closes_after_one_and_a_half_keep_alives() {
     let node = &mut harness();
@@ -169,8 +166,6 @@ fn silence_closes_after_one_and_a_half_keep_alives() {
     assert_eq!(patient.read(node), "");
 }
 
-/// MQTT-1.5.4-1, MQTT-1.5.4-2, MQTT-2.1.3-1, MQTT-3.1.0-1, MQTT-3.1.0-2, MQTT-3.3.1-4, MQTT-3.3.2-2, MQTT-3.8.3-2,
-/// MQTT-4.7.1-1, MQTT-4.13.1-1, MQTT-4.13.2-1.
 #[test]
 fn a_malformed_packet_closes_only_its_connection() {
     let node = &mut harness();
@@ -214,4 +209,189 @@ fn a_stop_tells_clients_and_keeps_their_sessions() {
     node.stop();
     assert_eq!(peer.read(node), "disconnect 0x8b; closed");
     assert_eq!(counts(node, "a"), Some((0, 0)));
+}
+
+#[test]
+fn an_answer_above_the_maximum_packet_size_closes_the_connection() {
+    let node = &mut harness();
+    let small = |client_id, bytes| MqttConnect {
+        properties: properties(&[MqttProperty::MaximumPacketSize(bytes)]),
+        ..clean(client_id)
+    };
+    let mut holder = MqttPeer::open(node, small("a", 16));
+    for (connect, answer) in [
+        (small("a", 15), "connack 0x95; closed"),
+        (small("", 40), "connack 0x95; closed"),
+        (small("a", 4), "closed"),
+    ] {
+        assert_eq!(MqttPeer::connect(node, connect).1, answer);
+    }
+    // Each of these has a reason string for a client that can take it.
+    let long = "x".repeat(4097);
+    assert_eq!(holder.subscribe(node, &long, 0), "suback 0x8f");
+    assert_eq!(holder.publish(node, &long, "x", 2), "pubrec #1 0x90");
+    assert_eq!(holder.properties, ["[]"]);
+    assert_eq!(
+        holder.subscribe_all(node, &[("a", 0); 12], &[]),
+        "disconnect 0x95; closed"
+    );
+    assert_eq!(holder.properties, ["[]"]);
+    let mut peer = MqttPeer::open(node, small("a", 16));
+    assert_eq!(
+        peer.unsubscribe(node, &["a"; 11]),
+        format!("unsuback{}", " 0x11".repeat(11))
+    );
+    assert_eq!(
+        peer.unsubscribe(node, &["a"; 12]),
+        "disconnect 0x95; closed"
+    );
+}
+
+#[test]
+fn an_invalid_field_closes_the_connection() {
+    let node = &mut harness();
+    for (what, bytes, code) in [
+        ("filter", &b"\x82\x07\0\x01\0\0\x01\xff\0"[..], "0x81"),
+        ("filter with U+0000", b"\x82\x07\0\x01\0\0\x01\0\0", "0x81"),
+        ("empty filter", b"\x82\x06\0\x01\0\0\0\0", "0x81"),
+        ("empty group", b"\x82\x0f\0\x01\0\0\x09$share//a\0", "0x81"),
+        (
+            "filter of UNSUBSCRIBE",
+            b"\xa2\x06\0\x01\0\0\x01\xff",
+            "0x81",
+        ),
+        ("UNSUBSCRIBE of nothing", b"\xa2\x03\0\x01\0", "0x82"),
+        (
+            "response topic",
+            b"\x30\x08\0\x01a\x04\x08\0\x01\xff",
+            "0x81",
+        ),
+        ("content type", b"\x30\x08\0\x01a\x04\x03\0\x01\xff", "0x81"),
+        (
+            "name of a user property",
+            b"\x30\x0a\0\x01a\x06\x26\0\x01\xff\0\0",
+            "0x81",
+        ),
+        ("flags of DISCONNECT", b"\xe1\0", "0x81"),
+        ("flags of AUTH", b"\xf1\0", "0x81"),
+        (
+            "AUTH without a method in CONNECT",
+            b"\xf0\x06\x19\x04\x15\0\x01m",
+            "0x82",
+        ),
+    ] {
+        let answer = MqttPeer::open(node, clean("a")).send_bytes(node, bytes);
+        assert_eq!(answer, format!("disconnect {code}; closed"), "{what}");
+    }
+    for (what, flags, payload) in [
+        ("reserved flag", 0x03, &b"\0\x01a"[..]),
+        ("client id", 0x02, b"\0\x01\xff"),
+        ("no client id", 0x02, b""),
+        ("QoS without a will", 0x0a, b"\0\x01a"),
+        ("retain without a will", 0x22, b"\0\x01a"),
+        ("QoS 3", 0x1e, b"\0\x01a"),
+        ("no will", 0x06, b"\0\x01a"),
+        ("user name", 0x82, b"\0\x01a\0\x01\xff"),
+        ("no user name", 0x82, b"\0\x01a"),
+        ("user name without its flag", 0x02, b"\0\x01a\0\x01u"),
+        ("no password", 0xc2, b"\0\x01a\0\x01u"),
+        ("password without its flag", 0x82, b"\0\x01a\0\x01u\0\x01p"),
+        ("topic of the will", 0x06, b"\0\x01aP\0\x01\xff\0\0"),
+    ] {
+        for (version, no_properties, answer) in [
+            (MqttVersion::V311, &[][..], "closed"),
+            (MqttVersion::V5, &[0], "connack 0x81; closed"),
+        ] {
+            // `P` stands for an empty list of properties.
+            let written = [
+                b"\0\x04MQTT",
+                &[version.level(), flags, 0, 0, b'P'][..],
+                payload,
+            ]
+            .concat();
+            let body = Vec::from_iter(written.split(|it| *it == b'P')).join(no_properties);
+            let bytes = [&[0x10, body.len() as u8][..], &body].concat();
+            assert_eq!(
+                MqttPeer::dial(node, version).send_bytes(node, &bytes),
+                answer,
+                "{what}"
+            );
+        }
+    }
+}
+
+#[test]
+fn connack_offers_nothing_that_is_missing_and_limits_no_qos() {
+    let node = &mut harness();
+    let asking = MqttConnect {
+        properties: properties(&[
+            MqttProperty::RequestResponseInformation(1),
+            MqttProperty::TopicAliasMaximum(5),
+        ]),
+        ..clean("0123456789abcxyzABCXYZm")
+    };
+    for connect in [clean("a"), asking] {
+        let mut peer = MqttPeer::open(node, connect);
+        let names = Vec::from_iter(
+            peer.properties[0]
+                .split(['[', ' '])
+                .filter_map(|it| it.split_once('('))
+                .map(|it| it.0),
+        );
+        assert_eq!(
+            names,
+            ["ReceiveMaximum", "MaximumPacketSize", "TopicAliasMaximum"]
+        );
+        assert_eq!(peer.subscribe(node, "a", 2), "suback 2");
+        assert_eq!(
+            peer.publish(node, "a", "x", 2),
+            "pubrec #1; publish a=x q2 #1"
+        );
+        assert_eq!(peer.properties, ["[]"; 2]);
+    }
+}
+
+#[test]
+fn a_will_with_retain_is_refused_if_nothing_is_retained() {
+    let node = &mut harness_with(MqttSettings {
+        retain_available: false,
+        ..MqttSettings::default()
+    });
+    let will = MqttWill {
+        topic: "a",
+        payload: b"x",
+        qos: Qos::ExactlyOnce,
+        retain: true,
+        properties: properties(&[]),
+    };
+    let with = |will| MqttConnect {
+        will: Some(will),
+        ..clean("a")
+    };
+    assert_eq!(
+        MqttPeer::connect(node, with(will)).1,
+        "connack 0x9a; closed"
+    );
+    MqttPeer::open(
+        node,
+        with(MqttWill {
+            retain: false,
+            ..will
+        }),
+    );
+}
+
+#[test]
+fn nothing_follows_disconnect() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::subscriber(node, lasting("a"), "a", 1);
+    node.stop_log();
+    peer.publish(node, "a", "x", 1);
+    assert_eq!(
+        peer.send_bytes(node, b"\0\0\xc0\0"),
+        "disconnect 0x81; closed"
+    );
+    node.continue_log();
+    assert_eq!(peer.read(node), "");
+    assert_eq!(counts(node, "a"), Some((1, 0)));
 }

@@ -1,6 +1,8 @@
 //! QoS 2 in both directions, with a break after each step.
 
+use amqp::Method;
 use mqtt::{MqttAck, MqttConnect, MqttPacket, MqttProperty, MqttPublish, MqttReason};
+use testbed::amqp_client::AmqpTestClient;
 use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, message, properties};
 
@@ -19,7 +21,6 @@ fn publish(id: u16, dup: bool) -> MqttPacket<'static> {
     })
 }
 
-/// MQTT-4.3.3-8, MQTT-4.3.3-9, MQTT-4.3.3-10, MQTT-4.3.3-11, MQTT-4.3.3-12, MQTT-3.3.4-1, MQTT-2.2.1-5.
 #[test]
 fn a_repeated_publish_is_stored_once() {
     for interrupt in BREAKS {
@@ -62,7 +63,6 @@ fn a_repeated_publish_is_stored_once() {
     }
 }
 
-/// MQTT-4.3.3-1 to MQTT-4.3.3-6, MQTT-4.4.0-1, MQTT-4.6.0-4.
 #[test]
 fn a_delivery_is_repeated_only_before_its_pubrec() {
     for interrupt in BREAKS {
@@ -156,7 +156,6 @@ fn a_session_without_expiry_logs_nothing() {
     assert_eq!(peer.puback(node, 2), "disconnect 0x82; closed");
 }
 
-/// MQTT-4.4.0-2, MQTT-4.9.0-2.
 #[test]
 fn a_refused_delivery_is_not_repeated_and_frees_its_place() {
     let node = &mut harness();
@@ -183,9 +182,52 @@ fn a_refused_delivery_is_not_repeated_and_frees_its_place() {
     );
 }
 
-/// MQTT-4.3.3-13. The client would take the next message with this identifier for a repetition.
 #[test]
-fn the_identifier_of_an_expired_delivery_is_released() {
+fn a_message_expires_only_until_it_is_sent() {
+    let items = [
+        MqttProperty::SessionExpiry(600),
+        MqttProperty::ReceiveMaximum(1),
+    ];
+    let connect = MqttConnect {
+        properties: properties(&items),
+        ..lasting("a")
+    };
+    let properties = properties(&[MqttProperty::MessageExpiry(5)]);
+    for interrupt in BREAKS {
+        let node = &mut harness();
+        let mut peer = MqttPeer::subscriber(node, connect, "a", 2);
+        let mut sender = MqttPeer::open(node, lasting("p"));
+        for (id, text) in [(1, "sent"), (2, "waiting")] {
+            let publish = MqttPublish {
+                properties,
+                ..message("a", text, 2, id)
+            };
+            sender.send(node, MqttPacket::Publish(publish));
+        }
+        assert_eq!(peer.read(node), "publish a=sent q2 #1");
+        interrupt(node, &peer);
+        for _ in 0..3 {
+            node.advance_time(31_000);
+        }
+        assert_eq!(counts(node, "a"), Some((1, 0)));
+        assert_eq!(
+            MqttPeer::connect(node, lasting("p")).0.pubrel(node, 1),
+            "pubcomp #1"
+        );
+        let (mut peer, answer) = MqttPeer::connect(node, connect);
+        assert_eq!(answer, "connack present; publish a=sent q2 #1 dup");
+        assert_eq!(peer.properties[1], "[MessageExpiry(0)]");
+        assert_eq!(
+            [peer.pubrec(node, 1), peer.pubcomp(node, 1)],
+            ["pubrel #1", ""]
+        );
+        assert_eq!(counts(node, "a"), Some((0, 0)));
+    }
+}
+
+/// The client would take the next message with this identifier for a repetition.
+#[test]
+fn the_identifier_of_a_purged_delivery_is_released() {
     for (later, expected) in [
         (0, "connack present; pubrel #1"),
         (1, "connack present; pubrel #1; publish a=x q2 #2"),
@@ -193,19 +235,16 @@ fn the_identifier_of_an_expired_delivery_is_released() {
         let node = &mut harness();
         let mut peer = MqttPeer::subscriber(node, lasting("a"), "a", 2);
         let mut sender = MqttPeer::open(node, clean("p"));
-        let properties = properties(&[MqttProperty::MessageExpiry(5)]);
-        sender.send(
-            node,
-            MqttPacket::Publish(MqttPublish {
-                properties,
-                ..message("a", "old", 2, 1)
-            }),
-        );
+        sender.publish(node, "a", "old", 2);
         assert_eq!(peer.read(node), "publish a=old q2 #1");
         node.disconnect(peer.session);
-        node.advance_time(60_000);
+        let purge = Method::QueuePurge {
+            queue: "mqtt-subscription-aqos1",
+            nowait: false,
+        };
+        AmqpTestClient::open(node).call(node, 1, &[purge]);
+        assert_eq!(counts(node, "a"), Some((0, 0)));
         sender.send_all(node, vec![publish(2, false); later]);
-        assert_eq!(sender.pubrel(node, 1), "pubcomp #1");
         assert_eq!(MqttPeer::connect(node, lasting("a")).1, expected);
     }
 }

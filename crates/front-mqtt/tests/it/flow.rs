@@ -23,7 +23,6 @@ fn texts(count: usize) -> Vec<String> {
     Vec::from_iter((0..count).map(|number| number.to_string()))
 }
 
-/// MQTT-3.3.4-9, MQTT-3.3.4-10, MQTT-4.9.0-1 to MQTT-4.9.0-3, MQTT-4.6.0-6.
 #[test]
 fn deliveries_keep_their_order_within_the_receive_maximum() {
     for (connect, window) in [
@@ -59,7 +58,6 @@ fn deliveries_keep_their_order_within_the_receive_maximum() {
     }
 }
 
-/// MQTT-3.1.2-24, MQTT-3.1.2-25.
 #[test]
 fn a_message_above_the_maximum_packet_size_is_skipped() {
     let node = &mut harness();

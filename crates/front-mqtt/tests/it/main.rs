@@ -1,17 +1,19 @@
-//! Conversations with the MQTT front end. A comment names the normative statements that its test proves, by their
-//! numbers in MQTT 5 unless it says otherwise.
+//! Conversations with the MQTT front end. `statements.txt` says which test proves which normative statement.
 
 mod access;
 mod connecting;
 mod exactly_once;
 mod flow;
+mod fuzz_corpus;
 mod other_protocols;
 mod logins;
 mod publishing;
 mod retained;
 mod sessions;
 mod shared;
+mod statements;
 mod subscribing;
+mod version_3;
 mod wills;
 
 use testbed::harness::GatewayHarness;

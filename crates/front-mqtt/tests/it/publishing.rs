@@ -13,7 +13,6 @@ fn with<'a>(topic: &'a str, qos: u8, items: &[MqttProperty<'_>]) -> MqttPacket<'
     })
 }
 
-/// MQTT-4.3.2-4, MQTT-4.3.2-5, MQTT-4.6.0-2, MQTT-4.6.0-3, MQTT-4.6.0-6.
 #[test]
 fn acknowledgements_follow_the_log_and_keep_their_order() {
     let node = &mut harness();
@@ -38,7 +37,6 @@ fn acknowledgements_follow_the_log_and_keep_their_order() {
     assert_eq!(reader.read(node), "publish volatile=3; publish volatile=4");
 }
 
-/// MQTT-3.3.2-4, MQTT-3.3.2-5, MQTT-3.3.2-6, MQTT-3.3.2-15 to MQTT-3.3.2-18, MQTT-3.3.2-20.
 #[test]
 fn properties_arrive_as_sent_with_the_rest_of_the_expiry() {
     use MqttProperty::{
@@ -78,7 +76,6 @@ fn properties_arrive_as_sent_with_the_rest_of_the_expiry() {
     );
 }
 
-/// MQTT-3.3.2-7, MQTT-3.3.2-8, MQTT-3.3.2-11, MQTT-3.3.2-12, MQTT-3.1.2-26, MQTT-3.1.2-27.
 #[test]
 fn an_alias_lasts_for_its_connection() {
     let node = &mut harness();
@@ -103,7 +100,6 @@ fn an_alias_lasts_for_its_connection() {
     }
 }
 
-/// MQTT-3.1.2-29, MQTT-3.4.2-2, MQTT-4.3.3-9; of 3.1.1, MQTT-3.3.5-2.
 #[test]
 fn a_refusal_is_an_acknowledgement_in_5_and_closes_in_3() {
     let node = &mut harness();
@@ -155,4 +151,29 @@ fn a_refusal_is_an_acknowledgement_in_5_and_closes_in_3() {
     node.advance_time(10_000);
     assert_eq!(peer.publish(node, "$SYS/a", "x", 0), "");
     assert!(node.take_log_lines()[0].contains("QoS 0 is dropped"));
+}
+
+#[test]
+fn dup_neither_hides_a_message_nor_is_passed_on() {
+    for version in [MqttVersion::V311, MqttVersion::V5] {
+        let node = &mut harness();
+        let mut peer = MqttPeer::subscriber(node, MqttConnect::new(version, "a"), "a", 2);
+        let repeated = |qos| {
+            MqttPacket::Publish(MqttPublish {
+                dup: true,
+                ..message("a", "x", qos, 9)
+            })
+        };
+        assert_eq!(peer.send(node, repeated(1)), "puback #9; publish a=x q1 #1");
+        assert_eq!(peer.send(node, repeated(1)), "puback #9; publish a=x q1 #2");
+        assert_eq!(peer.send(node, repeated(2)), "pubrec #9; publish a=x q2 #3");
+    }
+}
+
+#[test]
+fn a_refused_identifier_names_a_new_message() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::subscriber(node, clean("a"), "a", 0);
+    assert_eq!(peer.publish(node, "$SYS/a", "x", 2), "pubrec #1 0x87");
+    assert_eq!(peer.publish(node, "a", "x", 2), "pubrec #1; publish a=x");
 }

@@ -5,7 +5,6 @@ use testbed::mqtt_client::{MqttPeer, clean, harness, message, properties};
 
 use crate::restart;
 
-/// MQTT-3.3.1-5 to MQTT-3.3.1-9, MQTT-3.3.1-12, MQTT-4.7.2-1.
 #[test]
 fn the_last_message_of_each_topic_follows_suback() {
     let node = &mut harness();
@@ -37,7 +36,6 @@ fn the_last_message_of_each_topic_follows_suback() {
     );
 }
 
-/// MQTT-3.3.1-9 to MQTT-3.3.1-13, MQTT-3.8.4-4.
 #[test]
 fn options_decide_about_copies_and_the_flag() {
     let node = &mut harness();

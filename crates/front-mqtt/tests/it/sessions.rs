@@ -22,7 +22,6 @@ fn leave_with(expiry_s: u32) -> MqttPacket<'static> {
     })
 }
 
-/// MQTT-3.1.2-4, MQTT-3.1.2-5, MQTT-3.1.2-6, MQTT-3.1.2-23, MQTT-3.2.2-2, MQTT-3.2.2-3, MQTT-4.1.0-1, MQTT-4.5.0-1.
 #[test]
 fn a_session_keeps_subscriptions_and_messages_until_a_clean_start() {
     let long = "x".repeat(1024);
@@ -56,7 +55,6 @@ fn a_session_keeps_subscriptions_and_messages_until_a_clean_start() {
     }
 }
 
-/// MQTT-4.1.0-2, MQTT-3.14.2-2.
 #[test]
 fn a_session_expires_after_its_last_interval() {
     let node = &mut harness();
@@ -90,7 +88,6 @@ fn a_session_expires_after_its_last_interval() {
     assert_eq!(counts(node, "a"), None);
 }
 
-/// MQTT-4.4.0-1, MQTT-3.3.1-1, MQTT-3.3.1-3, MQTT-4.6.0-5, MQTT-4.3.2-3.
 #[test]
 fn unacknowledged_messages_come_first_and_keep_their_identifiers() {
     let node = &mut harness();
@@ -121,7 +118,6 @@ fn unacknowledged_messages_come_first_and_keep_their_identifiers() {
     );
 }
 
-/// MQTT-3.1.4-3, MQTT-3.1.3-2.
 #[test]
 fn the_newest_connection_gets_the_session_when_the_first_has_ended() {
     let node = &mut harness();

@@ -9,7 +9,6 @@ use crate::restart;
 const FILTER: &str = "$share/g/a/+";
 const QUEUE: &str = "amq.mqtt.g/a.*";
 
-/// MQTT-4.8.2-3, MQTT-4.8.2-6.
 #[test]
 fn each_message_reaches_one_member_of_each_group() {
     let node = &mut harness();
@@ -93,7 +92,6 @@ fn a_member_that_joins_while_the_last_one_leaves_keeps_the_queue() {
     );
 }
 
-/// MQTT-3.3.4-9.
 #[test]
 fn all_subscriptions_share_the_receive_maximum() {
     let node = &mut harness();

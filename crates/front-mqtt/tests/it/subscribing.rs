@@ -6,7 +6,6 @@ use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
 
 use crate::{counts, restart};
 
-/// MQTT-3.3.2-3, MQTT-4.7.2-1, MQTT-4.7.3-4.
 #[test]
 fn filters_match_as_the_specification_says() {
     let node = &mut harness();
@@ -40,7 +39,6 @@ fn in_rabbitmqs_dialect_a_dot_separates_levels() {
     assert_eq!(peer.publish(node, "v1.0/x", "x", 0), "publish v1.0/x=x");
 }
 
-/// MQTT-3.3.4-2 to MQTT-3.3.4-5, MQTT-3.8.4-1, MQTT-3.8.4-2, MQTT-3.8.4-5 to MQTT-3.8.4-8, MQTT-3.9.3-1.
 #[test]
 fn overlapping_filters_give_one_copy_with_the_highest_qos_and_all_identifiers() {
     let node = &mut harness();
@@ -73,7 +71,6 @@ fn overlapping_filters_give_one_copy_with_the_highest_qos_and_all_identifiers() 
     );
 }
 
-/// MQTT-3.8.4-3, MQTT-3.8.3-3.
 #[test]
 fn a_second_subscribe_replaces_the_options() {
     let node = &mut harness();
@@ -102,7 +99,6 @@ fn a_second_subscribe_replaces_the_options() {
     assert_eq!(bridge.read(node), "publish a=x retain");
 }
 
-/// MQTT-3.10.4-1 to MQTT-3.10.4-6, MQTT-3.11.3-1.
 #[test]
 fn unsubscribe_ends_only_equal_filters_and_completes_deliveries() {
     let node = &mut harness();
@@ -154,4 +150,57 @@ fn filters_have_limits() {
         peer.subscribe_all(node, &many, &[]),
         "disconnect 0x97; closed"
     );
+}
+
+#[test]
+fn answers_have_the_identifiers_of_their_requests() {
+    let node = &mut harness();
+    let cases: [(_, &[u8], &[u8]); 2] = [
+        (
+            MqttVersion::V311,
+            b"\x82\x06\x12\x34\0\x01a\x01\xa2\x05\x56\x78\0\x01a",
+            b"\x90\x03\x12\x34\x01\xb0\x02\x56\x78",
+        ),
+        (
+            MqttVersion::V5,
+            b"\x82\x07\x12\x34\0\0\x01a\x01\xa2\x06\x56\x78\0\0\x01a",
+            b"\x90\x04\x12\x34\0\x01\xb0\x04\x56\x78\0\0",
+        ),
+    ];
+    for (version, requests, answers) in cases {
+        let peer = MqttPeer::open(node, MqttConnect::new(version, version.name()));
+        node.send(peer.session, requests);
+        assert_eq!(node.take(peer.session), answers);
+    }
+}
+
+#[test]
+fn topics_are_compared_byte_by_byte() {
+    let node = &mut harness();
+    let topics = ["\u{feff}a", "a", "A", "a ", "\u{e9}", "e\u{301}"];
+    for version in [MqttVersion::V311, MqttVersion::V5] {
+        for filter in topics {
+            let mut peer = MqttPeer::subscriber(node, MqttConnect::new(version, "a"), filter, 0);
+            let seen = topics
+                .map(|topic| peer.publish(node, topic, "x", 0))
+                .concat();
+            assert_eq!(seen, format!("publish {filter}=x"));
+        }
+    }
+}
+
+#[test]
+fn no_message_is_lost_while_a_subscription_is_replaced() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::subscriber(node, lasting("a"), "a", 1);
+    let mut sender = MqttPeer::open(node, clean("p"));
+    node.stop_log();
+    let mut seen = peer.subscribe(node, "a", 0);
+    for _ in 0..3 {
+        sender.publish(node, "a", "x", 1);
+        node.sync();
+    }
+    node.continue_log();
+    seen += &peer.read(node);
+    assert_eq!(seen.matches("publish a=x").count(), 3, "{seen}");
 }

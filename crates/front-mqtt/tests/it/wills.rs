@@ -31,7 +31,6 @@ fn watcher(node: &mut GatewayHarness) -> MqttPeer {
     MqttPeer::subscriber(node, clean("watcher"), "will", 0)
 }
 
-/// MQTT-3.1.2-7, MQTT-3.1.2-8, MQTT-3.1.2-10, MQTT-3.14.4-3, MQTT-3.1.4-3.
 #[test]
 fn each_end_but_a_normal_disconnect_publishes_the_will_once() {
     let node = &mut harness();
@@ -70,12 +69,12 @@ fn each_end_but_a_normal_disconnect_publishes_the_will_once() {
     .leave(node);
     assert_eq!(reader.read(node), "");
     restart(node);
+    // A retained will would follow SUBACK.
     let mut reader = watcher(node);
     node.advance_time(60_000);
     assert_eq!(reader.read(node), "");
 }
 
-/// MQTT-3.1.2-14, MQTT-3.1.2-15, MQTT-3.1.3-10.
 #[test]
 fn a_will_is_a_message_whose_expiry_begins_when_it_is_published() {
     use MqttProperty::{MessageExpiry, User, WillDelay};
@@ -114,7 +113,6 @@ fn a_will_is_a_message_whose_expiry_begins_when_it_is_published() {
     assert_eq!(MqttPeer::connect(node, connect).1, "connack 0x87; closed");
 }
 
-/// MQTT-3.1.3-9, MQTT-3.1.2-8.
 #[test]
 fn a_delayed_will_waits_for_its_client_but_not_beyond_its_session() {
     let node = &mut harness();
