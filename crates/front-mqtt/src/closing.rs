@@ -168,6 +168,7 @@ impl MqttConnection {
             will,
             user: self.user_name(),
             permit,
+            login: self.rights.user().cloned(),
             wait: queue.map_or(WillWait::Space, WillWait::Delay),
         };
         let due = scope.clock().plus(delay_ms);

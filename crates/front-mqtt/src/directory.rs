@@ -60,6 +60,11 @@ impl ClientDirectory {
         self.by_client.get(client).map(|holder| holder.session)
     }
 
+    pub fn is_held_by_other(&self, client: &MqttClientKey, user: Arc<str>) -> bool {
+        let holder = self.holder_of(client);
+        holder.is_some_and(|session| !self.by_user.contains(&(user, session)))
+    }
+
     pub fn in_namespace(&self, namespace: NamespaceId) -> Vec<SessionId> {
         let holders = self.by_client.range((namespace, Arc::default())..);
         let holders = holders.take_while(|((own, _), _)| *own == namespace);

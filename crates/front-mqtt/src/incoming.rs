@@ -13,6 +13,7 @@ use broker::refusal::Refusal;
 use gateway::guard::SessionCommand;
 use mqtt::{
     MqttAck, MqttPacket, MqttProperties, MqttProperty, MqttPublish, MqttReason, MqttVersion, Qos,
+    has_disallowed,
 };
 
 use crate::connection::MqttConnection;
@@ -196,7 +197,7 @@ impl MqttConnection {
         publish: &MqttPublish<'_>,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<RoutingOutcome, MqttFault> {
-        check_topic(publish.topic)?;
+        check_message(publish)?;
         let (cx, shared) = (&mut *scope.cx, &mut *scope.shared);
         let key = shared.mapping.key(publish.topic, &mut shared.key);
         let permit = self.rights.permit_mqtt_publish(key, cx)?;
@@ -421,7 +422,23 @@ pub(crate) fn retain_change(publish: &MqttPublish<'_>) -> Option<RetainChange> {
 
 /// For a message or a will.
 #[inline]
-pub(crate) fn check_topic(topic: &str) -> Result<(), MqttFault> {
+pub(crate) fn check_message(publish: &MqttPublish<'_>) -> Result<(), MqttFault> {
+    let topic = publish.topic;
+    if has_disallowed(topic) {
+        let text = "a topic must not contain control characters or non-characters";
+        return Err(MqttFault::new(MqttReason::TOPIC_NAME_INVALID, text));
+    }
+    if publish.properties.iter().any(|property| match property {
+        MqttProperty::ContentType(text) | MqttProperty::ResponseTopic(text) => has_disallowed(text),
+        MqttProperty::User(name, value) => has_disallowed(name) || has_disallowed(value),
+        _ => false,
+    }) {
+        let text = "a property must not contain control characters or non-characters";
+        return Err(MqttFault::new(
+            MqttReason::IMPLEMENTATION_SPECIFIC_ERROR,
+            text,
+        ));
+    }
     if topic.starts_with('$') && matches!(topic.split('/').next(), Some("$SYS" | "$share")) {
         return Err(MqttFault::forbidden(
             "clients cannot publish to $SYS and $share",

@@ -153,13 +153,23 @@ impl MqttLogins {
         })?;
         cx.names = cx.topology.scope(namespace);
         cx.connections.set_authenticated(session);
+        Ok((self.rights(user, session, client_id, jms), namespace))
+    }
+
+    pub fn rights(
+        &self,
+        user: User,
+        session: SessionId,
+        client_id: &str,
+        jms: &SharedJms,
+    ) -> Rights {
         let identity = MqttIdentity {
             client_id: client_id.into(),
             client_key: self.key_of(client_id),
             exchange: Arc::clone(&self.exchange),
         };
         let entries = jms.state().settings.authorization.clone();
-        Ok((Rights::mqtt(user, session, identity, entries), namespace))
+        Rights::mqtt(user, session, identity, entries)
     }
 
     /// A missing virtual host gets the answer of a forbidden one, so that a user learns no names.

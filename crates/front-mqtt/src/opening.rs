@@ -20,7 +20,7 @@ use mqtt::{
 
 use crate::connection::{MqttConnection, MqttPhase};
 use crate::fault::MqttFault;
-use crate::incoming::check_topic;
+use crate::incoming::check_message;
 use crate::limits::{CLIENT_ID_BYTES_MAX, RETURN_S_MIN, WINDOW_MAX};
 use crate::login::{MqttClaim, MqttLoginRefusal};
 use crate::settings::MqttSettings;
@@ -234,6 +234,14 @@ impl MqttConnection {
                 let text = "the user has too many wills that wait for their delay";
                 return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text));
             }
+        }
+        // A session without a queue has no other protection.
+        let directory = &shared.directory;
+        if directory.is_held_by_other(&self.client_key(), self.user_name())
+            && !self.rights.may_keep_session(cx)
+        {
+            let text = "another user is connected with this client id, and this one has no right for its session";
+            return Err(MqttFault::forbidden(text));
         }
         let wanted = match self.terms.clean_start {
             true => MqttSessionUse::Discard,
@@ -513,7 +521,7 @@ fn check_connect(connect: &MqttConnect<'_>, settings: &MqttSettings) -> Result<(
         let text = "retained messages are turned off";
         return Err(MqttFault::new(MqttReason::RETAIN_NOT_SUPPORTED, text));
     }
-    check_topic(will.topic)
+    check_message(&will.as_publish())
 }
 
 /// `hint` says how a client without valid credentials would be admitted.

@@ -133,7 +133,7 @@ impl MqttConnection {
         let (id, mut count, mut copies) = (
             packet.properties.subscription_id(),
             self.filters.count(),
-            Vec::new(),
+            Vec::<(Arc<str>, u64)>::new(),
         );
         for (filter, options) in packet.filters {
             let planned = self
@@ -168,6 +168,8 @@ impl MqttConnection {
                         && !planned.is_shared()
                         && scope.shared.settings.retain_available
                     {
+                        // A repeated filter would multiply the copies at no cost to the client.
+                        copies.retain(|(key, _)| *key != planned.key);
                         copies.push((Arc::clone(&planned.key), RetainedLabel::encode(&planned)));
                     }
                     pending.added.insert(Arc::clone(&planned.key), planned);

@@ -19,6 +19,7 @@ use broker::record::Envelope;
 use broker::retained::{RetainedCommand, RetainedKeys, RetainedSet};
 use broker::user_shares::UserShares;
 use formats::language::StoredLanguage;
+use gateway::access::User;
 use gateway::guard::{Exception, SendPermit};
 use mqtt::{MqttProperties, MqttPublish, MqttWill, Qos};
 
@@ -78,6 +79,8 @@ pub(crate) struct OrphanedWill {
     pub will: LastWill,
     pub user: Arc<str>,
     pub permit: SendPermit,
+    /// Its right is checked again when the will is due. A stored will has only the name of its user.
+    pub login: Option<User>,
     pub wait: WillWait,
 }
 
@@ -227,6 +230,14 @@ impl MqttScope<'_, '_> {
             return self.discard_will(session, client);
         };
         let (shared, will) = (&mut *self.shared, orphan.will.will());
+        if let Some(user) = orphan.login {
+            let rights = shared.logins.rights(user, session, &client.1, &shared.jms);
+            let key = shared.mapping.key(will.topic, &mut shared.key);
+            self.cx.names = names;
+            if rights.permit_mqtt_publish(key, self.cx).is_err() {
+                return self.discard_will(session, client);
+            }
+        }
         let publish = MqttPublish {
             retain: will.retain && shared.settings.retain_available,
             ..will.as_publish()
@@ -354,6 +365,7 @@ impl MqttScope<'_, '_> {
             will: LastWill(native.into()),
             user,
             permit: Exception::Wills.permit_send(),
+            login: None,
             wait: WillWait::Return,
         };
         let due = self.clock().plus(u64::from(return_s) * 1000);

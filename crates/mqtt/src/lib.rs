@@ -39,4 +39,7 @@ pub use packet::*;
 pub use properties::{MqttProperties, MqttProperty};
 pub use reason::{MqttMalformed, MqttReason};
 pub use subscription::{MqttFilters, MqttSubscriptionOptions, MqttSubscriptions, RetainHandling};
-pub use topic::{check_filter, check_topic, filter_matches, levels_match, split_shared};
+pub use topic::{
+    check_filter, check_topic, filter_matches, has_disallowed, is_disallowed, levels_match,
+    split_shared,
+};

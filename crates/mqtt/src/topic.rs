@@ -79,3 +79,19 @@ pub fn levels_match(filter: &str, topic: &str, is_separator: impl Fn(u8) -> bool
     }
     levels.next().is_none()
 }
+
+/// Control characters and non-characters (section 1.5.4). A client may close its connection for one, as libmosquitto
+/// does, and would then get the same message in each later connection.
+#[inline]
+pub fn is_disallowed(character: char) -> bool {
+    let code = u32::from(character);
+    character.is_control() || (0xFDD0..=0xFDEF).contains(&code) || code & 0xFFFE == 0xFFFE
+}
+
+#[inline]
+pub fn has_disallowed(text: &str) -> bool {
+    let is_plain = text
+        .bytes()
+        .fold(true, |all, it| all & (b' '..=b'~').contains(&it));
+    !is_plain && text.contains(is_disallowed)
+}

@@ -151,7 +151,7 @@ impl MqttPropertiesWriter {
     fn add(&mut self, property: MqttProperty<'_>, texts: &[&str]) {
         match texts
             .iter()
-            .all(|text| text.len() <= FIELD_BYTES_MAX && !text.contains('\0'))
+            .all(|text| text.len() <= FIELD_BYTES_MAX && !mqtt::has_disallowed(text))
         {
             true => property.encode(&mut self.bytes),
             false => self.dropped += 1,

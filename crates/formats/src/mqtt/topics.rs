@@ -59,7 +59,7 @@ impl TopicMapping {
             return PLACEHOLDER.into();
         }
         let valid = |it| match it {
-            '#' | '\0' => PLACEHOLDER,
+            _ if it == '#' || mqtt::is_disallowed(it) => PLACEHOLDER,
             '*' => '*',
             _ => self.filter_char(it),
         };

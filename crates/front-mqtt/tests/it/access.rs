@@ -4,9 +4,9 @@ use broker::topology::{
     NamespaceSpec, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec,
 };
 use front_mqtt::MqttSettings;
-use mqtt::{MqttConnect, MqttPacket, MqttProperties, MqttWill, Qos};
+use mqtt::{MqttConnect, MqttPacket, MqttProperties, MqttProperty, MqttWill, Qos};
 use testbed::harness::GatewayHarness;
-use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message};
+use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message, properties};
 
 use crate::counts;
 
@@ -246,4 +246,36 @@ fn a_member_leaves_forbidden_messages_to_the_others() {
     MqttPeer::open(node, clean("d"));
     node.advance_time(500);
     assert_eq!((&*read(node), waiting(node)), ("", 0));
+}
+
+#[test]
+fn a_session_without_a_queue_is_taken_over_only_by_its_user_or_with_its_rights() {
+    let node = &mut harness();
+    grant(node, "account", "^amq.topic$");
+    let mut sensor = MqttPeer::open(node, by("guest", clean("a")));
+    let answer = MqttPeer::connect(node, by("account", clean("a"))).1;
+    assert_eq!([answer, sensor.read(node)], ["connack 0x87; closed", ""]);
+    let mut holder = MqttPeer::open(node, by("account", clean("b")));
+    for user in ["account", "guest"] {
+        let next = MqttPeer::open(node, by(user, clean("b")));
+        assert_eq!(holder.read(node), "disconnect 0x8e; closed");
+        holder = next;
+    }
+}
+
+#[test]
+fn a_delayed_will_needs_its_right_when_it_is_due() {
+    let node = &mut harness();
+    grant(node, "guest", ".*");
+    let mut reader = MqttPeer::subscriber(node, clean("reader"), "#", 0);
+    for topic in ["old", "new"] {
+        let mut connect = by("guest", with_will(topic, lasting(topic)));
+        let properties = properties(&[MqttProperty::WillDelay(3)]);
+        connect.will = connect.will.map(|will| MqttWill { properties, ..will });
+        let peer = MqttPeer::open(node, connect);
+        node.disconnect(peer.session);
+    }
+    grant_topics(node, "^new");
+    node.advance_time(3_000);
+    assert_eq!(reader.read(node), "publish new=gone");
 }

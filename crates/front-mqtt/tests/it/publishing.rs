@@ -1,8 +1,10 @@
 //! PUBLISH of a client: acknowledgements, properties, aliases and refusals.
 
+use amqp::BasicProperties;
 use broker::id::Durability;
 use broker::topology::{BindingTargetName, Overflow, QueueSpec, TopologyChange};
 use mqtt::{MqttConnect, MqttPacket, MqttProperty, MqttPublish, MqttVersion};
+use testbed::amqp_client::AmqpTestClient;
 use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, message, properties};
 
 fn with<'a>(topic: &'a str, qos: u8, items: &[MqttProperty<'_>]) -> MqttPacket<'a> {
@@ -176,4 +178,30 @@ fn a_refused_identifier_names_a_new_message() {
     let mut peer = MqttPeer::subscriber(node, clean("a"), "a", 0);
     assert_eq!(peer.publish(node, "$SYS/a", "x", 2), "pubrec #1 0x87");
     assert_eq!(peer.publish(node, "a", "x", 2), "pubrec #1; publish a=x");
+}
+
+#[test]
+fn no_subscriber_gets_a_character_for_which_it_may_disconnect() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::subscriber(node, clean("a"), "#", 0);
+    for text in ["a\n", "\u{7f}", "\u{85}", "\u{fdd0}", "\u{1ffff}"] {
+        assert_eq!(peer.publish(node, text, "x", 1), "puback #1 0x90");
+        for item in [
+            MqttProperty::User("k", text),
+            MqttProperty::ContentType(text),
+        ] {
+            assert_eq!(peer.send(node, with("a", 1, &[item])), "puback #1 0x83");
+        }
+    }
+    assert_eq!(
+        peer.publish(node, "\u{a0}\u{fffd}", "\n", 0),
+        "publish \u{a0}\u{fffd}=\n"
+    );
+    let foreign = BasicProperties {
+        content_type: Some(b"a\nb"),
+        ..BasicProperties::default()
+    };
+    AmqpTestClient::open(node).publish(node, "amq.topic", "a\u{1}.b", &foreign, b"x");
+    assert_eq!(peer.read(node), "publish a_/b=x");
+    assert_eq!(peer.properties, [r#"[User("x-troika-dropped", "1")]"#]);
 }

@@ -104,3 +104,14 @@ fn many_copies_all_arrive_and_none_after_a_newer_message() {
     assert_eq!(seen.matches("=old").count(), 1199);
     assert!(seen.contains("t/1199=new") && !seen.contains("t/1199=old"));
 }
+
+#[test]
+fn a_filter_that_a_packet_repeats_gets_one_copy() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::open(node, clean("a"));
+    peer.retain(node, "a", "x", 1);
+    assert_eq!(
+        peer.subscribe_all(node, &[("a", 1), ("a", 1), ("a", 0)], &[]),
+        "suback 1 1 0; publish a=x retain"
+    );
+}
