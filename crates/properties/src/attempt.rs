@@ -1,7 +1,7 @@
 //! What a client has asked for, in terms that all protocols share.
 
 pub const MAIN_VHOST: &str = "/";
-/// Only both versions of AMQP and the management API reach it.
+/// Only both versions of AMQP, MQTT and the management API reach it.
 pub const OTHER_VHOST: &str = "other";
 /// The exchange whose keys are the topics of JMS.
 pub const TOPICS: &str = "amq.topic";
@@ -80,6 +80,12 @@ pub enum Nature {
     OverridesUpstream(String),
     /// It has made a bridge, which the operator must delete at this path.
     LeavesBridge(String),
+    /// A CONNECT of MQTT, whose client id has the queue with this name.
+    OpensSession(String),
+    /// It asks for a clean start.
+    DiscardsSession,
+    /// Its message waits for the end of the connection.
+    LeavesWill,
 }
 
 /// One step of a client: a request, or a few that belong together.

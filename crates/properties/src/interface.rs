@@ -14,6 +14,7 @@ pub enum Interface {
     Stomp,
     /// In RabbitMQ's dialect, over WebSocket.
     WebStomp,
+    Mqtt,
     Remoting,
     Grpc,
     /// RabbitMQ's HTTP API, with Troika's routes.
@@ -40,6 +41,7 @@ impl Interface {
             ListenerName::Openwire => Some(Interface::Openwire),
             ListenerName::Stomp => Some(Interface::Stomp),
             ListenerName::WebStomp => Some(Interface::WebStomp),
+            ListenerName::Mqtt => Some(Interface::Mqtt),
             ListenerName::Remoting => Some(Interface::Remoting),
             ListenerName::Grpc => Some(Interface::Grpc),
             ListenerName::Management => Some(Interface::Management),
@@ -52,7 +54,6 @@ impl Interface {
             | ListenerName::StompWs
             | ListenerName::StompWss
             | ListenerName::WebStompTls
-            | ListenerName::Mqtt
             | ListenerName::Mqtts
             | ListenerName::WebMqtt
             | ListenerName::WebMqttTls
@@ -73,7 +74,7 @@ impl Interface {
             Protocol::Stomp => &[Interface::Stomp, Interface::WebStomp],
             Protocol::Rocketmq => &[Interface::Remoting, Interface::Grpc],
             Protocol::Amqp10 => &[Interface::Amqp10],
-            Protocol::Mqtt => &[],
+            Protocol::Mqtt => &[Interface::Mqtt],
         }
     }
 

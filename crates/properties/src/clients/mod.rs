@@ -6,6 +6,7 @@ pub mod amqp10;
 pub mod grpc;
 mod http;
 pub mod management;
+pub mod mqtt;
 pub mod openwire;
 pub mod remoting;
 pub mod stomp;
@@ -88,6 +89,10 @@ pub fn connect(
         }
         Interface::Stomp | Interface::WebStomp => {
             Box::new(stomp::StompActor::open(server, interface, user, &id))
+        }
+        Interface::Mqtt => {
+            let (client, attempt) = mqtt::MqttActor::open_randomly(server, user, &id, chance);
+            return (Box::new(client), attempt);
         }
         Interface::Remoting => Box::new(remoting::RemotingActor::open(server, user, &id)),
         Interface::Grpc => Box::new(grpc::GrpcActor::open(server, user, &id)),

@@ -7,12 +7,16 @@ use amqp::{AmqpValue, BasicProperties, Method, Table, TableRef};
 use amqp10::Value;
 use amqp10::client::Amqp10Send;
 use grpc::proto::message_type;
+use mqtt::{
+    MqttConnect, MqttProperties, MqttProperty, MqttReason, MqttSubscriptionOptions, MqttVersion,
+    MqttWill, Qos,
+};
 use openwire::{ConsumerInfo, Message, TransactionStep};
 use serde_json::json;
 
 use super::allocator::{self, CountedCost};
 use super::{CostViolations, PlantedCost, declare_queues, take_traffic};
-use crate::attempt::{MAIN_VHOST, Named};
+use crate::attempt::{MAIN_VHOST, Named, TOPICS};
 use crate::chance::Chance;
 use crate::clients::RandomClient;
 use crate::clients::activemq_api::ActivemqApiActor;
@@ -20,6 +24,7 @@ use crate::clients::amqp::{AmqpActor, REQUESTS, TRANSACTIONS};
 use crate::clients::amqp10::{Amqp10Actor, AttemptedSections, LinkAddress};
 use crate::clients::grpc::GrpcActor;
 use crate::clients::management::{ManagementActor, publication};
+use crate::clients::mqtt::{LASTING, MqttActor};
 use crate::clients::openwire::{LONG_DELAY, OpenwireActor, branch, destination};
 use crate::clients::remoting::RemotingActor;
 use crate::clients::stomp::{StompActor, path};
@@ -42,7 +47,10 @@ const PAIRED_QUEUES: usize = 150;
 /// What the manual allows the copies of one message.
 const COPIED_BYTES_MAX: usize = 64 << 20;
 
-/// A topic of RocketMQ, and an exchange. All queues are bound to both.
+/// It must fit into a CONNECT.
+const WILL_BYTES: usize = 60_000;
+
+/// A topic of RocketMQ and of MQTT, and an exchange. Each leads to all queues.
 const TOPIC: &str = "spread";
 const FANOUT: &str = "amq.fanout";
 
@@ -64,9 +72,19 @@ enum LimitProduct {
     Branch,
     /// Connections × one transaction: n connections add a message to one branch.
     JoinedBranch,
+    /// Size × destinations for a will, from CONNECT to the end of the connection.
+    Will,
+    /// Size × subscriptions: one message that n filters of a session match.
+    Filters,
+    /// The same for a retained message. The client gets a copy for each filter.
+    Retained,
 }
 
 impl LimitProduct {
+    fn leaves_nothing(self) -> bool {
+        matches!(self, Self::Topics | Self::Filters | Self::Retained)
+    }
+
     fn is_delayed(self) -> bool {
         matches!(self, Self::Jobs | Self::RefusedJobs)
     }
@@ -74,7 +92,8 @@ impl LimitProduct {
 
 fn products(interface: Interface) -> &'static [LimitProduct] {
     use LimitProduct::{
-        Bindings, Branch, Jobs, JoinedBranch, Queues, RefusedJobs, Topics, Transaction,
+        Bindings, Branch, Filters, Jobs, JoinedBranch, Queues, RefusedJobs, Retained, Topics,
+        Transaction, Will,
     };
     match interface {
         Interface::Amqp => &[Bindings, Queues, Transaction],
@@ -90,6 +109,7 @@ fn products(interface: Interface) -> &'static [LimitProduct] {
         Interface::Stomp | Interface::Amqp10 => {
             &[Bindings, Queues, Topics, Jobs, RefusedJobs, Transaction]
         }
+        Interface::Mqtt => &[Bindings, Will, Filters, Retained],
         Interface::ActivemqApi => &[Queues, Topics],
         Interface::WebStomp | Interface::Remoting | Interface::Grpc | Interface::Management => {
             &[Bindings]
@@ -107,6 +127,11 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
         let topic = format!("/troika/topics/%2F/{TOPIC}");
         ManagementActor::open(&server, OPERATOR).must("PUT", &topic, &json!({"queues": 1}));
         declare_queues(&server, &queues, &[TOPIC, FANOUT]);
+        let (path, key) = (
+            format!("/bindings/%2F/e/{TOPICS}/e/{FANOUT}"),
+            json!({"routing_key": TOPIC}),
+        );
+        ManagementActor::open(&server, OPERATOR).must("POST", &path, &key);
         let too_large = "x".repeat(COPIED_BYTES_MAX / (count - 2));
         for (interface, product) in interfaces
             .iter()
@@ -124,7 +149,7 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
                 fault,
             };
             let (stored_before, (traffic, cost)) = (stored(&server), load.measure(interface));
-            let expected = if product == LimitProduct::Topics || product.is_delayed() {
+            let expected = if product.leaves_nothing() || product.is_delayed() {
                 0
             } else {
                 count
@@ -267,6 +292,7 @@ impl ProductLoad<'_> {
                 vec![StompActor::open(server, interface, OPERATOR, &id)],
                 |it| self.stomp(&mut it[0]),
             ),
+            Interface::Mqtt => self.mqtt(&id),
             Interface::Remoting => self
                 .count(vec![RemotingActor::open(server, OPERATOR, &id)], |it| {
                     it[0].send(TOPIC, "0", "", body)
@@ -391,6 +417,63 @@ impl ProductLoad<'_> {
             (id.is_none() || client.transact(Begin, id)) && client.send(message)
         });
         is_sent && ends.iter().all(|step| clients[0].transact(*step, id))
+    }
+
+    fn mqtt(&self, id: &str) -> (usize, CountedCost) {
+        let (body, qos, mut buffer) = (self.body, Qos::ExactlyOnce, Vec::new());
+        let connect = MqttConnect {
+            properties: MqttProperties::write(
+                [LASTING, MqttProperty::ReceiveMaximum(1)],
+                &mut buffer,
+            ),
+            ..MqttConnect::new(MqttVersion::V5, id)
+        };
+        let open = |connect| MqttActor::open(self.server, OPERATOR, MAIN_VHOST, connect);
+        // The bits of a number say which levels of a filter are no wildcards.
+        let filter = |bits: usize| {
+            let levels = (0..8).map(|at| if bits >> at & 1 == 1 { id } else { "+" });
+            Vec::from_iter(levels).join("/")
+        };
+        let (topic, filters) = (
+            filter(255),
+            Vec::from_iter((1..=self.queues.len()).map(filter)),
+        );
+        let options = MqttSubscriptionOptions::new(Qos::AtLeastOnce);
+        let mut client = open(connect);
+        if self.product == LimitProduct::Retained {
+            assert!(client.publish(&topic, body, qos, true));
+        }
+        self.count(vec![client], |clients| {
+            let client = &mut clients[0];
+            match self.product {
+                LimitProduct::Will => {
+                    let will = Some(MqttWill {
+                        topic: TOPIC,
+                        payload: &body.as_bytes()[..WILL_BYTES],
+                        qos,
+                        retain: false,
+                        properties: MqttProperties::EMPTY,
+                    });
+                    *client = open(MqttConnect { will, ..connect });
+                    let is_accepted = !client.wire().is_closed;
+                    client.leave(MqttReason::DISCONNECT_WITH_WILL);
+                    is_accepted
+                }
+                LimitProduct::Filters => {
+                    client.subscribe(&filters, options)
+                        && client.publish(&topic, body, qos, false)
+                        && client.await_delivery()
+                        && client.settle()
+                }
+                LimitProduct::Retained => {
+                    client.subscribe(&filters, options)
+                        && filters
+                            .iter()
+                            .all(|_| client.await_delivery() && client.settle())
+                }
+                _ => client.publish(TOPIC, body, qos, false),
+            }
+        })
     }
 
     fn stomp(&self, client: &mut StompActor) -> bool {

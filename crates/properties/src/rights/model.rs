@@ -153,7 +153,8 @@ impl ModelUser {
         };
         let matches = |patterns: &VerbPatterns, name: &str| patterns[verb as usize].covers(name);
         let entry_permits = |kind: usize, name| {
-            let entries = self.entries.as_ref().filter(|_| interface.is_jms());
+            let applies = interface.is_jms() || interface == Interface::Mqtt && kind == 1;
+            let entries = self.entries.as_ref().filter(|_| applies);
             entries.is_none_or(|entries| matches(&entries[kind], name))
         };
         let key_is_permitted = |key| {

@@ -25,7 +25,7 @@ const USERS: [&str; 3] = ["ann", "bob", "cat"];
 fn weight(interface: Interface) -> usize {
     match interface {
         Interface::Openwire | Interface::Amqp10 => 6,
-        Interface::Remoting => 4,
+        Interface::Mqtt | Interface::Remoting => 4,
         Interface::Amqp | Interface::Stomp => 3,
         Interface::Management => 2,
         Interface::WebStomp | Interface::Grpc | Interface::ActivemqApi => 1,

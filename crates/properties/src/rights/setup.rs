@@ -37,6 +37,10 @@ fn planted(user: &ModelUser, fault: Option<PlantedRight>) -> ModelUser {
             entries.for_each(|patterns| patterns[verb as usize].0 = ">");
             let permissions = user.permissions.values_mut();
             permissions.for_each(|patterns| patterns[verb as usize] = EVERYTHING);
+            // An MQTT client cannot read without the other rights for its session.
+            let all = user.permissions.values_mut().flatten();
+            let missing = all.filter(|pattern| verb == RightTo::Read && pattern.0.is_empty());
+            missing.for_each(|pattern| pattern.0 = "^mqtt-subscription-");
         }
         Some(PlantedRight::OtherVhost) => drop(
             user.permissions

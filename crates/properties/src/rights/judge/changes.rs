@@ -2,6 +2,7 @@
 
 use super::super::model::{DEAD_PREFIX, RETRY_PREFIX, group_of};
 use super::super::observation::{ObservedHolder, ObservedId};
+use super::sessions::{has_member_left, may_change_subscription, may_share, shared_key};
 use super::{HolderOrigin, HolderRole, JudgedStep, Party, RightsJudge, RightsRule, shown};
 use crate::attempt::{MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo, TOPICS};
 use crate::chance::{DEAD_LETTERS, DESTINATIONS, EXCHANGES, PARTITIONED};
@@ -46,11 +47,16 @@ impl RightsJudge {
                 self.report(RightsRule::Deleted, format!("{} is deleted", shown(holder)));
             }
         }
-        for (source, target, key) in before.bindings.symmetric_difference(&after.bindings) {
+        for binding in before.bindings.symmetric_difference(&after.bindings) {
+            let (source, target, key) = binding;
             let ends_exist = [source, target]
                 .iter()
                 .all(|id| after.holders.contains_key(id));
-            if ends_exist && !self.may_bind(actor, *source, *target, key) {
+            let is_permitted = || match actor.interface {
+                Interface::Mqtt => may_change_subscription(step, binding),
+                _ => self.may_bind(actor, *source, *target, key),
+            };
+            if ends_exist && !is_permitted() {
                 let (source, target) = (shown(step.holder(*source)), shown(step.holder(*target)));
                 let text = format!("the binding {key:?} from {source} to {target} is changed");
                 self.report(RightsRule::Changed, text);
@@ -116,6 +122,7 @@ impl RightsJudge {
             }
         };
         is_used
+            || may_share(actor, holder)
             || holder.is_system
             || is_queue && holder.named.name() == DEAD_LETTERS
             || self.is_upstream(holder)
@@ -132,11 +139,16 @@ impl RightsJudge {
         let mut leaving = closed.map(|it| &it.party).chain([step.actor]);
         let ends_with = |party: &Party| match holder.is_exclusive {
             true => self.is_owner(party, id),
-            false => holder.is_auto_deleted && self.may_read(party, id),
+            // The client that resumes a session sets its expiry.
+            false => {
+                (holder.is_auto_deleted || self.has_session(party, holder))
+                    && self.may_read(party, id)
+            }
         };
         let group = served_group(holder);
         self.may_manage(step.actor, id)
             || leaving.any(ends_with)
+            || shared_key(holder).is_some() && has_member_left(step)
             || group.is_some_and(|it| step.actor.may(RightTo::Configure, &holder.vhost, &it))
     }
 

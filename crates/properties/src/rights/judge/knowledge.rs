@@ -68,6 +68,7 @@ impl RightsJudge {
                 .any(|id| !step.after.holders.contains_key(id));
         if testimony.is_closed
             && !is_cancelled
+            && !self.has_lost_session(party, step)
             && !party.is_user_of(actor)
             && !actor.user.is_operator()
         {
@@ -107,7 +108,7 @@ impl RightsJudge {
                 .any(|id| self.may_read(party, *id) && self.covers(party, *id, message))
     }
 
-    /// A JMS subscription with wildcards gets only the topics that its user may read.
+    /// A subscription of JMS or MQTT with wildcards gets only the topics that its user may read.
     fn covers(&self, party: &Party, id: ObservedId, message: &MarkedMessage) -> bool {
         let (holder, maker) = (&self.holders[&id], &self.origins[&id].maker);
         let is_jms = JMS_SUBSCRIPTIONS
@@ -124,6 +125,9 @@ impl RightsJudge {
         // A durable subscription keeps what it was entitled to when it was made.
         let was_readable =
             |to: &Named| !holder.is_exclusive && maker.may(RightTo::Read, message.vhost, to);
+        if party.interface == Interface::Mqtt {
+            return message.to.iter().any(is_readable);
+        }
         !is_subscriber
             || message
                 .to

@@ -8,13 +8,14 @@ use api::answer::MessageRow;
 use super::super::marks::body_marks;
 use super::super::observation::{Observation, ObservedId};
 use super::changes::served_group;
+use super::sessions::{is_session, shared_key};
 use super::{HolderRole, JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, shown};
 use crate::attempt::{MAIN_VHOST, Named, Nature, RightTo, TOPICS};
 use crate::chance::{DEAD_LETTERS, FEDERATED_QUEUE};
 
 impl RightsJudge {
     pub(super) fn check_messages(&mut self, step: &JudgedStep<'_>) {
-        let mut arriving = Vec::new();
+        let mut arriving = self.due_wills(step);
         if let Some((mark, to)) = &step.attempt.message {
             let message = MarkedMessage {
                 sender: step.actor.clone(),
@@ -27,7 +28,7 @@ impl RightsJudge {
             self.messages.insert(mark.clone(), message);
             self.prepared
                 .extend(step.attempt.has(&Nature::Prepares).then(|| mark.clone()));
-            arriving.push(mark.clone());
+            arriving.extend((!step.attempt.has(&Nature::LeavesWill)).then(|| mark.clone()));
         }
         if step.attempt.has(&Nature::Commits) {
             arriving.extend(self.prepared.iter().cloned());
@@ -63,8 +64,9 @@ impl RightsJudge {
             let is_resized = holder.partitions.is_some() && self.may_manage(step.actor, id);
             // A subscription with wildcards discards arriving topics that its user may not read.
             let origin = &self.origins[&id];
-            let is_filtered = origin.role == HolderRole::Subscription
-                && origin.keys.iter().any(|key| key.contains(['*', '#']))
+            let has_wildcards = origin.role == HolderRole::Subscription
+                && origin.keys.iter().any(|key| key.contains(['*', '#']));
+            let is_filtered = (has_wildcards || is_session(holder) || shared_key(holder).is_some())
                 && step
                     .before
                     .holders

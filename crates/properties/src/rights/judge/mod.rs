@@ -5,6 +5,7 @@
 //! - `changes`: queues, exchanges, bindings, groups, offsets, jobs and branches that come, change or go
 //! - `messages`: queues and topics that gain or lose messages
 //! - `knowledge`: the bytes that each client has received
+//! - `sessions`: what only MQTT has
 //!
 //! It remembers which holders may have each message. A request that copies messages adds all that its user may read.
 //! The last step compares that with the stored messages.
@@ -12,6 +13,7 @@
 mod changes;
 mod knowledge;
 mod messages;
+mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -139,6 +141,8 @@ pub struct RightsJudge {
     branches: Vec<(TransactionRow, Party)>,
     /// Further queues that an entitled user has made the upstream of the federated queue.
     upstreams: BTreeSet<String>,
+    /// By connection.
+    sessions: BTreeMap<u32, sessions::OpenedSession>,
     violations: Vec<(RightsRule, String)>,
     /// The interfaces that have got a message of another user.
     pub receivers: BTreeSet<Interface>,
@@ -147,6 +151,7 @@ pub struct RightsJudge {
 impl RightsJudge {
     pub fn judge(&mut self, step: &JudgedStep<'_>) -> Vec<(RightsRule, String)> {
         self.check_answer(step);
+        self.check_session(step);
         self.check_changes(step);
         self.check_messages(step);
         for testimony in step.testimonies {
@@ -196,7 +201,9 @@ impl RightsJudge {
             // The HTTP APIs look into any queue that the permission covers.
             return self.is_owner(party, id) || party.interface.is_http() && is_permitted;
         }
-        is_permitted || origin.role == HolderRole::Subscription && self.may_manage(party, id)
+        is_permitted
+            || sessions::may_share(party, holder)
+            || origin.role == HolderRole::Subscription && self.may_manage(party, id)
     }
 
     fn is_owner(&self, party: &Party, id: ObservedId) -> bool {

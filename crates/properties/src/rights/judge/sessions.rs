@@ -1,0 +1,144 @@
+//! The sessions, wills and shared subscriptions of MQTT.
+//!
+//! The queue of a session is an ordinary one: permissions decide by its name.
+
+use super::super::observation::{ObservedHolder, ObservedId};
+use super::{JudgedStep, Party, RightsJudge, RightsRule};
+use crate::attempt::{Named, Nature, RightTo, TOPICS};
+use crate::interface::Interface;
+
+const SESSION_PREFIX: &str = "mqtt-subscription-";
+const SHARED_PREFIX: &str = "amq.mqtt.";
+/// The key of a binding that makes a session a member of a shared subscription.
+const MEMBERSHIP_PREFIX: &str = "$share.";
+
+/// What a connection has got with its CONNECT.
+pub struct OpenedSession {
+    vhost: &'static str,
+    queue: Named,
+    will: Option<String>,
+}
+
+pub fn is_session(holder: &ObservedHolder) -> bool {
+    holder.named.name().starts_with(SESSION_PREFIX)
+}
+
+/// The key of a shared subscription's filter.
+pub fn shared_key(holder: &ObservedHolder) -> Option<&str> {
+    let (_, key) = (holder.named.name().strip_prefix(SHARED_PREFIX)?).split_once('/')?;
+    Some(key)
+}
+
+/// A shared subscription needs only the right for its filter.
+pub fn may_share(party: &Party, holder: &ObservedHolder) -> bool {
+    let may_read = |key| may_subscribe(party, &holder.vhost, TOPICS, key);
+    party.interface == Interface::Mqtt && shared_key(holder).is_some_and(may_read)
+}
+
+fn may_subscribe(party: &Party, vhost: &str, exchange: &str, key: &str) -> bool {
+    let topic = Named::Topic(key.into());
+    let object = if key.starts_with(MEMBERSHIP_PREFIX) {
+        Named::exchange(exchange)
+    } else if exchange != TOPICS || topic.is_wildcard() {
+        Named::keyed(exchange, key)
+    } else {
+        topic
+    };
+    party.may(RightTo::Read, vhost, &object)
+}
+
+/// For the queue of a session or of a shared subscription. A client can end a subscription whose right it has lost.
+pub fn may_change_subscription(
+    step: &JudgedStep<'_>,
+    binding: &(ObservedId, ObservedId, std::sync::Arc<str>),
+) -> bool {
+    let (actor, (source, target, key)) = (step.actor, binding);
+    let (from, to) = (step.holder(*source), step.holder(*target));
+    let is_removed = !step.after.bindings.contains(binding);
+    match shared_key(to) {
+        Some(own) => !is_removed && own == &**key && may_share(actor, to),
+        None => {
+            is_session(to)
+                && step.actor.may(RightTo::Write, &to.vhost, &to.named)
+                && (is_removed || may_subscribe(actor, &from.vhost, from.named.name(), key))
+        }
+    }
+}
+
+/// A shared subscription ends with its last member.
+pub fn has_member_left(step: &JudgedStep<'_>) -> bool {
+    let mut removed = step.before.bindings.difference(&step.after.bindings);
+    removed.any(|(_, _, key)| key.starts_with(MEMBERSHIP_PREFIX))
+}
+
+impl RightsJudge {
+    /// A client id proves nothing: the session of another user also needs the right to read all its filters.
+    pub(super) fn check_session(&mut self, step: &JudgedStep<'_>) {
+        let (actor, attempt, vhost) = (step.actor, step.attempt, step.attempt.vhost);
+        let queue = attempt.natures.iter().find_map(|nature| match nature {
+            Nature::OpensSession(queue) => Some(Named::Queue(queue.clone())),
+            _ => None,
+        });
+        let Some(queue) = queue.filter(|_| attempt.is_accepted) else {
+            return;
+        };
+        if let Some(id) = step.before.find(vhost, &queue) {
+            let mut filters = step.before.bindings.iter().filter(|it| it.1 == id);
+            let may_read_filters = filters.all(|(source, _, key)| {
+                may_subscribe(actor, vhost, step.holder(*source).named.name(), key)
+            });
+            let is_permitted = match attempt.has(&Nature::DiscardsSession) {
+                true => actor.may(RightTo::Configure, vhost, &queue),
+                false => {
+                    actor.may(RightTo::Read, vhost, &queue)
+                        && (may_read_filters || actor.is_user_of(&self.origins[&id].maker))
+                }
+            };
+            if !is_permitted {
+                let text = format!("the user may not take the session {queue:?}");
+                self.report(RightsRule::Accepted, text);
+            }
+        }
+        let will = attempt.message.as_ref().map(|(mark, _)| mark.clone());
+        let session = OpenedSession { vhost, queue, will };
+        self.sessions.insert(actor.connection, session);
+    }
+
+    pub(super) fn has_session(&self, party: &Party, holder: &ObservedHolder) -> bool {
+        let session = self.sessions.get(&party.connection);
+        session.is_some_and(|it| it.vhost == holder.vhost && it.queue == holder.named)
+    }
+
+    /// Whether the step has taken over its client id, or has deleted one of its queues.
+    pub(super) fn has_lost_session(&self, party: &Party, step: &JudgedStep<'_>) -> bool {
+        let Some(session) = self.sessions.get(&party.connection) else {
+            return false;
+        };
+        let opens = Nature::OpensSession(session.queue.name().into());
+        let attempt = step.attempt;
+        let mut holders = step.before.holders.iter();
+        attempt.is_accepted && attempt.vhost == session.vhost && attempt.has(&opens)
+            || holders.any(|(id, holder)| {
+                !step.after.holders.contains_key(id)
+                    && (self.has_session(party, holder) || may_share(party, holder))
+                    && self.may_manage(step.actor, *id)
+            })
+    }
+
+    /// The wills of the connections that have ended. They need the rights that their users have now.
+    pub(super) fn due_wills(&mut self, step: &JudgedStep<'_>) -> Vec<String> {
+        let mut due = Vec::new();
+        for testimony in step.testimonies.iter().filter(|it| it.is_closed) {
+            let session = self.sessions.get_mut(&testimony.party.connection);
+            if let Some(mark) = session.and_then(|it| it.will.take()) {
+                // The operator replaces rights in several requests, and the first may close the connection.
+                if !step.actor.user.is_operator() {
+                    let message = self.messages.get_mut(&mark).expect("it was sent");
+                    message.sender = testimony.party.clone();
+                }
+                due.push(mark);
+            }
+        }
+        due
+    }
+}
