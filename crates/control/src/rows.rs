@@ -238,7 +238,7 @@ pub(super) fn connection(
         }
         .to_owned(),
         seconds: connection.opened_at.elapsed().as_secs(),
-        channels: report.channels.len(),
+        channels: container.map_or(report.channels.len(), |it| it.sessions),
         consumers: report.consumers,
         mqtt: connection
             .mqtt

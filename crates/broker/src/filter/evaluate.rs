@@ -30,10 +30,10 @@ impl FilterAllowance {
         steps: STEPS,
         steps_per_byte: STEPS_PER_BYTE,
     };
-    /// Enough for a filter of a few lines.
+    /// Enough for a filter of a few lines, on values of a few kilobytes.
     pub const SMALL: FilterAllowance = FilterAllowance {
         steps: 2048,
-        steps_per_byte: 2,
+        steps_per_byte: 0,
     };
 }
 

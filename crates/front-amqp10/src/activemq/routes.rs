@@ -216,7 +216,11 @@ impl JmsRoute {
     ) -> Envelope<'e> {
         let plugins = &scope.shared.jms.state().settings.plugins;
         let sent = message.envelope(address, key, self.sent);
-        let mut expires = sent.expires.or(message.absolute_expiry());
+        let mut expires = sent
+            .expires
+            .into_iter()
+            .chain(message.absolute_expiry())
+            .min();
         if let Some(plugin) = &plugins.time_stamping {
             let (now, at) = (
                 self.sent.0.cast_signed(),

@@ -260,6 +260,13 @@ impl SourceRequest {
                 }
                 Filter::Selector(text) => info.selector = Some(text.into()),
                 Filter::NoLocal => info.no_local = true,
+                Filter::Sql(_) | Filter::Properties(_) | Filter::ApplicationProperties(_)
+                    if has_topic =>
+                {
+                    return Err(Amqp10Error::not_implemented(
+                        "filter expressions on a JMS topic; use a selector, or the address /topic/KEY",
+                    ));
+                }
                 _ => {}
             }
         }

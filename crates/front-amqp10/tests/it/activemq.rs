@@ -373,6 +373,45 @@ fn an_invalid_selector_and_the_services_of_openwire_are_refused() {
 }
 
 #[test]
+fn a_longer_time_to_live_does_not_hide_the_absolute_expiry() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut peer = client(node, "");
+    peer.attach(node, sender(1, "queue://q"));
+    let durable_for_a_minute = b"\x00\x53\x70\xc0\x08\x03\x41\x40\x70\x00\x00\xea\x60";
+    let expires_at = b"\x00\x53\x73\xc0\x12\x09\x40\x40\x40\x40\x40\x40\x40\x40\x83";
+    let time = node.now().plus(500).0.to_be_bytes();
+    let message = [
+        &durable_for_a_minute[..],
+        expires_at,
+        &time,
+        b"\x00\x53\x75\xa0\x01m",
+    ]
+    .concat();
+    let transfer = peer.new_transfer(1);
+    peer.transfer(node, transfer, &message);
+    assert_eq!(counts(node, "q"), (1, 0));
+    node.advance_time(1000);
+    assert_eq!(counts(node, "q"), (0, 0));
+}
+
+#[test]
+fn a_topic_refuses_a_filter_expression() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut peer = client(node, "");
+    let sql = Described::new(Descriptor::Name("amqp:sql-filter"), &Value::String("a = 1"));
+    let filter = [(Value::Symbol("any"), Value::Described(sql))];
+    let source = Source {
+        address: Some("topic://t"),
+        filter: Map::of(&filter),
+        ..Source::default()
+    };
+    assert_eq!(
+        peer.attach(node, subscriber(1, "r", source)),
+        "attach 1 null; detach 1 amqp:not-implemented"
+    );
+}
+
+#[test]
 fn annotations_schedule_a_message() {
     let node = &mut jms_node(ActivemqSettings::default());
     let mut peer = client(node, "");
