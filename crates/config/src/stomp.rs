@@ -135,7 +135,8 @@ impl TranslatedSettings {
         }
     }
 
-    /// Adds what RabbitMQ's plugins for STOMP and MQTT do without any key. `own` is our configuration above these settings.
+    /// Adds what RabbitMQ's plugins for STOMP and MQTT do without any key.
+    /// `own` is our configuration above these settings.
     pub(crate) fn with_rabbitmq_plugins(mut self, own: &Table, place: &str) -> TranslatedSettings {
         let mut implied: Vec<(&'static str, Value)> = vec![
             ("listeners.stomp_dialect", "rabbitmq".into()),

@@ -1,5 +1,5 @@
-//! Checks that the numbers in the README match those in `docs/reference/benchmarks.md`, or those of LavinMQ and clusters
-//! in `docs/decisions/measurements.md`, rounded.
+//! Checks that the numbers in the README match those in `docs/reference/benchmarks.md`, or those of LavinMQ and
+//! clusters in `docs/decisions/measurements.md`, rounded.
 //!
 //! Caveat: a number passes if any number in the document rounds to it.
 

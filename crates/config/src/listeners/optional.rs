@@ -172,7 +172,8 @@ impl ListenersConfig {
         let verb = if keys.len() == 1 { "opens" } else { "open" };
         let (protocols, keys) = (listed(protocols)?, listed(keys)?);
         Some(format!(
-            "the default ports of {protocols} stay closed, because AMQP or OpenWire is not at its own; {keys} {verb} them"
+            "the default ports of {protocols} stay closed, because AMQP or OpenWire is not at its own; \
+             {keys} {verb} them"
         ))
     }
 

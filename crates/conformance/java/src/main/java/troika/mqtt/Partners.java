@@ -61,6 +61,7 @@ final class Partners {
     steps.step("from JMS", "jms/out/v1.0 grün", this::fromJms, "activemq");
     steps.step("the QoS of messages from JMS", "AT_LEAST_ONCE AT_MOST_ONCE", this::qosFromJms, "activemq");
     steps.step("a map from JMS", "{\"n\":7}", this::mapFromJms, "activemq");
+    steps.step("a retained message from JMS", "on true", this::retainedFromJms, "activemq");
     steps.step("a request to JMS", "ask c-1 C; answer c-1", this::askJms);
     steps.step("to RocketMQ and back", "ask mq.ask C; answer answer unit F", this::rocketmq);
   }
@@ -109,6 +110,15 @@ final class Partners {
     MapMessage map = jms.createMapMessage();
     map.setInt("n", 7);
     return new String(passed(map, DeliveryMode.PERSISTENT).getPayloadAsBytes(), UTF_8);
+  }
+
+  private Object retainedFromJms() throws Exception {
+    Message state = jms.createTextMessage("on");
+    state.setBooleanProperty("ActiveMQ.Retain", true);
+    producer.send(jms.createTopic("jms.lamp"), state);
+    await(device.subscribeWith().topicFilter("jms/lamp").qos(AT_LEAST_ONCE).callback(messages::add).send());
+    Mqtt3Publish message = next(messages);
+    return words(new String(message.getPayloadAsBytes(), UTF_8), message.isRetain());
   }
 
   private Object askJms() throws Exception {
