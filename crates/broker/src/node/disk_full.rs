@@ -23,7 +23,9 @@ use crate::refusal::Refusal;
 impl Node {
     /// Refuses new messages for the log, or accepts them again, from the next command batch on.
     pub fn disk_full(&mut self, is_full: bool) {
-        self.disk_full = is_full;
+        if std::mem::replace(&mut self.disk_full, is_full) && !is_full {
+            self.resume_all_copies();
+        }
     }
 
     /// Refuses a publish, or the whole transaction that starts with this command.

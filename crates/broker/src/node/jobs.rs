@@ -18,6 +18,7 @@ impl Node {
         self.has_alarm = is_raised;
         if !self.is_short_of_room() {
             self.moved_in_alarm.clear();
+            self.resume_all_copies();
         }
     }
 

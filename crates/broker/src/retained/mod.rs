@@ -76,7 +76,8 @@ pub enum RetainedCommand {
 /// binding without waiting for the answer: the copies follow that answer.
 ///
 /// A key is skipped if a newer message with it has reached the queue. A queue with a length limit is filled to half of
-/// it. The copying ends with the binding or the lead.
+/// it, and any queue to about 8 MB. During an alarm, large messages wait.
+/// The copying ends with the binding or the lead.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RetainedCopy {
     /// Answered by `Done` behind the last copy.

@@ -11,7 +11,7 @@ use crate::command_batch::{BatchSlot, Destination};
 use crate::dispatch::FilterEvaluator;
 use crate::drops::DropReason;
 use crate::event::{CommandAnswer, Effects, Records};
-use crate::id::{AddressId, Index, Millis, QueueId, SessionId, ShardId, Token};
+use crate::id::{AddressId, Index, Millis, Position, QueueId, SessionId, ShardId, Token};
 use crate::map::IdMap;
 use crate::node::Node;
 use crate::node::batch_context::BatchContext;
@@ -21,15 +21,21 @@ use crate::refusal::Refusal;
 use crate::retained::{
     RetainedCopy, RetainedKey, RetainedKeys, RetainedScan, RetainedSet, ScanProgress,
 };
-use crate::shard_state::Fact;
+use crate::shard_state::{EntryLookup, Fact, QueueState};
 use crate::topology::{Binding, BindingTarget, Pattern, TopologyFact};
 
 /// The jobs for one queue.
 const JOBS_MAX: usize = 2048;
 /// The keys that all jobs must skip. Beyond it, the jobs of a queue that needs another one are refused.
 const SKIPPED_MAX: usize = 2_000_000;
-/// During an alarm, copies fill a queue without limits to this many messages.
+/// A copy waits while its queue has as many messages as would have this size, if all were like the copy.
+const QUEUED_BYTES_MAX: u64 = 8 << 20;
+/// It does not wait for at most this many messages that have less than this size together.
+const FEW_MESSAGES_MAX: u64 = 128;
+const FEW_BYTES_MAX: u64 = 1 << 20;
+/// During an alarm, copies fill a queue to this many messages, and a larger record waits for its end.
 const ALARM_MESSAGES_MAX: u64 = 16;
+const ALARM_RECORD_BYTES_MAX: u32 = 16 << 10;
 /// The records that a job loads at once.
 const AHEAD_MAX: u64 = 128;
 
@@ -62,7 +68,7 @@ struct CopyTarget {
     refused: u64,
     /// The last log entry with copies, and the number of copies that may not be applied yet.
     incoming: (Index, u64),
-    /// They continue when a message of the queue is settled.
+    /// They continue when a message of the queue is settled, or an alarm ends.
     paused: Vec<CopyJob>,
 }
 
@@ -193,6 +199,16 @@ impl Node {
         }
     }
 
+    /// Continues all paused jobs, in the order of their commands.
+    pub(in crate::node) fn resume_all_copies(&mut self) {
+        let targets = self.retained.targets.queues.values_mut();
+        let mut paused = Vec::from_iter(targets.flat_map(|target| target.paused.drain(..)));
+        paused.sort_unstable_by_key(|job| job.number);
+        for job in paused {
+            self.retained.jobs.resume(RetainedJob::Copy(job));
+        }
+    }
+
     pub(super) fn copy_retained(
         &mut self,
         job: &mut CopyJob,
@@ -216,14 +232,15 @@ impl Node {
         let set = RetainedSet::Address(job.source);
         let start = self.copy_filters().spent();
         while self.can_republish() && !self.copy_filters().is_turn_over(start) {
-            let (key, message, has_expired) = match self.next_retained(set, &mut job.scan, steps) {
-                Ok((key, entry)) => (key, entry.message, entry.has_expired(now)),
-                Err(ScanProgress::End) => return self.finish_copies(job, None),
-                Err(_) => break,
-            };
+            let (key, message, size, has_expired) =
+                match self.next_retained(set, &mut job.scan, steps) {
+                    Ok((key, entry)) => (key, entry.message, entry.size, entry.has_expired(now)),
+                    Err(ScanProgress::End) => return self.finish_copies(job, None),
+                    Err(_) => break,
+                };
             let newer = self.retained.targets.of(job).newer.get(&key.0);
             if !has_expired && newer.is_none_or(|last| *last < job.number) {
-                let room = self.room_for_copies(job);
+                let room = self.room_for_copies(job, size);
                 if room == 0 {
                     return JobTurn::Paused;
                 }
@@ -261,9 +278,13 @@ impl Node {
         JobTurn::Finished
     }
 
-    /// How many copies the queue takes now. Half of its limit is left for other messages, so that it drops none.
-    fn room_for_copies(&mut self, job: &CopyJob) -> u64 {
+    /// How many copies of this size the queue takes now. Half of its limit is left for other messages, so that it
+    /// drops none.
+    fn room_for_copies(&mut self, job: &CopyJob, size: u32) -> u64 {
         let is_short_of_room = self.is_short_of_room();
+        if is_short_of_room && size > ALARM_RECORD_BYTES_MAX {
+            return 0;
+        }
         let state = &self.shards[job.queue.shard()].state;
         let (last, incoming) = &mut self.retained.targets.of(job).incoming;
         if *last <= state.applied() {
@@ -277,12 +298,16 @@ impl Node {
             let counts = [limits.messages_max, limits.pending_max, of_bytes];
             counts.into_iter().flatten().min()
         });
-        let max = match limit {
-            Some(limit) => (limit / 2).max(1),
-            None if is_short_of_room => ALARM_MESSAGES_MAX,
-            None => u64::MAX,
-        };
-        max.saturating_sub(queue.message_count() + *incoming)
+        let count = queue.message_count() + *incoming;
+        let mut max = QUEUED_BYTES_MAX / u64::from(size.max(1));
+        if count >= max && *incoming == 0 && has_few_bytes(queue) {
+            max = count + 1;
+        }
+        if is_short_of_room {
+            max = max.min(ALARM_MESSAGES_MAX);
+        }
+        let max = limit.map_or(max, |limit| max.min(limit / 2));
+        max.max(1).saturating_sub(count)
     }
 
     fn store_copy(
@@ -316,4 +341,18 @@ impl Node {
             self.store_republished(ShardId::LOG, &envelope, native, targets, None);
         }
     }
+}
+
+/// Without this exception, a steady flow of small messages would hold back a large copy for ever.
+fn has_few_bytes(queue: &QueueState) -> bool {
+    let first = queue.next_live(Position(0));
+    let mut live = std::iter::successors(first, |at| queue.next_live(at.next()));
+    let mut bytes = 0;
+    queue.message_count() <= FEW_MESSAGES_MAX
+        && live.all(|position| {
+            if let EntryLookup::Entry(entry) = queue.entry(position) {
+                bytes += u64::from(entry.size());
+            }
+            bytes < FEW_BYTES_MAX
+        })
 }
