@@ -3,7 +3,7 @@
 use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::counters::ProducerCounters;
 use broker::id::{SessionId, Token};
-use broker::topology::{Address, RouteCache};
+use broker::topology::{Address, Overflow, RouteCache, Topology};
 use formats::mqtt::stored::ReceivedMqtt;
 use formats::mqtt::topics::TopicMapping;
 use formats::partition::{Order, PartitionChooser, tag_hash};
@@ -69,8 +69,14 @@ impl MqttRouter {
             .publish(message.publish.payload.len(), message.token.is_some());
         self.producers.destinations += self.destinations.len() as u64;
 
+        // A refused message is sent again, so it must have no effect. Only a transaction is refused as a whole.
+        let holds = route.others.holds();
+        let effects = self.destinations.len() + holds.len() + usize::from(message.publish.retain);
+        let may_refuse = |destination| may_refuse(destination, cx.topology);
+        let commit =
+            (message.token).filter(|_| effects > 1 && self.destinations.iter().any(may_refuse));
         let publish = PublishCommand {
-            token: message.token,
+            token: message.token.filter(|_| commit.is_none()),
             envelope: &envelope,
             destinations: &self.destinations,
             tag_hash: match route.partitioned.is_empty() {
@@ -80,7 +86,7 @@ impl MqttRouter {
             producer: None,
             if_deleted: IfDeleted::Notify,
         };
-        let (permit, holds, native) = (message.permit, route.others.holds(), received.native());
+        let (permit, native) = (message.permit, received.native());
         let outcome = RoutingOutcome {
             has_route: self.destinations.len() > route.others.histories().len()
                 || !holds.is_empty(),
@@ -89,6 +95,9 @@ impl MqttRouter {
                 || !holds.is_empty(),
         };
         let commands = &mut cx.commands;
+        if commit.is_some() {
+            commands.begin(session);
+        }
         match message.extras {
             Some(extras) => {
                 commands.publish_with_extras(session, permit, publish, holds, extras, &native)
@@ -98,6 +107,19 @@ impl MqttRouter {
             }
             None => {}
         }
+        if let Some(token) = commit {
+            commands.commit(session, token);
+        }
         outcome
     }
+}
+
+/// Whether this is a queue that refuses messages when it is full.
+fn may_refuse(destination: &Destination, topology: &Topology) -> bool {
+    let Destination::Queue(id) = *destination else {
+        return false;
+    };
+    let queue = topology.queue_by_id(id);
+    let overflow = queue.and_then(|queue| queue.spec.effective_options().overflow);
+    overflow.is_some_and(|overflow| overflow != Overflow::DropHead)
 }
