@@ -400,6 +400,7 @@ impl MqttConnection {
             self.store_releases(scope)?;
             self.store_marks(scope)?;
             self.renew_credit(scope);
+            self.count_output(scope);
         }
         Ok(())
     }

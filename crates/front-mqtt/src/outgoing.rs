@@ -118,6 +118,10 @@ impl MqttOutgoing {
         !self.backlog.is_empty()
     }
 
+    pub fn backlog_bytes(&self) -> usize {
+        self.backlog_bytes
+    }
+
     pub fn is_idle(&self) -> bool {
         self.in_flight.is_empty() && self.backlog.is_empty()
     }

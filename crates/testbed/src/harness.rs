@@ -22,7 +22,9 @@ use broker::topology::{RoutingRules, Topology, TopologyChange, TopologyLimits};
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use gateway::dial::{DialFailure, DialFailureKind, Endpoint};
 use gateway::event_loop::{Engine, EventLoop};
-use gateway::frontend::{Alarms, CloseMode, Frontend, Peer, Protocol, StompDialect, TlsIdentity};
+use gateway::frontend::{
+    Alarms, CloseMode, Frontend, Peer, ProcessMemory, Protocol, StompDialect, TlsIdentity,
+};
 use gateway::operated::MovedOffsets;
 use gateway::refused_change::RefusedChange;
 use gateway::report::TrafficReport;
@@ -435,6 +437,10 @@ impl GatewayHarness {
             .frontends
             .at(Protocol::Rocketmq)?
             .take_wanted_leader(now)
+    }
+
+    pub fn memory_measured(&mut self, memory: ProcessMemory) {
+        self.event_loop.memory_measured(memory);
     }
 
     /// Sets the alarms.

@@ -2,6 +2,7 @@
 
 mod access;
 mod connecting;
+mod costs;
 mod exactly_once;
 mod flow;
 mod fuzz_corpus;
