@@ -122,13 +122,14 @@ pub fn run_part(name: &str, troika: &str) -> Result<(), String> {
 }
 
 /// Randomized simulations: of a whole node on a simulated disk, of clients at its front ends, of the members
-/// of a cluster, of all that together, and of bridges between two brokers.
-const SIMULATIONS: [&str; 5] = [
+/// of a cluster, of all that together, and of bridges between two brokers. The last is a fleet of MQTT clients.
+const SIMULATIONS: [&str; 6] = [
     "simulation::random::membership_changes_are_safe_during_random_faults",
     "testing::simulation::cluster::tests::random_scenarios",
     "testing::simulation::random_scenarios",
     "testing::simulation::frontends::random_scenarios",
     "testing::simulation::bridges::shovels_lose_nothing",
+    "testing::simulation::fleet::idle_connections_cost_only_their_memory",
 ];
 /// An ordinary test run covers the seeds before these.
 const LONG_SEEDS: &str = "48..4000";
@@ -190,6 +191,7 @@ fn simulations() -> Command {
         .args(["--", "--exact"])
         .args(SIMULATIONS)
         .env("TROIKA_SIMULATION", LONG_SEEDS)
+        .env("TROIKA_FLEET", "100000")
         .current_dir(root());
     command
 }

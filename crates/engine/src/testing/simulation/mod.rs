@@ -5,6 +5,7 @@
 //!
 //! [`frontends`] adds the protocols. [`cluster`] runs both kinds of scenarios on three members. [`jobs`],
 //! [`leases`] and [`retained`] have scenarios of their own. [`bridges`] has two brokers.
+//! [`fleet`] has many idle connections.
 //!
 //! Both simulations report to the same [`judge`], which knows nothing of protocols, pages, log
 //! entries and checkpoints. This simulation sees more than clients do: the positions of messages,
@@ -41,6 +42,7 @@ mod declarations;
 mod deliveries;
 pub(crate) mod event_loop;
 mod failure;
+mod fleet;
 mod follower;
 pub(crate) mod frontends;
 mod jobs;

@@ -83,6 +83,12 @@ fn recalls_survive_elections() {
 }
 
 #[test]
+fn qos_2_is_exactly_once_across_elections() {
+    let expected = ["lead lost", "power failure of all"];
+    frontends::mqtt::run_with_mqtt(SimSetup::Cluster(ALL_DATA), 4, &expected);
+}
+
+#[test]
 fn random_scenarios_with_a_witness() {
     let expected = [
         "confirmed",

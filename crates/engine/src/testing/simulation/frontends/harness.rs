@@ -9,11 +9,14 @@ use broker::topology::{
     NamespaceSpec, Overflow, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets, QueueSpec,
     TopologyChange, UserSpec,
 };
-use gateway::frontend::{Peer, Protocol};
+use front_mqtt::{MqttFrontend, MqttSettings};
+use gateway::frontend::{FrontendKind, Peer, Protocol};
+use gateway::frontends::Frontends;
+use jms::SharedJms;
 use store::Rng;
 
 use super::super::failure::SimResult;
-use super::super::node::{InjectedBug, SimNode, SimSetup};
+use super::super::node::{InjectedBug, NewFrontends, SimNode, SimSetup};
 use super::super::scenario::SCENARIO_SESSION;
 use super::message::ScenarioQueue;
 use super::pipes::SimPipe;
@@ -29,13 +32,25 @@ pub(super) struct SimHarness {
     sessions: u64,
 }
 
+fn in_namespace(identity: u128) -> Frontends {
+    let mut frontends = frontends(identity);
+    frontends.set_namespace(Protocol::Openwire, NAMESPACE);
+    frontends.set_namespace(Protocol::Rocketmq, NAMESPACE);
+    frontends
+}
+
+fn with_mqtt(identity: u128) -> Frontends {
+    let mut frontends = in_namespace(identity);
+    let mqtt = MqttFrontend::new(MqttSettings::default(), SharedJms::default());
+    frontends.insert(FrontendKind::Mqtt, Box::new(mqtt), NamespaceId::DEFAULT);
+    frontends
+}
+
 impl SimHarness {
     pub fn new(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimHarness> {
-        let new_frontends = |identity| {
-            let mut frontends = frontends(identity);
-            frontends.set_namespace(Protocol::Openwire, NAMESPACE);
-            frontends.set_namespace(Protocol::Rocketmq, NAMESPACE);
-            frontends
+        let new_frontends: NewFrontends = match super::mqtt::SEEDS.contains(&seed) {
+            true => with_mqtt,
+            false => in_namespace,
         };
         let mut harness = SimHarness {
             node: SimNode::new(setup, seed, bug, new_frontends)?,

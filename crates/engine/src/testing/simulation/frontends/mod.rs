@@ -17,6 +17,7 @@
 //! - A prepared XA branch stays until it is decided, and hides what it sends and acknowledges.
 //! - Prefetch limits and link credit hold. A drain ends, and not before its last message.
 //! - A message that returns has the annotations of its last outcome `modified`.
+//! - MQTT's sessions stay, and a message with QoS 2 arrives exactly once.
 //! - Offsets have no gaps, and their messages do not change.
 //! - Every request is answered.
 //!
@@ -39,6 +40,7 @@ mod amqp_transactions;
 mod client;
 mod harness;
 mod message;
+pub(super) mod mqtt;
 mod openwire;
 mod openwire_actions;
 mod openwire_settling;

@@ -1,13 +1,16 @@
 //! A scenario: the server, its clients, and random events.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use broker::id::SessionId;
+use gateway::frontend::Protocol;
 use store::Rng;
 
 use super::super::counters::SimCounters;
 use super::super::failure::{SimFailure, SimResult, ensure};
-use super::super::judge::{PartitionJudge, QueueJudge, RecallJudge};
+use super::super::judge::{ExactlyOnceJudge, PartitionJudge, QueueJudge, RecallJudge};
 use super::super::node::{InjectedBug, SimSetup};
 use super::FIRST_XA_SEED;
 use super::amqp::SimAmqpClient;
@@ -16,6 +19,7 @@ use super::amqp10::{self, SimAmqp10Client};
 use super::client::{SimClient, SimContext};
 use super::harness::SimHarness;
 use super::message::{QUEUES, ScenarioQueue, is_delayed};
+use super::mqtt::{self, SimMqttClient};
 use super::openwire::SimOpenwireClient;
 use super::rocketmq::SimRocketmqClient;
 use super::rocketmq_recalls::{self, SimRecallClient};
@@ -46,6 +50,7 @@ pub(super) struct FrontendScenario {
     queues: QueueJudge<ScenarioQueue>,
     partitions: PartitionJudge,
     recalls: RecallJudge,
+    exactly_once: Rc<RefCell<ExactlyOnceJudge>>,
     /// Separate from the node's random numbers.
     rng: Rng,
     /// Probability in percent that the disk works in a step.
@@ -70,6 +75,7 @@ impl FrontendScenario {
             queues: QueueJudge::default(),
             partitions: PartitionJudge::default(),
             recalls: RecallJudge::default(),
+            exactly_once: Rc::default(),
             rng,
             disk_percent,
             is_quorum: seed % 4 == 3,
@@ -95,6 +101,11 @@ impl FrontendScenario {
         if rocketmq_recalls::is_chosen(seed) {
             scenario.run_client(&mut SimRecallClient::new(), SimRecallClient::send)?;
             scenario.add_client(SimRecallClient::new());
+        }
+        for index in (0..mqtt::CLIENTS).filter(|_| mqtt::SEEDS.contains(&seed)) {
+            let mut client = SimMqttClient::new(index, &scenario.exactly_once);
+            scenario.run_client(&mut client, SimMqttClient::subscribe)?;
+            scenario.add_client(client);
         }
         for _ in 0..steps {
             if let Err(stop) = scenario.step() {
@@ -490,9 +501,12 @@ impl FrontendScenario {
             self.decide_branch(at)?;
             self.disconnect(at);
         }
-        self.clients.clear();
+        let mut sessions = std::mem::take(&mut self.clients);
+        sessions.retain(|one| one.client.wire() == Protocol::Mqtt);
+        self.drain_sessions(&mut sessions)?;
         self.drain_queues()?;
         self.crash()?;
+        self.drain_sessions(&mut sessions)?;
         self.drain_queues()?;
         if !self.recalls.is_empty() {
             self.check_idle()?;
@@ -544,6 +558,26 @@ impl FrontendScenario {
             }
         }
         Err(SimFailure::Violation("they never stop talking".into()))
+    }
+
+    /// The clients of MQTT resume their sessions, and finish all their messages.
+    fn drain_sessions(&mut self, sessions: &mut Vec<ScenarioClient>) -> SimResult {
+        if sessions.is_empty() {
+            return Ok(());
+        }
+        std::mem::swap(&mut self.clients, sessions);
+        let all = 0..self.clients.len();
+        all.clone().for_each(|at| self.connect(at));
+        for _ in 0..ROUNDS_MAX {
+            self.run_until_quiet()?;
+            let settle = |at: &usize| self.with_client(*at, |it, context| it.settle_all(context));
+            if all.clone().filter(settle).count() == 0 {
+                break;
+            }
+        }
+        all.for_each(|at| self.disconnect(at));
+        std::mem::swap(&mut self.clients, sessions);
+        self.exactly_once.borrow().check_end(sessions.len())
     }
 
     /// New clients consume everything.

@@ -16,6 +16,7 @@
 //! and the number of attempts.
 
 mod branches;
+mod exactly_once;
 mod groups;
 mod leases;
 mod partitions;
@@ -25,6 +26,7 @@ mod recalls;
 mod restarts;
 mod violations;
 
+pub(super) use exactly_once::ExactlyOnceJudge;
 pub(super) use groups::{AtomicGroup, AtomicGroupState};
 pub(super) use leases::{LeaseJudge, LeasedPlace, UsedReceipt};
 pub(super) use partitions::{OffsetCommit, PartitionJudge, PartitionListing};
