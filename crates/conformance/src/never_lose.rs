@@ -15,7 +15,7 @@ use crate::program::{ProgramLaunch, RunningProgram};
 use crate::progress::{LoadRecords, wait_until};
 use crate::random::{self, SplitMix};
 use crate::server::ServerUnderTest;
-use crate::toolchain::{GO_AMQP10, ScenarioNeed};
+use crate::toolchain::{GO_AMQP10, MQTT_CLIENTS, ScenarioNeed};
 
 /// How long the load runs before each kill.
 const LOAD_MS_MIN: u64 = 1500;
@@ -94,6 +94,7 @@ impl BrokerLoad {
             BrokerLoad::Protocols => &[
                 (Java, "neverlose.Amqp", "amqp-5"),
                 (Go, "amqp10_load", GO_AMQP10),
+                (Go, "mqtt_load", MQTT_CLIENTS),
                 (Java, "neverlose.Jms", "openwire-5.18"),
                 (Java, "neverlose.RocketMq", "rocketmq-5.3"),
             ],
@@ -119,6 +120,7 @@ impl BrokerLoad {
                     "amqp.published",
                     "amqptx.published",
                     "amqp10.published",
+                    "mqtt.published",
                     "jms.published",
                     "jmstx.published",
                     "jobs.published",
@@ -210,6 +212,7 @@ impl BrokerLoad {
                 queue("amqp", DeliveryOrder::AsSent)?,
                 transactions("amqptx")?,
                 queue("amqp10", DeliveryOrder::AsSent)?,
+                queue("mqtt", DeliveryOrder::AsSent)?,
                 queue("jms", DeliveryOrder::AsSent)?,
                 transactions("jmstx")?,
                 delivery_check::jobs(

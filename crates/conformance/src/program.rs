@@ -156,6 +156,7 @@ impl ProgramLaunch<'_> {
         if let Some(standby) = self.standby {
             command
                 .arg(format!("standby_amqp={}", standby.amqp))
+                .arg(format!("standby_mqtt={}", standby.mqtt))
                 .arg(format!("standby_openwire={}", standby.openwire))
                 .arg(format!("standby_nameserver={}", standby.nameserver));
         }

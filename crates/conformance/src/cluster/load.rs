@@ -12,8 +12,8 @@
 //! After a line on its input, a program ends its publishers and prints `READY`; after a second line it ends.
 //!
 //! An application would repeat what was not confirmed, and the broker could not know the copy. These programs go on
-//! with the next id instead, so every duplicate is the broker's. Only JMS `failover:` resends, which the broker must
-//! recognize.
+//! with the next id instead, so every duplicate is the broker's. Only JMS `failover:` and MQTT's QoS 2 resend, which
+//! the broker must recognize.
 
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
@@ -27,7 +27,7 @@ use crate::delivery_check::{self, CheckResult, DeliveryOrder};
 use crate::network::BridgedNetwork;
 use crate::process::ChildProcess;
 use crate::program::{self, RunningProgram};
-use crate::toolchain::GO_AMQP10;
+use crate::toolchain::{GO_AMQP10, MQTT_CLIENTS};
 
 const PAUSE_MS: u32 = 100;
 
@@ -119,6 +119,13 @@ const AMQP10: LoadClient = LoadClient {
     ..GO
 };
 
+const MQTT: LoadClient = LoadClient {
+    program: "mqtt_load",
+    set: MQTT_CLIENTS,
+    flows: &[("mqtt", FlowKind::Queue)],
+    ..GO
+};
+
 pub const ROCKETMQ: LoadClient = LoadClient {
     language: ProgramLanguage::Java,
     program: "cluster.RocketMq",
@@ -178,9 +185,9 @@ pub const ACTIVEMQ_CLIENTS: &[LoadClient] = &[
     },
 ];
 
-pub const ALL_CLIENTS: &[LoadClient] = &[ROCKETMQ, JMS, AMQP, PIKA, GO, AMQP10];
+pub const ALL_CLIENTS: &[LoadClient] = &[ROCKETMQ, JMS, AMQP, PIKA, GO, AMQP10, MQTT];
 
-/// AMQP 1.0 needs machine version 4.
+/// AMQP 1.0 and MQTT need machine version 4.
 pub const CLIENTS_OF_ALL_VERSIONS: &[LoadClient] = &[ROCKETMQ, JMS, AMQP, PIKA, GO];
 
 /// With the flows whose end waits for the broker's checks and the client's time-outs: half a minute or more.
@@ -199,6 +206,7 @@ pub const LONG_CLIENTS: &[LoadClient] = &[
     PIKA,
     GO,
     AMQP10,
+    MQTT,
 ];
 
 impl LoadClient {
