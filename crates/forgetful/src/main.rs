@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::foreign::rocketmq::{self, RocketmqLaunch, RocketmqPart};
-use config::{ConfigOverride, ServerConfig};
+use config::{ConfigOverride, ListenerName, ServerConfig};
 use toml::Value;
 
 use disk::{ForgetfulDisk, ForgetfulLimits};
@@ -19,23 +19,13 @@ use disk::{ForgetfulDisk, ForgetfulLimits};
 const USAGE: &str =
     "usage: troika-forgetful serve --data-dir DIR [--amqp-port PORT] …, or mqbroker -c FILE";
 
-/// The flags and their configuration keys.
-const FLAGS: [(&str, &str); 14] = [
-    ("--data-dir", "data_dir"),
-    ("--amqp-port", "listeners.amqp"),
-    ("--openwire-port", "listeners.openwire"),
-    ("--nameserver-port", "listeners.nameserver"),
-    ("--remoting-port", "listeners.remoting"),
-    ("--remoting-vip-port", "listeners.remoting_vip"),
-    ("--management-port", "listeners.management"),
-    ("--metrics-port", "listeners.metrics"),
-    ("--activemq-api-port", "listeners.activemq_api"),
-    ("--stomp-port", "listeners.stomp"),
-    ("--stomp-ws-port", "listeners.stomp_ws"),
-    ("--web-stomp-port", "listeners.web_stomp"),
-    ("--auto-port", "listeners.auto"),
-    ("--grpc-port", "listeners.grpc"),
-];
+/// The configuration key of a flag.
+fn key_of(flag: &str) -> Option<&'static str> {
+    let name = flag.strip_prefix("--")?;
+    let listener = ListenerName::ALL.into_iter().find(|it| it.flag() == name);
+    let key = listener.map(|it| it.spec().key);
+    key.or((name == "data-dir").then_some("data_dir"))
+}
 
 fn main() -> ExitCode {
     match serve() {
@@ -73,10 +63,7 @@ fn server_config(mut words: impl Iterator<Item = String>) -> Result<ServerConfig
             file = Some(PathBuf::from(text));
             continue;
         }
-        let (_, key) = FLAGS
-            .iter()
-            .find(|(name, _)| *name == flag)
-            .ok_or_else(|| format!("unknown argument \"{flag}\""))?;
+        let key = key_of(&flag).ok_or_else(|| format!("unknown argument \"{flag}\""))?;
         let value = match text.parse() {
             Ok(number) => Value::Integer(number),
             Err(_) => Value::String(text),
