@@ -106,9 +106,11 @@ impl MessageDescription<'_> {
         }
         let text = |value: &Value| (value.as_str()).map_or_else(|| value.to_string(), Into::into);
         let users = Vec::from_iter(self.headers.iter().map(|(name, it)| (name, text(it))));
-        let fits = |text: &str| text.len() <= mqtt::FIELD_BYTES_MAX && !text.contains('\0');
+        let fits = |text: &str| text.len() <= mqtt::FIELD_BYTES_MAX && !mqtt::has_disallowed(text);
         if !users.iter().all(|(name, value)| fits(name) && fits(value)) {
-            return Err(invalid("a user property is too long, or contains U+0000"));
+            return Err(invalid(
+                "a user property is too long, or contains a control character",
+            ));
         }
         let users = (users.iter()).map(|(name, value)| MqttProperty::User(name, value));
         let (mut properties, mut scratch) = (Vec::new(), Vec::new());

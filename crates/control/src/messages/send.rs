@@ -9,6 +9,7 @@ use broker::event::Event;
 use broker::id::{SessionId, Token};
 use broker::record::Record;
 use broker::topology::{Hold, RouteCache, Topology};
+use formats::language::StoredLanguage;
 use formats::partition::{Order, PartitionChooser, tag_hash};
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
@@ -76,7 +77,9 @@ pub(crate) fn send(
     record.envelope.encode(&mut bytes);
     bytes.extend_from_slice(record.native);
     let session = ControlSession::open(handle)?;
+    let effects = destinations.len() + holds.len() + usize::from(retain.is_some());
     handle.tell(Publish {
+        is_transaction: record.envelope.language == StoredLanguage::Mqtt.id() && effects > 1,
         session: session.id(),
         record: bytes,
         destinations,
@@ -128,6 +131,8 @@ fn reached(
 }
 
 struct Publish {
+    /// A refused message of MQTT reaches nobody.
+    is_transaction: bool,
     session: SessionId,
     record: Vec<u8>,
     destinations: Vec<Destination>,
@@ -141,7 +146,7 @@ impl LoopQuery for Publish {
     fn answer(self, view: &mut LoopView<'_>) {
         let record = Record::decode(&self.record).expect("just encoded");
         let publish = PublishCommand {
-            token: Some(Token(0)),
+            token: (!self.is_transaction).then_some(Token(0)),
             envelope: &record.envelope,
             destinations: &self.destinations,
             tag_hash: tag_hash(record.envelope.key),
@@ -150,13 +155,19 @@ impl LoopQuery for Publish {
         };
         let commands = &mut view.event_loop.commands;
         let (session, holds, native) = (self.session, &self.holds, &[record.native]);
-        if self.retain.is_none() {
-            return commands.publish_and_hold(session, publish, holds, native);
+        if self.is_transaction {
+            commands.begin(session);
         }
         let extras = PublishExtras {
             retain: self.retain,
             ..PublishExtras::default()
         };
-        commands.publish_with_extras(session, publish, holds, extras, native);
+        match self.retain {
+            Some(_) => commands.publish_with_extras(session, publish, holds, extras, native),
+            None => commands.publish_and_hold(session, publish, holds, native),
+        }
+        if self.is_transaction {
+            commands.commit(session, Token(0));
+        }
     }
 }

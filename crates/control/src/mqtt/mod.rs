@@ -112,11 +112,13 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), ControlError> {
     let is_reserved = matches!(topic.split('/').next(), Some("$SYS" | "$share"));
     if topic.is_empty()
         || topic.len() > bytes_max
-        || topic.contains(['+', '#', '\0'])
+        || topic.contains(['+', '#'])
+        || mqtt::has_disallowed(topic)
         || is_reserved
     {
         return Err(ControlError::Invalid(format!(
-            "a topic has 1 to {bytes_max} bytes and no wildcard, and does not begin with $SYS or $share"
+            "a topic has 1 to {bytes_max} bytes, no wildcard or control character, \
+             and does not begin with $SYS or $share"
         )));
     }
     Ok(())

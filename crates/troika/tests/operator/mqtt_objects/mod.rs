@@ -52,6 +52,8 @@ fn an_operator_sees_and_deletes_sessions_and_subscriptions() {
         "mqtt://a/#",
         "mqtt://$SYS/a",
         "mqtt://a k",
+        "mqtt://a\u{1}",
+        "mqtt://a -H name=a\u{1}",
         "amq.topic k --retain",
     ] {
         fails(dir, &format!("send {wrong} --body x"), 2);
@@ -110,6 +112,24 @@ fn an_operator_sees_and_deletes_sessions_and_subscriptions() {
     assert_eq!(shown(dir, "mqtt session delete dev/1")["messages"], 1);
     assert!(fails(dir, "mqtt session show dev/1", 1).contains("no MQTT session"));
     assert!(!MqttDevice::connect(dir, "dev/1").has_session);
+}
+
+#[test]
+fn a_message_that_a_full_queue_refuses_reaches_nobody() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = serve(dir);
+    done(
+        dir,
+        "queue declare full --argument x-max-length=0 --argument x-overflow=reject-publish",
+    );
+    done(dir, "binding add amq.topic full --key refused");
+    let mut device = MqttDevice::connect(dir, "dev");
+    device.subscribe("#", Qos::AtLeastOnce);
+    fails(dir, "send mqtt://refused --retain --body one", 1);
+    assert_eq!(shown(dir, "mqtt retained list"), json!([]));
+    done(dir, "send mqtt://taken --retain --body two");
+    assert_eq!(device.message(), "taken 1 false two");
 }
 
 #[test]
