@@ -3,7 +3,7 @@
 //! A message that was routed before the binding was visible is decided before the job begins, so the job finds it. A
 //! later one is routed to the queue. The job then skips its key, because the copy would arrive behind a newer message.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::work::{AwaitedMessage, JobTurn, RetainedJob};
@@ -68,8 +68,8 @@ struct CopyTarget {
     refused: u64,
     /// The last log entry with copies, and the number of copies that may not be applied yet.
     incoming: (Index, u64),
-    /// They continue when a message of the queue is settled, or an alarm ends.
-    paused: Vec<CopyJob>,
+    /// One continues when a message of the queue is settled or another job ends, and all when an alarm ends.
+    paused: VecDeque<CopyJob>,
 }
 
 impl CopyTargets {
@@ -84,7 +84,7 @@ impl CopyTargets {
     }
 
     pub(super) fn pause(&mut self, job: CopyJob) {
-        self.of(&job).paused.push(job);
+        self.of(&job).paused.push_back(job);
     }
 
     fn ended(&mut self, job: &CopyJob) {
@@ -182,20 +182,24 @@ impl Node {
         }
     }
 
-    /// Continues the paused jobs of the queues that these facts concern.
+    /// Continues a paused job of each queue that these facts concern.
     #[cold]
     pub(in crate::node) fn resume_copies(&mut self, facts: &[Fact]) {
-        let work = &mut self.retained;
         for fact in facts {
             if let Fact::Settled { queue: id, .. }
             | Fact::Topology(
                 TopologyFact::QueueSet { id, .. } | TopologyFact::QueueRemoved { id },
             ) = fact
-                && let Some(target) = work.targets.queues.get_mut(id)
             {
-                let paused = target.paused.drain(..);
-                paused.for_each(|job| work.jobs.resume(RetainedJob::Copy(job)));
+                self.resume_next_copy(*id);
             }
+        }
+    }
+
+    fn resume_next_copy(&mut self, queue: QueueId) {
+        let target = self.retained.targets.queues.get_mut(&queue);
+        if let Some(job) = target.and_then(|target| target.paused.pop_front()) {
+            self.retained.jobs.resume(RetainedJob::Copy(job));
         }
     }
 
@@ -266,6 +270,7 @@ impl Node {
 
     fn finish_copies(&mut self, job: &CopyJob, refusal: Option<Refusal>) -> JobTurn {
         self.retained.targets.ended(job);
+        self.resume_next_copy(job.queue);
         match (job.requester, refusal) {
             (Some((session, token)), None) => {
                 self.republisher.answer(session, token, CommandAnswer::Done);
