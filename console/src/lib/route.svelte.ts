@@ -5,6 +5,7 @@ interface Route {
   /** Decoded. */
   path: string[];
   query: URLSearchParams;
+  hash: string;
 }
 
 function decoded(part: string): string {
@@ -18,7 +19,7 @@ function decoded(part: string): string {
 function read(): Route {
   const [path = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?', 2);
   const parts = path === '' ? [] : path.split('/').map(decoded);
-  return { path: parts, query: new URLSearchParams(query) };
+  return { path: parts, query: new URLSearchParams(query), hash: location.hash };
 }
 
 let current = $state.raw(read());
@@ -53,6 +54,8 @@ export function go(path: string[], query: Query = {}): void {
 
 /** Changes parts of the query. The browser's button "back" leaves the page, not each change. */
 export function change(query: Query): void {
+  // A timer can run between a navigation and its event, and must not undo it.
+  if (location.hash !== current.hash) return;
   const next = new URLSearchParams(current.query);
   for (const [name, value] of Object.entries(query)) {
     if (value) next.set(name, value);
