@@ -48,11 +48,12 @@ struct MqttAnswer {
     refusal: Option<Box<MqttFault>>,
 }
 
+/// PUBACK, PUBREC or PUBCOMP.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MqttAnswerKind {
-    PubAck,
-    PubRec,
-    PubComp,
+    Ack,
+    Rec,
+    Comp,
 }
 
 impl MqttIncoming {
@@ -147,16 +148,16 @@ impl MqttConnection {
                     .map(drop)
                     .or_else(|fault| self.drop_publish(fault, scope));
             }
-            Qos::AtLeastOnce => MqttAnswerKind::PubAck,
+            Qos::AtLeastOnce => MqttAnswerKind::Ack,
             Qos::ExactlyOnce if self.incoming.unreleased.contains(&publish.id) => {
                 // The answer to the first PUBLISH precedes this one, so the message is stored by then.
                 self.incoming
-                    .push(MqttAnswerKind::PubRec, publish.id, MqttReason::SUCCESS);
+                    .push(MqttAnswerKind::Rec, publish.id, MqttReason::SUCCESS);
                 return self.send_answers(scope);
             }
             Qos::ExactlyOnce => {
                 self.admit_identifier(publish.id, scope)?;
-                MqttAnswerKind::PubRec
+                MqttAnswerKind::Rec
             }
         };
         let (number, stored) = (self.incoming.next_number(), self.store(&publish, scope));
@@ -281,7 +282,7 @@ impl MqttConnection {
         let (kind, id) = (answer.kind, answer.id);
         answer.is_ready = true;
         answer.refusal = Some(Box::new(fault.clone()));
-        if kind != MqttAnswerKind::PubRec {
+        if kind != MqttAnswerKind::Rec {
             return;
         }
         // Repetitions share the refusal, up to the PUBREL after which the identifier names another message.
@@ -291,11 +292,11 @@ impl MqttConnection {
             .skip((number - incoming.first) as usize + 1);
         for answer in later.filter(|answer| answer.id == id) {
             match answer.kind {
-                MqttAnswerKind::PubRec if answer.is_ready => {
+                MqttAnswerKind::Rec if answer.is_ready => {
                     answer.refusal = Some(Box::new(fault.clone()))
                 }
-                MqttAnswerKind::PubRec | MqttAnswerKind::PubComp => return,
-                MqttAnswerKind::PubAck => {}
+                MqttAnswerKind::Rec | MqttAnswerKind::Comp => return,
+                MqttAnswerKind::Ack => {}
             }
         }
         incoming.unreleased.remove(&id);
@@ -337,7 +338,7 @@ impl MqttConnection {
             false => MqttReason::PACKET_IDENTIFIER_NOT_FOUND,
         };
         self.incoming
-            .push(MqttAnswerKind::PubComp, id, reason)
+            .push(MqttAnswerKind::Comp, id, reason)
             .is_ready = !is_stored;
         if is_stored {
             self.incoming.released.push(id);
@@ -374,7 +375,7 @@ impl MqttConnection {
     ) -> Result<(), MqttFault> {
         let count = end.saturating_sub(self.incoming.first) as usize;
         for answer in self.incoming.answers.iter_mut().take(count) {
-            answer.is_ready |= answer.kind == MqttAnswerKind::PubComp;
+            answer.is_ready |= answer.kind == MqttAnswerKind::Comp;
         }
         self.send_answers(scope)
     }
@@ -394,14 +395,14 @@ impl MqttConnection {
                 let text =
                     (self.terms.wants_problems).then_some(MqttProperty::ReasonString(&fault.text));
                 ack.properties = MqttProperties::write(text, &mut buffer);
-            } else if answer.kind != MqttAnswerKind::PubComp {
+            } else if answer.kind != MqttAnswerKind::Comp {
                 scope.shared.traffic.confirmed += 1;
                 self.counters.confirmed += 1;
             }
             let packet = match answer.kind {
-                MqttAnswerKind::PubAck => MqttPacket::PubAck(ack),
-                MqttAnswerKind::PubRec => MqttPacket::PubRec(ack),
-                MqttAnswerKind::PubComp => MqttPacket::PubComp(ack),
+                MqttAnswerKind::Ack => MqttPacket::PubAck(ack),
+                MqttAnswerKind::Rec => MqttPacket::PubRec(ack),
+                MqttAnswerKind::Comp => MqttPacket::PubComp(ack),
             };
             self.send(&packet, scope);
         }
