@@ -225,7 +225,7 @@ fn only_a_member_with_a_sound_header_gets_a_relay_and_only_from_the_leader() {
         };
         let kinds = [
             refusal(member.clone(), leader, sound()),
-            refusal(member.clone(), leader, b"\x01\x09".into()),
+            refusal(member.clone(), leader, b"\x01\x0f".into()),
             refusal(member.clone(), follower, sound()),
             refusal(stranger.clone(), leader, sound()),
         ];
