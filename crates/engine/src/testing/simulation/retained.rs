@@ -482,7 +482,8 @@ impl RetainedScenario {
         self.node.batch().push(SESSION, command(asked));
         for _ in 0..1000 {
             self.node.run_until_idle()?;
-            for InternalEvent { event, records } in std::mem::take(&mut self.node.events) {
+            let first = std::mem::take(&mut self.node.events).into_iter().next();
+            if let Some(InternalEvent { event, records }) = first {
                 match event {
                     Event::Done {
                         token,
