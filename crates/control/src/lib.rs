@@ -16,7 +16,7 @@
 //! - [`object_change`]: declares, deletes, binds and purges, for an operator or for a user.
 //!   [`amqp_session`]: the connection of such a user.
 //! - [`bridges`]: shovels, upstreams and network connectors, with their status.
-//! - [`mqtt`](crate::mqtt): sessions, subscriptions and retained messages.
+//! - [`mqtt`]: sessions, subscriptions and retained messages.
 //! - [`tables`]: the tables that all users share, and who fills them.
 //! - `backups`: keeps the files of a backup while they are copied.
 //! - `settings`: the configuration in use, and certificates. `rights`: what a user may do.
