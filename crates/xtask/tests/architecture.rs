@@ -21,6 +21,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("openwire", &[]),
     ("remoting", &[]),
     ("stomp", &[]),
+    ("stream", &[]),
     ("patterns", &[]),
     ("broker", &["patterns"]),
     ("store", &[]),
@@ -192,7 +193,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "bench",
         &[
-            "amqp", "amqp10", "mqtt", "openwire", "remoting", "stomp", "terminal",
+            "amqp", "amqp10", "mqtt", "openwire", "remoting", "stomp", "stream", "terminal",
         ],
     ),
     // The build of `pages` uses it.
@@ -281,6 +282,17 @@ const PURE_MAY_USE: &[(&str, &[&str])] = &[
     ("amqp10", &[]),
     ("mqtt", &[]),
     ("stomp", &["memchr"]),
+    (
+        "stream",
+        &[
+            "crc32fast",
+            "flate2",
+            "lz4_flex",
+            "ruzstd",
+            "snap",
+            "twox-hash",
+        ],
+    ),
     ("openwire", &["bytes", "crc32fast", "flate2"]),
     (
         "remoting",
@@ -309,6 +321,7 @@ const WITHOUT_IO: &[&str] = &[
     "openwire",
     "remoting",
     "stomp",
+    "stream",
     "patterns",
     "broker",
     "formats",
