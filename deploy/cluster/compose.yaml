@@ -19,7 +19,7 @@ x-settings: &settings
   TROIKA_PASSWORD: ${TROIKA_PASSWORD:?choose a password for the user ops}
   TROIKA__CLUSTER__NODES: node-a,node-b,node-c
   TROIKA__CLUSTER__SECRET_FILE: /run/secrets/cluster-secret
-  # Where RocketMQ clients reach the proxy.
+  # Where RocketMQ clients and stream clients reach the proxy.
   TROIKA__BROKER__ADVERTISED_HOST: 127.0.0.1
 
 services:
@@ -59,6 +59,7 @@ services:
       - 127.0.0.1:15674:15674
       - 127.0.0.1:1883:1883
       - 127.0.0.1:15675:15675
+      - 127.0.0.1:5552:5552
 
 volumes:
   node-a:

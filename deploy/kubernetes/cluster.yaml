@@ -29,6 +29,7 @@ spec:
     - {name: web-stomp, port: 15674}
     - {name: mqtt, port: 1883}
     - {name: web-mqtt, port: 15675}
+    - {name: stream, port: 5552}
 ---
 # The names of the nodes, for each other and for Prometheus.
 apiVersion: v1
@@ -132,6 +133,7 @@ spec:
             - {name: web-stomp, containerPort: 15674}
             - {name: mqtt, containerPort: 1883}
             - {name: web-mqtt, containerPort: 15675}
+            - {name: stream, containerPort: 5552}
             - {name: cluster, containerPort: 25672}
           securityContext:
             allowPrivilegeEscalation: false

@@ -24,6 +24,7 @@ spec:
     - {name: web-stomp, port: 15674}
     - {name: mqtt, port: 1883}
     - {name: web-mqtt, port: 15675}
+    - {name: stream, port: 5552}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -73,6 +74,7 @@ spec:
             - {name: web-stomp, containerPort: 15674}
             - {name: mqtt, containerPort: 1883}
             - {name: web-mqtt, containerPort: 15675}
+            - {name: stream, containerPort: 5552}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -44,6 +44,7 @@ pub fn checked_protocol(name: &str) -> String {
         "web-stomp" | "webstomp" => "http/web-stomp",
         "mqtt3.1" | "mqtt3.1.1" | "mqtt5" | "mqtt5.0" | "mqtt31" | "mqtt311" | "mqtt50" => "mqtt",
         "web-mqtt" | "webmqtt" => "http/web-mqtt",
+        "streams" => "stream",
         other => protocol_of_listener(other),
     }
     .to_owned()

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use toml::{Table, Value};
 
 use super::activemq::TABLE_KEYS;
-use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig};
+use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig, StreamConfig};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 224] = [
+pub(super) const KEYS: [&str; 237] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -54,6 +54,8 @@ pub(super) const KEYS: [&str; 224] = [
     "listeners.mqtts",
     "listeners.web_mqtt",
     "listeners.web_mqtt_tls",
+    "listeners.stream",
+    "listeners.streams",
     "listeners.amqp10",
     "listeners.amqp10s",
     "listeners.auto",
@@ -161,6 +163,17 @@ pub(super) const KEYS: [&str; 224] = [
     "mqtt.default_keep_alive",
     "mqtt.login_timeout",
     "mqtt.allowed_origins",
+    "stream.advertised_host",
+    "stream.advertised_port",
+    "stream.advertised_tls_host",
+    "stream.advertised_tls_port",
+    "stream.frame_max",
+    "stream.initial_frame_max",
+    "stream.heartbeat",
+    "stream.initial_credits",
+    "stream.credits_required_for_unblocking",
+    "stream.max_super_stream_partitions",
+    "stream.max_uncompressed_sub_entry_batch_size",
     "activemq.broker_name",
     "activemq.memory_usage",
     "activemq.store_usage",
@@ -451,6 +464,8 @@ impl ConfigValueKind {
             "mqtt.allowed_origins" => ConfigValueKind::Origins,
             _ if MqttConfig::range(key).is_some() => ConfigValueKind::Number,
             _ if key.starts_with("mqtt.") => ConfigValueKind::Choice,
+            _ if StreamConfig::range(key).is_some() => ConfigValueKind::Number,
+            _ if key.starts_with("stream.") => ConfigValueKind::Text,
             "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
             "activemq.statistics_plugin" | "activemq.force_persistent" => ConfigValueKind::Choice,
             "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
@@ -584,6 +599,7 @@ pub(super) fn has_ours(table: &Table) -> bool {
         key == "definitions.skip_if_unchanged"
             || key.starts_with("stomp.")
             || key.starts_with("mqtt.")
+            || key.starts_with("stream.")
     };
     keys.any(|key| !is_theirs(key) && is_set(table, key))
 }

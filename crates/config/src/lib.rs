@@ -40,6 +40,7 @@ mod shared_store;
 mod sources;
 pub mod spelling;
 mod stomp;
+mod stream;
 pub mod text_file;
 mod tls;
 pub mod trust;
@@ -81,6 +82,7 @@ pub use rocketmq::{DelayLevels, NameServerTls, RocketmqConfig};
 pub use shared_store::SharedStore;
 pub use sources::ConfigSources;
 pub use stomp::StompConfig;
+pub use stream::StreamConfig;
 pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsCipher, TlsConfig, TlsVersion};
 pub use user::{PasswordConfig, PermissionConfig, SecretKey, UserConfig};
 pub use vhost::{DefaultQueueType, VhostConfig};
@@ -142,6 +144,7 @@ pub struct ServerConfig {
     pub jolokia: JolokiaConfig,
     pub stomp: StompConfig,
     pub mqtt: MqttConfig,
+    pub stream: StreamConfig,
     pub activemq: activemq::ActivemqConfig,
     pub rocketmq: RocketmqConfig,
     pub replication: ReplicationConfig,
@@ -486,6 +489,7 @@ impl ServerConfig {
             is_node: node.is_some(),
             has_nodes: keys::is_set(&table, "cluster.nodes"),
             has_mqtt_plugin: false,
+            has_stream_plugin: false,
             has_links: table.contains_key("cluster") || (node.is_some() && !is_standby),
         };
         let translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, around)?;
@@ -572,7 +576,9 @@ impl ServerConfig {
                 .close_default_at(ListenersConfig::vip_beside(port));
         }
         if config.rocketmq.name_server_only {
-            let is_unused = |name: ListenerName| name == ListenerName::Grpc || name.is_of_mqtt();
+            let is_unused = |name: ListenerName| {
+                name == ListenerName::Grpc || name.is_of_mqtt() || name.is_of_streams()
+            };
             config.listeners.close_defaults(is_unused);
         }
         if let Some(cluster) = &mut config.cluster {
@@ -673,6 +679,7 @@ impl ServerConfig {
         self.jolokia.check()?;
         self.stomp.check()?;
         self.mqtt.check()?;
+        self.stream.check()?;
         self.activemq.check()?;
         self.rocketmq.check()?;
         self.bridges.check()?;

@@ -28,9 +28,9 @@ pub(crate) const AMQPS_PORT: u16 = 5671;
 const OPENWIRE_PORT: u16 = 61616;
 
 impl ListenersConfig {
-    /// Whether 127.0.0.1 is among the addresses of RocketMQ's broker. Names other than `localhost` are not resolved.
-    pub fn has_ipv4_loopback(&self) -> bool {
-        let hosts = self.hosts(ListenerName::Remoting);
+    /// Whether 127.0.0.1 is among the addresses of a listener. Names other than `localhost` are not resolved.
+    pub fn has_ipv4_loopback(&self, name: ListenerName) -> bool {
+        let hosts = self.hosts(name);
         hosts.iter().any(|host| match host {
             ListenHost::Address(IpAddr::V4(ip)) => {
                 *ip == Ipv4Addr::LOCALHOST || ip.is_unspecified()

@@ -116,7 +116,8 @@ fn every_listed_key_is_read() {
             | "mqtt.ssl_cert_login"
             | "mqtt.retain_available" => Value::Boolean(false),
             "mqtt.max_packet_size" | "mqtt.max_packet_size_unauthenticated" => Value::Integer(8192),
-            "stomp.max_frame_size" => Value::Integer(8192),
+            "stomp.max_frame_size" | "stream.frame_max" => Value::Integer(8192),
+            "stream.initial_frame_max" => Value::Integer(4096),
             "activemq.discovery_uri" => Value::String("multicast://default".into()),
             "activemq.scheduler_time_zone" => Value::String("Asia/Shanghai".into()),
             "rocketmq.file" => Value::String(format!(

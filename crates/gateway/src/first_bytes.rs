@@ -108,6 +108,10 @@ pub fn explain(bytes: &[u8], peer: &Peer) -> Option<String> {
             b'Q',
             ..,
         ] if peer.protocol != Protocol::Openwire => "OpenWire",
+        // The length, the key of PeerProperties, and its version.
+        [0, 0, _, _, 0, 0x11, 0, 1, ..] if peer.protocol != Protocol::Stream => {
+            "the stream protocol"
+        }
         _ if peer.protocol != Protocol::Stomp && STOMP.iter().any(|it| bytes.starts_with(it)) => {
             "STOMP"
         }
@@ -193,6 +197,12 @@ mod tests {
                 Some("it speaks MQTT to the AMQP port"),
             ),
             (b"\x10\x0c\x00\x04MQTT", Protocol::Mqtt, None),
+            (
+                b"\0\0\0\x0c\0\x11\0\x01",
+                Protocol::Amqp,
+                Some("it speaks the stream protocol to the AMQP port"),
+            ),
+            (b"\0\0\0\x0c\0\x11\0\x01", Protocol::Stream, None),
             (b"", Protocol::Amqp, None),
         ] {
             let any = std::net::SocketAddr::from(([127, 0, 0, 1], 1));

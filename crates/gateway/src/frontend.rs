@@ -102,6 +102,14 @@ impl Peer {
     }
 }
 
+/// Where a client is told to make its further connections.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AdvertisedAddress {
+    /// A name or an IP address, without brackets.
+    pub host: Box<str>,
+    pub port: u16,
+}
+
 /// Who a client is according to its TLS certificate.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum TlsIdentity {
@@ -163,6 +171,15 @@ impl<'a> Context<'a> {
     #[inline]
     pub fn record_in(&self, message: MessageRef, queue: QueueId) -> Option<Record<'a>> {
         Record::decode_in(self.records.record(message)?, queue).ok()
+    }
+
+    /// The choice of the node that the client has dialled, or else the address that it has reached.
+    pub fn advertised_address(&self, session: SessionId, peer: &Peer) -> AdvertisedAddress {
+        let chosen = self.connections.advertised_address(session);
+        chosen.unwrap_or_else(|| AdvertisedAddress {
+            host: peer.reached_ip().to_string().into(),
+            port: peer.local.port(),
+        })
     }
 
     /// Assigns a connection to its user, and to the namespace in which the user works.
@@ -330,6 +347,10 @@ pub trait Connections {
     /// What the connection has from its listener.
     fn listener(&self, _session: SessionId) -> ListenerTraits {
         ListenerTraits::default()
+    }
+    /// See [`Context::advertised_address`].
+    fn advertised_address(&self, _session: SessionId) -> Option<AdvertisedAddress> {
+        None
     }
     /// The user for whom the server has opened this connection to itself. The server has checked
     /// the credentials, so the login needs none. Always `None` for a connection from the network.

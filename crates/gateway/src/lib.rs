@@ -39,3 +39,4 @@ pub mod report;
 pub mod resume;
 pub mod sender;
 pub mod serving;
+pub mod stream_report;

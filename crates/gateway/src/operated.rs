@@ -18,6 +18,7 @@ use crate::report::{
     ActivemqReport, AmqpSessionReport, ChurnCounters, ConnectionReport, ConsumerReport,
     GroupReport, NameServerFault, NetworkDemandReport, TopicReport, TrafficReport,
 };
+use crate::stream_report::OperatedStreams;
 
 /// From where a consumer group reads a topic on.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,6 +54,10 @@ pub trait OperatedFrontend {
     }
 
     fn as_mqtt(&mut self) -> Option<&mut dyn OperatedMqtt> {
+        None
+    }
+
+    fn as_streams(&mut self) -> Option<&mut dyn OperatedStreams> {
         None
     }
 

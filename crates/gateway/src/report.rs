@@ -61,7 +61,7 @@ pub struct ChurnCounters {
     pub queues_deleted: u64,
 }
 
-/// What only connections of AMQP clients have.
+/// What connections of AMQP and of the stream protocol have.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AmqpConnectionReport {
     pub channel_max: u16,

@@ -57,6 +57,8 @@ impl Interface {
             | ListenerName::Mqtts
             | ListenerName::WebMqtt
             | ListenerName::WebMqttTls
+            | ListenerName::Stream
+            | ListenerName::Streams
             | ListenerName::Nameserver
             | ListenerName::RemotingVip
             | ListenerName::ManagementTls
@@ -75,6 +77,7 @@ impl Interface {
             Protocol::Rocketmq => &[Interface::Remoting, Interface::Grpc],
             Protocol::Amqp10 => &[Interface::Amqp10],
             Protocol::Mqtt => &[Interface::Mqtt],
+            Protocol::Stream => &[],
         }
     }
 

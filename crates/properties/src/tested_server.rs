@@ -45,6 +45,7 @@ stomp = 0
 stomp_ws = 0
 web_stomp = 0
 mqtt = 0
+stream = 0
 management = 0
 metrics = 0
 activemq_api = 0

@@ -31,7 +31,7 @@ const SWITCHES: [Switch; 3] = [
 ];
 
 /// The plugins whose functions this server has, sorted by name.
-const BUILT_IN: [&str; 27] = [
+const BUILT_IN: [&str; 29] = [
     "rabbitmq_amqp1_0",
     "rabbitmq_auth_mechanism_ssl",
     "rabbitmq_consistent_hash_exchange",
@@ -56,6 +56,8 @@ const BUILT_IN: [&str; 27] = [
     "rabbitmq_shovel_management",
     "rabbitmq_shovel_prometheus",
     "rabbitmq_stomp",
+    "rabbitmq_stream",
+    "rabbitmq_stream_management",
     "rabbitmq_web_dispatch",
     "rabbitmq_web_mqtt",
     "rabbitmq_web_stomp",
@@ -312,6 +314,7 @@ fn warn_of_closed_ports(call: &Call, plugins: &[&str]) {
         ("rabbitmq_web_stomp", "web_stomp", 15674),
         ("rabbitmq_mqtt", "mqtt", 1883),
         ("rabbitmq_web_mqtt", "web_mqtt", 15675),
+        ("rabbitmq_stream", "stream", 5552),
     ] {
         if plugins.contains(&plugin)
             && !call.options.is_set("all")
@@ -338,10 +341,11 @@ fn ask_for_dialect(call: &Call, plugins: &[&str]) {
     let folder = std::env::var_os("TROIKA__RABBITMQ__FILE");
     if let Some(Ok(mut file)) = folder.map(|it| File::create_new(Path::new(&it).join(ENABLED_FILE)))
     {
-        // The server looks only at whether it exists, and names MQTT.
+        // The server looks only at whether it exists, and names MQTT or streams.
         let listed = BUILT_IN
             .into_iter()
-            .filter(|it| has("_mqtt") || !it.ends_with("_mqtt"));
+            .filter(|it| has("_mqtt") || !it.ends_with("_mqtt"))
+            .filter(|it| has("_stream") || !it.contains("_stream"));
         let _ = writeln!(file, "[{}].", Vec::from_iter(listed).join(","));
     }
     if !has("_stomp") {

@@ -15,11 +15,14 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use config::LimitsConfig;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
-use gateway::frontend::{CloseMode, Connections, ListenerTraits, Peer, Protocol, TlsIdentity};
+use gateway::frontend::{
+    AdvertisedAddress, CloseMode, Connections, ListenerTraits, Peer, Protocol, TlsIdentity,
+};
 use gateway::limited_counts::LimitedCounts;
 use gateway::refused_change::RefusedChange;
 
 use crate::admission::{Entrance, LoginPlaces};
+use crate::advertising::AdvertisingRules;
 use crate::audit::RefusedChanges;
 use crate::client_log::ClientLog;
 use crate::connection::{Connection, PendingClose};
@@ -110,6 +113,7 @@ pub struct ConnectionTable {
     /// For the audit log, which takes them in each turn.
     pub refused_changes: RefusedChanges,
     pub(crate) dial_rules: DialRules,
+    pub(crate) advertising: AdvertisingRules,
     /// For the reactor, which takes them in each turn.
     pub(crate) dial_orders: Vec<DialOrder>,
     /// Why the last dialled connection was closed.
@@ -648,6 +652,16 @@ impl Connections for ConnectionTable {
             is_grpc: connection.grpc.is_some(),
         };
         self.get(session).map(traits).unwrap_or_default()
+    }
+
+    fn advertised_address(&self, session: SessionId) -> Option<AdvertisedAddress> {
+        let connection = self.get(session);
+        let connection = connection.filter(|it| it.peer.protocol.spec().has_advertised_address)?;
+        if let Some(origin) = &connection.relayed {
+            return origin.advertised.clone();
+        }
+        let tls = connection.client_tls().map(|it| it.details);
+        Some(self.advertising.address_for(&connection.peer, tls.as_ref()))
     }
 
     fn local_user(&self, session: SessionId) -> Option<Arc<str>> {

@@ -25,6 +25,7 @@
 
 pub mod access;
 pub mod admission;
+mod advertising;
 pub mod affiliation;
 pub mod alarm;
 pub mod apply_changes;

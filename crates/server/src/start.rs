@@ -19,6 +19,7 @@ use gateway::internal_event::RecordReaders;
 use store::{FileDisk, LockedDisk, StoreWaker};
 
 use crate::access::AccessRules;
+use crate::advertising::AdvertisingRules;
 use crate::affiliation::{self, JoinPort};
 use crate::audit::{AuditLog, RecentChanges};
 use crate::cluster_node::{ClusterNode, NodeSurroundings};
@@ -227,6 +228,7 @@ impl Server {
         }
         let http_ports = ports.iter().filter(|port| port.name.is_http());
         connections.dial_rules = DialRules::new(config, http_ports.map(|port| port.at));
+        connections.advertising = AdvertisingRules::new(config);
         let passwords = Arc::new(PasswordChecker::new()?);
         let threads = password_threads();
         config::password::allow_at_once(threads);

@@ -155,6 +155,7 @@ impl Conversation {
             Protocol::Stomp => Box::new(StompTranscriptClient::connect(world, &mut words)),
             Protocol::Amqp10 => panic!("transcripts have no client for AMQP 1.0"),
             Protocol::Mqtt => panic!("transcripts have no client for MQTT"),
+            Protocol::Stream => panic!("transcripts have no client for the stream protocol"),
         };
         words.finish();
         let participant = Participant {
@@ -377,6 +378,7 @@ fn folder(protocol: Protocol) -> &'static str {
         Protocol::Stomp => "stomp",
         Protocol::Amqp10 => "amqp10",
         Protocol::Mqtt => "mqtt",
+        Protocol::Stream => "stream",
     }
 }
 

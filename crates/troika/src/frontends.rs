@@ -65,6 +65,10 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
             },
             vhost: None,
         },
+        FrontendKind::Stream => FrontendSpec {
+            create: |_, _| Box::new(crate::unserved::UnservedFrontend),
+            vhost: None,
+        },
         FrontendKind::Bridges => FrontendSpec {
             create: |it, _| Box::new(BridgeFrontend::new(it.config.amqp.max_message_size)),
             vhost: None,
@@ -268,7 +272,7 @@ pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::Rocket
             .collect(),
         cluster: config.broker.cluster.as_str().into(),
         advertised_ip: config.broker.advertised_host,
-        has_ipv4_loopback: config.listeners.has_ipv4_loopback(),
+        has_ipv4_loopback: config.listeners.has_ipv4_loopback(ListenerName::Remoting),
         broker_port: config.listeners.remoting,
         retention_hours: retention_hours(&config.retention),
         auto_create_topics: table.auto_create_topics,

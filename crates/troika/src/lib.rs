@@ -4,6 +4,7 @@ mod activemq_settings;
 pub mod broker_search;
 mod frontends;
 mod meeting;
+mod unserved;
 
 use std::any::Any;
 use std::rc::Rc;

@@ -1,4 +1,5 @@
-//! The listeners that a server can do without: those of STOMP, MQTT and gRPC, and those that detect the protocol.
+//! The listeners that a server can do without: those of STOMP, MQTT, streams and gRPC, and those that detect the
+//! protocol.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -100,8 +101,8 @@ impl ListenersConfig {
         self.is_usual(name) || self.skippable.contains(&name)
     }
 
-    /// Lets the ports of MQTT and AMQP 1.0 give way that only another broker's file names: earlier releases start with
-    /// that file. `own` are named by our settings. Returns a warning for each port that stays closed.
+    /// Lets the ports of MQTT, streams and AMQP 1.0 give way that only another broker's file names: earlier releases
+    /// start with that file. `own` are named by our settings. Returns a warning for each port that stays closed.
     pub(crate) fn let_foreign_ports_yield(
         &mut self,
         own: &[ListenerName],
@@ -109,7 +110,9 @@ impl ListenersConfig {
     ) -> Vec<String> {
         let is_named = |name| matches!(self.setting(name), OptionalPort::Chosen(_));
         let is_recent = |name: ListenerName| {
-            name.is_of_mqtt() || [ListenerName::Amqp10, ListenerName::Amqp10s].contains(&name)
+            name.is_of_mqtt()
+                || name.is_of_streams()
+                || [ListenerName::Amqp10, ListenerName::Amqp10s].contains(&name)
         };
         let foreign = ListenerName::ALL
             .into_iter()
@@ -121,7 +124,12 @@ impl ListenersConfig {
             let other = self.open().find(|it| it.0 != name && Some(it.1) == port);
             let why = match other {
                 Some((other, port)) => format!("listeners.{other} has its port, {port}"),
-                None if [ListenerName::Mqtts, ListenerName::Amqp10s].contains(&name)
+                None if [
+                    ListenerName::Mqtts,
+                    ListenerName::Amqp10s,
+                    ListenerName::Streams,
+                ]
+                .contains(&name)
                     && !has_certificate =>
                 {
                     "it needs tls.certificate".into()
@@ -148,12 +156,13 @@ impl ListenersConfig {
 
     /// The protocols that have no port only because the defaults are left to another broker, with their listeners.
     fn left_defaults(&self) -> Vec<(&'static str, &'static [ListenerName])> {
-        use ListenerName::{Grpc, Mqtt, Stomp, StompWs};
+        use ListenerName::{Grpc, Mqtt, Stomp, StompWs, Stream};
         let has = |serves: fn(ListenerName) -> bool| self.open().any(|(name, _)| serves(name));
-        let all: [(_, &[_], _); 3] = [
+        let all: [(_, &[_], _); 4] = [
             ("STOMP", &[Stomp, StompWs], has(ListenerName::serves_stomp)),
             ("gRPC", &[Grpc], false),
             ("MQTT", &[Mqtt], has(ListenerName::is_of_mqtt)),
+            ("streams", &[Stream], has(ListenerName::is_of_streams)),
         ];
         let left = all.into_iter().filter(|(_, names, is_served)| {
             self.is_beside_another() && self.is_usual(names[0]) && !is_served
@@ -291,9 +300,17 @@ mod tests {
     fn grpc_has_its_default_port_unless_another_broker_may_need_it() {
         for (text, port, left) in [
             ("", Some(8081), ""),
-            ("listeners.amqp = 1", None, "STOMP gRPC MQTT"),
-            ("listeners = { amqp = 1, grpc = 2 }", Some(2), "STOMP MQTT"),
-            ("listeners = { amqp = 1, stomp = 2 }", None, "gRPC MQTT"),
+            ("listeners.amqp = 1", None, "STOMP gRPC MQTT streams"),
+            (
+                "listeners = { amqp = 1, grpc = 2 }",
+                Some(2),
+                "STOMP MQTT streams",
+            ),
+            (
+                "listeners = { amqp = 1, stomp = 2 }",
+                None,
+                "gRPC MQTT streams",
+            ),
             ("rocketmq.name_server_only = true", None, ""),
             (
                 "rocketmq.name_server_only = true\nlisteners.grpc = 8081",

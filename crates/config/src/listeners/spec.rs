@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::table::{MQTT, OPENWIRE, STOMP};
+use super::table::{MQTT, OPENWIRE, STOMP, STREAM};
 use super::{ListenerName, ListenersConfig};
 use crate::keys::KEYS;
 
@@ -147,6 +147,10 @@ impl ListenerName {
 
     pub(crate) fn is_of_mqtt(self) -> bool {
         self.spec().protocol == MQTT
+    }
+
+    pub(crate) fn is_of_streams(self) -> bool {
+        self.spec().protocol == STREAM
     }
 
     pub(crate) fn serves_stomp(self) -> bool {

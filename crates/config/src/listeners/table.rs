@@ -20,6 +20,7 @@ pub(super) const OPENWIRE: Option<&str> = Some("OpenWire");
 const ROCKETMQ: Option<&str> = Some("RocketMQ");
 pub(super) const STOMP: Option<&str> = Some("STOMP");
 pub(super) const MQTT: Option<&str> = Some("MQTT");
+pub(super) const STREAM: Option<&str> = Some("Stream");
 const HTTP: Option<&str> = None;
 
 listeners! {
@@ -153,5 +154,13 @@ listeners! {
         help: "Second port for AMQP over TLS",
         purpose: "AMQP 0-9-1 and AMQP 1.0 over TLS",
         rabbitmq_name: Some("amqp10/ssl"), activemq_scheme: Some("amqp+ssl"),
+    }
+    Stream(stream: OptionalPort = Usual(5552), STREAM) {
+        help: "Port for RabbitMQ's stream protocol", purpose: "stream",
+    }
+    Streams(streams: OptionalPort = Unset, STREAM) {
+        tls: Some(Required), port_with_certificate: Some(5551),
+        help: "Port for the stream protocol over TLS",
+        purpose: "stream over TLS", rabbitmq_name: Some("stream/ssl"),
     }
 }

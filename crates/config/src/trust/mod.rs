@@ -223,11 +223,16 @@ impl ServerConfig {
             || !(sources.has_rabbitmq || sources.has_activemq || sources.has_rocketmq);
         // A plugin must not be a way around the address of AMQP, nor a default port around that of the other plugin.
         let opens_plugins = !listeners.has_own_hosts(ListenerName::Amqp);
-        let plugins = [RABBITMQ_STOMP_PORTS, RABBITMQ_MQTT_PORTS].into_iter();
+        let plugins: [&[_]; 3] = [
+            &RABBITMQ_STOMP_PORTS,
+            &RABBITMQ_MQTT_PORTS,
+            &[ListenerName::Stream],
+        ];
+        let plugins = plugins.into_iter();
         let plugins = plugins.filter(|ports| !ports.iter().any(|it| listeners.has_own_hosts(*it)));
-        let usual = Vec::from_iter(plugins.flatten().chain(RABBITMQ_PORTS));
+        let usual = Vec::from_iter(plugins.flatten().copied().chain(RABBITMQ_PORTS));
         let is_of_original = |name: &ListenerName| {
-            let is_of_plugin = name.serves_stomp() || name.is_of_mqtt();
+            let is_of_plugin = name.serves_stomp() || name.is_of_mqtt() || name.is_of_streams();
             let is_of_rabbitmq =
                 (usual.contains(name) || named.contains(name)) && (opens_plugins || !is_of_plugin);
             (sources.has_rabbitmq && !sources.has_activemq && is_of_rabbitmq)

@@ -231,26 +231,29 @@ fn the_remedy_can_be_pasted_and_keeps_what_is_trusted() {
 fn trust_opens_no_default_port_that_rabbitmq_lacks() {
     let certificate = "ssl_options.certfile = a.pem\nssl_options.keyfile = a.key\n";
     for (text, expected) in [
-        ("", "amqp management metrics stomp web_stomp mqtt web_mqtt"),
+        (
+            "",
+            "amqp management metrics stomp web_stomp mqtt web_mqtt stream",
+        ),
         (
             "listeners.ssl.1 = 5671",
-            "amqp management metrics amqps stomp web_stomp mqtt web_mqtt",
+            "amqp management metrics amqps stomp web_stomp mqtt web_mqtt stream",
         ),
         (
             "stomp.listeners.tcp.1 = 127.0.0.1:61613",
-            "amqp management metrics mqtt web_mqtt",
+            "amqp management metrics mqtt web_mqtt stream",
         ),
         (
             "web_stomp.tcp.ip = 127.0.0.1",
-            "amqp management metrics mqtt web_mqtt",
+            "amqp management metrics mqtt web_mqtt stream",
         ),
         (
             "web_mqtt.tcp.ip = 127.0.0.1",
-            "amqp management metrics stomp web_stomp",
+            "amqp management metrics stomp web_stomp stream",
         ),
         (
             "web_stomp.tcp.ip = 127.0.0.1\nstomp.listeners.tcp.1 = 61613",
-            "amqp management metrics stomp mqtt web_mqtt",
+            "amqp management metrics stomp mqtt web_mqtt stream",
         ),
     ] {
         let config = load(&[("rabbitmq.conf", &format!("{certificate}{text}"))]);

@@ -19,6 +19,8 @@ pub enum Protocol {
     /// Shares the ports of AMQP 0-9-1, and those of STOMP over WebSocket.
     Amqp10,
     Mqtt,
+    /// RabbitMQ's stream protocol.
+    Stream,
 }
 
 /// One row of the table of protocols.
@@ -42,6 +44,8 @@ pub struct ProtocolSpec {
     pub has_closing_command: bool,
     /// Its brokers can have slaves, which serve its consumers and no other protocol.
     pub has_slaves: bool,
+    /// Clients dial the [address](super::AdvertisedAddress) that their node has for them. The header of a relay has it.
+    pub has_advertised_address: bool,
 }
 
 /// The original broker whose rules for logins and rights the clients of a protocol expect.
@@ -59,17 +63,19 @@ pub enum FrontendKind {
     Rocketmq,
     Amqp10,
     Mqtt,
+    Stream,
     Bridges,
 }
 
 impl Protocol {
-    pub const ALL: [Protocol; 6] = [
+    pub const ALL: [Protocol; 7] = [
         Protocol::Amqp,
         Protocol::Openwire,
         Protocol::Rocketmq,
         Protocol::Stomp,
         Protocol::Amqp10,
         Protocol::Mqtt,
+        Protocol::Stream,
     ];
 
     #[inline]
@@ -86,6 +92,7 @@ impl Protocol {
                 has_browser_clients: false,
                 has_closing_command: true,
                 has_slaves: false,
+                has_advertised_address: false,
             },
             Protocol::Openwire => &ProtocolSpec {
                 name: "OpenWire",
@@ -98,6 +105,7 @@ impl Protocol {
                 has_browser_clients: false,
                 has_closing_command: true,
                 has_slaves: false,
+                has_advertised_address: false,
             },
             Protocol::Rocketmq => &ProtocolSpec {
                 name: "RocketMQ",
@@ -110,6 +118,7 @@ impl Protocol {
                 has_browser_clients: false,
                 has_closing_command: false,
                 has_slaves: true,
+                has_advertised_address: false,
             },
             Protocol::Stomp => &ProtocolSpec {
                 name: "STOMP",
@@ -122,6 +131,7 @@ impl Protocol {
                 has_browser_clients: true,
                 has_closing_command: true,
                 has_slaves: false,
+                has_advertised_address: false,
             },
             Protocol::Amqp10 => &ProtocolSpec {
                 name: "AMQP 1.0",
@@ -134,6 +144,7 @@ impl Protocol {
                 has_browser_clients: true,
                 has_closing_command: true,
                 has_slaves: false,
+                has_advertised_address: false,
             },
             Protocol::Mqtt => &ProtocolSpec {
                 name: "MQTT",
@@ -146,6 +157,20 @@ impl Protocol {
                 has_browser_clients: true,
                 has_closing_command: true,
                 has_slaves: false,
+                has_advertised_address: false,
+            },
+            Protocol::Stream => &ProtocolSpec {
+                name: "Stream",
+                metric_label: "stream",
+                number: 10,
+                frontend: FrontendKind::Stream,
+                family: ProtocolFamily::Rabbitmq,
+                has_anonymous_clients: false,
+                has_rabbitmq_clients: true,
+                has_browser_clients: false,
+                has_closing_command: true,
+                has_slaves: false,
+                has_advertised_address: true,
             },
         }
     }
@@ -211,12 +236,13 @@ const FRONTEND_BY_NUMBER: [Option<FrontendKind>; 16] = {
 
 impl FrontendKind {
     /// In the order of the variants, in which the event loop calls them.
-    pub const ALL: [FrontendKind; 6] = [
+    pub const ALL: [FrontendKind; 7] = [
         FrontendKind::Amqp,
         FrontendKind::Openwire,
         FrontendKind::Rocketmq,
         FrontendKind::Amqp10,
         FrontendKind::Mqtt,
+        FrontendKind::Stream,
         FrontendKind::Bridges,
     ];
 
@@ -244,6 +270,7 @@ impl FrontendKind {
             FrontendKind::Rocketmq => "RocketMQ",
             FrontendKind::Amqp10 => "AMQP 1.0",
             FrontendKind::Mqtt => "MQTT",
+            FrontendKind::Stream => "the stream protocol",
             FrontendKind::Bridges => "bridges",
         }
     }

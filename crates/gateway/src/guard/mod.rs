@@ -39,6 +39,7 @@ mod queues;
 mod rights;
 mod sends;
 mod stored;
+mod streams;
 mod visibility;
 
 pub use activemq::{AuthorizationEntry, AuthorizedPlaces};
@@ -53,3 +54,4 @@ pub use queues::ConsumerPermit;
 pub use rights::{ConnectorLists, Rights};
 pub use sends::SendPermit;
 pub use stored::StoredRights;
+pub use streams::StreamUse;

@@ -99,7 +99,7 @@ fn a_default_port_that_is_taken_is_skipped_and_a_chosen_one_is_not() {
     let mut config = config(&[&own.to_string()]);
     (config.amqp, config.openwire, config.stomp) = (5672, 61616, OptionalPort::Usual(taken));
     (config.stomp_ws, config.web_stomp) = (OptionalPort::Usual(7614), OptionalPort::Closed);
-    config.grpc = OptionalPort::Closed;
+    (config.grpc, config.stream) = (OptionalPort::Closed, OptionalPort::Closed);
     (config.mqtt, config.web_mqtt) = (OptionalPort::Closed, OptionalPort::Closed);
     let first = reserve(&config).unwrap();
     let usual = |ports: &[ReservedPort]| {

@@ -1,6 +1,6 @@
 //! The leader's end of relays. A relayed client is an ordinary one whose socket is a link.
 
-use gateway::frontend::{Connections, Peer};
+use gateway::frontend::{AdvertisedAddress, Connections, Peer};
 use links::{LinkErrorKind, RelayOffer};
 
 use super::Reactor;
@@ -32,7 +32,8 @@ impl Reactor {
                 peer,
                 transport,
                 tls,
-            }) => self.add_relayed(offer, peer, transport, tls),
+                advertised,
+            }) => self.add_relayed(offer, peer, transport, tls, advertised),
             Ok(RelayHeader::CloseClients { reason }) => {
                 let member = offer.from.number;
                 self.disconnect_clients(Some(member), &reason);
@@ -55,6 +56,7 @@ impl Reactor {
         peer: Peer,
         transport: ClientTransport,
         tls: Option<ClientTls>,
+        advertised: Option<AdvertisedAddress>,
     ) {
         let entrance = Entrance::Relay(peer.protocol);
         match self.vacancy(entrance) {
@@ -72,7 +74,11 @@ impl Reactor {
             && let Some(connection) = self.event_loop.connections.of(session)
         {
             connection.tls = Some(Box::new(TlsStream::of_link(link.session)));
-            connection.relayed = Some(Box::new(RelayOrigin { member, tls }));
+            connection.relayed = Some(Box::new(RelayOrigin {
+                member,
+                tls,
+                advertised,
+            }));
             connection.hold();
             let session = (self.event_loop.connections).set_transport(session, transport);
             self.routing.relayed.push(session);

@@ -202,6 +202,7 @@ impl Reactor {
                 peer,
                 transport,
                 tls,
+                advertised: self.event_loop.connections.advertised_address(session),
             };
             if let Err(why) = self.dial(target, session.0, &header) {
                 self.relay_dialled(session.0, Err(why));

@@ -1,11 +1,12 @@
 //! What a member tells the leader at the start of a relay. Integers are little-endian.
 //!
 //! ```text
-//! client   1 | protocol: u8 | remote: address | local: address | has TLS: u8 | tls | fields of later versions
+//! client   1 | protocol: u8 | remote: address | local: address | has TLS: u8 | tls | told | fields of later versions
 //! close    2 | reason: bytes | fields of later versions
 //! protocol bits 0-3: the protocol; 4-5: the opening of the transport; 6: RabbitMQ's dialect of STOMP
 //! address  4 | ip: 4 bytes | port: u16    or    6 | ip: 16 bytes | port: u16 | scope: u32
 //! tls      version: u16 | cipher suite: u16 | has a user: u8 | user: bytes | certificate: bytes
+//! told     host: bytes | port: u16, only if the protocol has an advertised address
 //! bytes    length: u16 | content
 //! ```
 
@@ -13,7 +14,7 @@ use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::Arc;
 
 use config::TransportOpening;
-use gateway::frontend::{Peer, Protocol, StompDialect};
+use gateway::frontend::{AdvertisedAddress, Peer, Protocol, StompDialect};
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 
 use crate::tls::details::TlsDetails;
@@ -24,7 +25,7 @@ const TEXT_BYTES_MAX: usize = 1024;
 /// A larger certificate is not shown to operators.
 const CERTIFICATE_BYTES_MAX: usize = 8 << 10;
 const _: () =
-    assert!(100 + TEXT_BYTES_MAX + CERTIFICATE_BYTES_MAX <= links::wire::RELAY_HEADER_BYTES_MAX);
+    assert!(400 + TEXT_BYTES_MAX + CERTIFICATE_BYTES_MAX <= links::wire::RELAY_HEADER_BYTES_MAX);
 
 #[derive(Clone, PartialEq, Debug)]
 pub enum RelayHeader {
@@ -33,6 +34,8 @@ pub enum RelayHeader {
         peer: Peer,
         transport: ClientTransport,
         tls: Option<ClientTls>,
+        /// Exactly if the protocol has one.
+        advertised: Option<AdvertisedAddress>,
     },
     /// The leader is to close all clients of the sender, as an operator does. No bytes follow.
     CloseClients { reason: String },
@@ -58,6 +61,7 @@ impl RelayHeader {
                 peer,
                 transport,
                 tls,
+                advertised,
             } => {
                 let protocol = peer.protocol.spec().number;
                 let opening = match transport.opening {
@@ -76,6 +80,10 @@ impl RelayHeader {
                 out.push(tls.is_some().into());
                 if let Some(tls) = tls {
                     write_tls(tls, &mut out);
+                }
+                if let Some(AdvertisedAddress { host, port }) = advertised {
+                    write_bytes(host.as_bytes(), &mut out);
+                    out.extend(port.to_le_bytes());
                 }
             }
             RelayHeader::CloseClients { reason } => {
@@ -99,10 +107,13 @@ impl RelayHeader {
                     local: input.address()?,
                 };
                 let tls = input.flag()?.then(|| input.tls()).transpose()?;
+                let is_advertised = protocol.spec().has_advertised_address;
+                let advertised = is_advertised.then(|| input.advertised()).transpose()?;
                 Ok(RelayHeader::Client {
                     peer,
                     transport,
                     tls,
+                    advertised,
                 })
             }
             [2] => Ok(RelayHeader::CloseClients {
@@ -212,6 +223,11 @@ impl<'a> RelayHeaderReader<'a> {
         }
     }
 
+    fn advertised(&mut self) -> Result<AdvertisedAddress, DamagedRelayHeader> {
+        let (host, port) = (self.text()?.into(), self.number()?);
+        Ok(AdvertisedAddress { host, port })
+    }
+
     fn tls(&mut self) -> Result<ClientTls, DamagedRelayHeader> {
         let (version, suite) = (self.number()?, self.number()?);
         let (has_user, user) = (self.flag()?, self.text()?);
@@ -221,6 +237,7 @@ impl<'a> RelayHeaderReader<'a> {
             version: (version != 0).then(|| version.into()),
             cipher_suite: suites.find(|known| u16::from(known.suite()) == suite),
             certificate: (!certificate.is_empty()).then(|| certificate.to_vec().into()),
+            server_name: None,
         };
         let user = has_user.then(|| user.into());
         Ok(ClientTls { details, user })

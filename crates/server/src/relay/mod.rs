@@ -45,6 +45,7 @@ pub struct RelayOrigin {
     /// The clones count its clients.
     pub member: Arc<RelayingMember>,
     pub tls: Option<ClientTls>,
+    pub advertised: Option<gateway::frontend::AdvertisedAddress>,
 }
 
 /// The member that a client has dialled.

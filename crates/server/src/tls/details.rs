@@ -9,6 +9,8 @@ pub struct TlsDetails {
     pub version: Option<ProtocolVersion>,
     pub cipher_suite: Option<SupportedCipherSuite>,
     pub certificate: Option<CertificateDer<'static>>,
+    /// The host that the client has named (SNI). A relay does not pass it on.
+    pub server_name: Option<Box<str>>,
 }
 
 impl TlsDetails {

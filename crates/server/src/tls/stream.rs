@@ -100,6 +100,10 @@ impl TlsStream {
             version: self.session.protocol_version(),
             cipher_suite: self.session.negotiated_cipher_suite(),
             certificate: self.client_certificate().cloned(),
+            server_name: match &self.session {
+                rustls::Connection::Server(server) => server.server_name().map(Box::from),
+                rustls::Connection::Client(_) => None,
+            },
         }
     }
 

@@ -75,6 +75,7 @@ impl DemoNode {
             // Many programs use these ports, which is no reason to move all others.
             grpc: if_free(usual.grpc),
             mqtt: if_free(usual.mqtt),
+            stream: if_free(usual.stream),
             ..usual
         };
         let link_port = CLUSTER_PORT + shift;
@@ -120,7 +121,11 @@ impl DemoNode {
             config += &format!("{listener} = {port}\n");
         }
         config += "stomp_ws = false\nweb_stomp = false\nweb_mqtt = false\n";
-        for (listener, port) in [("grpc", self.ports.grpc), ("mqtt", self.ports.mqtt)] {
+        for (listener, port) in [
+            ("grpc", self.ports.grpc),
+            ("mqtt", self.ports.mqtt),
+            ("stream", self.ports.stream),
+        ] {
             if port == OptionalPort::Closed {
                 config += &format!("{listener} = false\n");
             }

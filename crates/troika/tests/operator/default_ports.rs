@@ -65,7 +65,7 @@ fn a_second_server_gets_the_ports_that_it_names() {
 fn the_first_server_may_start_last() {
     let (root, address) = (tempfile::tempdir().unwrap(), own_address(1));
     let (second, _) = start(&root.path().join("second"), address, SECOND);
-    second.says("the default ports of STOMP, gRPC and MQTT stay closed");
+    second.says("the default ports of STOMP, gRPC, MQTT and streams stay closed");
     drop(TcpListener::bind((address, 61613)).unwrap());
     let (first, open) = start(&root.path().join("first"), address, "");
     assert_eq!(open, "stomp");

@@ -135,7 +135,7 @@ const OMITTED: &ReasonedKeys = &[
 const WITHOUT_EFFECT: &ReasonedKeys = &[
     (
         "Troika does not have this protocol or plugin",
-        "stream amqp10_client message_interceptors channel_interceptor tracing aws",
+        "amqp10_client message_interceptors channel_interceptor tracing aws",
     ),
     (
         "Troika chooses this for its shovels and federation links itself",
@@ -161,6 +161,10 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
         "mqtt.num_acceptors mqtt.tcp_listen_options mqtt.retained_message_store_dets_sync_interval \
          web_mqtt.cowboy_opts web_mqtt.ws_opts web_mqtt.num_acceptors web_mqtt.tcp.backlog \
          web_mqtt.use_file_handle_cache",
+    ),
+    (
+        "Troika has no such setting for streams",
+        "stream.num_acceptors stream.tcp_listen_options stream.read_ahead stream.read_ahead_limit stream.replication",
     ),
     (
         "a new node asks the others directly, until it has a cluster; it needs no lock, delay or registration",

@@ -8,6 +8,7 @@ mod listeners;
 mod mqtt;
 mod plugin_ports;
 mod stomp;
+mod stream;
 mod tls;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -87,7 +88,7 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
         let outcome = match successor {
             None => {
                 let outcome = translator.outcome(line);
-                translator.soften_for_mqtt(outcome, line)
+                translator.soften_for_plugin(outcome, line)
             }
             Some(later) => KeyOutcome::WithoutEffect(format!("{} sets it again", later.place)),
         };
@@ -100,6 +101,8 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
     translator.add_addresses();
     translator.restrict_other_stomp_ports();
     translator.finish_mqtt();
+    translator.finish_streams();
+    translator.close_ports();
     translator.add_http_ports();
     translator.add_vhosts(lines);
     translator.translation.users.extend(translator.user.entry);
@@ -225,6 +228,7 @@ impl<'a> ConfTranslator<'a> {
             ["management" | "prometheus", _, ..] => self.take_http(line),
             ["stomp" | "web_stomp", _, ..] => self.take_stomp_safeguard(line),
             ["mqtt" | "web_mqtt", _, ..] => self.take_mqtt(line),
+            ["stream", _, ..] => self.take_stream(line),
             ["ssl_options"] | ["amqp_client", "ssl_options"] => nothing(value, "it sets no option"),
             ["ssl_options", _, ..] => self.take_tls(tls::AMQP, line),
             ["amqp_client", "ssl_options", name] => self.take_client_tls(name, line),
@@ -328,6 +332,23 @@ impl<'a> ConfTranslator<'a> {
             true => KeyOutcome::Changed(format!("{ours} is {max}, the most that Troika allows")),
             false => taken,
         })
+    }
+
+    /// A number outside of our range becomes the nearest in it.
+    fn set_within(
+        &mut self,
+        ours: &'static str,
+        number: i64,
+        (min, max): (u64, u64),
+        line: &ConfLine,
+    ) -> KeyResult {
+        if number >= min as i64 {
+            return self.set_at_most(ours, number, max as i64, line);
+        }
+        self.set(ours, min as i64, line)?;
+        Ok(KeyOutcome::Changed(format!(
+            "{ours} is {min}, the least that Troika allows"
+        )))
     }
 
     /// Sets an entry of a table. `path` also has the names of the tables in between.

@@ -53,6 +53,8 @@ pub(crate) struct ConfSurroundings {
     pub has_nodes: bool,
     /// RabbitMQ would run a plugin for MQTT. [`translate`] finds that out.
     pub has_mqtt_plugin: bool,
+    /// The same for the stream protocol.
+    pub has_stream_plugin: bool,
 }
 
 /// Variables override files, as in RabbitMQ.
@@ -61,8 +63,10 @@ pub(crate) fn translate(
     environment: &[(String, String)],
     around: ConfSurroundings,
 ) -> Result<TranslatedSettings, ConfigError> {
+    let plugins = enabled_plugins(path, environment);
     let around = ConfSurroundings {
-        has_mqtt_plugin: enabled_plugins(path, environment).contains("_mqtt"),
+        has_mqtt_plugin: plugins.contains("_mqtt"),
+        has_stream_plugin: plugins.contains("rabbitmq_stream"),
         ..around
     };
     let mut variables = RabbitmqVariables::new(environment);

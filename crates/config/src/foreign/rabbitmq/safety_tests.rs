@@ -26,11 +26,11 @@ const SAFETY_WORDS: &str = "auth login user pass permission credential secret an
 /// Why such a key is harmless all the same, and how its name begins.
 #[rustfmt::skip]
 const HARMLESS: [(&str, &str); 5] = [
-    ("the protocol or plugin is not served", "stream. amqp10_client. tracing."),
+    ("the protocol or plugin is not served", "amqp10_client. tracing."),
     ("no log is sent anywhere", "log."),
     ("no registry of nodes is asked", "cluster_formation. distribution.listener.port_range."),
     ("it is about Erlang's processes", "credentials_obfuscation. background_gc_ num_acceptors. stomp.num_acceptors. \
-        web_stomp.num_acceptors. mqtt.num_acceptors. web_mqtt.num_acceptors."),
+        web_stomp.num_acceptors. mqtt.num_acceptors. web_mqtt.num_acceptors. stream.num_acceptors."),
     ("it sets a time or a size", "management.listener.server. stomp.max_frame_size_unauthenticated"),
 ];
 
@@ -252,8 +252,8 @@ fn other_protocols_are_no_way_around_a_restriction_of_amqp() {
     );
     let bound = load_in_image(&format!("{certificate}listeners.tcp.a = ::1:5672"), &[]).unwrap();
     assert_eq!(
-        ports(&bound, "mqtt mqtts web_mqtt"),
-        "::1:1883 ::1:8883! ::1:15675"
+        ports(&bound, "mqtt mqtts web_mqtt stream streams"),
+        "::1:1883 ::1:8883! ::1:15675 ::1:5552 ::1:5551!"
     );
     let local = load_in_image("", &[("RABBITMQ_NODE_IP_ADDRESS", "::1")]).unwrap();
     assert_eq!(ports(&local, "amqp"), "::1:5672");

@@ -113,7 +113,10 @@ fn each_key_is_taken_without_effect_or_refused() {
         ),
         ("chanel_max = 100", "refused: Troika does not know"),
         ("version = 1", "refused: Troika does not know"),
-        ("stream.listeners.tcp.default = 5552", "without effect"),
+        (
+            "stream.listeners.tcp.default = 5552",
+            "taken as listeners.stream",
+        ),
         (
             "mqtt.listeners.tcp.default = 1883",
             "taken as listeners.mqtt",

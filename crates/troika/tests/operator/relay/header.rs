@@ -60,6 +60,7 @@ fn random_header(rng: &mut Rng) -> RelayHeader {
             version: Some([ProtocolVersion::TLSv1_2, ProtocolVersion::TLSv1_3][below(2)]),
             cipher_suite: ALL_CIPHER_SUITES.get(below(12)).copied(),
             certificate: (below(2) == 0).then(|| vec![7; 1 + below(300)].into()),
+            server_name: None,
         },
         user: (below(2) == 0).then(|| "ä".repeat(below(20)).into()),
     });
@@ -72,6 +73,12 @@ fn random_header(rng: &mut Rng) -> RelayHeader {
         peer,
         transport,
         tls,
+        advertised: protocol.spec().has_advertised_address.then(|| {
+            gateway::frontend::AdvertisedAddress {
+                host: "a".repeat(below(256)).into(),
+                port: below(65_536) as u16,
+            }
+        }),
     }
 }
 
@@ -133,11 +140,13 @@ fn what_does_not_fit_into_a_header_is_left_out() {
             local: anywhere,
         },
         transport: ClientTransport::default(),
+        advertised: None,
         tls: Some(ClientTls {
             details: TlsDetails {
                 version: None,
                 cipher_suite: None,
                 certificate: certificate.map(Into::into),
+                server_name: None,
             },
             user: user.map(Into::into),
         }),

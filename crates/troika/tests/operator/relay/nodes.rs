@@ -18,7 +18,8 @@ use crate::waiting::{Polling, accepts};
 pub const SECRET: &str = "the secret of three relaying nodes";
 pub const TIMEOUT: Duration = Duration::from_secs(2);
 const LISTENERS: &str = "amqp amqps openwire openwires nameserver remoting remoting_vip management management_tls \
-                         metrics activemq_api stomp stomps stomp_ws stomp_wss web_stomp auto grpc mqtt mqtts web_mqtt";
+                         metrics activemq_api stomp stomps stomp_ws stomp_wss web_stomp auto grpc mqtt mqtts web_mqtt \
+                         stream streams";
 
 pub struct RelayingNodes {
     pub processes: Vec<OperatorProcess>,

@@ -18,7 +18,7 @@ const KEY_BYTES_MAX: usize = 255;
 const LISTED_NODES: &str = "cluster_formation.classic_config.nodes";
 
 /// The applications whose settings become lines, each with the beginning of its keys.
-const APPLICATIONS: [(&str, &str); 10] = [
+const APPLICATIONS: [(&str, &str); 11] = [
     ("rabbit", ""),
     ("rabbitmq_management", "management."),
     ("rabbitmq_prometheus", "prometheus."),
@@ -26,6 +26,7 @@ const APPLICATIONS: [(&str, &str); 10] = [
     ("rabbitmq_web_stomp", "web_stomp."),
     ("rabbitmq_mqtt", "mqtt."),
     ("rabbitmq_web_mqtt", "web_mqtt."),
+    ("rabbitmq_stream", "stream."),
     ("rabbitmq_web_dispatch", "http_dispatch."),
     ("amqp_client", "amqp_client."),
     ("kernel", "kernel."),
@@ -33,7 +34,7 @@ const APPLICATIONS: [(&str, &str); 10] = [
 
 /// Keys that `rabbitmq.conf` spells differently.
 #[rustfmt::skip]
-const RENAMED: [(&str, &str); 37] = [
+const RENAMED: [(&str, &str); 41] = [
     ("tcp_listeners", "listeners.tcp"),
     ("ssl_listeners", "listeners.ssl"),
     ("disk_free_limit.mem_relative", "disk_free_limit.relative"),
@@ -66,6 +67,10 @@ const RENAMED: [(&str, &str); 37] = [
     ("mqtt.num_ssl_acceptors", "mqtt.num_acceptors.ssl"),
     ("web_mqtt.tcp_config", "web_mqtt.tcp"),
     ("web_mqtt.ssl_config", "web_mqtt.ssl"),
+    ("stream.tcp_listeners", "stream.listeners.tcp"),
+    ("stream.ssl_listeners", "stream.listeners.ssl"),
+    ("stream.num_tcp_acceptors", "stream.num_acceptors.tcp"),
+    ("stream.num_ssl_acceptors", "stream.num_acceptors.ssl"),
     ("num_tcp_acceptors", "num_acceptors.tcp"),
     ("num_ssl_acceptors", "num_acceptors.ssl"),
     ("stomp.num_ssl_acceptors", "stomp.num_acceptors.ssl"),

@@ -110,6 +110,7 @@ impl<'a> ConfTranslator<'a> {
             self.bind(&PLAIN, first);
             self.bind(&["stomp_ws"], first);
             self.bind(if has_mqtt { &[] } else { &["mqtt", "web_mqtt"] }, first);
+            self.bind(if self.has_streams() { &[] } else { &["stream"] }, first);
             self.bind(
                 if has_stomp {
                     &[]
@@ -128,6 +129,14 @@ impl<'a> ConfTranslator<'a> {
             self.bind(&["amqps", "openwires"], encrypted);
             self.bind(if has_stomp { &[] } else { &["stomps"] }, encrypted);
             self.bind(if has_mqtt { &[] } else { &["mqtts"] }, encrypted);
+            self.bind(
+                if self.has_streams() {
+                    &[]
+                } else {
+                    &["streams"]
+                },
+                encrypted,
+            );
         }
     }
 

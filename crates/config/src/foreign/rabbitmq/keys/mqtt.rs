@@ -5,8 +5,8 @@
 
 use super::plugin_ports::BIND_OF;
 use super::{
-    ConfLine, ConfTranslator, GUEST, KeyOutcome, KeyResult, as_it_is, ignored, is_on, nothing,
-    number, omitted, tls,
+    ConfLine, ConfTranslator, GUEST, KeyResult, as_it_is, ignored, is_on, nothing, number, omitted,
+    tls,
 };
 use crate::listeners::check_origins;
 use crate::{ListenHost, MqttConfig};
@@ -38,7 +38,7 @@ const NUMBERS: [(&str, &str); 6] = [
 ];
 
 /// The ports that stay closed if this key cannot be kept. None for a key of another plugin.
-fn ports_of(key: &str) -> &'static [&'static str] {
+pub(super) fn ports_of(key: &str) -> &'static [&'static str] {
     match key.split_once('.') {
         Some(("web_mqtt", rest)) if rest.starts_with("ssl") => &[WEB_TLS],
         Some(("web_mqtt", _)) => &[WEB, WEB_TLS],
@@ -104,10 +104,10 @@ impl<'a> ConfTranslator<'a> {
                 self.add("listeners.proxy_protocol", secure, line)
             }
             [plugin, "max_connections"] => self.take_connections_max(&listeners_of(plugin), line),
-            ["mqtt", "listeners", "tcp", ..] => self.take_mqtt_port(MQTT, None, line),
-            ["mqtt", "listeners", "ssl", ..] => self.take_mqtt_port(MQTTS, None, line),
+            ["mqtt", "listeners", "tcp", ..] => self.take_port_or_omit(MQTT, None, line),
+            ["mqtt", "listeners", "ssl", ..] => self.take_port_or_omit(MQTTS, None, line),
             ["web_mqtt", "tcp", "port" | "listener"] => {
-                self.take_mqtt_port(WEB, self.value("web_mqtt.tcp.ip"), line)
+                self.take_port_or_omit(WEB, self.value("web_mqtt.tcp.ip"), line)
             }
             ["web_mqtt", "tcp", "ip"] => self.bind_plugin(WEB, value, line),
             ["web_mqtt", "ssl", ref rest @ ..] if !rest.is_empty() => {
@@ -124,14 +124,8 @@ impl<'a> ConfTranslator<'a> {
     }
 
     fn set_in_range(&mut self, ours: &'static str, number: i64, line: &ConfLine) -> KeyResult {
-        let (min, max) = MqttConfig::range(ours).expect("the key has a number");
-        if number >= min as i64 {
-            return self.set_at_most(ours, number, max as i64, line);
-        }
-        self.set(ours, min as i64, line)?;
-        Ok(KeyOutcome::Changed(format!(
-            "{ours} is {min}, the least that Troika allows"
-        )))
+        let range = MqttConfig::range(ours).expect("the key has a number");
+        self.set_within(ours, number, range, line)
     }
 
     /// `theirs` are the keys of a name and of its password.
@@ -141,48 +135,16 @@ impl<'a> ConfTranslator<'a> {
         self.set("mqtt.default_user", name, line)
     }
 
-    fn take_mqtt_port(
-        &mut self,
-        ours: &'static str,
-        ip: Option<&str>,
-        line: &ConfLine,
-    ) -> KeyResult {
-        match self.take_plugin_port(ours, ip, line)? {
-            // The port stays closed.
-            KeyOutcome::WithoutEffect(why) => omitted(&why),
-            other => Ok(other),
-        }
-    }
-
     fn take_web_mqtt_tls(&mut self, rest: &[&str], line: &ConfLine) -> KeyResult {
         let has_port = ["web_mqtt.ssl.port", "web_mqtt.ssl.listener"].map(|key| self.value(key));
         match rest {
             _ if has_port == [None; 2] => omitted("it needs web_mqtt.ssl.port"),
             _ if !self.has_certificate_for(WEB_TLS) => omitted("it needs web_mqtt.ssl.certfile"),
             ["port" | "listener"] => {
-                self.take_mqtt_port(WEB_TLS, self.value("web_mqtt.ssl.ip"), line)
+                self.take_port_or_omit(WEB_TLS, self.value("web_mqtt.ssl.ip"), line)
             }
             ["ip"] => self.bind_plugin(WEB_TLS, &line.value, line),
             _ => self.take_tls(tls::WEB_MQTT, line),
-        }
-    }
-
-    /// Turns the refusal of a key of MQTT into closed ports.
-    pub(super) fn soften_for_mqtt(
-        &mut self,
-        outcome: KeyOutcome,
-        line: &'a ConfLine,
-    ) -> KeyOutcome {
-        match (outcome, ports_of(&line.key)) {
-            (KeyOutcome::Refused(why), ports) if !ports.is_empty() => {
-                self.closed_ports
-                    .extend(ports.iter().map(|port| (*port, line)));
-                KeyOutcome::Omitted(format!(
-                    "{why}. These stay closed unless you set them: {}",
-                    ports.join(", ")
-                ))
-            }
-            (outcome, _) => outcome,
         }
     }
 
@@ -207,9 +169,6 @@ impl<'a> ConfTranslator<'a> {
             for (name, _) in others.into_iter().filter(|(_, is_settled)| !is_settled) {
                 self.put_entry(BIND_OF, &[name], ListenHost::LOCALHOST.into(), line);
             }
-        }
-        for (port, line) in std::mem::take(&mut self.closed_ports) {
-            self.translation.set(port, false.into(), &line.place);
         }
     }
 

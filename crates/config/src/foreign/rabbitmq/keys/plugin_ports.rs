@@ -4,12 +4,14 @@ use std::net::{IpAddr, SocketAddr};
 
 use toml::{Table, Value};
 
-use super::{ConfLine, ConfTranslator, KeyOutcome, KeyResult, without_effect};
+use super::{
+    ConfLine, ConfTranslator, KeyOutcome, KeyResult, mqtt, omitted, stream, without_effect,
+};
 use crate::ListenerName;
 
 pub(super) const BIND_OF: &str = "listeners.bind_of";
 
-impl ConfTranslator<'_> {
+impl<'a> ConfTranslator<'a> {
     /// The value is a port, an address with a port, or `none`.
     pub(super) fn take_plugin_port(
         &mut self,
@@ -50,6 +52,47 @@ impl ConfTranslator<'_> {
                 }
                 self.set(ours, i64::from(port), line)
             }
+        }
+    }
+
+    /// For the plugins whose ports are not opened in any other way.
+    pub(super) fn take_port_or_omit(
+        &mut self,
+        ours: &'static str,
+        ip: Option<&str>,
+        line: &ConfLine,
+    ) -> KeyResult {
+        match self.take_plugin_port(ours, ip, line)? {
+            // The port stays closed.
+            KeyOutcome::WithoutEffect(why) => omitted(&why),
+            other => Ok(other),
+        }
+    }
+
+    /// Turns the refusal of a key of MQTT or streams into closed ports.
+    pub(super) fn soften_for_plugin(
+        &mut self,
+        outcome: KeyOutcome,
+        line: &'a ConfLine,
+    ) -> KeyOutcome {
+        let ports = [mqtt::ports_of(&line.key), stream::ports_of(&line.key)].concat();
+        match (outcome, ports) {
+            (KeyOutcome::Refused(why), ports) if !ports.is_empty() => {
+                self.closed_ports
+                    .extend(ports.iter().map(|port| (*port, line)));
+                KeyOutcome::Omitted(format!(
+                    "{why}. These stay closed unless you set them: {}",
+                    ports.join(", ")
+                ))
+            }
+            (outcome, _) => outcome,
+        }
+    }
+
+    /// Must be called after all else that sets a port of a plugin.
+    pub(super) fn close_ports(&mut self) {
+        for (port, line) in std::mem::take(&mut self.closed_ports) {
+            self.translation.set(port, false.into(), &line.place);
         }
     }
 

@@ -139,7 +139,14 @@ impl<'a> ConfTranslator<'a> {
             .values("auth_mechanisms.")
             .any(|name| name == "EXTERNAL")
         {
-            listeners.extend(["amqp", "amqps", "openwire", "openwires"]);
+            listeners.extend([
+                "amqp",
+                "amqps",
+                "openwire",
+                "openwires",
+                "stream",
+                "streams",
+            ]);
         }
         if self.is_set_to_on("stomp.ssl_cert_login") {
             listeners.extend(["stomp", "stomps", "web_stomp_tls"]);
