@@ -32,6 +32,7 @@
 
 mod amqp;
 mod amqp10;
+mod backlog;
 mod churn;
 mod histogram;
 mod mqtt;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ::mqtt::{MqttClient, MqttPacket, Qos};
 
-use super::backlog::MqttBacklog;
 use super::connection::{is_granted, next_packet, write_disconnect};
+use crate::backlog::ConsumerBacklog;
 use crate::payload::Nanos;
 use crate::tally::Tally;
 use crate::worker::BenchSession;
@@ -15,7 +15,7 @@ pub struct BenchMqttConsumer {
     pub qos: Qos,
     /// Its number among the consumers that get the same messages.
     pub copy: usize,
-    pub backlog: Option<Arc<MqttBacklog>>,
+    pub backlog: Option<Arc<ConsumerBacklog>>,
     pub prefetch: u16,
 }
 

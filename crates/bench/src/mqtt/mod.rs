@@ -3,7 +3,6 @@
 //! A "queue" is a group of topics. A producer publishes to `NAME/QUEUE/PRODUCER/TOPIC`, and each consumer of the queue
 //! subscribes to `NAME/QUEUE/#`. Consumers have persistent sessions, unless `--volatile-queues` is given.
 
-mod backlog;
 mod ballast;
 mod connection;
 mod consuming;
@@ -17,10 +16,10 @@ use std::sync::Arc;
 use ::mqtt::{MqttClient, MqttConnect, MqttPacket, MqttProperties, MqttProperty, Qos};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use self::backlog::MqttBacklog;
 use self::connection::{MqttSetup, explained, is_granted};
 use self::consuming::BenchMqttConsumer;
 use self::producing::BenchMqttProducer;
+use super::backlog::ConsumerBacklog;
 use super::options::{BenchMode, BenchOptions, Churn};
 use super::payload::RunId;
 use super::socket::{BenchSocket, SetupSocket};
@@ -33,7 +32,7 @@ const SESSION_EXPIRY_S: u32 = 86_400;
 
 pub struct BenchMqtt {
     dialer: MqttDialer,
-    backlog: Option<Arc<MqttBacklog>>,
+    backlog: Option<Arc<ConsumerBacklog>>,
     ballast: Vec<MqttSetup>,
 }
 
@@ -130,7 +129,7 @@ impl BenchMqtt {
             options.mode() == BenchMode::Flow && producers > 0 && copies > 0 && limit > 0;
         let backlog = is_limited.then(|| {
             let each = limit / producers.div_ceil(options.queues) as u64;
-            Arc::new(MqttBacklog::new(producers, copies, each.max(1)))
+            Arc::new(ConsumerBacklog::new(producers, copies, each.max(1)))
         });
         let dialer = MqttDialer {
             options,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use ::mqtt::{MqttClient, MqttPacket, MqttPublish, Qos};
 
-use super::backlog::MqttBacklog;
 use super::connection::{explained, next_packet, write_disconnect};
+use crate::backlog::ConsumerBacklog;
 use crate::options::BenchOptions;
 use crate::payload::{self, Nanos, RunId};
 use crate::send_pacer::SendPacer;
@@ -32,7 +32,7 @@ pub struct BenchMqttProducer {
     run: RunId,
     pacer: SendPacer,
     sent: u64,
-    backlog: Option<Arc<MqttBacklog>>,
+    backlog: Option<Arc<ConsumerBacklog>>,
     /// The last answer of the backlog.
     allowance: u64,
     polls_backlog: bool,
@@ -44,7 +44,7 @@ impl BenchMqttProducer {
         options: &BenchOptions,
         number: usize,
         run: RunId,
-        backlog: Option<Arc<MqttBacklog>>,
+        backlog: Option<Arc<ConsumerBacklog>>,
     ) -> BenchMqttProducer {
         let prefix = format!("{}/{}/{number}/", options.queue, number % options.queues);
         let qos = options.mqtt.qos();

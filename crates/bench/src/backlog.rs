@@ -6,16 +6,16 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// How many messages each consumer has received of each producer.
-pub struct MqttBacklog {
+pub struct ConsumerBacklog {
     copies: usize,
     /// The limit of one producer.
     pub messages_max: u64,
     received: Vec<AtomicU64>,
 }
 
-impl MqttBacklog {
-    pub fn new(producers: usize, copies: usize, messages_max: u64) -> MqttBacklog {
-        MqttBacklog {
+impl ConsumerBacklog {
+    pub fn new(producers: usize, copies: usize, messages_max: u64) -> ConsumerBacklog {
+        ConsumerBacklog {
             copies,
             messages_max,
             received: (0..producers * copies).map(|_| AtomicU64::new(0)).collect(),
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn a_producer_waits_for_its_slowest_consumer() {
-        let backlog = MqttBacklog::new(2, 2, 10);
+        let backlog = ConsumerBacklog::new(2, 2, 10);
         for (producer, copy) in [(1, 0), (1, 0), (1, 1), (0, 0), (2, 0)] {
             backlog.count(producer, copy);
         }
