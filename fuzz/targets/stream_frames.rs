@@ -1,7 +1,7 @@
 //! Decodes the frames of the stream protocol. Each must be incomplete without its last byte, and survive being written
 //! again. A client reads them, too.
 
-use stream::{StreamClient, StreamFrame, StreamLogin};
+use stream::{StreamBody, StreamChunkReader, StreamClient, StreamFrame, StreamLogin};
 
 pub fn run(data: &[u8]) {
     let mut client = StreamClient::connect(&StreamLogin::GUEST);
@@ -28,7 +28,34 @@ pub fn run(data: &[u8]) {
         }
         if let StreamFrame::Deliver { chunk, .. } = frame {
             assert_eq!(chunk.bodies().count(), usize::from(chunk.entries));
+            let bodies = chunk.is_intact().then(|| chunk.bodies().collect());
+            assert_eq!(read_in_pieces(input), bodies.map(|bodies| (bodies, size)));
         }
         input = &input[size..];
     }
+    assert_eq!(read_in_pieces(input), None);
+}
+
+/// The entries and the size of a Deliver frame that arrives in small pieces.
+pub fn read_in_pieces(input: &[u8]) -> Option<(Vec<StreamBody<'_>>, usize)> {
+    let (mut reader, mut bodies, mut taken) = (None, Vec::new(), 0);
+    for end in (0..input.len()).step_by(7).chain([input.len()]) {
+        let mut rest = &input[taken..end];
+        if reader.is_none() {
+            reader = StreamChunkReader::begin(&mut rest).ok()?;
+        }
+        let keep = |body| {
+            bodies.push(body);
+            Ok(())
+        };
+        let is_done = reader
+            .as_mut()
+            .map_or(Ok(false), |reader| reader.read(&mut rest, keep))
+            .ok()?;
+        taken = end - rest.len();
+        if is_done {
+            return Some((bodies, taken));
+        }
+    }
+    None
 }

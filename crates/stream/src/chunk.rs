@@ -14,6 +14,7 @@ pub const CHUNK_ENTRIES_MAX: usize = u16::MAX as usize;
 /// The bytes of a Deliver frame in version 2 without its entries. An entry adds 4 to the size of its message.
 pub const DELIVER_OVERHEAD_BYTES: usize = 17 + HEADER_BYTES;
 const HEADER_BYTES: usize = 48;
+pub(crate) const WRONG_CHECKSUM: StreamMalformed = bad_frame("a chunk has a wrong checksum");
 const MAGIC: u8 = 0x50;
 /// RabbitMQ counts the elections of a stream here, from 1. Clients do not use it.
 const EPOCH: u64 = 1;
@@ -33,7 +34,13 @@ pub struct StreamChunk<'a> {
 }
 
 impl<'a> StreamChunk<'a> {
-    pub(crate) fn read(input: &mut &'a [u8]) -> Result<Self, StreamMalformed> {
+    /// The bytes of a Deliver frame before its first entry.
+    pub(crate) fn head_bytes(version: u16) -> usize {
+        DELIVER_OVERHEAD_BYTES - if version == 2 { 0 } else { 8 }
+    }
+
+    /// A chunk without data, and the size of that.
+    pub(crate) fn read_header(input: &mut &[u8]) -> Result<(Self, usize), StreamMalformed> {
         require(
             u8::read(input)? == MAGIC,
             bad_frame("a chunk has an unknown format"),
@@ -46,11 +53,15 @@ impl<'a> StreamChunk<'a> {
             epoch: read(input)?,
             first_offset: read(input)?,
             crc: read(input)?,
-            data: {
-                let (size, _trailer_and_unused): (u32, u64) = read(input)?;
-                take(input, size as usize)?
-            },
+            data: &[],
         };
+        let (size, _trailer_and_unused): (u32, u64) = read(input)?;
+        Ok((chunk, size as usize))
+    }
+
+    pub(crate) fn read(input: &mut &'a [u8]) -> Result<Self, StreamMalformed> {
+        let (mut chunk, size) = StreamChunk::read_header(input)?;
+        chunk.data = take(input, size)?;
         // RabbitMQ states the size of a trailer also when it does not send it.
         *input = &[];
         let mut rest = chunk.data;
@@ -95,7 +106,7 @@ impl<'a> StreamChunk<'a> {
 
     /// Copies of the messages with their offsets, after all checks. Batches are unpacked.
     pub fn messages(&self) -> Result<Vec<(u64, Vec<u8>)>, StreamMalformed> {
-        require(self.is_intact(), bad_frame("a chunk has a wrong checksum"))?;
+        require(self.is_intact(), WRONG_CHECKSUM)?;
         let mut messages = Vec::new();
         for body in self.bodies() {
             match body {

@@ -6,7 +6,8 @@
 //!
 //! [`StreamFrame::decode`] reads a frame of either side, and [`StreamFrame::encode`] writes one.
 //! [`StreamPublishWriter`] and [`StreamChunkWriter`] write messages straight into an output buffer. [`StreamUnpacker`]
-//! unpacks a sub-entry batch in steps. [`StreamClient`] logs in. The crate does no I/O and reads no clock.
+//! unpacks a sub-entry batch in steps. [`StreamClient`] logs in, and [`StreamChunkReader`] reads a chunk while it
+//! arrives. The crate does no I/O and reads no clock.
 //!
 //! The reference is `PROTOCOL.adoc` of RabbitMQ 4.3. Where its server differs from that text, the server counts.
 //!
@@ -33,6 +34,7 @@ mod fields;
 mod frame;
 mod list;
 mod publish;
+mod reader;
 mod unpack;
 
 pub use batch::{StreamBatch, StreamBody, StreamCodec, StreamMessages};
@@ -45,4 +47,5 @@ pub use fields::StreamField;
 pub use frame::*;
 pub use list::{StreamItems, StreamList, StreamPairs};
 pub use publish::{StreamEntries, StreamEntry, StreamPublish, StreamPublishWriter};
+pub use reader::StreamChunkReader;
 pub use unpack::{BATCH_BYTES_MAX, StreamUnpacker};

@@ -265,6 +265,13 @@ fn a_chunk_is_the_same_in_its_frame_and_shared() {
         panic!("not Deliver");
     };
     assert_eq!(chunk.timestamp_ms, 77);
+    let bodies = vec![StreamBody::Message(b"a"), StreamBody::Message(b"bc")];
+    assert_eq!(
+        stream_frames::read_in_pieces(&whole[1..]),
+        Some((bodies, whole.len() - 1))
+    );
+    let mut random = StreamRandom(4);
+    (0..2000).for_each(|_| stream_frames::run(&random.damage(&whole[1..])));
     assert_eq!(
         chunk.messages(),
         Ok(vec![(9, b"a".to_vec()), (10, b"bc".to_vec())])
