@@ -1,9 +1,14 @@
 //! Limits the messages between a producer and its slowest consumer.
 //!
-//! MQTT brokers drop what a subscriber does not take in time, and nothing slows a publisher at QoS 0. Each producer has
-//! its own part of the limit, so that the first one cannot take all of it.
+//! MQTT brokers drop what a subscriber does not take in time, and nothing slows a publisher at QoS 0. The consumers of
+//! a stream would fall behind. Each producer has its own part of the limit, so that the first cannot take all of it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::payload::Nanos;
+
+/// The consumers of another thread cannot wake a producer, so it looks at the backlog after this time.
+pub const BACKLOG_POLL_NANOS: u64 = 100 * Nanos::MICRO;
 
 /// How many messages each consumer has received of each producer.
 pub struct ConsumerBacklog {
@@ -23,9 +28,9 @@ impl ConsumerBacklog {
     }
 
     /// `copy` is the consumer's number among those of this producer.
-    pub fn count(&self, producer: usize, copy: usize) {
+    pub fn count(&self, producer: usize, copy: usize, messages: u64) {
         if let Some(received) = self.received.chunks(self.copies).nth(producer) {
-            received[copy].fetch_add(1, Ordering::Relaxed);
+            received[copy].fetch_add(messages, Ordering::Relaxed);
         }
     }
 
@@ -45,7 +50,7 @@ mod tests {
     fn a_producer_waits_for_its_slowest_consumer() {
         let backlog = ConsumerBacklog::new(2, 2, 10);
         for (producer, copy) in [(1, 0), (1, 0), (1, 1), (0, 0), (2, 0)] {
-            backlog.count(producer, copy);
+            backlog.count(producer, copy, 1);
         }
         assert_eq!((backlog.allowance(0), backlog.allowance(1)), (10, 11));
     }

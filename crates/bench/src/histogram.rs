@@ -40,6 +40,14 @@ impl Latencies {
         self.micros.saturating_record(now.since(due) / Nanos::MICRO);
     }
 
+    pub fn record_many(&mut self, due: Nanos, now: Nanos, count: u64) {
+        // A count of 0 would change the minimum.
+        if count > 0 {
+            self.micros
+                .saturating_record_n(now.since(due) / Nanos::MICRO, count);
+        }
+    }
+
     pub fn add(&mut self, other: &Latencies) {
         let added = self.micros.add(&other.micros);
         added.expect("histograms of the same bounds");

@@ -1,4 +1,5 @@
-//! `troika bench`: a load generator for brokers that speak AMQP 0-9-1 or 1.0, MQTT, OpenWire, STOMP or RocketMQ.
+//! `troika bench`: a load generator for brokers that speak AMQP 0-9-1 or 1.0, MQTT, OpenWire, STOMP, RocketMQ or
+//! RabbitMQ's stream protocol.
 //!
 //! ```text
 //! BenchOptions ─ BenchProtocolClient (one per protocol): prepares queues, connects
@@ -12,8 +13,8 @@
 //! message carries its due time, so latencies are correct even if the broker slows the generator
 //! down.
 //!
-//! It does not check order or durability, only that the counts match. It does not measure client
-//! libraries, which cost many times more CPU time.
+//! It checks that the counts match, and only on streams also order and contents. It does not check
+//! durability, and does not measure client libraries, which cost many times more CPU time.
 //!
 //! Invariants:
 //!
@@ -25,7 +26,7 @@
 //!
 //! Caveats: latencies use the process's own clock, so publishers and consumers must be in one
 //! process. The pause between turns (`--pause`) is part of the latencies. On RocketMQ, only the
-//! first broker of a route is used. TLS is for AMQP and MQTT only.
+//! first broker of a route is used. TLS is for AMQP, MQTT and streams only.
 
 // These macros panic if the stream is closed: see `terminal`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -46,6 +47,7 @@ mod rocketmq;
 mod send_pacer;
 mod socket;
 mod stomp;
+mod stream;
 mod tally;
 mod tls;
 mod totals;
@@ -111,6 +113,7 @@ pub fn bench(options: BenchOptions) -> Result<(), String> {
             Box::new(openwire::BenchOpenwire::new(options.clone(), target, run))
         }
         BenchProtocol::Stomp => Box::new(stomp::BenchStomp::new(options.clone(), target, run)),
+        BenchProtocol::Stream => Box::new(stream::BenchStream::new(options.clone(), target, run)?),
         BenchProtocol::RocketMq => {
             Box::new(rocketmq::BenchRocketmq::new(options.clone(), target, run))
         }

@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::amqp::AmqpWorkload;
 use super::mqtt::workload::{self, MqttWorkload};
 use super::payload::STAMP_BYTES;
+use super::stream::{self, workload::StreamWorkload};
 
 /// The highest `--rate`; above it, the gap between two sends is below a nanosecond.
 const RATE_MAX: u64 = 1_000_000_000;
@@ -21,8 +22,11 @@ const WINDOW_MAX: usize = 1 << 20;
 /// Messages per pull, as in Apache's client; Apache's broker returns no more.
 const PULL_MESSAGES: u16 = 32;
 const PREFETCH: u16 = 1000;
+/// Chunks, as in RabbitMQ's Java and Go clients.
+const STREAM_CREDIT: u16 = 10;
 const AMQPS_PORT: u16 = 5671;
 const MQTTS_PORT: u16 = 8883;
+const STREAMS_PORT: u16 = 5551;
 /// More are useless for fill, drain and churn.
 const CONNECTIONS_MAX: usize = 10_000;
 /// The longest `--delay`: ten years.
@@ -45,6 +49,7 @@ pub enum BenchProtocol {
     Stomp,
     #[value(name = "rocketmq")]
     RocketMq,
+    Stream,
 }
 
 impl BenchProtocol {
@@ -56,6 +61,7 @@ impl BenchProtocol {
             BenchProtocol::OpenWire => "openwire",
             BenchProtocol::Stomp => "stomp",
             BenchProtocol::RocketMq => "rocketmq",
+            BenchProtocol::Stream => "stream",
         }
     }
 
@@ -66,12 +72,16 @@ impl BenchProtocol {
             BenchProtocol::OpenWire => 61616,
             BenchProtocol::Stomp => 61613,
             BenchProtocol::RocketMq => 9876,
+            BenchProtocol::Stream => 5552,
         }
     }
 
     fn credentials(self) -> &'static str {
         match self {
-            BenchProtocol::Amqp | BenchProtocol::Amqp10 | BenchProtocol::Mqtt => "guest",
+            BenchProtocol::Amqp
+            | BenchProtocol::Amqp10
+            | BenchProtocol::Mqtt
+            | BenchProtocol::Stream => "guest",
             BenchProtocol::OpenWire | BenchProtocol::Stomp | BenchProtocol::RocketMq => "admin",
         }
     }
@@ -121,7 +131,8 @@ impl BenchMode {
 /// --window 1 is the synchronous send of JMS; with a larger window, sends do not wait for their
 /// answers. --window 0 requests no confirms at all. On STOMP, a confirm is a RECEIPT, and queues are
 /// not removed. On AMQP 1.0, only the queues of RabbitMQ and Troika are declared and removed. On
-/// MQTT, a "queue" is a group of topics, and each of its consumers gets every message.
+/// MQTT, a "queue" is a group of topics, and each of its consumers gets every message. So does each
+/// consumer of a stream, which also checks the order and the contents.
 ///
 /// A run ends when --messages have been sent, confirmed and received, or else after --time, when
 /// all messages in flight have arrived. It fails (exit code 1) if a message was refused or a
@@ -134,10 +145,11 @@ pub struct BenchOptions {
     /// The broker's address
     #[arg(long, default_value = "127.0.0.1")]
     pub host: String,
-    /// [default: 5672, 1883, 61616, 61613, or 9876, the NameServer]
+    /// [default: 5672, 1883, 61616, 61613, 9876 for the NameServer, or 5552]
     #[arg(long)]
     pub port: Option<u16>,
-    /// AMQP and MQTT: use TLS, and trust the authorities in this PEM file; the default port is then 5671 or 8883
+    /// AMQP, MQTT and stream: use TLS, and trust the authorities in this PEM file; the default port is then 5671,
+    /// 8883 or 5551
     #[arg(long, value_name = "FILE")]
     pub tls_ca: Option<PathBuf>,
     /// [default: guest, or admin on OpenWire and STOMP]
@@ -146,7 +158,7 @@ pub struct BenchOptions {
     /// [default: the default user's name]
     #[arg(long)]
     pub password: Option<String>,
-    /// The virtual host of AMQP, MQTT and STOMP
+    /// The virtual host of AMQP, MQTT, STOMP and stream
     #[arg(long, default_value = "/")]
     pub vhost: String,
     #[arg(long, default_value_t = 1, value_parser = connections)]
@@ -170,8 +182,8 @@ pub struct BenchOptions {
     /// Unconfirmed sends per producer; 0 requests no confirms
     #[arg(long, default_value_t = 1000, value_parser = window)]
     pub window: usize,
-    /// Unacknowledged messages per consumer; RocketMQ: messages per pull [default: 1000, RocketMQ
-    /// 32]
+    /// Unacknowledged messages per consumer; RocketMQ: messages per pull; stream: chunks [default: 1000,
+    /// RocketMQ 32, stream 10]
     #[arg(long)]
     pub prefetch: Option<u16>,
     /// Acknowledge up to N deliveries at once, if they arrive together
@@ -184,10 +196,12 @@ pub struct BenchOptions {
     pub amqp: AmqpWorkload,
     #[command(flatten)]
     pub mqtt: MqttWorkload,
+    #[command(flatten)]
+    pub stream: StreamWorkload,
     /// AMQP 1.0: consume over AMQP 0-9-1, so that the broker converts each message
     #[arg(long, conflicts_with = "churn")]
     pub convert: bool,
-    /// RocketMQ: send up to N messages that are due in one batch
+    /// RocketMQ and stream: send up to N messages that are due in one batch [default: stream 100]
     #[arg(long, value_name = "N", conflicts_with = "churn")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     pub batch: Option<u16>,
@@ -254,6 +268,7 @@ const EXAMPLES: &str = "Examples:
   troika bench stomp --delay 1000
   troika bench rocketmq --producers 64 --window 1 --consumers 0
   troika bench rocketmq --grpc 8081 --producers 64 --window 1 --consumers 8
+  troika bench stream --size 100 --window 10000 --consumers 10
   troika bench amqp --fill 1000000 --drain
   troika bench amqp --argument x-max-priority=9 --priorities 10
   troika bench amqp --fanout --queues 100 --consumers 4
@@ -292,6 +307,7 @@ impl BenchOptions {
         let amqp10 = self.protocol == BenchProtocol::Amqp10;
         let amqp = amqp10 || self.protocol == BenchProtocol::Amqp;
         let mqtt = self.protocol == BenchProtocol::Mqtt;
+        let stream = self.protocol == BenchProtocol::Stream;
         if self.convert && !amqp10 {
             return Err("--convert is for amqp10 only".into());
         }
@@ -303,8 +319,8 @@ impl BenchOptions {
         if self.auto_ack && !amqp {
             return Err("--auto-ack is for amqp and amqp10 only".into());
         }
-        if self.tls_ca.is_some() && !amqp && !mqtt {
-            return Err("--tls-ca is for amqp, amqp10 and mqtt only".into());
+        if self.tls_ca.is_some() && !amqp && !mqtt && !stream {
+            return Err("--tls-ca is for amqp, amqp10, mqtt and stream only".into());
         }
         if self.volatile_queues && !amqp && !mqtt {
             return Err("--volatile-queues is for amqp, amqp10 and mqtt only".into());
@@ -326,12 +342,17 @@ impl BenchOptions {
         if self.grpc.is_some() && self.window == 0 {
             return Err("--grpc needs a --window: every call is answered".into());
         }
-        if self.batch.is_some() && self.protocol != BenchProtocol::RocketMq {
-            return Err("--batch is for rocketmq only".into());
+        if self.batch.is_some() && self.protocol != BenchProtocol::RocketMq && !stream {
+            return Err("--batch is for rocketmq and stream only".into());
         }
         self.check_delay()?;
         if self.ack_every == 0 || self.threads == 0 || self.queues == 0 {
             return Err("--ack-every, --threads and --queues must not be 0".into());
+        }
+        if stream {
+            stream::workload::check(self)?;
+        } else if self.stream.is_special() {
+            return Err("--sub-entries and --max-length-bytes are for stream only".into());
         }
         if mqtt {
             workload::check(self)?;
@@ -391,6 +412,7 @@ impl BenchOptions {
     pub fn copies(&self) -> u64 {
         match self.protocol {
             BenchProtocol::Mqtt => workload::copies(self) as u64,
+            BenchProtocol::Stream => stream::workload::copies(self) as u64,
             _ if self.amqp.fanout => self.queues as u64,
             _ => 1,
         }
@@ -412,6 +434,7 @@ impl BenchOptions {
     pub fn target(&self) -> Result<SocketAddr, String> {
         let encrypted = self.tls_ca.as_ref().map(|_| match self.protocol {
             BenchProtocol::Mqtt => MQTTS_PORT,
+            BenchProtocol::Stream => STREAMS_PORT,
             _ => AMQPS_PORT,
         });
         let port = self.port.or(encrypted).unwrap_or(self.protocol.port());
@@ -436,6 +459,7 @@ impl BenchOptions {
             | BenchProtocol::OpenWire
             | BenchProtocol::Stomp => PREFETCH,
             BenchProtocol::RocketMq => PULL_MESSAGES,
+            BenchProtocol::Stream => STREAM_CREDIT,
         })
     }
 
@@ -536,6 +560,13 @@ mod tests {
             "mqtt --producers 10000 --consumers 10000",
             "mqtt --fanout",
             "amqp --qos 1",
+            "amqp --sub-entries 2",
+            "stream --size 27",
+            "stream --window 0",
+            "stream --prefetch 0",
+            "stream --transient",
+            "stream --argument a=b",
+            "stream --queues 2 --producers 2 --consumers 3",
             "openwire --xa",
             "stomp --xa --window 1",
             "openwire --xa --window 1 --ack-every 2",

@@ -58,6 +58,11 @@ impl Tally {
         self.confirm.record(due, now);
     }
 
+    pub fn confirmed_many(&mut self, due: Nanos, now: Nanos, count: u64) {
+        self.counts.confirmed += count;
+        self.confirm.record_many(due, now, count);
+    }
+
     /// Counts a send without an answer.
     pub fn unanswered(&mut self) {
         self.counts.confirmed += 1;
@@ -72,6 +77,19 @@ impl Tally {
     pub fn failed(&mut self, why: impl FnOnce() -> String) {
         self.counts.errors += 1;
         self.error.get_or_insert_with(why);
+    }
+
+    /// `due` is `None` for the messages of other runs.
+    pub fn delivered_many(&mut self, due: Option<Nanos>, now: Nanos, count: u64) {
+        match due {
+            Some(due) => self.delivery.record_many(due, now, count),
+            None if self.counts_foreign => {}
+            None => {
+                self.counts.foreign += count;
+                return;
+            }
+        }
+        self.counts.received += count;
     }
 
     pub fn delivered(&mut self, body: &[u8], is_redelivered: bool, now: Nanos) {

@@ -50,7 +50,7 @@ impl BenchSession for BenchMqttConsumer {
                 && tally.counts.received > before
                 && let Some(producer) = producer_of(publish.topic)
             {
-                backlog.count(producer, self.copy);
+                backlog.count(producer, self.copy, 1);
             }
         }
         out.append(self.client.output());

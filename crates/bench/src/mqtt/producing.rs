@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ::mqtt::{MqttClient, MqttPacket, MqttPublish, Qos};
 
 use super::connection::{explained, next_packet, write_disconnect};
-use crate::backlog::ConsumerBacklog;
+use crate::backlog::{BACKLOG_POLL_NANOS, ConsumerBacklog};
 use crate::options::BenchOptions;
 use crate::payload::{self, Nanos, RunId};
 use crate::send_pacer::SendPacer;
@@ -16,8 +16,6 @@ use crate::worker::BenchSession;
 
 /// Packet identifiers count from 1, and tickets from 0.
 const IDS: u64 = u16::MAX as u64;
-/// The consumers of another thread cannot wake a producer, so it looks at the backlog after this time.
-const BACKLOG_POLL_NANOS: u64 = 100 * Nanos::MICRO;
 
 pub struct BenchMqttProducer {
     client: MqttClient,
