@@ -10,8 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::package::files::written;
-use crate::peers::brokers::mqtt::MqttBroker;
-use crate::peers::brokers::{BrokerPorts, troika_binary};
+use crate::peers::brokers::{BrokerPorts, ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install::{self, quiet};
 use crate::peers::paths;
 use crate::root;
@@ -25,7 +24,7 @@ const OUTDATED_PERCENT_MAX: usize = 20;
 /// The arguments of `troika bench`, and the port for them.
 type ProfiledLoad = (&'static str, fn(BrokerPorts) -> u16);
 
-const LOADS: [ProfiledLoad; 12] = [
+const LOADS: [ProfiledLoad; 14] = [
     ("amqp", BrokerPorts::amqp),
     ("amqp --dead-letters 100", BrokerPorts::amqp),
     ("amqp --argument x-queue-type=stream", BrokerPorts::amqp),
@@ -38,6 +37,8 @@ const LOADS: [ProfiledLoad; 12] = [
     ("amqp10 --convert", BrokerPorts::amqp),
     ("mqtt --qos 1", BrokerPorts::mqtt),
     ("mqtt --qos 0 --volatile-queues", BrokerPorts::mqtt),
+    ("stream --size 100 --consumers 2", BrokerPorts::stream),
+    ("stream --fill 20000 --drain", BrokerPorts::stream),
 ];
 /// Longer than the interval of the statistics.
 const LOAD_SECONDS: &str = "12";
@@ -85,7 +86,7 @@ fn profile(troika: &Path, (words, port): ProfiledLoad) -> Result<BTreeSet<String
         troika.display()
     );
     written(&wrapper, &script, 0o755)?;
-    let running = MqttBroker::Troika.start(&wrapper)?;
+    let running = RunningBroker::with_streams(ComparedBroker::Troika, &wrapper)?;
     let process = running
         .tree
         .processes()

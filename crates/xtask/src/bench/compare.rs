@@ -20,6 +20,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         BenchSubject::Rocketmq | BenchSubject::RocketmqFeatures => install::rocketmq()?,
         BenchSubject::Amqp10
         | BenchSubject::Mqtt
+        | BenchSubject::Stream
         | BenchSubject::Cluster
         | BenchSubject::Masters
         | BenchSubject::Bridges

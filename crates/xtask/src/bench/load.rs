@@ -58,6 +58,7 @@ pub enum LoadProtocol {
     Stomp,
     Rocketmq,
     Grpc,
+    Stream,
 }
 
 impl LoadProtocol {
@@ -226,7 +227,22 @@ fn popped(
         ..*shape
     };
     let filled = generate(running, &senders, GeneratorPace::Fill(messages), 0, troika)?;
-    let backlog = GeneratorPace::Drain(filled["confirmed"].as_u64().unwrap_or(messages));
+    drained(
+        running,
+        shape,
+        filled["confirmed"].as_u64().unwrap_or(messages),
+        troika,
+    )
+}
+
+/// Measures the receiving of this many waiting messages.
+pub fn drained(
+    running: &RunningBroker,
+    shape: &LoadShape,
+    messages: u64,
+    troika: &Path,
+) -> Result<Measurement, String> {
+    let backlog = GeneratorPace::Drain(messages);
     running.tree.reset_peak();
     let before = running.tree.usage();
     let told = generate(running, shape, backlog, 0, troika)?;
@@ -421,6 +437,7 @@ fn generate(
         LoadProtocol::Amqp => ("amqp", running.ports.amqp(), "guest", "guest"),
         LoadProtocol::Amqp10 => ("amqp10", running.ports.amqp(), "guest", "guest"),
         LoadProtocol::Openwire => ("openwire", running.ports.openwire(), "admin", "admin"),
+        LoadProtocol::Stream => ("stream", running.ports.stream(), "guest", "guest"),
         LoadProtocol::Stomp => ("stomp", running.ports.stomp(), "admin", "admin"),
         LoadProtocol::Rocketmq | LoadProtocol::Grpc => {
             ("rocketmq", running.ports.nameserver(), "", "")
@@ -495,6 +512,7 @@ fn generate(
         && told["sent"] == told["confirmed"]
         && told["received"].as_f64() < Some(confirmed);
     let is_strict = running.broker == ComparedBroker::Troika
+        || shape.protocol == LoadProtocol::Stream
         || running.broker == ComparedBroker::ActiveMqWithFeatures && !lacks_only_deliveries;
     let is_fatal = is_strict && (errors > 0.0 || !output.status.success());
     let has_worked = match pace {

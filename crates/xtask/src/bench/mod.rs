@@ -39,6 +39,7 @@ mod report;
 mod rocketmq_features;
 mod routing;
 mod scenarios;
+mod stream;
 mod threads;
 
 use std::net::SocketAddr;
@@ -49,7 +50,7 @@ pub use instructions::line as instructions_line;
 
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
-                         [amqp10] [mqtt] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
+                         [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
                          [operator] [instructions] [threads] [limit] [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--troika FILE]";
@@ -76,6 +77,8 @@ pub enum BenchSubject {
     AmqpFeatures,
     Amqp10,
     Mqtt,
+    /// RabbitMQ's stream protocol.
+    Stream,
     Openwire,
     /// STOMP, XA and scheduled messages.
     ActivemqFeatures,
@@ -101,11 +104,12 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 19] = [
+    const ALL: [BenchSubject; 20] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
         BenchSubject::Mqtt,
+        BenchSubject::Stream,
         BenchSubject::Openwire,
         BenchSubject::ActivemqFeatures,
         BenchSubject::Rocketmq,
@@ -137,6 +141,7 @@ impl BenchSubject {
             BenchSubject::AmqpFeatures => "amqp-features",
             BenchSubject::Amqp10 => "amqp10",
             BenchSubject::Mqtt => "mqtt",
+            BenchSubject::Stream => "stream",
             BenchSubject::Openwire => "openwire",
             BenchSubject::ActivemqFeatures => "activemq-features",
             BenchSubject::Rocketmq => "rocketmq",
@@ -298,6 +303,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             | BenchSubject::Rocketmq => compare::run(subject, &plan)?,
             BenchSubject::Amqp10 => amqp10::run(&plan)?,
             BenchSubject::Mqtt => mqtt::run(&plan)?,
+            BenchSubject::Stream => stream::run(&plan)?,
             BenchSubject::ActivemqFeatures => activemq_features::run(&plan)?,
             BenchSubject::RocketmqFeatures => rocketmq_features::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
@@ -340,6 +346,7 @@ mod tests {
                 "amqp",
                 "amqp10",
                 "mqtt",
+                "stream",
                 "openwire",
                 "activemq-features",
                 "rocketmq",

@@ -48,6 +48,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         BenchSubject::Peer => (LoadProtocol::Amqp, ComparedBroker::Given),
         BenchSubject::Cluster
         | BenchSubject::Mqtt
+        | BenchSubject::Stream
         | BenchSubject::Masters
         | BenchSubject::Bridges
         | BenchSubject::Threads
@@ -272,6 +273,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         ],
         BenchSubject::Cluster
         | BenchSubject::Mqtt
+        | BenchSubject::Stream
         | BenchSubject::Masters
         | BenchSubject::Bridges
         | BenchSubject::Threads

@@ -15,6 +15,7 @@ pub mod mqtt;
 mod rabbitmq;
 mod rocketmq;
 pub mod rocketmq_compared;
+mod stream;
 mod threaded;
 
 use std::fs::{self, File};
@@ -123,14 +124,14 @@ pub struct BrokerPorts {
 }
 
 impl BrokerPorts {
-    /// Twelve consecutive free ports, below the range for outgoing connections.
+    /// Thirteen consecutive free ports, below the range for outgoing connections.
     fn free() -> BrokerPorts {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let start = 24_000 + (std::process::id() % 400) as u16 * 10;
         loop {
-            let base = start + NEXT.fetch_add(12, Ordering::Relaxed) % 4_000;
+            let base = start + NEXT.fetch_add(13, Ordering::Relaxed) % 4_000;
             let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-            if (base..base + 12).all(is_free) {
+            if (base..base + 13).all(is_free) {
                 return BrokerPorts { base };
             }
         }
@@ -186,6 +187,11 @@ impl BrokerPorts {
     /// Of an [`MqttBroker`](mqtt::MqttBroker).
     pub fn mqtt(self) -> u16 {
         self.base + 11
+    }
+
+    /// Of a broker [with streams](RunningBroker::with_streams).
+    pub fn stream(self) -> u16 {
+        self.base + 12
     }
 
     /// Where the other nodes of a cluster of Troika connect.

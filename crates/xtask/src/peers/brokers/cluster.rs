@@ -25,6 +25,16 @@ pub struct RunningCluster {
 impl RunningCluster {
     /// Starts Troika or RabbitMQ with empty data directories, and waits until all nodes are members.
     pub fn start(broker: ComparedBroker, troika: &Path) -> Result<RunningCluster, String> {
+        RunningCluster::start_with(broker, troika, &[], |_| Vec::new())
+    }
+
+    /// The same with plugins for RabbitMQ, or with further flags for Troika.
+    pub(super) fn start_with(
+        broker: ComparedBroker,
+        troika: &Path,
+        plugins: &[&str],
+        flags: fn(BrokerPorts) -> Vec<String>,
+    ) -> Result<RunningCluster, String> {
         let all = [(); NODES].map(|()| BrokerPorts::free());
         let secret = secret().map_err(|error| format!("/dev/urandom: {error}"))?;
         let mut cluster = RunningCluster {
@@ -34,10 +44,11 @@ impl RunningCluster {
         for ports in all {
             let mut node = RunningBroker::new(broker, ports)?;
             node.nodes = all.to_vec();
+            node.flags = flags(ports);
             let written = if broker == ComparedBroker::Troika {
                 fs::write(node.dir.join(SECRET_FILE), &secret)
             } else {
-                node.prepare_rabbitmq(&[])?;
+                node.prepare_rabbitmq(plugins)?;
                 node.write_cookie(&secret)
             };
             written.map_err(|error| format!("{}: {error}", node.dir.display()))?;

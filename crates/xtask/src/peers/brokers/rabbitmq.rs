@@ -59,6 +59,12 @@ impl RunningBroker {
             settings += "mqtt.prefetch = 1000\nmqtt.mailbox_soft_limit = 0\n";
             settings += &format!("mqtt.listeners.tcp.1 = 127.0.0.1:{}\n", self.ports.mqtt());
         }
+        if plugins.contains("rabbitmq_stream") {
+            settings += &format!(
+                "stream.listeners.tcp.1 = 127.0.0.1:{}\n",
+                self.ports.stream()
+            );
+        }
         if !self.nodes.is_empty() {
             settings += "cluster_formation.peer_discovery_backend = classic_config\n";
             for (number, node) in (1..).zip(&self.nodes) {
