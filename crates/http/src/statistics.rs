@@ -150,23 +150,16 @@ impl Statistics {
         let topology = handle.ask(TakeTopology)?;
         let (begun, mut sum) = (Instant::now(), [0; QUEUE_COUNTERS]);
         let (pauses, begun_at) = (&node.control.pauses, handle.ask(TakeTime)?);
-        let queues: Vec<_> = topology
-            .namespaces()
-            .map(|one| topology.scope(one.id))
-            .collect();
-        let queues: Vec<QueueId> = queues
-            .iter()
-            .flat_map(|scope| scope.queues())
-            .map(|q| q.id)
-            .collect();
+        let scopes = topology.namespaces().map(|one| topology.scope(one.id));
+        let queues = Vec::from_iter(scopes.flat_map(|scope| scope.queues()).map(|it| it.id));
         for slice in queues.chunks(SLICE_MAX) {
             let reports = handle.ask(ReportQueues(slice.to_vec()))?;
-            let now = handle.ask(TakeTime)?;
+            let (now, at) = (handle.ask(TakeTime)?, Instant::now());
             for (id, report) in slice.iter().zip(reports) {
                 let report = report.unwrap_or_default();
                 let counters = queue_counters(&report);
                 pauses.record(*id, &report, now);
-                self.sample_queue(*id, &report, counters);
+                self.sample_queue(*id, &report, counters, at);
                 sum.iter_mut()
                     .zip(counters)
                     .for_each(|(sum, counter)| *sum += counter);
@@ -215,8 +208,14 @@ impl Statistics {
         has_changed
     }
 
-    fn sample_queue(&self, id: QueueId, report: &QueueReport, counters: [u64; QUEUE_COUNTERS]) {
-        let before = locked(&self.queues).record(id, Instant::now(), counters);
+    fn sample_queue(
+        &self,
+        id: QueueId,
+        report: &QueueReport,
+        counters: [u64; QUEUE_COUNTERS],
+        at: Instant,
+    ) {
+        let before = locked(&self.queues).record(id, at, counters);
         if let Some(before) = before {
             locked(&self.queue_history).changed(id, unchanged(&before), now_ms());
         }

@@ -2,9 +2,8 @@
 //!
 //! Each sample tells only whether one of them can at this moment, so the value is a moving average.
 
-use std::collections::HashMap;
-
 use broker::id::QueueId;
+use broker::map::IdMap;
 
 use super::rates::rounded;
 
@@ -14,27 +13,27 @@ const LATEST: f32 = 0.25;
 /// Queues without consumers have no value.
 #[derive(Default)]
 pub(super) struct ConsumerCapacities {
-    /// From 0 to 1.
-    last: HashMap<QueueId, f32>,
-    /// Those of the interval that is being sampled.
-    next: HashMap<QueueId, f32>,
+    /// From 0 to 1, and whether it was sampled in this interval.
+    queues: IdMap<QueueId, (f32, bool)>,
 }
 
 impl ConsumerCapacities {
     pub fn record(&mut self, queue: QueueId, has_waiting_consumer: bool) {
         let latest = f32::from(u8::from(has_waiting_consumer));
-        let before = self.last.get(&queue).copied().unwrap_or(latest);
-        self.next.insert(queue, before + (latest - before) * LATEST);
+        let (capacity, is_sampled) = self.queues.entry(queue).or_insert((latest, true));
+        (*capacity, *is_sampled) = (*capacity + (latest - *capacity) * LATEST, true);
     }
 
     /// All queues were sampled.
     pub fn next_interval(&mut self) {
-        self.last = std::mem::take(&mut self.next);
+        (self.queues).retain(|_, (_, is_sampled)| std::mem::take(is_sampled));
     }
 
     /// With one decimal place.
     pub fn of(&self, queue: QueueId) -> Option<f64> {
-        self.last.get(&queue).map(|capacity| rounded(*capacity))
+        self.queues
+            .get(&queue)
+            .map(|(capacity, _)| rounded(*capacity))
     }
 }
 

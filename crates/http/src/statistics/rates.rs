@@ -47,10 +47,17 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
     /// The first sample of an object has no rates. Returns the sample before if the counters have
     /// changed.
     pub fn record(&mut self, key: K, now: Instant, counters: [u64; N]) -> Option<ObjectSample<N>> {
-        let before = self.samples.get(&key).copied();
+        let before = match self.samples.get_mut(&key) {
+            // Most objects of a large server are idle.
+            Some(last) if last.counters == counters => {
+                (last.at, last.rates) = (now, [0.0; N]);
+                return None;
+            }
+            last => last.copied(),
+        };
         let since = before.map_or((now, counters), |before| (before.at, before.counters));
         self.insert(key, now, counters, since);
-        before.filter(|before| before.counters != counters)
+        before
     }
 
     fn insert(&mut self, key: K, now: Instant, counters: [u64; N], since: (Instant, [u64; N])) {
