@@ -1,7 +1,7 @@
 //! The places of connections that have not logged in, and who gets the next one.
 //!
-//! While all places are taken, a port does not accept: its clients wait in the system's queue, where they cost
-//! nothing and no time limit of the server runs. Each [`Entrance`] has a few places beyond the limit, so that a
+//! While all places are taken, the clients of a port [wait](crate::waiting_sockets), and
+//! no time limit of the server runs. Each [`Entrance`] has a few places beyond the limit, so that a
 //! full one does not stop the others.
 //!
 //! A connection loses its place to a waiting one in two cases:

@@ -86,6 +86,7 @@ mod turn_pacer;
 pub mod usage;
 pub mod users;
 pub mod vhosts;
+mod waiting_sockets;
 pub mod websocket;
 
 pub use affiliation::cluster_secret;

@@ -87,6 +87,7 @@ use crate::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::tls::ServerTls;
 use crate::tls::client::ClientSettings;
 use crate::turn_pacer::TurnPacer;
+use crate::waiting_sockets::WaitingSockets;
 use containment::PanicContainment;
 use drops::ReportedDrops;
 use exhaustions::ReportedExhaustions;
@@ -128,6 +129,7 @@ struct ActiveListener {
     listener: Listener,
     /// There may be connections to accept. Readiness is reported once.
     ready: bool,
+    waiting: WaitingSockets,
 }
 
 pub(crate) struct Reactor {

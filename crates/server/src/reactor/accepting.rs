@@ -17,10 +17,14 @@ use crate::admission::{Entrance, Vacancy};
 use crate::connection::ConnectionStage;
 use crate::connection_table::ConnectionSlot;
 use crate::listeners::Listener;
+use crate::waiting_sockets;
 
-/// Accepted connections per turn and listener. Their logins follow in one turn, too, in which no other client is
-/// served.
-const ACCEPTS_MAX: usize = 32;
+/// Connections that get a place, per turn and listener. Their logins follow in one turn, too, in which no other client
+/// is served.
+pub(super) const LOGINS_AT_ONCE: usize = 16;
+/// Sockets that are accepted only to [wait](crate::waiting_sockets), per turn and listener. Each takes a few
+/// microseconds.
+const ACCEPTS_MAX: usize = 256;
 /// Delay before accepting again after the system refused a connection, usually because there are no
 /// more file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -35,25 +39,80 @@ impl Reactor {
                 .for_each(|listening| listening.ready = true);
         }
         for number in 0..self.listeners.len() {
-            for _ in 0..ACCEPTS_MAX {
-                if !self.listeners[number].ready {
-                    break;
-                }
-                match self.vacancy_at(&self.listeners[number].listener) {
-                    Vacancy::Free => self.accept_one(number, None),
-                    Vacancy::Displacing(slot) => self.accept_one(number, Some(slot)),
-                    Vacancy::Full(_) => {
-                        self.report_full(self.listeners[number].listener.name);
+            self.admit(number);
+            if self.listeners[number].ready {
+                for _ in 0..self.waiting_room().min(ACCEPTS_MAX) {
+                    let Some(accepted) = self.accept_one(number) else {
                         break;
-                    }
+                    };
+                    self.listeners[number].waiting.push_back(accepted);
                 }
             }
         }
     }
 
+    /// Gives places to the oldest clients of a listener.
+    fn admit(&mut self, number: usize) {
+        for _ in 0..LOGINS_AT_ONCE {
+            let listening = &self.listeners[number];
+            if !listening.ready && listening.waiting.is_empty() {
+                return;
+            }
+            let displaced = match self.vacancy_at(&listening.listener) {
+                Vacancy::Free => None,
+                Vacancy::Displacing(slot) => Some(slot),
+                Vacancy::Full(_) => return self.report_full(listening.listener.name),
+            };
+            let waiting = &mut self.listeners[number].waiting;
+            let oldest = waiting.pop_front();
+            if waiting.is_empty() {
+                waiting.shrink_to_fit();
+            }
+            if let Some((socket, remote)) = oldest.or_else(|| self.accept_one(number)) {
+                displaced.into_iter().for_each(|slot| self.displace(slot));
+                self.add_accepted(number, socket, remote);
+            }
+        }
+    }
+
+    fn waiting_count(&self) -> usize {
+        self.listeners.iter().map(|it| it.waiting.len()).sum()
+    }
+
+    /// Of all clients and peers.
+    pub(super) fn used_descriptors(&self) -> usize {
+        let others = self.lingering.len() + self.waiting_count() + 2 * self.relayed_connections();
+        self.event_loop.connections.descriptors() + others
+    }
+
+    fn waiting_room(&self) -> usize {
+        let descriptors_max = self.event_loop.connections.descriptors_max();
+        waiting_sockets::room(
+            self.waiting_count(),
+            self.used_descriptors(),
+            descriptors_max,
+        )
+    }
+
+    /// Closes the newest socket of the port at which most are waiting, for its descriptor. `false`: none waits.
+    pub(super) fn close_newest_waiting(&mut self) -> bool {
+        let longest = self.listeners.iter_mut().max_by_key(|it| it.waiting.len());
+        let Some((_, remote)) = longest.and_then(|it| it.waiting.pop_back()) else {
+            return false;
+        };
+        if let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
+            let what = "connection refused: there are as many as the limit of open files allows";
+            tracing::warn!(%remote, suppressed, "{what}");
+        }
+        true
+    }
+
     /// When a port with waiting clients can accept the next one, if that depends only on the time.
     pub(super) fn accept_deadline(&self) -> Option<Instant> {
-        let ready = self.listeners.iter().filter(|listening| listening.ready);
+        if self.listeners.iter().any(|listening| listening.ready) && self.waiting_room() > 0 {
+            return Some(Instant::now());
+        }
+        let ready = (self.listeners.iter()).filter(|it| it.ready || !it.waiting.is_empty());
         let deadlines = ready.filter_map(|listening| match self.vacancy_at(&listening.listener) {
             Vacancy::Free | Vacancy::Displacing(_) => Some(Instant::now()),
             Vacancy::Full(until) => until,
@@ -89,14 +148,9 @@ impl Reactor {
         }
     }
 
-    fn accept_one(&mut self, number: usize, displaced: Option<ConnectionSlot>) {
+    fn accept_one(&mut self, number: usize) -> Option<(TcpStream, SocketAddr)> {
         match self.listeners[number].listener.socket.accept() {
-            Ok((socket, remote)) => {
-                if let Some(slot) = displaced {
-                    self.displace(slot);
-                }
-                self.add_accepted(number, socket, remote);
-            }
+            Ok(accepted) => return Some(accepted),
             Err(e) if e.kind() == io::ErrorKind::WouldBlock => self.listeners[number].ready = false,
             Err(e) if is_peer_error(&e) => {}
             // Probably there are no more file descriptors: closing a lingering socket frees one.
@@ -109,6 +163,7 @@ impl Reactor {
                 self.accept_retry = Some(Instant::now() + ACCEPT_RETRY);
             }
         }
+        None
     }
 
     /// Closes a connection that has not logged in, because another one needs its place.

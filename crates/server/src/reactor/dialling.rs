@@ -57,12 +57,11 @@ impl Reactor {
     /// Running attempts are not counted: the server keeps descriptors in reserve.
     fn dial_obstacle(&self) -> Option<&'static str> {
         let connections = &self.event_loop.connections;
-        let descriptors = connections.descriptors() + 2 * self.relayed_connections();
         if self.closures.is_stopped {
             Some("an operator has stopped this node")
         } else if connections.count() >= self.lead.config.limits.connections.unwrap_or(usize::MAX) {
             Some("this server has as many connections as limits.connections allows")
-        } else if descriptors + self.lingering.len() >= connections.descriptors_max() {
+        } else if self.used_descriptors() >= connections.descriptors_max() {
             Some("this server has as many connections as the limit of open files allows")
         } else {
             None

@@ -11,6 +11,7 @@ use config::{ListenerName, TlsMode, TransportOpening};
 use gateway::frontend::{CloseMode, Connections};
 
 use super::Reactor;
+use super::accepting::LOGINS_AT_ONCE;
 use crate::connection::ConnectionStage;
 use crate::connection_table::ConnectionSlot;
 use crate::grpc_clients::GRPC_UPGRADE;
@@ -223,23 +224,31 @@ impl Reactor {
         }
     }
 
-    /// Whether a connection is read later, because enough handshakes of its listener were. `handshakes` has the
-    /// listener of each one that was read.
+    /// Whether a connection is read later, because enough handshakes or first requests of its listener were. `begun`
+    /// has the listener of each one that was read, and whether it was a handshake.
     pub(super) fn defers_handshake(
         &mut self,
         slot: ConnectionSlot,
-        handshakes: &mut Vec<Option<ListenerName>>,
+        begun: &mut Vec<(Option<ListenerName>, bool)>,
     ) -> bool {
         let connections = &mut self.event_loop.connections;
-        let Some(connection) = connections.at(slot).filter(|it| it.is_expensive_to_read()) else {
+        let Some(connection) = connections.at(slot) else {
             return false;
         };
-        let listener = connection.listener;
-        if handshakes.iter().filter(|it| **it == listener).count() >= HANDSHAKES_AT_ONCE {
+        let is_handshake = connection.is_expensive_to_read();
+        // Clients that have connected in many turns can all send their login in one.
+        let is_first = connection.received_bytes == 0 && connection.listener.is_some();
+        let at_once = match is_handshake {
+            true => HANDSHAKES_AT_ONCE,
+            false if is_first && connection.stage.is_open() => LOGINS_AT_ONCE,
+            false => return false,
+        };
+        let kind = (connection.listener, is_handshake);
+        if begun.iter().filter(|it| **it == kind).count() >= at_once {
             connections.places.pause(slot, Instant::now());
             return true;
         }
-        handshakes.push(listener);
+        begun.push(kind);
         connections.places.resume(slot, Instant::now());
         false
     }

@@ -34,13 +34,15 @@ impl Reactor {
     /// Lingering sockets count as connections, but are closed when a new connection needs their
     /// place. So are the unauthenticated connections of a network that has more of them.
     pub(super) fn has_room_for_a_connection(&mut self, remote: SocketAddr) -> bool {
-        let (connections, lingering) = (&self.event_loop.connections, self.lingering.len());
+        let connections = &self.event_loop.connections;
         // The leader counts relayed clients for its own limit.
-        let relayed = 2 * self.relayed_connections();
-        let has_room = connections.count() + lingering
-            < connections.connections_max(&self.lead.config.limits)
-            && connections.descriptors() + lingering + relayed < connections.descriptors_max();
-        has_room || self.release_oldest() || self.displace_stranger(remote)
+        let is_below_limit = connections.count() + self.lingering.len()
+            < connections.connections_max(&self.lead.config.limits);
+        let has_descriptor = self.used_descriptors() < connections.descriptors_max();
+        is_below_limit && has_descriptor
+            || self.release_oldest()
+            || is_below_limit && self.close_newest_waiting()
+            || self.displace_stranger(remote)
     }
 
     fn displace_stranger(&mut self, remote: SocketAddr) -> bool {

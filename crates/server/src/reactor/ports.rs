@@ -89,6 +89,7 @@ impl Reactor {
         self.listeners.push(ActiveListener {
             listener,
             ready: true,
+            waiting: Default::default(),
         });
         Ok(())
     }

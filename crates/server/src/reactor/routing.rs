@@ -25,7 +25,7 @@ use crate::relay::header::RelayHeader;
 const HOLD_TIMEOUTS: u32 = 3;
 /// Within so many T after a link has ended, this node knows whether the lead has ended, too.
 const PATIENCE_TIMEOUTS: u32 = 2;
-/// Further clients of a protocol wait in the system's queue of the port.
+/// Further clients of a protocol [wait](crate::waiting_sockets) at their port.
 const HELD_MAX: usize = 256;
 /// The ticket of a dial without a client. No connection has this session.
 const NO_CLIENT: u64 = 0;

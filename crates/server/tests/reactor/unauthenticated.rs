@@ -184,6 +184,30 @@ fn a_fleet_waits_behind_silent_peers_and_another_port_does_not() {
     server.stop();
 }
 
+/// The system would forget the clients of a full queue.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_fleet_does_not_wait_in_the_queue_of_the_system() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = config(dir.path());
+    config.limits.unauthenticated_connections = 1;
+    let server = TestServer::start_with(config, frontends);
+    let silent = [0; 100].map(|_| server.connect());
+    let port = format!(":{:04X}", server.addresses[0].port());
+    wait_until("the queue is empty", || {
+        let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+        let mut rows = sockets
+            .lines()
+            .map(|row| Vec::from_iter(row.split_whitespace()));
+        // The state LISTEN, and the length of the queue.
+        rows.any(|row| row[1].ends_with(&port) && row[3] == "0A" && row[4].ends_with(":00000000"))
+    });
+    assert!(server.probe.opened.load(Ordering::SeqCst) < silent.len() / 2);
+    drop(silent);
+    assert_eq!(server.connect().request("LOGIN"), "OK");
+    server.stop();
+}
+
 #[test]
 fn the_oldest_unauthenticated_connection_is_evicted() {
     let dir = tempfile::tempdir().unwrap();
