@@ -488,6 +488,10 @@ impl Engine for BrokerEngine {
         self.node.has_room_for_job(user)
     }
 
+    fn rationed_node(&mut self) -> Option<&mut Node> {
+        Some(&mut self.node)
+    }
+
     fn set_alarm(&mut self, is_raised: bool) {
         self.node.set_alarm(is_raised);
     }

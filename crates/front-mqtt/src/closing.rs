@@ -6,6 +6,7 @@ use broker::command_batch::Command;
 use broker::topology::TopologyChange;
 use declarations::mqtt_sessions::idle_ms_of;
 use gateway::frontend::CLOSED_BY_CLIENT;
+use gateway::frontend::CloseMode;
 use gateway::guard::{Exception, SessionCommand};
 use mqtt::{
     MqttConnAck, MqttNotice, MqttPacket, MqttProperties, MqttProperty, MqttReason, MqttVersion,
@@ -81,8 +82,10 @@ impl MqttConnection {
     pub fn close(&mut self, reason: &str, scope: &mut MqttScope<'_, '_>) {
         scope.cx.connections.set_end_reason(self.session, reason);
         self.open_input(scope);
-        let mode = self.close_mode(scope);
-        scope.cx.connections.close(self.session, mode);
+        scope
+            .cx
+            .connections
+            .close(self.session, CloseMode::AfterFlush);
         self.end(scope);
     }
 
@@ -112,7 +115,7 @@ impl MqttConnection {
         (self.hello, self.feeds, self.incoming, self.outgoing) = Default::default();
         self.set_timer(scope);
         scope.shared.blocked.remove(&self.session);
-        scope.shared.output.forget(self.session);
+        scope.cx.set_held_output(self.session, 0);
         scope
             .cx
             .commands

@@ -400,7 +400,8 @@ impl MqttConnection {
             self.store_releases(scope)?;
             self.store_marks(scope)?;
             self.renew_credit(scope);
-            self.count_output(scope);
+            let held_bytes = self.outgoing.backlog_bytes();
+            scope.cx.set_held_output(self.session, held_bytes);
         }
         Ok(())
     }

@@ -86,13 +86,6 @@ impl MqttConnection {
         let is_window_full =
             feed.is_unlimited() && self.outgoing.unacknowledged() >= usize::from(self.terms.window);
 
-        if scope.shared.output.is_full()
-            && self.must_await_output(key.len() + record.native.len(), scope)
-        {
-            let feed = self.feeds.of(queue).expect("it was found");
-            return feed.give_back(position);
-        }
-
         let share = self.feeds.share(queue);
         if share.is_some_and(|it| !self.may_receive_shared(it, key, scope.cx)) {
             let key = key.into();

@@ -34,8 +34,6 @@ pub(crate) struct MqttFeeds {
     pub declined: Option<Box<RecentDeclines>>,
     /// When to check whether the client keeps up.
     pub pace_check: Option<Millis>,
-    /// The connection is in the line of [`crate::output`].
-    pub awaits_output: bool,
     /// Deliveries have exceeded the window.
     needs_window: bool,
     /// The client does not read its output.
@@ -143,7 +141,7 @@ impl MqttFeeds {
 
     pub fn settle(&mut self, session: SessionId, cx: &mut Context<'_>) {
         for feed in &mut self.all {
-            self.needs_window |= feed.is_returning() && !self.awaits_output;
+            self.needs_window |= feed.is_returning();
             feed.settle(session, cx);
         }
     }
@@ -224,12 +222,12 @@ impl MqttConnection {
 
     /// All deliveries of the last batch have arrived, so the credit that the broker has left is known.
     pub fn renew_credit(&mut self, scope: &mut MqttScope<'_, '_>) {
-        let free = match self.outgoing.is_backlog_full() || self.feeds.awaits_output {
+        let free = match self.outgoing.is_backlog_full() {
             true => 0,
             false => usize::from(self.terms.window).saturating_sub(self.outgoing.unacknowledged()),
         };
         let shares = self.feeds.all.len().saturating_sub(1);
-        let takes_bursts = self.takes_bursts(scope) && !self.feeds.awaits_output;
+        let takes_bursts = self.takes_bursts(scope);
         let holds_too_many = self.feeds.declined.as_ref().is_some_and(|it| it.is_full());
         for feed in &mut self.feeds.all {
             let wanted = match feed.share {

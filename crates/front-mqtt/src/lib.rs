@@ -39,7 +39,6 @@ mod observation;
 mod opening;
 mod operated;
 mod outgoing;
-mod output;
 mod router;
 mod settings;
 mod shared;
@@ -54,7 +53,7 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use broker::map::IdMap;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
-use gateway::frontend::{Alarms, Context, Frontend, Peer, ProcessMemory};
+use gateway::frontend::{Alarms, Context, Frontend, Peer};
 use jms::SharedJms;
 use mqtt::MqttReason;
 
@@ -253,22 +252,16 @@ impl Frontend for MqttFrontend {
                 break;
             }
         }
-        self.check_output(cx);
         let shared = &mut self.shared;
         MqttScope { cx, shared }.publish_due_wills();
     }
 
     fn deadline(&self) -> Option<Millis> {
         let shared = &self.shared;
-        let others = shared.wills.next_due().into_iter();
         match shared.unreviewed.is_empty() {
-            true => (shared.timers).deadline(others.chain(shared.output.next_check()).min()),
+            true => shared.timers.deadline(shared.wills.next_due()),
             false => Some(Millis(0)),
         }
-    }
-
-    fn memory_measured(&mut self, memory: ProcessMemory) {
-        self.shared.output.follow(memory);
     }
 
     fn time_skipped(&mut self, ms: u64, _cx: &mut Context<'_>) {

@@ -20,15 +20,6 @@ pub(crate) const BACKLOG_BYTES_MAX: usize = 4 << 20;
 /// A client does not keep up if this much is still unsent after [`PACE_CHECK_MS`].
 pub(crate) const STALL_BYTES: usize = 64 << 10;
 pub(crate) const PACE_CHECK_MS: u64 = 500;
-/// A connection may hold this much output, whatever the others hold.
-pub(crate) const FREE_OUTPUT_BYTES: usize = 16 << 10;
-/// The output of all connections, if the server has no memory limit.
-pub(crate) const OUTPUT_BYTES_DEFAULT: usize = 256 << 20;
-/// At that bound: how often the output is measured, and how long a client may take none of it while others wait.
-pub(crate) const OUTPUT_CHECK_MS: u64 = 10;
-pub(crate) const OUTPUT_STALL_MS: u64 = 5_000;
-/// The server keeps the unsent bytes of a closed connection for this long.
-pub(crate) const LINGER_MS: u64 = 30_000;
 /// A user's share of the memory for wills that wait.
 pub(crate) const WILL_BYTES_MAX: usize = 256 << 20;
 /// A new lead waits at least this long for a client before it publishes its will.

@@ -17,7 +17,6 @@ use crate::fault::MqttFault;
 use crate::groups::SharedGroups;
 use crate::login::MqttLogins;
 use crate::outgoing::ReservedId;
-use crate::output::OutputBudget;
 use crate::router::MqttRouter;
 use crate::settings::MqttSettings;
 use crate::timers::MqttTimers;
@@ -42,7 +41,6 @@ pub(crate) struct MqttShared {
     pub share_consumers: BTreeSet<(QueueId, SessionId)>,
     pub wills: WaitingWills,
     pub timers: MqttTimers,
-    pub output: OutputBudget,
     /// The unacknowledged deliveries with QoS 1 of durable sessions without a connection.
     pub parked: IdMap<QueueId, Box<[ReservedId]>>,
     /// The exchanges that clients have used.
@@ -102,7 +100,6 @@ impl MqttShared {
             share_consumers: BTreeSet::new(),
             wills: WaitingWills::default(),
             timers: MqttTimers::default(),
-            output: OutputBudget::new(),
             parked: IdMap::default(),
             exchanges: BTreeMap::new(),
             orders: VecDeque::new(),

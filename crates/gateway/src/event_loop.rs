@@ -2,7 +2,7 @@
 //! it, each with its own engine and connections.
 //!
 //! A turn:
-//! - [`begin_turn`](EventLoop::begin_turn): completions of the log, alarms, timers
+//! - [`begin_turn`](EventLoop::begin_turn): completions of the log, alarms, timers, rations of deliveries
 //! - new and closed connections, and new bytes of clients: as many as
 //!   [`read_bytes_max`](EventLoop::read_bytes_max) allows
 //! - [`submit`](EventLoop::submit): rounds until there are no more commands
@@ -26,6 +26,8 @@
 //!   get their answers in [`EventLoop::internal_events`]. They take part in the same rounds as
 //!   clients, so that they cannot see or cause another order.
 
+mod output;
+
 use std::collections::BTreeSet;
 
 use broker::command_batch::CommandBatch;
@@ -33,7 +35,7 @@ use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
 use broker::exhaustion::FilterSteps;
 use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
-use broker::node::PublisherPace;
+use broker::node::{Node, PublisherPace};
 use broker::topology::Topology;
 
 use crate::access::Access;
@@ -43,6 +45,7 @@ use crate::frontends::Frontends;
 use crate::guard::GuardedCommands;
 use crate::input_shares::InputShares;
 use crate::internal_event::{InternalEvent, RecordReaders};
+use crate::output_budget::OutputBudget;
 
 /// Rounds in one call of [`EventLoop::submit`]. Sockets must be polled in between.
 const ROUNDS_MAX: usize = 16;
@@ -83,6 +86,11 @@ pub trait Engine {
     /// Whether any alarm is raised. Called once per change; a lead begins without one.
     fn set_alarm(&mut self, is_raised: bool);
 
+    /// The node, only to [ration its deliveries](crate::output_budget). Connections with a budget need it.
+    fn rationed_node(&mut self) -> Option<&mut Node> {
+        None
+    }
+
     /// Executes a command batch and advances the node. The caller must take the events next.
     /// Returns the number of stored messages.
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, Self::Error>;
@@ -112,6 +120,16 @@ pub trait ConnectionBuffers: Connections {
 
     /// Called between two rounds. May send what is too large to keep, and pause deliveries.
     fn relieve(&mut self, _commands: &mut CommandBatch) {}
+
+    /// See [`Connections::output_budget_mut`].
+    fn output_budget(&self) -> Option<&OutputBudget> {
+        None
+    }
+
+    /// The latest number of unsent bytes, for the budget. `None`: the session has no connection that will send them.
+    fn measure_unsent(&mut self, _session: SessionId) -> Option<usize> {
+        None
+    }
 }
 
 /// Creates the [`Access`] for one state of the topology.
@@ -183,6 +201,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.alarms = Alarms::NONE;
         self.shares = InputShares::default();
         self.interrupted.clear();
+        if let Some(budget) = self.connections.output_budget_mut() {
+            budget.forget_all();
+        }
         self.must_advance = true;
     }
 
@@ -199,7 +220,14 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// When the next turn is due if nothing else happens.
     pub fn deadline(&self) -> Option<Millis> {
         let interrupted = (!self.interrupted.is_empty()).then_some(self.now);
-        let own = [self.engine.deadline(), self.shares.deadline(), interrupted];
+        let output = self.connections.output_budget();
+        let output = output.and_then(OutputBudget::deadline);
+        let own = [
+            self.engine.deadline(),
+            self.shares.deadline(),
+            interrupted,
+            output,
+        ];
         own.into_iter()
             .flatten()
             .chain(self.frontends.deadline())
@@ -210,6 +238,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// it counts for none of their time limits. Must be called before the turn begins.
     pub fn time_skipped(&mut self, ms: u64) {
         self.engine.time_skipped(ms);
+        if let Some(budget) = self.connections.output_budget_mut() {
+            budget.time_skipped(ms);
+        }
         self.for_each_frontend(|frontend, cx| frontend.time_skipped(ms, cx));
     }
 
@@ -236,6 +267,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 frontend.tick(cx);
             }
         });
+        self.check_output();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
         for session in std::mem::take(&mut self.interrupted) {
             self.continued.push(session);
@@ -370,6 +402,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.shares.closed(session);
         self.interrupted.remove(&session);
         self.with_frontend(session, |frontend, cx| frontend.closed(session, cx));
+        if let Some(budget) = self.connections.output_budget_mut() {
+            budget.forget(session);
+        }
     }
 
     /// The id of a consumer whose session has no front end.
@@ -405,6 +440,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         }
         self.must_advance = false;
         self.filter_steps().reset();
+        self.ration_deliveries();
         let batch = self.commands.take();
         let messages = self.engine.step(batch, self.now)?;
         self.dispatch();

@@ -21,6 +21,7 @@ use crate::access::{Access, Denied, NamespaceAccess, User};
 use crate::dial::{DialFailure, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
 use crate::guard::{Exception, GuardedCommands};
 use crate::operated::OperatedFrontend;
+use crate::output_budget::OutputBudget;
 use crate::refused_change::RefusedChange;
 use crate::resume::Interruption;
 use crate::serving::{ServingNodes, SlaveProgress};
@@ -155,6 +156,24 @@ impl<'a> Context<'a> {
     #[inline]
     pub fn is_turn_over(&self) -> bool {
         self.topology.exhaustions().filter_steps().is_turn_over()
+    }
+
+    /// Sets how much output the front end keeps for a connection, outside [`Connections::out`]. It counts for the
+    /// [bound of all connections](crate::output_budget).
+    #[inline]
+    pub fn set_held_output(&mut self, session: SessionId, bytes: usize) {
+        if let Some(budget) = self.connections.output_budget_mut() {
+            budget.set_held(session, bytes);
+        }
+    }
+
+    /// Whether the [bound of all connections](crate::output_budget) allows an answer with messages of this size. If
+    /// not, the front end or its client must try again later. Deliveries need no call: the broker holds them back.
+    #[inline]
+    pub fn may_send(&mut self, session: SessionId, bytes: impl FnOnce() -> usize) -> bool {
+        let unsent = self.connections.unsent(session);
+        let budget = self.connections.output_budget_mut();
+        budget.is_none_or(|it| it.has_plenty() || it.admits((session, unsent), bytes(), self.now))
     }
 
     pub fn new_consumer(&mut self) -> ConsumerId {
@@ -362,6 +381,10 @@ pub trait Connections {
     fn expect_frame(&mut self, _session: SessionId, _bytes: usize) {}
     /// Number of unsent bytes.
     fn unsent(&self, session: SessionId) -> usize;
+    /// `None` if the output of all connections has no bound.
+    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
+        None
+    }
     /// Closes the connection. The front end always gets `closed` afterwards.
     fn close(&mut self, session: SessionId, closing: CloseMode);
     /// Offers the bytes again that `received` left over while it waited for an answer.

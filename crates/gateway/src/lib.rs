@@ -34,6 +34,7 @@ pub mod limited_counts;
 pub mod mqtt_report;
 mod observation;
 pub mod operated;
+pub mod output_budget;
 pub mod refused_change;
 pub mod report;
 pub mod resume;

@@ -42,6 +42,9 @@ const DISCARD_BYTES_MAX: usize = 1 << 20;
 /// A duplex connection is read until this much is unsent: four windows of a bridge.
 const DUPLEX_UNSENT_BYTES_MAX: usize = 64 << 20;
 
+/// A larger send buffer shrinks when most of it is sent.
+pub(crate) const KEPT_BYTES_MAX: usize = 2 << 20;
+
 pub struct Connection {
     pub session: SessionId,
     pub peer: Peer,
@@ -525,6 +528,18 @@ impl Connection {
         if self.sent > self.out.len() / 2 {
             self.out.drain(..self.sent);
             self.sent = 0;
+            // Only unsent bytes are counted, so the space of a large message must not stay behind.
+            if self.out.capacity() > KEPT_BYTES_MAX.max(4 * self.out.len()) {
+                self.out.shrink_to(2 * self.out.len());
+            }
+        }
+    }
+
+    /// Frees the space of sent bytes while memory is short. This moves each byte up to eight times.
+    pub fn release_sent(&mut self) {
+        if self.sent > self.out.len() / 8 {
+            self.out.drain(..std::mem::take(&mut self.sent));
+            self.out.shrink_to_fit();
         }
     }
 

@@ -19,6 +19,7 @@ use gateway::frontend::{
     AdvertisedAddress, CloseMode, Connections, ListenerTraits, Peer, Protocol, TlsIdentity,
 };
 use gateway::limited_counts::LimitedCounts;
+use gateway::output_budget::OutputBudget;
 use gateway::refused_change::RefusedChange;
 
 use crate::admission::{Entrance, LoginPlaces};
@@ -95,6 +96,7 @@ pub struct ConnectionTable {
     /// Are being closed.
     closing: Vec<SessionId>,
     spare: Vec<Vec<u8>>,
+    pub(crate) output: OutputBudget,
     /// Of the connections that have not logged in.
     pub(crate) places: LoginPlaces,
     /// Unauthenticated connections that may send a large frame, oldest first. Some are
@@ -687,6 +689,10 @@ impl Connections for ConnectionTable {
         connection.map_or(0, Connection::unsent)
     }
 
+    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
+        Some(&mut self.output)
+    }
+
     fn close(&mut self, session: SessionId, closing: CloseMode) {
         let Some(connection) = self.of(session) else {
             return self.cancel_dial(session);
@@ -737,6 +743,20 @@ impl Connections for ConnectionTable {
 }
 
 impl ConnectionBuffers for ConnectionTable {
+    fn output_budget(&self) -> Option<&OutputBudget> {
+        Some(&self.output)
+    }
+
+    fn measure_unsent(&mut self, session: SessionId) -> Option<usize> {
+        let slot = self.find(session)?;
+        let connection = self.at(slot)?;
+        match connection.is_delegated() {
+            true => self.note_io_change(slot),
+            false => connection.release_sent(),
+        }
+        Some(self.unsent(session))
+    }
+
     fn take_resumed(&mut self) -> Vec<SessionId> {
         std::mem::take(&mut self.resumed)
     }

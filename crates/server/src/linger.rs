@@ -43,6 +43,7 @@ pub(crate) struct LingeringSockets {
     by_deadline: VecDeque<(Instant, ConnectionSlot)>,
     /// May have something to read, or can be written to again.
     ready: Vec<ConnectionSlot>,
+    unsent_bytes: usize,
 }
 
 /// Result of a step.
@@ -63,8 +64,11 @@ impl LingeringSockets {
 
     /// Whether any socket has unsent bytes.
     pub fn has_unsent(&self) -> bool {
-        let mut sockets = self.sockets.values();
-        sockets.any(|lingering| lingering.connection.unsent() > 0)
+        self.unsent_bytes > 0
+    }
+
+    pub fn unsent_bytes(&self) -> usize {
+        self.unsent_bytes
     }
 
     pub fn has_ready(&self) -> bool {
@@ -81,6 +85,7 @@ impl LingeringSockets {
         let until = now + LINGER;
         connection.take_unread();
         connection.relayed = None;
+        self.unsent_bytes += connection.unsent();
         let lingering = LingeringSocket {
             connection,
             until,
@@ -107,7 +112,10 @@ impl LingeringSockets {
             let Some(lingering) = self.sockets.get_mut(&slot) else {
                 continue;
             };
-            match lingering.step(scratch) {
+            self.unsent_bytes -= lingering.connection.unsent();
+            let progress = lingering.step(scratch);
+            self.unsent_bytes += lingering.connection.unsent();
+            match progress {
                 LingerProgress::Busy => self.ready.push(slot),
                 LingerProgress::Idle => {}
                 LingerProgress::Done => over.extend(self.remove(slot)),
@@ -139,6 +147,7 @@ impl LingeringSockets {
 
     fn remove(&mut self, slot: ConnectionSlot) -> Option<(ConnectionSlot, Connection)> {
         let lingering = self.sockets.remove(&slot)?;
+        self.unsent_bytes -= lingering.connection.unsent();
         Some((slot, lingering.connection))
     }
 }

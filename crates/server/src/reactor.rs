@@ -499,7 +499,9 @@ impl Reactor {
         })?;
         if let Some(disk) = self.monitor.take_disk() {
             self.event_loop.disk_measured(disk);
-            self.event_loop.memory_measured(self.monitor.memory());
+            let memory = self.monitor.memory();
+            (self.event_loop.connections).follow_memory_limit(memory.bytes_max);
+            self.event_loop.memory_measured(memory);
         }
         Ok(())
     }

@@ -440,6 +440,8 @@ impl GatewayHarness {
     }
 
     pub fn memory_measured(&mut self, memory: ProcessMemory) {
+        let budget = &mut self.event_loop.connections.4;
+        budget.follow_memory_limit(memory.bytes_max);
         self.event_loop.memory_measured(memory);
     }
 
@@ -731,6 +733,10 @@ impl Engine for HarnessEngine {
 
     fn has_room_for_job(&self, user: &str) -> bool {
         self.node.has_room_for_job(user)
+    }
+
+    fn rationed_node(&mut self) -> Option<&mut Node> {
+        Some(&mut self.node)
     }
 
     fn set_alarm(&mut self, is_raised: bool) {

@@ -3,20 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use broker::command_batch::CommandBatch;
 use broker::id::{NamespaceId, SessionId};
 use gateway::dial::{Dialler, Endpoint, RecordedDials};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, TlsIdentity};
+use gateway::output_budget::OutputBudget;
 use gateway::refused_change::RefusedChange;
 
-/// The connections of all sessions, a buffer for the output to closed ones, new dials, and the lines of
-/// `log_info`. A dial has its connection at once.
+/// The connections of all sessions, a buffer for the output to closed ones, new dials, the lines of
+/// `log_info`, and the budget of output. A dial has its connection at once.
 #[derive(Default)]
 pub struct HarnessConnections(
     pub BTreeMap<SessionId, HarnessConnection>,
     Vec<u8>,
     pub RecordedDials,
     pub Vec<String>,
+    pub OutputBudget,
 );
 
 #[derive(Default)]
@@ -121,6 +124,10 @@ impl Connections for HarnessConnections {
         stuck.map_or(0, |connection| connection.out.len())
     }
 
+    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
+        Some(&mut self.4)
+    }
+
     fn close(&mut self, session: SessionId, closing: CloseMode) {
         if let Some(connection) = self.of(session) {
             connection.closing = Some(closing);
@@ -150,6 +157,22 @@ impl Connections for HarnessConnections {
 }
 
 impl ConnectionBuffers for HarnessConnections {
+    fn relieve(&mut self, _commands: &mut CommandBatch) {
+        for (session, connection) in self.0.iter().filter(|(_, it)| it.is_stuck) {
+            if connection.closing != Some(CloseMode::Now) {
+                self.4.set_unsent(*session, connection.out.len());
+            }
+        }
+    }
+
+    fn output_budget(&self) -> Option<&OutputBudget> {
+        Some(&self.4)
+    }
+
+    fn measure_unsent(&mut self, session: SessionId) -> Option<usize> {
+        (self.0.get(&session)?.closing != Some(CloseMode::Now)).then(|| self.unsent(session))
+    }
+
     fn take_resumed(&mut self) -> Vec<SessionId> {
         let connections = self.0.iter_mut();
         connections

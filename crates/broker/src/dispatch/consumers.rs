@@ -361,9 +361,13 @@ impl Dispatch {
     }
 
     pub fn resume_session(&mut self, session: SessionId, shard_state: &ShardState) {
-        let state = self.session(session);
-        state.is_paused = false;
-        for consumer in state.consumers.clone() {
+        self.session(session).is_paused = false;
+        self.list_consumers(session, shard_state);
+    }
+
+    /// Lets the next step serve the consumers that were closed because their session could not receive.
+    pub(super) fn list_consumers(&mut self, session: SessionId, shard_state: &ShardState) {
+        for consumer in self.session(session).consumers.clone() {
             let attached = self
                 .consumers
                 .get_mut(&consumer)
@@ -378,6 +382,7 @@ impl Dispatch {
 
     /// Stops all deliveries to the session.
     pub fn stop_deliveries(&mut self, session: SessionId) {
+        self.rations.forget(session);
         self.reads.end_session(session);
         self.group_leases.end_session(session);
         if let Some(state) = self.sessions.get_mut(&session) {

@@ -5,6 +5,7 @@ use super::awaited_records::AwaitedRecords;
 use super::filters::FilterEvaluator;
 use super::lag::DeliveryLag;
 use super::leads::FloodLeads;
+use super::rations::DeliveryRations;
 use super::{Dispatch, PendingFacts, PendingLoads, QueueDispatch, RECORDS_MAX, StallReason};
 use crate::command_batch::Destination;
 use crate::drops::DropCounters;
@@ -46,6 +47,7 @@ pub(super) struct DeliveryStep<'a> {
     pub awaited: &'a mut AwaitedRecords,
     pub lag: &'a mut DeliveryLag,
     pub leads: &'a mut FloodLeads,
+    pub rations: &'a mut DeliveryRations,
     pub filters: &'a FilterEvaluator,
     pub drops: &'a mut DropCounters,
     /// How many more messages the step may examine.
@@ -106,6 +108,7 @@ impl Dispatch {
             awaited: &mut self.awaited,
             lag: &mut self.lag,
             leads: &mut self.leads,
+            rations: &mut self.rations,
             filters: &self.filters,
             drops: &mut self.drops,
             entries_left: ENTRIES_EXAMINED_MAX,

@@ -39,6 +39,7 @@ mod pending_facts;
 mod pending_loads;
 mod prepared;
 mod queue;
+mod rations;
 mod reads;
 mod ready_bytes;
 mod reports;
@@ -78,6 +79,8 @@ pub use pending_facts::{Removal, RemovalReason};
 pub(crate) use pending_loads::{PendingLoads, RECORDS_MAX, missing_records};
 pub use queue::PendingGet;
 use queue::{OutstandingState, QueueDispatch, StallReason};
+use rations::DeliveryRations;
+pub use rations::{FIRST_RATION_BYTES, RationRequest, Rationing};
 pub(crate) use reads::Reads;
 
 /// One step continues at most this many queues that waited because of the backlog of removals.
@@ -110,6 +113,7 @@ pub struct Dispatch {
     mark_checks: BTreeSet<(Millis, QueueId)>,
     /// When the first delivery of a queue must be settled.
     ack_checks: BTreeSet<(Millis, QueueId)>,
+    rations: DeliveryRations,
     pub(crate) reads: Reads,
     pub(crate) group_leases: GroupLeases,
     pending_facts: PendingFacts,
@@ -147,6 +151,7 @@ impl Dispatch {
             checks: BTreeSet::new(),
             mark_checks: BTreeSet::new(),
             ack_checks: BTreeSet::new(),
+            rations: DeliveryRations::default(),
             reads: Reads::default(),
             group_leases: GroupLeases::default(),
             pending_facts: PendingFacts::default(),

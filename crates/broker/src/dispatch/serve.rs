@@ -1,11 +1,13 @@
 //! Delivers messages to consumers in turn, and notifies consumers that fetch or browse.
 
+use std::collections::BTreeSet;
+
 use super::consumer_list::ConsumerRank;
 use super::consumers::{Consumer, SessionDispatch};
 use super::delivery_step::DeliveryStep;
 use super::message_groups::MessageRequester;
 use super::selection::{FreeMessage, NextMessage};
-use super::{OutstandingState, QueueDispatch};
+use super::{OutstandingState, PendingGet, QueueDispatch};
 use crate::command_batch::{AckMode, Exclusivity};
 use crate::event::{Delivery, Event};
 use crate::id::{ConsumerId, SessionId};
@@ -31,11 +33,18 @@ impl DeliveryStep<'_> {
         consumers: &IdMap<ConsumerId, Consumer>,
         sessions: &mut IdMap<SessionId, SessionDispatch>,
     ) {
+        let mut rationed: Vec<PendingGet> = Vec::new();
+        let mut rationed_sessions = BTreeSet::new();
         while !self.is_over()
             && let Some(mut get) = queue
                 .pending_gets
                 .pop_front_if(|get| get.after_returns <= queue.returns_ended)
         {
+            // The answers of a session keep their order.
+            if rationed_sessions.contains(&get.session) {
+                rationed.push(get);
+                continue;
+            }
             // A consumer that waits for its turn gets nothing this way either.
             let holder = consumers.get(&get.holder);
             // Front ends also get single messages for a consumer that shares a window.
@@ -48,7 +57,14 @@ impl DeliveryStep<'_> {
                 NextMessage::Stalled => {
                     // The next step continues from here.
                     queue.pending_gets.push_front(get);
-                    return;
+                    break;
+                }
+                NextMessage::Found(found)
+                    if !self.rations.take(get.session, found.entry.size().into()) =>
+                {
+                    rationed_sessions.insert(get.session);
+                    rationed.push(get);
+                    continue;
                 }
                 NextMessage::Nothing => {
                     queue.counters.methods.fetched_nothing += u64::from(!is_consumer);
@@ -75,6 +91,9 @@ impl DeliveryStep<'_> {
                 delivery,
                 ready: queue.ready(self.known),
             });
+        }
+        for get in rationed.into_iter().rev() {
+            queue.pending_gets.push_front(get);
         }
     }
 
@@ -107,6 +126,14 @@ impl DeliveryStep<'_> {
             // Consumers before this one cannot receive anything in this step.
             at = consumer.rank;
             match self.next_for(queue, id, consumer) {
+                NextMessage::Found(found)
+                    if !(self.rations).take(consumer.session, found.entry.size().into()) =>
+                {
+                    queue.consumers.close(id, consumer);
+                    if queue.transfer_closed_scans(self.known, consumers) {
+                        at = ConsumerRank::FIRST;
+                    }
+                }
                 NextMessage::Found(found) => {
                     let to = DeliveryTarget {
                         session: consumer.session,

@@ -201,7 +201,7 @@ impl DeliveryStep<'_> {
             from: consumer.offset(),
             end,
             messages_max: consumer.can_take_now().min(TURN_MESSAGES_MAX) as u32,
-            bytes_max: TURN_BYTES_MAX,
+            bytes_max: self.rations.limit(consumer.session, TURN_BYTES_MAX),
             tags: None,
         };
         let filter = consumer.options.filter.as_deref();
@@ -219,6 +219,12 @@ impl DeliveryStep<'_> {
         let examined = u32::try_from(examined).unwrap_or(u32::MAX);
         self.entries_left = self.entries_left.saturating_sub(examined);
         self.count_filter_steps(start);
+        if let Ok(found) = &scanned
+            && !self.rations.take(consumer.session, found.bytes)
+        {
+            queue.consumers.close(id, consumer);
+            return 0;
+        }
         consumer.scan.advance(next);
         match scanned {
             Ok(found) => {

@@ -70,6 +70,7 @@ mod publish;
 mod publisher_pace;
 mod queue_bookmarks;
 mod queues;
+mod rations;
 mod reading;
 mod recalls;
 mod removal_reports;

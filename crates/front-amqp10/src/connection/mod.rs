@@ -263,6 +263,7 @@ impl Amqp10Connection {
             self.with_each_session(scope, token::detach_unauthorized);
         }
         scope.flush_accepted();
+        (scope.cx).set_held_output(scope.client.session, scope.client.backlog_bytes);
         let is_congested = scope.client.backlog_bytes > BACKLOG_BYTES_MAX;
         if std::mem::replace(&mut self.is_congested, is_congested) != is_congested {
             self.with_each_session(scope, |session, _| session.is_congested = is_congested);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Command, LeaseSource, PartitionRead};
 use broker::event::{ReadOutcome, ReadResult};
-use broker::id::{ConsumerGroupId, Millis, PartitionId, Position, Token};
+use broker::id::{ConsumerGroupId, MessageRef, Millis, PartitionId, Position, SessionId, Token};
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
@@ -158,13 +158,14 @@ impl RocketmqConsumer {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         use ResponseCode::{PullNotFound, PullOffsetMoved, PullRetryImmediately, Success};
-        self.count_pull(caller, result.messages.len(), scope);
+        let (messages, omitted) = fitting_messages(responder.session, result, scope.cx);
+        self.count_pull(caller, messages.len(), scope);
         let bounds = &result.bounds;
         if scope.shared.is_slave() && pull.offset > bounds.next {
             return refuse(responder, &slaves::lacks_offset(), scope.cx);
         }
         let (code, remark, next) = match result.outcome {
-            ReadOutcome::Found => (Success, "FOUND", result.next),
+            ReadOutcome::Found => (Success, "FOUND", omitted.unwrap_or(result.next)),
             ReadOutcome::NoneMatched => (PullRetryImmediately, "NO_MATCHED_MESSAGE", result.next),
             ReadOutcome::AtEnd => (PullNotFound, "OFFSET_OVERFLOW_ONE", pull.offset),
             ReadOutcome::PastEnd => (PullOffsetMoved, "OFFSET_OVERFLOW_BADLY", bounds.next),
@@ -198,7 +199,11 @@ impl RocketmqConsumer {
             );
             return;
         }
-        let (reader, count) = ((pull.group, pull.partition), result.messages.len() as u64);
+        if messages.is_empty() && omitted.is_some() {
+            let busy = RocketmqError::busy("unsent bytes on all connections");
+            return refuse(responder, &busy, scope.cx);
+        }
+        let (reader, count) = ((pull.group, pull.partition), messages.len() as u64);
         let lag = bounds.next.0.saturating_sub(next.0);
         let pace = &mut scope.shared.catch_up;
         pace.pulled(reader, count, lag, scope.cx.now);
@@ -206,7 +211,7 @@ impl RocketmqConsumer {
         let mut bytes = 0;
         responder.fields_and_body(Some(remark), &header, scope.cx, |out, records| {
             let start = out.len();
-            for (position, message) in &result.messages {
+            for (position, message) in messages {
                 let place = RocketmqLocation {
                     topic: &pull.topic,
                     queue_id: topic::queue_id(pull.partition.number),
@@ -225,12 +230,27 @@ impl RocketmqConsumer {
         traffic.topics.add_pulled(
             pull.partition.address,
             pull.group,
-            result.messages.len(),
+            messages.len(),
             bytes,
             scope.cx.now,
             || scope.shared.connections.user(responder.session),
         );
     }
+}
+
+/// The first messages for which the output of all connections has room, and the position of the next one.
+fn fitting_messages<'r>(
+    session: SessionId,
+    result: &'r ReadResult,
+    cx: &mut Context<'_>,
+) -> (&'r [(Position, MessageRef)], Option<Position>) {
+    let (mut messages, records) = (&result.messages[..], cx.records);
+    let size = |(_, message): &(_, MessageRef)| records.record(*message).map_or(0, <[u8]>::len);
+    while !messages.is_empty() && !cx.may_send(session, || messages.iter().map(size).sum()) {
+        messages = &messages[..messages.len() / 2];
+    }
+    let omitted = result.messages.get(messages.len());
+    (messages, omitted.map(|(position, _)| *position))
 }
 
 pub fn pull(

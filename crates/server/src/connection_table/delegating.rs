@@ -23,16 +23,18 @@ impl ConnectionTable {
         threads.take_reports(&mut reports);
         for report in reports.drain(..) {
             match report {
-                IoReport::Changed(slot) => {
-                    if self.at(slot).is_some_and(Connection::note_io_report) {
-                        self.mark_dirty(slot);
-                    }
-                    self.queue_read(slot);
-                }
+                IoReport::Changed(slot) => self.note_io_change(slot),
                 IoReport::Spare(buffer) => self.keep_spare(buffer),
             }
         }
         self.io_reports = reports;
+    }
+
+    pub(super) fn note_io_change(&mut self, slot: ConnectionSlot) {
+        if self.at(slot).is_some_and(Connection::note_io_report) {
+            self.mark_dirty(slot);
+        }
+        self.queue_read(slot);
     }
 
     /// Wakes the threads that have something to do.

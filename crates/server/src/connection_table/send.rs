@@ -1,10 +1,12 @@
-//! Writes to the sockets. While a socket is full, deliveries to its session are paused.
+//! Writes to the sockets. While a socket is full, deliveries to its session are paused. What the sockets do not take
+//! counts for the [bound of all connections](gateway::output_budget).
 
 use std::time::Duration;
 
 use broker::command_batch::{Command, CommandBatch};
 use engine::clock::since_boot;
 use gateway::frontend::{CloseMode, Connections};
+use gateway::output_budget::FREE_OUTPUT_BYTES;
 
 use super::{ConnectionSlot, ConnectionTable};
 use crate::connection::SocketFlush;
@@ -12,7 +14,18 @@ use crate::connection::SocketFlush;
 /// This much is worth a system call. A buffer that grows further would be copied.
 const EARLY_BYTES: usize = 128 << 10;
 
+/// A lower memory limit is meant to block publishers, and must not stop consumers.
+const MEMORY_LIMIT_MIN: u64 = 64 << 20;
+
 impl ConnectionTable {
+    pub fn follow_memory_limit(&mut self, bytes: Option<u64>) {
+        // 0 raises the alarm, and says nothing about the memory.
+        if bytes != Some(0) {
+            let bytes = bytes.map(|bytes| bytes.max(MEMORY_LIMIT_MIN));
+            self.output.follow_memory_limit(bytes);
+        }
+    }
+
     /// Whether a connection has got bytes to send since the last flush.
     pub fn has_new_output(&self) -> bool {
         !self.dirty.is_empty()
@@ -32,8 +45,14 @@ impl ConnectionTable {
     /// Sends many unsent bytes early, and pauses deliveries if the socket is full: the
     /// next round would add more.
     pub(super) fn flush_full_outboxes(&mut self, commands: &mut CommandBatch) {
+        let limit = self
+            .limits
+            .outbox_bytes
+            .min(match self.output.is_rationing() {
+                true => FREE_OUTPUT_BYTES,
+                false => EARLY_BYTES,
+            });
         for slot in self.take_dirty() {
-            let limit = self.limits.outbox_bytes.min(EARLY_BYTES);
             let Some(connection) = self.at(slot) else {
                 continue;
             };
@@ -76,6 +95,10 @@ impl ConnectionTable {
         if flushed == SocketFlush::Broken {
             self.close(session, CloseMode::Now);
             return;
+        }
+        self.output.set_unsent(session, unsent);
+        if self.output.is_rationing() {
+            connection.release_sent();
         }
         if !connection.delivery_paused && unsent > self.limits.outbox_bytes {
             connection.delivery_paused = true;

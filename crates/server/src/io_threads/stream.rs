@@ -7,7 +7,7 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 
 use super::{InputChunk, RecalledSocket};
-use crate::connection::SocketRead;
+use crate::connection::{KEPT_BYTES_MAX, SocketRead};
 use crate::tls::details::TlsDetails;
 use crate::tls::stream::TlsStream;
 
@@ -167,6 +167,11 @@ impl ThreadStream {
             }
             Ok(count) => {
                 self.sent += count;
+                // Only unsent bytes are counted, so the space of a large message must not stay behind.
+                if self.writing.len() > KEPT_BYTES_MAX && self.sent > self.writing.len() / 2 {
+                    self.writing.drain(..std::mem::take(&mut self.sent));
+                    self.writing.shrink_to_fit();
+                }
                 Ok((count, None))
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => Ok((0, None)),

@@ -29,6 +29,8 @@ impl Reactor {
         for (slot, connection) in self.lingering.work(Instant::now(), &mut self.scratch) {
             self.release(slot, connection);
         }
+        let output = &mut self.event_loop.connections.output;
+        output.set_lingering(self.lingering.unsent_bytes());
     }
 
     /// Lingering sockets count as connections, but are closed when a new connection needs their

@@ -132,6 +132,10 @@ impl RocketmqConsumer {
             let busy = RocketmqError::busy("unsent bytes on this connection");
             return refuse(responder, &busy, scope.cx);
         }
+        if !scope.cx.may_send(responder.session, || taken.records.len()) {
+            let busy = RocketmqError::busy("unsent bytes on all connections");
+            return refuse(responder, &busy, scope.cx);
+        }
         let (settings, broker_group) =
             (&scope.shared.settings, pop.take.source.first.broker_group());
         let (host, own_host) = (caller.host, settings.own_host());

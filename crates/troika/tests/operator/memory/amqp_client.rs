@@ -142,6 +142,34 @@ impl MemoryAmqpClient {
         self.read_until(|client| client.received.unconfirmed.is_empty());
     }
 
+    pub fn declare_stream(&mut self, queue: &str) {
+        let table = Table::new().with("x-queue-type", "stream").to_bytes();
+        self.request(&declare_with(queue, TableRef::parse(&table).unwrap()));
+    }
+
+    pub fn bind_to_topic(&mut self, queue: &str, routing_key: &str) {
+        self.request(&Method::QueueBind {
+            queue,
+            exchange: "amq.topic",
+            routing_key,
+            nowait: false,
+            arguments: TableRef::EMPTY,
+        });
+    }
+
+    pub fn publish_to_topic(&mut self, routing_key: &str, body_bytes: usize) {
+        let (method, mut frames) = (publish("amq.topic", routing_key), Vec::new());
+        let body = vec![b'x'; body_bytes];
+        (self.client).content(ChannelNumber(1), &method, &PERSISTENT, &body, &mut frames);
+        self.publish_in_turn(&[frames], 1);
+    }
+
+    /// Does not wait for the answer.
+    pub fn get(&mut self, queue: &str) {
+        self.out.extend(encoded(&[amqp::client::get(queue)]));
+        self.send();
+    }
+
     fn message(&self, queue: &str, properties: &BasicProperties<'_>, body: &[u8]) -> Vec<u8> {
         let (method, mut out) = (publish("", queue), Vec::new());
         (self.client).content(ChannelNumber(1), &method, properties, body, &mut out);

@@ -19,12 +19,13 @@ impl MemoryJmsConsumer {
         let options = WireFormatOptions {
             tight_encoding_enabled: false,
             cache_enabled: false,
+            max_inactivity_duration: 0,
             ..WireFormatOptions::broker("5.18.3", "memory", 104_857_600)
         };
         let mut out = Vec::new();
         let mut consumer = MemoryJmsConsumer {
             stream: dial(([127, 0, 0, 1], port)),
-            client: OpenwireClient::connect("ID:memory-1", options, &mut out),
+            client: OpenwireClient::connect(format!("ID:{queue}-1"), options, &mut out),
             out,
         };
         consumer.read_until(|command| matches!(command, OpenwireCommand::WireFormatInfo(_)));

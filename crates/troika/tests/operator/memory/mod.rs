@@ -14,6 +14,7 @@ mod amqp_client;
 mod jms_client;
 mod rocket_client;
 mod server;
+mod stalled_consumers;
 
 use std::time::{Duration, Instant};
 

@@ -17,8 +17,13 @@ pub struct MemoryTestServer {
 
 impl MemoryTestServer {
     pub fn start() -> MemoryTestServer {
+        MemoryTestServer::start_with("")
+    }
+
+    pub fn start_with(settings: &str) -> MemoryTestServer {
         // Not in /tmp, which may be in memory.
         let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        fs::write(dir.path().join("troika.toml"), settings).unwrap();
         let (child, ports) = spawn(&dir);
         MemoryTestServer { child, ports, dir }
     }
@@ -29,7 +34,7 @@ impl MemoryTestServer {
         (self.child, self.ports) = spawn(&self.dir);
     }
 
-    fn port(&self, name: &str) -> u16 {
+    pub fn port(&self, name: &str) -> u16 {
         let found = self.ports.iter().find(|(known, _)| known == name);
         found
             .unwrap_or_else(|| panic!("no {name} in {:?}", self.ports))

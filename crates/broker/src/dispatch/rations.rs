@@ -1,0 +1,139 @@
+//! Limits the bytes that each session is delivered, while the output of all connections needs too much memory.
+//!
+//! A session uses up its ration, and gets the next one from the owner of the connections. A message that exceeds the
+//! ration stays in its queue, where other consumers can take it.
+//!
+//! Caveat: reads and takes of partitions have no ration. Their front ends ask before they answer.
+
+use std::collections::BTreeMap;
+
+use super::Dispatch;
+use crate::id::SessionId;
+use crate::shard_state::ShardState;
+
+/// What a session may be delivered before its first grant.
+pub const FIRST_RATION_BYTES: u64 = 16 << 10;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Rationing {
+    /// Earlier grants are lowered to this.
+    pub bytes_max: u64,
+    /// Any rest of a ration suffices for one message.
+    pub may_overdraw: bool,
+}
+
+/// A session has used a part of its ration, or needs a larger one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RationRequest {
+    pub session: SessionId,
+    /// The size of the largest message that waits; 0 if none does.
+    pub awaited_bytes: u64,
+}
+
+#[derive(Default)]
+pub(super) struct DeliveryRations {
+    rationing: Option<Rationing>,
+    sessions: BTreeMap<SessionId, SessionRation>,
+    requesting: Vec<SessionId>,
+}
+
+struct SessionRation {
+    bytes: u64,
+    awaited_bytes: u64,
+    is_requesting: bool,
+}
+
+impl DeliveryRations {
+    /// Whether a session may be delivered this much, which is then counted. If not, it gets nothing that is as large
+    /// until [`Dispatch::grant_ration`].
+    #[inline]
+    pub fn take(&mut self, session: SessionId, bytes: u64) -> bool {
+        match self.rationing {
+            None => true,
+            Some(rationing) => self.take_rationed(rationing, session, bytes),
+        }
+    }
+
+    #[cold]
+    fn take_rationed(&mut self, rationing: Rationing, session: SessionId, bytes: u64) -> bool {
+        let ration = self.sessions.entry(session).or_insert(SessionRation {
+            bytes: FIRST_RATION_BYTES,
+            awaited_bytes: 0,
+            is_requesting: false,
+        });
+        if !std::mem::replace(&mut ration.is_requesting, true) {
+            self.requesting.push(session);
+        }
+        let fits = bytes <= ration.bytes || rationing.may_overdraw && ration.bytes > 0;
+        match fits {
+            true => ration.bytes = ration.bytes.saturating_sub(bytes),
+            false => ration.awaited_bytes = ration.awaited_bytes.max(bytes),
+        }
+        fits
+    }
+
+    /// Lowers the size of several messages to the ration of a session.
+    pub fn limit(&self, session: SessionId, bytes: u32) -> u32 {
+        if self.rationing.is_none() {
+            return bytes;
+        }
+        let ration = self.sessions.get(&session);
+        let left = ration.map_or(FIRST_RATION_BYTES, |it| it.bytes);
+        left.clamp(1, bytes.into()) as u32
+    }
+
+    pub fn forget(&mut self, session: SessionId) {
+        self.sessions.remove(&session);
+    }
+}
+
+impl Dispatch {
+    /// `None` ends the rationing.
+    pub fn set_rationing(&mut self, rationing: Option<Rationing>, shard_state: &ShardState) {
+        if let Some(Rationing { bytes_max, .. }) = rationing {
+            self.rations.rationing = rationing;
+            for ration in self.rations.sessions.values_mut() {
+                ration.bytes = ration.bytes.min(bytes_max);
+            }
+            return;
+        }
+        for (session, ration) in std::mem::take(&mut self.rations).sessions {
+            if ration.awaited_bytes > 0 {
+                self.serve_again(session, shard_state);
+            }
+        }
+    }
+
+    pub fn take_ration_requests(&mut self, requests: &mut Vec<RationRequest>) {
+        for session in self.rations.requesting.drain(..) {
+            if let Some(ration) = self.rations.sessions.get_mut(&session) {
+                ration.is_requesting = false;
+                requests.push(RationRequest {
+                    session,
+                    awaited_bytes: ration.awaited_bytes,
+                });
+            }
+        }
+    }
+
+    /// Replaces the ration of a session that has made a request.
+    pub fn grant_ration(&mut self, session: SessionId, bytes: u64, shard_state: &ShardState) {
+        if let Some(ration) = self.rations.sessions.get_mut(&session) {
+            ration.bytes = bytes;
+            if std::mem::take(&mut ration.awaited_bytes) > 0 {
+                self.serve_again(session, shard_state);
+            }
+        }
+    }
+
+    fn serve_again(&mut self, session: SessionId, shard_state: &ShardState) {
+        let Some(state) = self.sessions.get(&session) else {
+            return;
+        };
+        let has_gets = |id: &_| (self.queues.get(id)).is_some_and(|it| !it.pending_gets.is_empty());
+        for queue in Vec::from_iter(state.holds.iter().copied().filter(has_gets)) {
+            self.mark_dirty(queue, shard_state);
+        }
+        self.list_consumers(session, shard_state);
+    }
+}

@@ -1,0 +1,463 @@
+//! Bounds the output that waits in all connections together, for every front end.
+//!
+//! A message is stored once, but each connection gets a copy. So a connection is counted while it has more than
+//! [`FREE_OUTPUT_BYTES`] that its socket has not taken, or that its front end keeps. As the total grows, the broker
+//! [rations](Rationing) the deliveries to each session:
+//!
+//! | total | a connection gets |
+//! |---|---|
+//! | below half of the bound | everything |
+//! | below the bound | up to [`WINDOW_BYTES`] of output, and one message beyond |
+//! | below the bound and a quarter | up to [`WINDOW_BYTES`]; larger messages wait in line |
+//! | more | up to [`FREE_OUTPUT_BYTES`]; larger messages wait in line |
+//!
+//! Connections are closed only as far as the line needs their memory: when a connection without output has waited
+//! for [`STALL_MS`], and they have taken nothing for as long. Output that is not rationed, such as large answers, can
+//! make the total grow on. At twice the bound beyond that, connections that take nothing are closed at once.
+//!
+//! Caveats: the deliveries of one turn can exceed the bound. A client that reads slowly keeps its part, and delays
+//! the large messages of others. A client that does not read cannot be told from others while it is in line.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use broker::dispatch::{FIRST_RATION_BYTES, RationRequest, Rationing};
+use broker::id::{Millis, SessionId};
+
+/// A connection may have this much output, whatever the others have.
+pub const FREE_OUTPUT_BYTES: usize = FIRST_RATION_BYTES as usize;
+pub const WINDOW_BYTES: usize = 256 << 10;
+pub const STALL_MS: u64 = 30_000;
+/// The bound of a server without a memory limit.
+const BYTES_MAX_DEFAULT: usize = 256 << 20;
+/// During rationing, all output is measured this often: while some wait, and else.
+const BUSY_CHECK_MS: u64 = 10;
+const IDLE_CHECK_MS: u64 = 250;
+/// A connection whose answer was refused stays in line for this long after it has last asked.
+const REFUSAL_MS: u64 = 20_000;
+
+/// The rows of the module's table.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+enum OutputLevel {
+    #[default]
+    Low,
+    Tight,
+    Full,
+    Exhausted,
+}
+
+pub struct OutputBudget {
+    bytes_max: usize,
+    /// Of all holders.
+    bytes: usize,
+    /// Of the connections that were closed, and still send.
+    lingering_bytes: usize,
+    holders: BTreeMap<SessionId, OutputHolder>,
+    line: BTreeMap<SessionId, OutputWaiter>,
+    tickets: u64,
+    /// The last check has left connections in line that lack only the memory. No other may overtake them.
+    is_contended: bool,
+    /// As the broker knows them.
+    level: OutputLevel,
+    rationing: Option<Rationing>,
+    /// Set while the bound is reached: the total above which connections are closed at once.
+    ceiling_bytes: Option<usize>,
+    checked: Millis,
+    /// The broker has worked since its requests were taken.
+    pub(crate) expects_requests: bool,
+}
+
+#[derive(Default)]
+struct OutputHolder {
+    unsent_bytes: usize,
+    held_bytes: usize,
+    /// The first check since its bytes last fell.
+    still_since: Option<Millis>,
+}
+
+impl OutputHolder {
+    fn bytes(&self) -> usize {
+        self.unsent_bytes + self.held_bytes
+    }
+}
+
+struct OutputWaiter {
+    ticket: u64,
+    /// What waits in the broker, and the last answer that was refused, with its time.
+    awaited_bytes: usize,
+    refused: Option<(usize, Millis)>,
+    /// Since when its own output is not the reason.
+    since: Millis,
+}
+
+impl OutputWaiter {
+    fn bytes(&self) -> usize {
+        (self.awaited_bytes).max(self.refused.map_or(0, |(bytes, _)| bytes))
+    }
+}
+
+/// The new ration of a session.
+pub(crate) type RationGrant = (SessionId, u64);
+
+impl Default for OutputBudget {
+    fn default() -> OutputBudget {
+        OutputBudget {
+            bytes_max: BYTES_MAX_DEFAULT,
+            bytes: 0,
+            lingering_bytes: 0,
+            holders: BTreeMap::new(),
+            line: BTreeMap::new(),
+            tickets: 0,
+            is_contended: false,
+            level: OutputLevel::Low,
+            rationing: None,
+            ceiling_bytes: None,
+            checked: Millis(0),
+            expects_requests: false,
+        }
+    }
+}
+
+impl OutputBudget {
+    /// The bound is a quarter of the memory limit.
+    pub fn follow_memory_limit(&mut self, limit_bytes: Option<u64>) {
+        let quarter = |bytes: u64| usize::try_from(bytes / 4).unwrap_or(usize::MAX / 4).max(4);
+        let bytes_max = limit_bytes.map_or(BYTES_MAX_DEFAULT, quarter);
+        if std::mem::replace(&mut self.bytes_max, bytes_max) != bytes_max {
+            self.ceiling_bytes = None;
+        }
+    }
+
+    /// Must be called when a socket was offered the output of a connection, with what is left.
+    #[inline]
+    pub fn set_unsent(&mut self, session: SessionId, bytes: usize) {
+        if bytes > FREE_OUTPUT_BYTES || self.holders.contains_key(&session) {
+            self.change(session, |holder| holder.unsent_bytes = bytes);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn set_held(&mut self, session: SessionId, bytes: usize) {
+        if bytes > 0 || self.holders.contains_key(&session) {
+            self.change(session, |holder| holder.held_bytes = bytes);
+        }
+    }
+
+    pub fn set_lingering(&mut self, bytes: usize) {
+        self.lingering_bytes = bytes;
+    }
+
+    fn change(&mut self, session: SessionId, change: impl FnOnce(&mut OutputHolder)) {
+        let holder = self.holders.entry(session).or_default();
+        let before = holder.bytes();
+        change(holder);
+        if holder.bytes() < before {
+            holder.still_since = None;
+        }
+        self.bytes = self.bytes - before + holder.bytes();
+        if holder.held_bytes == 0 && holder.unsent_bytes <= FREE_OUTPUT_BYTES {
+            self.bytes -= holder.bytes();
+            self.holders.remove(&session);
+        }
+    }
+
+    pub(crate) fn forget(&mut self, session: SessionId) {
+        self.bytes -= self.holders.remove(&session).map_or(0, |it| it.bytes());
+        self.line.remove(&session);
+    }
+
+    pub(crate) fn forget_all(&mut self) {
+        (self.bytes, self.is_contended) = (0, false);
+        self.holders.clear();
+        self.line.clear();
+    }
+
+    pub(crate) fn time_skipped(&mut self, ms: u64) {
+        let still = (self.holders.values_mut()).filter_map(|it| it.still_since.as_mut());
+        for since in still.chain(self.line.values_mut().map(|it| &mut it.since)) {
+            *since = since.plus(ms);
+        }
+    }
+
+    fn total(&self) -> usize {
+        self.bytes + self.lingering_bytes
+    }
+
+    #[inline]
+    pub fn is_rationing(&self) -> bool {
+        self.level != OutputLevel::Low
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.total() >= self.bytes_max
+    }
+
+    /// Whether nothing but counting is needed.
+    #[inline]
+    pub(crate) fn has_plenty(&self) -> bool {
+        !self.is_rationing() && self.total() < self.bytes_max / 2
+    }
+
+    fn level_now(&self) -> OutputLevel {
+        let (total, quarter) = (self.total(), self.bytes_max / 4);
+        // Rationing ends at a lower total than it begins.
+        let tight_bytes = if self.is_rationing() {
+            quarter
+        } else {
+            2 * quarter
+        };
+        match total {
+            _ if total >= self.bytes_max + quarter => OutputLevel::Exhausted,
+            _ if total >= self.bytes_max => OutputLevel::Full,
+            _ if total >= tight_bytes || self.is_contended => OutputLevel::Tight,
+            _ => OutputLevel::Low,
+        }
+    }
+
+    fn window_bytes(&self) -> usize {
+        match self.level_now() {
+            OutputLevel::Exhausted => FREE_OUTPUT_BYTES,
+            OutputLevel::Low | OutputLevel::Tight | OutputLevel::Full => WINDOW_BYTES,
+        }
+    }
+
+    /// Whether a message of any size may go to a connection without waiting in line.
+    fn has_room(&self) -> bool {
+        self.total() < self.bytes_max && !self.is_contended
+    }
+
+    /// Follows the total. Returns what the broker must be told, if anything.
+    pub(crate) fn take_change(&mut self) -> Option<Option<Rationing>> {
+        let level = self.level_now();
+        let rationing = (level != OutputLevel::Low).then(|| Rationing {
+            bytes_max: self.window_bytes() as u64,
+            may_overdraw: self.has_room(),
+        });
+        let ceiling = || self.total().saturating_add(2 * self.bytes_max);
+        self.ceiling_bytes =
+            (level >= OutputLevel::Full).then(|| self.ceiling_bytes.unwrap_or_else(ceiling));
+        // Grants that were not used must not be used now.
+        let is_news = level > self.level || rationing != self.rationing;
+        (self.level, self.rationing) = (level, rationing);
+        if rationing.is_none() {
+            self.line.clear();
+        }
+        is_news.then_some(rationing)
+    }
+
+    fn output_of(&self, session: SessionId, unsent_bytes: usize) -> usize {
+        unsent_bytes + self.holders.get(&session).map_or(0, |it| it.held_bytes)
+    }
+
+    fn join_line(&mut self, session: SessionId, now: Millis) -> &mut OutputWaiter {
+        self.tickets += 1;
+        self.line.entry(session).or_insert(OutputWaiter {
+            ticket: self.tickets,
+            awaited_bytes: 0,
+            refused: None,
+            since: now,
+        })
+    }
+
+    /// See [`Context::may_send`](crate::frontend::Context::may_send).
+    pub(crate) fn admits(
+        &mut self,
+        (session, unsent_bytes): (SessionId, usize),
+        bytes: usize,
+        now: Millis,
+    ) -> bool {
+        let fits = self.total() < self.bytes_max
+            || self.output_of(session, unsent_bytes) + bytes <= self.window_bytes();
+        if !fits {
+            self.join_line(session, now).refused = Some((bytes, now));
+            return false;
+        }
+        self.set_unsent(session, unsent_bytes + bytes);
+        if let Some(waiter) = self.line.get_mut(&session) {
+            waiter.refused = None;
+        }
+        true
+    }
+
+    /// Grants a request, unless it must wait in line. `unsent_bytes` is `None` for a session without a connection.
+    pub(crate) fn answer(
+        &mut self,
+        request: RationRequest,
+        unsent_bytes: Option<usize>,
+        now: Millis,
+    ) -> Option<RationGrant> {
+        let (session, awaited) = (request.session, request.awaited_bytes as usize);
+        let Some(unsent_bytes) = unsent_bytes else {
+            return Some((session, u64::MAX));
+        };
+        self.set_unsent(session, unsent_bytes);
+        let output = self.output_of(session, unsent_bytes);
+        let room = self.window_bytes().saturating_sub(output);
+        // Another shard's request must not cost a session its place.
+        let is_in_line = (self.line.get(&session)).is_some_and(|it| it.awaited_bytes > 0);
+        if !is_in_line && (awaited <= room || output <= FREE_OUTPUT_BYTES && self.has_room()) {
+            return Some((session, room.max(awaited) as u64));
+        }
+        let waiter = self.join_line(session, now);
+        waiter.awaited_bytes = waiter.awaited_bytes.max(awaited);
+        None
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        let is_due = self.expects_requests.then_some(Millis(0));
+        (!self.has_plenty()).then(|| is_due.unwrap_or_else(|| self.next_check()))
+    }
+
+    pub(crate) fn next_check(&self) -> Millis {
+        let pause_ms = match self.line.is_empty() && self.ceiling_bytes.is_none() {
+            true => IDLE_CHECK_MS,
+            false => BUSY_CHECK_MS,
+        };
+        // A check measures all of them, so it is rarer if there are many.
+        let counted = (self.holders.len() + self.line.len()) as u64;
+        self.checked.plus(pause_ms + counted / 128)
+    }
+
+    /// The sessions that a check must measure.
+    pub(crate) fn sessions(&self) -> Vec<SessionId> {
+        let others = self.line.keys().filter(|it| !self.holders.contains_key(it));
+        self.holders.keys().chain(others).copied().collect()
+    }
+
+    /// Returns the connections that must be closed, and the grants for the first in line. `unsent` has the bytes of
+    /// those of [`OutputBudget::sessions`] that are open.
+    pub(crate) fn check(
+        &mut self,
+        unsent: &BTreeMap<SessionId, usize>,
+        now: Millis,
+    ) -> (Vec<SessionId>, Vec<RationGrant>) {
+        self.checked = now;
+        for session in self.sessions() {
+            match unsent.get(&session) {
+                Some(bytes) => self.set_unsent(session, *bytes),
+                None => self.forget(session),
+            }
+        }
+        for holder in self.holders.values_mut() {
+            holder.still_since.get_or_insert(now);
+        }
+        self.line.retain(|_, waiter| {
+            waiter.refused = waiter.refused.filter(|(_, at)| now < at.plus(REFUSAL_MS));
+            waiter.awaited_bytes > 0 || waiter.refused.is_some()
+        });
+        let mut overdue_bytes = 0;
+        for (session, waiter) in &mut self.line {
+            let own_bytes = self.holders.get(session).map_or(0, OutputHolder::bytes);
+            if own_bytes > FREE_OUTPUT_BYTES {
+                waiter.since = now;
+            } else if now >= waiter.since.plus(STALL_MS) {
+                overdue_bytes += waiter.bytes();
+            }
+        }
+        let mut closed = Vec::new();
+        if let Some(ceiling_bytes) = self.ceiling_bytes {
+            closed = self.take_stalled(1, ceiling_bytes, now);
+        }
+        if overdue_bytes > 0 && self.total() >= self.bytes_max {
+            let wanted_bytes = self.bytes_max.saturating_sub(overdue_bytes);
+            closed.extend(self.take_stalled(STALL_MS, wanted_bytes, now));
+        }
+        (closed, self.serve_line(unsent))
+    }
+
+    /// Forgets the largest holders that have taken nothing for `ms`, until the total is `wanted_bytes`.
+    fn take_stalled(&mut self, ms: u64, wanted_bytes: usize, now: Millis) -> Vec<SessionId> {
+        if self.total() <= wanted_bytes {
+            return Vec::new();
+        }
+        let stalled = self.holders.iter().filter(|(_, it)| {
+            it.bytes() > FREE_OUTPUT_BYTES && it.still_since.is_some_and(|at| now >= at.plus(ms))
+        });
+        let mut stalled = Vec::from_iter(stalled.map(|(id, it)| (Reverse(it.bytes()), *id)));
+        stalled.sort_unstable();
+        let mut taken = Vec::new();
+        for (_, session) in stalled {
+            if self.total() > wanted_bytes {
+                self.forget(session);
+                taken.push(session);
+            }
+        }
+        taken
+    }
+
+    fn serve_line(&mut self, unsent: &BTreeMap<SessionId, usize>) -> Vec<RationGrant> {
+        let waiting = self.line.iter().filter(|(_, it)| it.awaited_bytes > 0);
+        let mut line = Vec::from_iter(waiting.map(|(id, it)| (it.ticket, *id, it.awaited_bytes)));
+        line.sort_unstable();
+        let (mut grants, mut expected_bytes) = (Vec::new(), self.total());
+        self.is_contended = false;
+        for (_, session, awaited) in line {
+            let output = self.output_of(session, unsent[&session]);
+            let room = self.window_bytes().saturating_sub(output);
+            if awaited > room {
+                if output > FREE_OUTPUT_BYTES {
+                    continue;
+                }
+                if expected_bytes >= self.bytes_max {
+                    self.is_contended = true;
+                    continue;
+                }
+                expected_bytes += awaited;
+            }
+            self.line.remove(&session);
+            grants.push((session, room.max(awaited) as u64));
+        }
+        grants
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MB: usize = 1 << 20;
+
+    /// A bound of 8 MB, which these holders of 2 MB each have reached.
+    fn full_budget() -> (OutputBudget, BTreeMap<SessionId, usize>) {
+        let mut budget = OutputBudget::default();
+        budget.follow_memory_limit(Some(32 * MB as u64));
+        let unsent = BTreeMap::from_iter((0..4).map(|number| (SessionId(number), 2 * MB)));
+        for (session, bytes) in &unsent {
+            budget.set_unsent(*session, *bytes);
+        }
+        assert!(budget.take_change().is_some());
+        (budget, unsent)
+    }
+
+    #[test]
+    fn only_as_many_stalled_connections_are_closed_as_the_line_needs() {
+        let (mut budget, mut unsent) = full_budget();
+        let late = Millis(10 * STALL_MS);
+        assert_eq!(budget.check(&unsent, Millis(0)), (vec![], vec![]));
+        assert_eq!(budget.check(&unsent, late), (vec![], vec![]), "none waits");
+        let (session, awaited_bytes) = (SessionId(9), MB as u64);
+        let request = RationRequest {
+            session,
+            awaited_bytes,
+        };
+        assert_eq!(budget.answer(request, Some(0), late), None);
+        unsent.insert(session, 0);
+        assert_eq!(budget.check(&unsent, late.plus(STALL_MS - 1)).0, []);
+        // The first one reads, and the second makes up for that.
+        unsent.extend([(SessionId(0), 2 * MB - 1), (SessionId(1), 2 * MB + 1)]);
+        assert_eq!(
+            budget.check(&unsent, late.plus(STALL_MS)),
+            (vec![SessionId(1)], vec![(session, awaited_bytes)])
+        );
+    }
+
+    #[test]
+    fn output_without_a_ration_is_bounded_too() {
+        let (mut budget, mut unsent) = full_budget();
+        unsent.insert(SessionId(9), 17 * MB);
+        budget.set_unsent(SessionId(9), 17 * MB);
+        budget.take_change();
+        assert_eq!(budget.check(&unsent, Millis(0)).0, []);
+        assert_eq!(budget.check(&unsent, Millis(10)).0, [SessionId(9)]);
+    }
+}
