@@ -1,6 +1,6 @@
 //! The places of connections that have not logged in, and who gets the next one.
 //!
-//! While all places are taken, the clients of a port [wait](crate::waiting_sockets), and
+//! While all places are taken, the clients of a port wait (`waiting_sockets`), and
 //! no time limit of the server runs. Each [`Entrance`] has a few places beyond the limit, so that a
 //! full one does not stop the others.
 //!
