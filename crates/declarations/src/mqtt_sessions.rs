@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use amqp::{AmqpValue, Table, TableRef};
 use broker::id::{Durability, SessionId};
-use broker::topology::{BindingSpec, QueueSpec};
+use broker::topology::{BindingSpec, QueueSpec, TopologyChange};
 use formats::mqtt::topics::TopicMapping;
 use mqtt::{MqttSubscriptionOptions, Qos, RetainHandling};
 
@@ -49,6 +49,19 @@ pub fn shared_spec(name: impl Into<Arc<str>>) -> QueueSpec {
 /// expires in a second.
 pub fn idle_ms_of(expiry_s: u32) -> Option<u64> {
     (expiry_s != NEVER_EXPIRES).then(|| u64::from(expiry_s.max(1)) * 1000)
+}
+
+/// The expiry of a durable session. It is never 0.
+pub fn expiry_s_of(spec: &QueueSpec) -> u32 {
+    let seconds = spec.options.idle_ms.map(|ms| ms.div_ceil(1000).max(1));
+    (seconds.and_then(|it| it.try_into().ok())).unwrap_or(NEVER_EXPIRES)
+}
+
+/// Gives a durable session another expiry.
+pub fn expiry_change(spec: &QueueSpec, expiry_s: u32) -> TopologyChange {
+    let mut spec = spec.clone();
+    spec.options.idle_ms = idle_ms_of(expiry_s);
+    TopologyChange::ConfigureQueue(spec)
 }
 
 /// `None` unless the queue is a session.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use broker::command_batch::Command;
 use broker::topology::TopologyChange;
-use declarations::mqtt_sessions::idle_ms_of;
+use declarations::mqtt_sessions::expiry_change;
 use gateway::frontend::CLOSED_BY_CLIENT;
 use gateway::frontend::CloseMode;
 use gateway::guard::{Exception, SessionCommand};
@@ -30,7 +30,10 @@ impl MqttConnection {
                 let text = "DISCONNECT cannot give an expiry to a session that had none";
                 return Err(MqttFault::protocol(text));
             }
-            self.terms.expiry_s = expiry_s.min(scope.shared.settings.session_expiry_s_max);
+            self.set_expiry(
+                expiry_s.min(scope.shared.settings.session_expiry_s_max),
+                scope,
+            )?;
         }
         if notice.reason == MqttReason::SUCCESS {
             self.discard_will(scope);
@@ -39,6 +42,25 @@ impl MqttConnection {
             true => self.close(&format!("{CLOSED_BY_CLIENT}: {}", notice.reason), scope),
             false => self.close(CLOSED_BY_CLIENT, scope),
         }
+        Ok(())
+    }
+
+    fn set_expiry(
+        &mut self,
+        expiry_s: u32,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let queue = self
+            .durable_queue()
+            .filter(|_| expiry_s != self.terms.expiry_s);
+        if let Some(queue) = queue.and_then(|id| scope.cx.topology.queue_by_id(id)) {
+            let change = expiry_change(&queue.spec, expiry_s);
+            self.request(
+                Command::change(MqttToken::Ignored.into(), self.namespace, change),
+                scope,
+            )?;
+        }
+        self.terms.expiry_s = expiry_s;
         Ok(())
     }
 
@@ -135,21 +157,12 @@ impl MqttConnection {
         if let Some(will) = self.will.take().filter(|_| !scope.shared.is_stopping) {
             self.leave_will(will, scope);
         }
-        let queue = self.durable_queue();
+        let queue = self.durable_queue().filter(|_| self.terms.expiry_s == 0);
         let Some(queue) = queue.and_then(|id| scope.cx.topology.queue_by_id(id)) else {
             return;
         };
-        let idle_ms = idle_ms_of(self.terms.expiry_s);
-        let change = if self.terms.expiry_s == 0 {
-            let name = Arc::clone(&queue.spec.name);
-            TopologyChange::DeleteQueue { name }
-        } else if queue.spec.options.idle_ms != idle_ms {
-            let mut spec = queue.spec.clone();
-            spec.options.idle_ms = idle_ms;
-            TopologyChange::ConfigureQueue(spec)
-        } else {
-            return;
-        };
+        let name = Arc::clone(&queue.spec.name);
+        let change = TopologyChange::DeleteQueue { name };
         let change = Command::change(MqttToken::Ignored.into(), self.namespace, change);
         scope
             .cx

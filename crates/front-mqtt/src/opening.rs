@@ -9,7 +9,7 @@ use broker::queue_bookmarks::{BookmarkQuery, LISTED_MAX};
 use broker::refusal::Refusal;
 use broker::topology::{BindingTarget, Queue, QueueSpec, QueueType, TopologyChange};
 use declarations::mqtt_queues::session_queue;
-use declarations::mqtt_sessions::{durable_session, idle_ms_of};
+use declarations::mqtt_sessions::{durable_session, expiry_change, expiry_s_of, idle_ms_of};
 use formats::language::StoredLanguage;
 use gateway::access::{Denied, Login, User};
 use gateway::guard::MqttSessionUse;
@@ -245,6 +245,7 @@ impl MqttConnection {
         }
         let wanted = match self.terms.clean_start {
             true => MqttSessionUse::Discard,
+            false if self.terms.asked_expiry_s == 0 => MqttSessionUse::ResumeAndEnd,
             false => MqttSessionUse::Resume,
         };
         Ok(self.rights.check_session(wanted, cx)?)
@@ -332,11 +333,10 @@ impl MqttConnection {
         self.filters = subscriptions.collect();
 
         let mut changes = Vec::new();
-        let idle_ms = idle_ms_of(self.terms.expiry_s);
-        if queue.spec.options.idle_ms != idle_ms {
-            let mut spec = queue.spec.clone();
-            spec.options.idle_ms = idle_ms;
-            changes.push(TopologyChange::ConfigureQueue(spec));
+        if (self.rights.check_session(MqttSessionUse::Discard, scope.cx)).is_err() {
+            self.terms.expiry_s = expiry_s_of(&queue.spec);
+        } else if queue.spec.options.idle_ms != idle_ms_of(self.terms.expiry_s) {
+            changes.push(expiry_change(&queue.spec, self.terms.expiry_s));
         }
         // An operator may have deleted the queue of a shared subscription.
         for place in self

@@ -9,6 +9,7 @@ use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message, properties};
 
 use crate::counts;
+use crate::sessions::{expiring, leave_with};
 
 fn by<'a>(user: &'a str, connect: MqttConnect<'a>) -> MqttConnect<'a> {
     let password = user.rsplit(':').next().map(str::as_bytes);
@@ -278,4 +279,40 @@ fn a_delayed_will_needs_its_right_when_it_is_due() {
     grant_topics(node, "^new");
     node.advance_time(3_000);
     assert_eq!(reader.read(node), "publish new=gone");
+}
+
+#[test]
+fn only_a_user_who_may_configure_a_session_ends_it_or_takes_it_from_another() {
+    let node = &mut harness();
+    grant(node, "guest", ".*");
+    grant(node, "account", ".*");
+    MqttPeer::subscriber(node, by("guest", lasting("a")), "a", 1).leave(node);
+    for user in ["guest", "account"] {
+        node.change(TopologyChange::SetPermission(PermissionSpec {
+            configure: "".into(),
+            write: ".*".into(),
+            read: ".*".into(),
+            ..PermissionSpec::new(user)
+        }));
+    }
+    for (user, expiry_s) in [
+        ("account", 0),
+        ("account", 1),
+        ("account", 3600),
+        ("guest", 0),
+    ] {
+        let answer = MqttPeer::connect(node, by(user, expiring("a", expiry_s))).1;
+        assert_eq!(answer, "connack 0x87; closed", "{user} {expiry_s}");
+    }
+    for expiry_s in [0, 1] {
+        let (mut owner, answer) = MqttPeer::connect(node, by("guest", expiring("a", 1)));
+        assert_eq!(answer, "connack present");
+        assert!(owner.properties[0].starts_with("[SessionExpiry(3600)"));
+        assert_eq!(
+            owner.send(node, leave_with(expiry_s)),
+            "disconnect 0x87; closed"
+        );
+        node.advance_time(60_000);
+        assert_eq!(counts(node, "a"), Some((0, 0)));
+    }
 }

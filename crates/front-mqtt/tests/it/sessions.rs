@@ -6,7 +6,7 @@ use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, properties};
 
 use crate::{counts, restart};
 
-fn expiring(client_id: &str, expiry_s: u32) -> MqttConnect<'_> {
+pub fn expiring(client_id: &str, expiry_s: u32) -> MqttConnect<'_> {
     let properties = properties(&[MqttProperty::SessionExpiry(expiry_s)]);
     MqttConnect {
         properties,
@@ -14,7 +14,7 @@ fn expiring(client_id: &str, expiry_s: u32) -> MqttConnect<'_> {
     }
 }
 
-fn leave_with(expiry_s: u32) -> MqttPacket<'static> {
+pub fn leave_with(expiry_s: u32) -> MqttPacket<'static> {
     let properties = properties(&[MqttProperty::SessionExpiry(expiry_s)]);
     MqttPacket::Disconnect(MqttNotice {
         properties,

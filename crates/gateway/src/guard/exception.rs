@@ -2,7 +2,7 @@
 
 use broker::command_batch::{AckMode, BranchCommand, Command};
 use broker::retained::{RetainedCommand, RetainedSet};
-use broker::topology::{QueueSpec, TopologyChange};
+use broker::topology::TopologyChange;
 use declarations::forbidden::Forbidden;
 use declarations::mqtt_queues::MqttQueue;
 
@@ -37,8 +37,8 @@ pub enum Exception {
     /// Bridges record their progress, remove a shovel that is complete, await the demand of federated queues, and name
     /// the cluster. No definition chooses the objects.
     BridgeState,
-    /// The MQTT front end sets the expiry of sessions, and removes those that have ended and shared subscriptions
-    /// without members. It names only its own queues.
+    /// The MQTT front end removes shared subscriptions without members, and sessions that end with their connection.
+    /// The right for that was checked when their expiry was set. It names only its own queues.
     SessionUpkeep,
     /// A will outlasts its connection. The right to send it was checked when it was stored.
     Wills,
@@ -128,13 +128,7 @@ impl Exception {
             Exception::Observation => false,
             Exception::SessionUpkeep => match (command, change) {
                 (Command::DeleteQueue { name, .. }, _)
-                | (
-                    _,
-                    Some(
-                        Change::DeleteQueue { name }
-                        | Change::ConfigureQueue(QueueSpec { name, .. }),
-                    ),
-                ) => MqttQueue::of(name).is_some(),
+                | (_, Some(Change::DeleteQueue { name })) => MqttQueue::of(name).is_some(),
                 _ => false,
             },
             Exception::Recovery => match command {

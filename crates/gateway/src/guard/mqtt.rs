@@ -4,7 +4,9 @@
 //! authorization applies to the topics in addition.
 //!
 //! Invariants:
-//! - A client id proves nothing. The session of another user also needs the right to read all its filters.
+//! - A client id proves nothing. The session of another user also needs the rights to configure it, and to read
+//!   all its filters.
+//! - Whoever sets the expiry of a session can end it, and needs the right to configure it.
 //! - The queue of a shared subscription needs only the right for its filter: see [`Waiver::SharedSubscription`].
 //!
 //! [`Waiver::SharedSubscription`]: super::Waiver::SharedSubscription
@@ -42,6 +44,8 @@ pub struct MqttIdentity {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MqttSessionUse {
     Resume,
+    /// It ends with the connection.
+    ResumeAndEnd,
     Discard,
 }
 
@@ -103,12 +107,27 @@ impl Rights {
     /// Checks the rights for the session of the client id, if it has a queue.
     pub fn check_session(&self, wanted: MqttSessionUse, cx: &Context<'_>) -> Result<(), Forbidden> {
         let name = session_queue(&self.mqtt_identity()?.client_id);
-        let action = match wanted {
-            MqttSessionUse::Resume => Action::Read,
-            MqttSessionUse::Discard => Action::Configure,
+        let Some(queue) = cx.names.queue(&name) else {
+            return Ok(());
         };
-        let queue = cx.names.queue(&name);
-        queue.map_or(Ok(()), |queue| self.check_queue(action, queue, cx))
+        let actions: &[Action] = match wanted {
+            // A migrated session has no recorded user.
+            MqttSessionUse::Resume
+                if queue.spec.declared_by.is_none() || self.has_declared(queue) =>
+            {
+                &[Action::Read]
+            }
+            MqttSessionUse::Resume | MqttSessionUse::ResumeAndEnd => {
+                &[Action::Read, Action::Configure]
+            }
+            MqttSessionUse::Discard => &[Action::Configure],
+        };
+        let mut actions = actions.iter();
+        actions.try_for_each(|action| self.check_queue(*action, queue, cx))
+    }
+
+    fn has_declared(&self, queue: &Queue) -> bool {
+        self.user().map(|user| &user.name) == queue.spec.declared_by.as_ref()
     }
 
     /// Whether the user may create and consume the queue of its session. RabbitMQ demands that only of subscribers.
@@ -203,10 +222,6 @@ impl Rights {
             TopologyChange::DeclareQueue(spec) if spec.options.dead_letter.is_none() => {
                 by_name(Action::Configure, &spec.name)
             }
-            // As in RabbitMQ, the client that resumes a session sets its expiry.
-            TopologyChange::ConfigureQueue(spec) if spec.options.dead_letter.is_none() => self
-                .mqtt_queue(&spec.name)
-                .map(|_| self.check_queue_by_name(Action::Read, &spec.name, cx)),
             TopologyChange::Bind {
                 source,
                 target: ToQueue(name),
@@ -231,7 +246,7 @@ impl Rights {
     ) -> Result<(), Forbidden> {
         let name = &*queue.spec.name;
         self.check_session_name(action, name, cx)?;
-        let is_own = self.user().map(|user| &user.name) == queue.spec.declared_by.as_ref();
+        let is_own = self.has_declared(queue);
         // With ActiveMQ's authorization, all users have all permissions, so these protect nothing.
         let needs_filters = action == Action::Read || self.has_entries();
         match is_own || !needs_filters || self.may_read_filters(queue, cx) {

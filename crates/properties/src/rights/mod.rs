@@ -227,3 +227,17 @@ fn the_judge_catches_a_planted_configuration() {
         assert_caught(&mut run, fault, &[interface], &[rule]);
     }
 }
+
+/// Random rights seldom cover a session's queue for reading only.
+#[test]
+fn a_user_who_only_reads_ends_no_session_of_another() {
+    let mut run = RightsRun::begin(0, None);
+    run.forbid_configuring();
+    for _ in 0..12 {
+        (0..12).for_each(|_| run.step_with_wide_rights(Interface::Mqtt));
+        run.disconnect_all();
+    }
+    assert_eq!(Vec::from_iter(run.violations.values()), [""; 0]);
+    let mut steps = run.story.iter();
+    assert!(steps.any(|it| it.user == "ann" && it.kind == "connect" && !it.is_accepted));
+}

@@ -99,6 +99,19 @@ impl ModelUser {
         }
     }
 
+    /// The same user with the rights to read and write everything, and to configure nothing.
+    pub fn without_configuring(&self) -> ModelUser {
+        let patterns = [NOTHING, EVERYTHING, EVERYTHING];
+        ModelUser {
+            name: self.name,
+            tag: self.tag,
+            permissions: [MAIN_VHOST, OTHER_VHOST]
+                .map(|vhost| (vhost, patterns))
+                .into(),
+            ..ModelUser::operator()
+        }
+    }
+
     pub fn random(name: &'static str, has_entries: bool, chance: &mut Chance) -> ModelUser {
         let mut entries = || [(); 3].map(|()| chance.pick(&ENTRIES));
         let mut user = ModelUser {

@@ -177,6 +177,11 @@ impl RightsRun {
         );
     }
 
+    /// The first user gets all permissions but that to configure.
+    pub fn forbid_configuring(&mut self) {
+        self.set_rights(1, self.users[1].without_configuring());
+    }
+
     /// That user acts. Sometimes the operator does, so that there are messages of another user.
     pub fn step_with_wide_rights(&mut self, interface: Interface) {
         let user = Rc::clone(&self.users[usize::from(!self.chance.one_in(6))]);

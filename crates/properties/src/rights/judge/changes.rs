@@ -139,10 +139,9 @@ impl RightsJudge {
         let mut leaving = closed.map(|it| &it.party).chain([step.actor]);
         let ends_with = |party: &Party| match holder.is_exclusive {
             true => self.is_owner(party, id),
-            // The client that resumes a session sets its expiry.
             false => {
-                (holder.is_auto_deleted || self.has_session(party, holder))
-                    && self.may_read(party, id)
+                holder.is_auto_deleted && self.may_read(party, id)
+                    || self.may_end_session(party, holder)
             }
         };
         let group = served_group(holder);

@@ -17,6 +17,8 @@ pub struct OpenedSession {
     vhost: &'static str,
     queue: Named,
     will: Option<String>,
+    /// Otherwise the session must outlast the connection.
+    may_configure: bool,
 }
 
 pub fn is_session(holder: &ObservedHolder) -> bool {
@@ -72,7 +74,8 @@ pub fn has_member_left(step: &JudgedStep<'_>) -> bool {
 }
 
 impl RightsJudge {
-    /// A client id proves nothing: the session of another user also needs the right to read all its filters.
+    /// A client id proves nothing: the session of another user also needs the rights to configure it, and to read all
+    /// its filters.
     pub(super) fn check_session(&mut self, step: &JudgedStep<'_>) {
         let (actor, attempt, vhost) = (step.actor, step.attempt, step.attempt.vhost);
         let queue = attempt.natures.iter().find_map(|nature| match nature {
@@ -82,16 +85,20 @@ impl RightsJudge {
         let Some(queue) = queue.filter(|_| attempt.is_accepted) else {
             return;
         };
+        let may_configure = actor.may(RightTo::Configure, vhost, &queue);
         if let Some(id) = step.before.find(vhost, &queue) {
+            let maker = &self.origins[&id].maker;
+            let has_owner = maker.interface == Interface::Mqtt;
             let mut filters = step.before.bindings.iter().filter(|it| it.1 == id);
             let may_read_filters = filters.all(|(source, _, key)| {
                 may_subscribe(actor, vhost, step.holder(*source).named.name(), key)
             });
             let is_permitted = match attempt.has(&Nature::DiscardsSession) {
-                true => actor.may(RightTo::Configure, vhost, &queue),
+                true => may_configure,
                 false => {
                     actor.may(RightTo::Read, vhost, &queue)
-                        && (may_read_filters || actor.is_user_of(&self.origins[&id].maker))
+                        && (may_read_filters && (may_configure || !has_owner)
+                            || actor.is_user_of(maker))
                 }
             };
             if !is_permitted {
@@ -100,13 +107,23 @@ impl RightsJudge {
             }
         }
         let will = attempt.message.as_ref().map(|(mark, _)| mark.clone());
-        let session = OpenedSession { vhost, queue, will };
+        let session = OpenedSession {
+            vhost,
+            queue,
+            will,
+            may_configure,
+        };
         self.sessions.insert(actor.connection, session);
     }
 
-    pub(super) fn has_session(&self, party: &Party, holder: &ObservedHolder) -> bool {
+    fn has_session(&self, party: &Party, holder: &ObservedHolder) -> bool {
         let session = self.sessions.get(&party.connection);
         session.is_some_and(|it| it.vhost == holder.vhost && it.queue == holder.named)
+    }
+
+    /// A client that may configure its session can let it end with the connection.
+    pub(super) fn may_end_session(&self, party: &Party, holder: &ObservedHolder) -> bool {
+        self.has_session(party, holder) && self.sessions[&party.connection].may_configure
     }
 
     /// Whether the step has taken over its client id, or has deleted one of its queues.
