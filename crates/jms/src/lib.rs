@@ -48,6 +48,7 @@ mod subscription;
 mod temporaries;
 mod time_stamping;
 mod topics;
+mod unlogged_retained;
 mod usage_counts;
 mod virtual_destinations;
 
@@ -79,5 +80,6 @@ pub use stomp_queues::{STOMP_SUBSCRIPTION, stomp_subscription_queue};
 pub use subscription::{ConsumerKey, SubscriptionStep, TopicSubscription};
 pub use temporaries::{check_own_temporary, temporary_owner};
 pub use time_stamping::TimeStampingPlugin;
+pub use unlogged_retained::RetainingMessage;
 pub use usage_counts::UsageCounts;
 pub use virtual_destinations::{forwarding_topic, missing_target};

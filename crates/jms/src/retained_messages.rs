@@ -14,7 +14,7 @@ use openwire::{JavaString, Message};
 pub const RETAIN: &str = "ActiveMQ.Retain";
 const RETAINED: &str = "ActiveMQ.Retained";
 
-/// Whether the cluster has retained messages yet.
+/// Whether the cluster can log retained messages yet.
 pub fn can_retain(topology: &Topology) -> bool {
     (topology.require_version(MACHINE_VERSION_FOURTH, "a retained message")).is_ok()
 }
@@ -23,15 +23,10 @@ pub fn can_retain(topology: &Topology) -> bool {
 pub fn take_retain_change(
     message: &mut Message<'_>,
     place: &DestinationName,
-    topology: &Topology,
 ) -> Option<RetainChange> {
     let mut properties = marked(message, place)?;
     properties.retain(|(name, _)| *name != *RETAIN);
     message.marshalled_properties = encoded_map(&properties);
-    // Older versions lose their retained messages with each lead, so a rolling upgrade need not stop the senders.
-    if !can_retain(topology) {
-        return None;
-    }
     match message.content.as_ref().is_none_or(|body| body.is_empty()) {
         true => Some(RetainChange::Clear),
         false => Some(RetainChange::Keep),

@@ -17,8 +17,8 @@ use formats::language::StoredLanguage;
 use gateway::guard::SendPermit;
 use jms::map_forms::{self, StompForm};
 use jms::{
-    ClientNotice, JobSender, RETAIN, RoutedJmsMessage, ScheduledJob, is_marked, set_first_time,
-    take_retain_change,
+    ClientNotice, JobSender, RETAIN, RetainingMessage, RoutedJmsMessage, ScheduledJob, is_marked,
+    set_first_time, take_retain_change,
 };
 use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{
@@ -207,7 +207,7 @@ impl StoredJmsMessage {
             return Err(refused("A scheduled message cannot be retained".into()));
         }
         let retain = match sender.is_announced && place.kind == DestinationKind::Topic {
-            true => take_retain_change(&mut message, &place, scope.cx.topology),
+            true => take_retain_change(&mut message, &place),
             false => None,
         };
         let mut native = Vec::new();
@@ -215,7 +215,7 @@ impl StoredJmsMessage {
         let body =
             body.map_err(|error| refused(format!("The message cannot be stored: {error}")))?;
         let expires = u64::try_from(message.expiration).ok().filter(|at| *at > 0);
-        Ok(StoredJmsMessage {
+        let stored = StoredJmsMessage {
             native,
             body,
             persistent: message.persistent,
@@ -223,7 +223,28 @@ impl StoredJmsMessage {
             priority: message.priority.cast_unsigned(),
             retain,
             job,
-        })
+        };
+        if let Some(change) = retain {
+            let user = conn.client.user_name().into();
+            (jms.unlogged_retained)
+                .check(stored.retaining(change, &place, &user), scope.cx.topology)?;
+        }
+        Ok(stored)
+    }
+
+    fn retaining<'a>(
+        &'a self,
+        change: RetainChange,
+        topic: &'a DestinationName,
+        sender: &'a Arc<str>,
+    ) -> RetainingMessage<'a> {
+        RetainingMessage {
+            change,
+            topic: &topic.name,
+            record: &self.native,
+            sender,
+            expires: self.expires,
+        }
     }
 
     /// `None` if the message has no effect outside its queues. A job has them when it is due.
@@ -281,7 +302,12 @@ impl SentToTopic {
     /// Retains the message, and applies the policy of its topic.
     pub fn apply(&self, conn: &AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
         if let Some(change) = self.message.retain {
-            self.retain(change, conn, scope);
+            let message = self.message.retaining(change, &self.topic, &self.sender);
+            let logged =
+                (scope.shared.jms.state().unlogged_retained).apply(message, scope.cx.topology);
+            if let Some(change) = logged {
+                self.retain(change, conn, scope);
+            }
         }
         let (mut jms, message) = (scope.shared.jms.state(), &self.message);
         if !jms.policy_steps.publishing {

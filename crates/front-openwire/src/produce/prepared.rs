@@ -15,7 +15,7 @@ use formats::openwire::view::OpenwireView;
 use formats::partition::{self, Order};
 use gateway::frontend::Context;
 use gateway::guard::{PermittedExtras, SendPermit};
-use jms::{RoutedJmsMessage, ScheduledJob};
+use jms::{JmsState, RetainingMessage, RoutedJmsMessage, ScheduledJob};
 use openwire::{DestinationKind, Message};
 
 use crate::connection::client::OpenwireClientInfo;
@@ -140,7 +140,7 @@ impl PreparedMessage {
         (routing.chooser).add_destinations(route, topology, None, order, &mut routing.destinations);
         let destinations = routing.destinations.len();
         let is_dropped = destinations == 0 && route.others.holds().is_empty();
-        let extras = self.extras(scope.client, scope.cx);
+        let extras = self.extras(scope.client, scope.jms, scope.cx);
         if is_dropped && extras.is_none() {
             scope.count(|it| it.dropped += 1);
             self.apply_policy_to_sent(place, false, consumers, scope);
@@ -178,14 +178,35 @@ impl PreparedMessage {
 
     /// A branch has none: its messages are retained when it is committed.
     #[inline]
-    fn extras(&self, client: &OpenwireClientInfo, cx: &Context<'_>) -> Option<PermittedExtras> {
+    fn extras(
+        &self,
+        client: &OpenwireClientInfo,
+        jms: &mut JmsState,
+        cx: &Context<'_>,
+    ) -> Option<PermittedExtras> {
         let retain = self.retain.filter(|_| !cx.commands.is_preparing())?;
-        Some(client.rights().permit_retain(retain))
+        let logged =
+            (jms.unlogged_retained).apply(self.retaining(retain, &client.user()), cx.topology)?;
+        Some(client.rights().permit_retain(logged))
+    }
+
+    pub fn retaining<'a>(
+        &'a self,
+        change: RetainChange,
+        sender: &'a Arc<str>,
+    ) -> RetainingMessage<'a> {
+        RetainingMessage {
+            change,
+            topic: &self.destination.name,
+            record: &self.record,
+            sender,
+            expires: self.expires,
+        }
     }
 
     /// Changes the retained message of the topic, without a delivery.
     fn retain_only(&self, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(extras) = self.extras(scope.client, scope.cx) else {
+        let Some(extras) = self.extras(scope.client, scope.jms, scope.cx) else {
             return;
         };
         let object = self.destination.object();

@@ -116,14 +116,14 @@ impl OpenwireSessions {
         let job = job_of(message, &place, copy, scope)?;
         let retain = match job {
             Some(_) => None,
-            None => take_retain_change(message, &place, scope.cx.topology),
+            None => take_retain_change(message, &place),
         };
         let body = encode_stored(message, &mut record)?;
         let resendable = message.persistent && scope.client.info().fault_tolerant;
         let producer = resendable
             .then(|| self.numbered(message, copy, scope.client))
             .flatten();
-        Ok(PreparedMessage {
+        let prepared = PreparedMessage {
             destination: place,
             permit,
             further_parts: Vec::new(),
@@ -140,7 +140,12 @@ impl OpenwireSessions {
             message_group: message_group(message),
             retain,
             job,
-        })
+        };
+        if let Some(change) = retain {
+            let (sender, unlogged) = (scope.client.user(), &scope.jms.unlogged_retained);
+            unlogged.check(prepared.retaining(change, &sender), scope.cx.topology)?;
+        }
+        Ok(prepared)
     }
 
     /// Sends a ProducerAck, which restores the producer's window. The window counts only messages
