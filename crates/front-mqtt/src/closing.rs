@@ -114,6 +114,9 @@ impl MqttConnection {
     pub fn socket_closed(&mut self, scope: &mut MqttScope<'_, '_>) {
         self.is_socket_closed = true;
         self.end(scope);
+        if self.phase == MqttPhase::Ending {
+            scope.shared.directory.socket_closed(self.session);
+        }
     }
 
     /// Ends the broker's session. Only the first call has an effect.
@@ -136,6 +139,7 @@ impl MqttConnection {
         }
         (self.hello, self.feeds, self.incoming, self.outgoing) = Default::default();
         self.set_timer(scope);
+        scope.shared.bindings.forget(self.session);
         scope.shared.blocked.remove(&self.session);
         scope.cx.set_held_output(self.session, 0);
         scope

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker::id::{NamespaceId, SessionId};
+use gateway::frontend::ReplacedConnection;
 
 /// A client id in its virtual host.
 pub(crate) type MqttClientKey = (NamespaceId, Arc<str>);
@@ -12,6 +13,8 @@ pub(crate) type MqttClientKey = (NamespaceId, Arc<str>);
 pub(crate) struct ClientDirectory {
     by_client: BTreeMap<MqttClientKey, SessionHolder>,
     by_user: BTreeSet<(Arc<str>, SessionId)>,
+    /// Those without a socket. They count in no limit of connections.
+    closed: BTreeSet<SessionId>,
 }
 
 struct SessionHolder {
@@ -43,6 +46,7 @@ impl ClientDirectory {
         session: SessionId,
     ) -> Option<SessionId> {
         self.by_user.remove(&(user, session));
+        self.closed.remove(&session);
         let holder = self.by_client.get_mut(client)?;
         holder.successor.take_if(|successor| *successor == session);
         if holder.session != session {
@@ -54,6 +58,24 @@ impl ClientDirectory {
             None => drop(self.by_client.remove(client)),
         }
         successor
+    }
+
+    /// For a connection that has entered, and has not left yet.
+    pub fn socket_closed(&mut self, session: SessionId) {
+        self.closed.insert(session);
+    }
+
+    /// What a new connection of this user would take the place of.
+    pub fn replaced_by(&self, client: &MqttClientKey, user: Arc<str>) -> ReplacedConnection {
+        let holder = self.by_client.get(client);
+        let newest = holder.map(|it| it.successor.unwrap_or(it.session));
+        match newest.filter(|session| !self.closed.contains(session)) {
+            Some(session) if self.by_user.contains(&(user, session)) => {
+                ReplacedConnection::OfSameUser
+            }
+            Some(_) => ReplacedConnection::OfOtherUser,
+            None => ReplacedConnection::None,
+        }
     }
 
     pub fn holder_of(&self, client: &MqttClientKey) -> Option<SessionId> {

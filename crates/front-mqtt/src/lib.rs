@@ -24,6 +24,7 @@
 //! The identifiers of deliveries with QoS 1 last for one lead. There is no extended authentication, and the server
 //! sends no topic aliases.
 
+mod bindings;
 mod closing;
 mod connection;
 mod declined;
@@ -214,7 +215,12 @@ impl Frontend for MqttFrontend {
             TopologyFact::Bound { id, binding, .. } => {
                 shared.groups.bound(*id, binding, cx.topology)
             }
-            TopologyFact::Unbound { id, .. } => shared.groups.unbound(*id),
+            TopologyFact::Unbound { id, .. } => {
+                shared.groups.unbound(*id);
+                if let Some(session) = shared.bindings.remove(*id) {
+                    self.with(session, cx, |connection, _| connection.binding_removed());
+                }
+            }
             TopologyFact::QueueRemoved { id } => {
                 shared.groups.queue_removed(*id);
                 shared.parked.remove(id);

@@ -14,11 +14,12 @@ use broker::id::{NamespaceId, SessionId};
 use broker::topology::Topology;
 use declarations::rabbitmq::parameter::text_members;
 use gateway::access::{Credentials, Denied, Login, User, UserKind};
-use gateway::frontend::{Context, EntryRefusal, Peer, TlsIdentity};
+use gateway::frontend::{Context, EntryRefusal, Peer, ReplacedConnection, TlsIdentity};
 use gateway::guard::{MqttIdentity, Rights};
 use jms::SharedJms;
 
 use crate::settings::{MqttLoginSettings, MqttSettings};
+use crate::shared::MqttShared;
 
 /// Characters of a client's names that are logged.
 const NAME_SHOWN_MAX: usize = 128;
@@ -132,7 +133,7 @@ impl MqttLogins {
         result: Result<User, Denied>,
         session: SessionId,
         client_id: &str,
-        jms: &SharedJms,
+        shared: &MqttShared,
         cx: &mut Context<'_>,
     ) -> Result<(Rights, NamespaceId), MqttLoginRefusal> {
         let may_enter =
@@ -145,7 +146,10 @@ impl MqttLogins {
         let shown = |name: &str| String::from_iter(name.chars().take(NAME_SHOWN_MAX));
         cx.connections
             .set_client(session, &user.name, &shown(client_id));
-        let namespace = self.enter_vhost(&claim, &user, session, cx);
+        let replaced = |namespace| {
+            (shared.directory).replaced_by(&(namespace, client_id.into()), Arc::clone(&user.name))
+        };
+        let namespace = self.enter_vhost(&claim, &user, session, replaced, cx);
         let namespace = namespace.map_err(|(refusal, why)| {
             let reason = format!("vhost \"{}\" refused: {why}", shown(&claim.vhost));
             cx.connections.set_end_reason(session, &reason);
@@ -153,7 +157,10 @@ impl MqttLogins {
         })?;
         cx.names = cx.topology.scope(namespace);
         cx.connections.set_authenticated(session);
-        Ok((self.rights(user, session, client_id, jms), namespace))
+        Ok((
+            self.rights(user, session, client_id, &shared.jms),
+            namespace,
+        ))
     }
 
     pub fn rights(
@@ -178,6 +185,7 @@ impl MqttLogins {
         claim: &MqttClaim,
         user: &User,
         session: SessionId,
+        replaced: impl FnOnce(NamespaceId) -> ReplacedConnection,
         cx: &mut Context<'_>,
     ) -> Result<NamespaceId, (MqttLoginRefusal, &'static str)> {
         use MqttLoginRefusal::{NotAuthorized, QuotaExceeded};
@@ -189,7 +197,7 @@ impl MqttLogins {
         }
         let namespace = cx.topology.namespace(&claim.vhost);
         let namespace = namespace.ok_or((NotAuthorized, "it does not exist"))?;
-        match cx.enter_namespace(session, user, namespace) {
+        match cx.enter_in_place_of(replaced(namespace.id), session, user, namespace) {
             Ok(()) => Ok(namespace.id),
             Err(EntryRefusal::NoPermission) => Err((NotAuthorized, "the user has no permission")),
             Err(EntryRefusal::NamespaceLimit(_)) => {

@@ -162,14 +162,8 @@ impl MqttConnection {
             .err()
             .map(|it| it.explain("the login was refused"));
         let (shared, session) = (&*scope.shared, self.session);
-        let entered = (shared.logins).enter(
-            claim,
-            result,
-            session,
-            &self.client_id,
-            &shared.jms,
-            scope.cx,
-        );
+        let entered =
+            (shared.logins).enter(claim, result, session, &self.client_id, shared, scope.cx);
         (self.rights, self.namespace) = entered.map_err(|refusal| login_fault(refusal, hint))?;
         let bytes_max = u32::try_from(shared.settings.packet_bytes_max).unwrap_or(u32::MAX);
         self.decoder.packet_bytes_max = bytes_max.min(mqtt::PACKET_BYTES_MAX);
@@ -329,6 +323,9 @@ impl MqttConnection {
         let bindings = bindings
             .iter()
             .filter(|it| Some(it.spec.source) == exchange);
+        for binding in bindings.clone() {
+            scope.shared.bindings.watch(binding.id, self.session);
+        }
         let subscriptions = bindings.map(|it| MqttSubscription::of(&it.spec, &self.rights, scope));
         self.filters = subscriptions.collect();
 
@@ -428,6 +425,7 @@ impl MqttConnection {
     fn open_again(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
         let hello = self.hello.as_mut().expect("CONNACK is not sent");
         hello.gone = self.queue.take();
+        scope.shared.bindings.forget(self.session);
         (self.filters, self.feeds, self.incoming, self.outgoing) = Default::default();
         self.phase = MqttPhase::Queued;
         self.open(scope)

@@ -11,6 +11,7 @@ use gateway::frontend::{Alarms, Context, Protocol};
 use gateway::mqtt_report::MqttCounters;
 use jms::SharedJms;
 
+use crate::bindings::WatchedBindings;
 use crate::declined::DeclinedMessage;
 use crate::directory::ClientDirectory;
 use crate::fault::MqttFault;
@@ -36,6 +37,7 @@ pub(crate) struct MqttShared {
     pub logins: MqttLogins,
     pub router: MqttRouter,
     pub directory: ClientDirectory,
+    pub bindings: WatchedBindings,
     pub groups: SharedGroups,
     /// The connections that consume each shared queue.
     pub share_consumers: BTreeSet<(QueueId, SessionId)>,
@@ -96,6 +98,7 @@ impl MqttShared {
             settings,
             router: MqttRouter::default(),
             directory: ClientDirectory::default(),
+            bindings: WatchedBindings::default(),
             groups: SharedGroups::new(mapping),
             share_consumers: BTreeSet::new(),
             wills: WaitingWills::default(),

@@ -7,7 +7,7 @@ use broker::command_batch::Command;
 use broker::id::NamespaceId;
 use broker::refusal::Refusal;
 use broker::retained::{RetainedCommand, RetainedCopy};
-use broker::topology::{BindingTargetName, QueueSpec, TopologyChange};
+use broker::topology::{BindingTarget, BindingTargetName, QueueSpec, TopologyChange};
 use declarations::mqtt_queues::{membership_key, session_queue};
 use declarations::mqtt_sessions::{StoredSubscription, shared_spec, volatile_session};
 use formats::mqtt::topics::TopicMapping;
@@ -38,6 +38,8 @@ pub(crate) struct PendingFilters {
     refusal: Option<MqttFault>,
     added: BTreeMap<Arc<str>, MqttSubscription>,
     removed: BTreeSet<Arc<str>>,
+    /// The bindings that the change has yet to remove.
+    unbinds: usize,
     /// The shared queues that must stay until the change is answered.
     joined: Vec<Arc<str>>,
 }
@@ -106,6 +108,13 @@ fn key_of(filter: &str, place: Option<&SharedPlace>, mapping: TopicMapping) -> A
         |it| membership_key(&it.queue),
     );
     key.into()
+}
+
+fn subscription_deleted() -> MqttFault {
+    MqttFault::new(
+        MqttReason::ADMINISTRATIVE_ACTION,
+        "the binding of a subscription is deleted",
+    )
 }
 
 fn check_count(filters: impl Iterator) -> Result<(), MqttFault> {
@@ -240,7 +249,6 @@ impl MqttConnection {
         })
     }
 
-    /// An unchanged subscription is bound again, in case an operator has removed its binding.
     fn binding_changes(
         &self,
         queue: &Arc<str>,
@@ -311,6 +319,8 @@ impl MqttConnection {
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<bool, MqttFault> {
         if !changes.is_empty() {
+            let is_unbind = |it: &&TopologyChange| matches!(it, TopologyChange::Unbind { .. });
+            pending.unbinds = changes.iter().filter(is_unbind).count();
             let command = Command::change_all(MqttToken::Change.into(), self.namespace, changes);
             match self.request(command, scope) {
                 Ok(()) => {
@@ -333,6 +343,30 @@ impl MqttConnection {
             pending.refuse_all(refusal.into());
         }
         self.answer_filters(pending, scope)
+    }
+
+    /// MQTT cannot tell a client that one subscription has ended. It reads the others again with its next CONNECT.
+    pub fn binding_removed(&mut self) -> Result<(), MqttFault> {
+        let pending = self.pending.as_mut().filter(|it| it.unbinds > 0);
+        pending.ok_or_else(subscription_deleted)?.unbinds -= 1;
+        Ok(())
+    }
+
+    fn watch_binding(
+        &self,
+        key: &Arc<str>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let (topology, exchange) = (
+            scope.cx.topology,
+            scope.cx.names.address(&scope.shared.exchange),
+        );
+        let binding = exchange.zip(self.queue).and_then(|(exchange, queue)| {
+            topology.binding_with_key(exchange.id, BindingTarget::Queue(queue), key)
+        });
+        let binding = binding.ok_or_else(subscription_deleted)?;
+        scope.shared.bindings.watch(binding.id, self.session);
+        Ok(())
     }
 
     fn answer_filters(
@@ -360,8 +394,10 @@ impl MqttConnection {
         if self.queue.is_none() && !keys.is_empty() {
             self.attach_new_session(scope)?;
         }
-        keys.iter()
-            .try_for_each(|key| self.follow_share(key, scope))?;
+        for key in &keys {
+            self.watch_binding(key, scope)?;
+            self.follow_share(key, scope)?;
+        }
 
         let text = pending
             .refusal

@@ -111,6 +111,14 @@ pub struct AdvertisedAddress {
     pub port: u16,
 }
 
+/// The open connection in the same namespace that a new one ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReplacedConnection {
+    None,
+    OfOtherUser,
+    OfSameUser,
+}
+
 /// Who a client is according to its TLS certificate.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum TlsIdentity {
@@ -208,16 +216,30 @@ impl<'a> Context<'a> {
         user: &User,
         namespace: &Namespace,
     ) -> Result<(), EntryRefusal> {
+        self.enter_in_place_of(ReplacedConnection::None, session, user, namespace)
+    }
+
+    /// The same for a connection that ends another one. It adds nothing to the limits in which that one counts.
+    pub fn enter_in_place_of(
+        &mut self,
+        replaced: ReplacedConnection,
+        session: SessionId,
+        user: &User,
+        namespace: &Namespace,
+    ) -> Result<(), EntryRefusal> {
         let names = self.topology.scope(namespace.id);
         if let NamespaceAccess::Refused = self.access.namespace_access(user, names) {
             return Err(EntryRefusal::NoPermission);
         }
-        let max = namespace.spec.connections_max.unwrap_or(u64::MAX);
+        let max = namespace.spec.connections_max;
+        let max = max.filter(|_| replaced == ReplacedConnection::None);
+        let max = max.unwrap_or(u64::MAX);
         if !self.connections.set_namespace(session, namespace.id, max) {
             return Err(EntryRefusal::NamespaceLimit(max));
         }
         let known = self.topology.user(&user.name);
         let max = known.and_then(|known| known.connections_max);
+        let max = max.filter(|_| replaced != ReplacedConnection::OfSameUser);
         let max = max.unwrap_or(u64::MAX);
         match self.connections.set_user(session, &user.name, max) {
             true => Ok(()),

@@ -6,7 +6,7 @@ use api::missing::ObjectKind;
 use api::mqtt::{MqttSessionRow, MqttSubscriptionRow, ShownMqttSession};
 use api::request::ListRequest;
 use broker::command_batch::DeleteCondition;
-use broker::id::{Durability, NamespaceId, SessionId};
+use broker::id::{Durability, NamespaceId};
 use broker::topology::{
     Action, Binding, BindingTarget, BindingTargetName, Queue, TopologyChange, TopologyScope,
 };
@@ -20,7 +20,7 @@ use super::TakeMqttTopics;
 use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::page::{EmitRow, emit_page};
-use crate::queries::{CloseConnection, ReportQueues};
+use crate::queries::ReportQueues;
 use crate::{changes, frontends, lists};
 
 /// A session whose row is not made yet.
@@ -84,14 +84,14 @@ impl<'t> ListedMqttSession<'t> {
 struct FindMqttClients(Vec<(NamespaceId, String)>);
 
 impl LoopQuery for FindMqttClients {
-    type Answer = Vec<Option<(SessionId, MqttClientReport)>>;
+    type Answer = Vec<Option<MqttClientReport>>;
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
         let frontend = frontends::mqtt(view);
         let found = self.0.iter().map(|(namespace, client_id)| {
             let frontend = frontend.as_deref()?;
             let session = frontend.connection_of(*namespace, client_id)?;
-            Some((session, frontend.client_report(session)?))
+            frontend.client_report(session)
         });
         found.collect()
     }
@@ -122,7 +122,7 @@ pub fn rows(
             queue: spec.name.to_string(),
             user: spec.declared_by.as_deref().map(str::to_owned),
             connected: client.is_some(),
-            version: client.map(|(_, client)| client.version.to_owned()),
+            version: client.map(|client| client.version.to_owned()),
             expiry_s: match spec.durability {
                 Durability::Volatile => Some(0),
                 Durability::Durable => spec.effective_options().idle_ms.map(|ms| ms / 1000),
@@ -200,7 +200,7 @@ pub(super) fn delete(
     Ok(had.lost_with_queue())
 }
 
-/// The client reads its subscriptions again with its next CONNECT.
+/// The front end disconnects the client.
 pub(super) fn unsubscribe(
     handle: &ControlHandle,
     scope: TopologyScope<'_>,
@@ -234,14 +234,6 @@ pub(super) fn unsubscribe(
             arguments: Arc::clone(&binding.spec.arguments),
         };
         changes::change_in(handle, scope.namespace(), change)?;
-    }
-    if let Some((session, _)) = handle
-        .ask(FindMqttClients(vec![session.key()]))?
-        .pop()
-        .flatten()
-    {
-        let reason = "an operator has deleted a subscription".to_owned();
-        handle.ask(CloseConnection { session, reason })?;
     }
     Ok(())
 }

@@ -1,7 +1,9 @@
 //! Sessions: their expiry, takeover, and what a client gets when it returns.
 
-use broker::topology::TopologyChange;
+use broker::id::NamespaceId;
+use broker::topology::{BindingTargetName, NamespaceSpec, TopologyChange};
 use mqtt::{MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttVersion};
+use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, properties};
 
 use crate::{counts, restart};
@@ -185,4 +187,54 @@ fn connack_and_suback_wait_until_the_session_is_durable() {
     assert_eq!(peer.subscribe(node, "a", 1), "");
     node.continue_log();
     assert_eq!(peer.read(node), "suback 1");
+}
+
+#[test]
+fn a_takeover_needs_no_room_under_the_limit_of_connections() {
+    let node = &mut harness();
+    node.change(TopologyChange::SetNamespace(NamespaceSpec {
+        connections_max: Some(1),
+        ..NamespaceSpec::new("/")
+    }));
+    let mut holder = MqttPeer::open(node, clean("a"));
+    for _ in 0..3 {
+        let next = MqttPeer::open(node, clean("a"));
+        assert_eq!(holder.read(node), "disconnect 0x8e; closed");
+        holder = next;
+        assert_eq!(
+            MqttPeer::connect(node, clean("b")).1,
+            "connack 0x97; closed"
+        );
+    }
+}
+
+#[test]
+fn a_client_is_disconnected_when_the_binding_of_a_subscription_is_deleted() {
+    let node = &mut harness();
+    let unbind = |node: &mut GatewayHarness, key: &str| {
+        let mut bindings = node.topology().scope(NamespaceId::DEFAULT).bindings();
+        let spec = bindings
+            .find(|it| *it.spec.key == *key)
+            .unwrap()
+            .spec
+            .clone();
+        drop(bindings);
+        node.change(TopologyChange::Unbind {
+            source: "amq.topic".into(),
+            target: BindingTargetName::Queue("mqtt-subscription-aqos1".into()),
+            key: spec.key,
+            arguments: spec.arguments,
+        });
+    };
+    let mut peer = MqttPeer::subscriber(node, lasting("a"), "one", 0);
+    // The client's own changes remove bindings, too.
+    let filters = [("one", 1), ("two", 1), ("three", 1)];
+    assert_eq!(peer.subscribe_all(node, &filters, &[]), "suback 1 1 1");
+    assert_eq!(peer.unsubscribe(node, &["three"]), "unsuback 0");
+    for key in ["one", "two"] {
+        unbind(node, key);
+        assert_eq!(peer.read(node), "disconnect 0x98; closed");
+        peer = MqttPeer::connect(node, lasting("a")).0;
+        assert_eq!(peer.unsubscribe(node, &[key]), "unsuback 0x11");
+    }
 }
