@@ -13,6 +13,8 @@ pub const MQTT_SCHEME: &str = "mqtt://";
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum MqttQuery {
+    /// Returns the name of the virtual host of clients that choose none.
+    Vhost,
     /// Returns a session with its subscriptions.
     Session {
         #[serde(default = "default_vhost")]
@@ -100,7 +102,9 @@ pub struct RetainedRow {
     pub stored_bytes: u32,
     /// The user who has published it; empty for an operator.
     pub user: String,
+    /// In milliseconds since 1970.
     pub expires_ms: Option<u64>,
+    pub expires_in_s: Option<u64>,
 }
 
 /// A message as an MQTT client has published it.
@@ -128,6 +132,10 @@ pub struct MqttConnectionFields {
     pub window: u16,
     pub unacknowledged: usize,
     pub will_topic: Option<String>,
+}
+
+pub fn usual_vhost() -> Question<IgnoredAny, String> {
+    Question::new(ControlRequest::Mqtt(MqttQuery::Vhost))
 }
 
 pub fn show_session(vhost: String, client_id: String) -> Question<IgnoredAny, ShownMqttSession> {

@@ -11,8 +11,8 @@ use serde_json::{Map, Value};
 use terminal::say::say;
 
 use super::ServerOptions;
+use super::mqtt::DestinationVhost;
 use super::output::{OutputFormat, count, shown_or_dash, shown_text};
-use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
 
 /// Show how a message would be routed, without sending it
@@ -47,7 +47,7 @@ pub struct ExplainOptions {
     #[arg(long, value_name = "CONDITION")]
     selector: Option<String>,
     #[command(flatten)]
-    place: VhostOption,
+    place: DestinationVhost,
     #[command(flatten)]
     server: ServerOptions,
 }
@@ -64,7 +64,7 @@ pub fn explain(options: ExplainOptions) -> Result<(), CommandFailure> {
     let jms_queue = options.destination.strip_prefix("queue://");
     let jms_queue = jms_queue.map(str::to_owned);
     let request = ExplainRequest {
-        vhost: options.place.vhost,
+        vhost: options.place.of(&options.destination, &options.server)?,
         destination: options.destination,
         key: options.key,
         headers: options.headers.into_iter().collect::<Map<_, _>>(),

@@ -17,6 +17,7 @@ use terminal::say::say;
 use terminal::table::table;
 
 use super::ServerOptions;
+use super::mqtt::mqtt_vhost;
 use super::output::{OutputFormat, WatchOption, print_json, shown};
 use super::rates::{measure, with_growth};
 use super::show::all_columns;
@@ -43,7 +44,7 @@ pub struct ListOptions {
 /// Which objects are listed, and how.
 #[derive(Args)]
 pub struct ListFilter {
-    /// Only objects of this virtual host [default: /; all when listing clients, permissions or bridges]
+    /// Only objects of this virtual host [default: /, or mqtt.vhost for MQTT; all when listing clients, permissions or bridges]
     #[arg(long, value_name = "NAME")]
     vhost: Option<String>,
     /// Only objects whose name contains this text
@@ -155,7 +156,7 @@ const KINDS: [ListKind; 23] = [
     ListKind {
         name: "retained-messages",
         objects: ListedObjects::RetainedMessages,
-        columns: &fields!(RetainedRow: topic, stored_bytes, user, expires_ms),
+        columns: &fields!(RetainedRow: topic, stored_bytes, user, expires_in_s),
     },
     ListKind {
         name: "vhosts",
@@ -242,9 +243,17 @@ pub(super) fn list_objects(name: &str, filter: &ListFilter) -> Result<(), Comman
 }
 
 fn print_list(kind: &ListKind, options: &ListFilter) -> Result<(), CommandFailure> {
+    use ListedObjects::{MqttSessions, MqttSubscriptions, RetainedMessages};
+    let vhost = options.vhost.clone();
     let request = ListRequest {
         what: kind.objects,
-        vhost: options.vhost.clone(),
+        vhost: match matches!(
+            kind.objects,
+            MqttSessions | MqttSubscriptions | RetainedMessages
+        ) {
+            true => Some(mqtt_vhost(vhost, &options.server)?),
+            false => vhost,
+        },
         name: options.name.clone(),
         sort: options.sort.clone(),
         offset: options.offset,

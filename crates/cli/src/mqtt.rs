@@ -1,7 +1,7 @@
 //! `troika mqtt`: sessions, subscriptions and retained messages.
 
 use api::json::to_json;
-use api::mqtt::{DeletedMqttObject, MqttDeletion, ShownMqttSession};
+use api::mqtt::{DeletedMqttObject, MQTT_SCHEME, MqttDeletion, ShownMqttSession};
 use api::request::ChangeRequest;
 use clap::{Args, Subcommand};
 use terminal::say::say;
@@ -11,7 +11,6 @@ use super::ServerOptions;
 use super::list::{self, ListFilter, list_objects};
 use super::messages::print_message;
 use super::output::shown;
-use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
 
 /// List, show or delete MQTT's sessions, subscriptions and retained messages
@@ -84,17 +83,51 @@ pub enum RetainedVerb {
 
 #[derive(Args)]
 pub struct MqttPlace {
-    #[command(flatten)]
-    within: VhostOption,
+    /// The virtual host of the object [default: mqtt.vhost]
+    #[arg(long, value_name = "NAME")]
+    vhost: Option<String>,
     #[command(flatten)]
     server: ServerOptions,
 }
 
 impl MqttPlace {
-    fn deletion(&self, object: DeletedMqttObject) -> ChangeRequest {
-        let vhost = self.within.vhost.clone();
-        ChangeRequest::DeleteMqtt(MqttDeletion { vhost, object })
+    fn vhost(&self) -> Result<String, CommandFailure> {
+        mqtt_vhost(self.vhost.clone(), &self.server)
     }
+
+    fn deletion(&self, object: DeletedMqttObject) -> Result<ChangeRequest, CommandFailure> {
+        let vhost = self.vhost()?;
+        Ok(ChangeRequest::DeleteMqtt(MqttDeletion { vhost, object }))
+    }
+}
+
+/// Where a message is sent.
+#[derive(Args)]
+pub struct DestinationVhost {
+    /// The virtual host of the destination [default: /, or mqtt.vhost for mqtt://TOPIC]
+    #[arg(long, value_name = "NAME")]
+    vhost: Option<String>,
+}
+
+impl DestinationVhost {
+    pub(super) fn of(
+        self,
+        destination: &str,
+        server: &ServerOptions,
+    ) -> Result<String, CommandFailure> {
+        match destination.starts_with(MQTT_SCHEME) {
+            true => mqtt_vhost(self.vhost, server),
+            false => Ok(self.vhost.unwrap_or_else(|| "/".to_owned())),
+        }
+    }
+}
+
+/// The chosen virtual host, or else that of the server's MQTT clients.
+pub(super) fn mqtt_vhost(
+    chosen: Option<String>,
+    server: &ServerOptions,
+) -> Result<String, CommandFailure> {
+    chosen.map_or_else(|| Ok(server.ask(&api::mqtt::usual_vhost())?.result), Ok)
 }
 
 pub fn mqtt(verb: MqttVerb) -> Result<(), CommandFailure> {
@@ -109,7 +142,7 @@ fn session(verb: MqttSessionVerb) -> Result<(), CommandFailure> {
     match verb {
         MqttSessionVerb::List(filter) => list_objects("mqtt-sessions", &filter),
         MqttSessionVerb::Show { client_id, place } => {
-            let question = api::mqtt::show_session(place.within.vhost, client_id);
+            let question = api::mqtt::show_session(place.vhost()?, client_id);
             let found = place.server.ask_printing_result(&question)?;
             if !place.server.is_json() {
                 print_session(&found);
@@ -117,7 +150,7 @@ fn session(verb: MqttSessionVerb) -> Result<(), CommandFailure> {
             Ok(())
         }
         MqttSessionVerb::Delete { client_id, place } => {
-            let deletion = place.deletion(DeletedMqttObject::Session { client_id });
+            let deletion = place.deletion(DeletedMqttObject::Session { client_id })?;
             place.server.change_messages("deleted", deletion)
         }
     }
@@ -131,7 +164,7 @@ fn subscription(verb: MqttSubscriptionVerb) -> Result<(), CommandFailure> {
             filter,
             place,
         } => {
-            let deletion = place.deletion(DeletedMqttObject::Subscription { client_id, filter });
+            let deletion = place.deletion(DeletedMqttObject::Subscription { client_id, filter })?;
             place.server.change(deletion)
         }
     }
@@ -145,7 +178,7 @@ fn retained(verb: RetainedVerb) -> Result<(), CommandFailure> {
             body_bytes,
             place,
         } => {
-            let question = api::mqtt::show_retained(place.within.vhost, topic, body_bytes);
+            let question = api::mqtt::show_retained(place.vhost()?, topic, body_bytes);
             let message = place.server.ask_printing_result(&question)?;
             if !place.server.is_json() {
                 print_message(&message, place.server.format());
@@ -153,7 +186,7 @@ fn retained(verb: RetainedVerb) -> Result<(), CommandFailure> {
             Ok(())
         }
         RetainedVerb::Delete { filter, place } => {
-            let deletion = place.deletion(DeletedMqttObject::Retained { filter });
+            let deletion = place.deletion(DeletedMqttObject::Retained { filter })?;
             place.server.change_messages("deleted", deletion)
         }
     }

@@ -11,8 +11,8 @@ use terminal::say::say;
 
 use super::ServerOptions;
 use super::explain::header;
+use super::mqtt::DestinationVhost;
 use super::output::{OutputFormat, count, shown_text};
-use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
 
 /// Send a test message
@@ -39,7 +39,7 @@ pub struct SendOptions {
     #[arg(long)]
     retain: bool,
     #[command(flatten)]
-    place: VhostOption,
+    place: DestinationVhost,
     #[command(flatten)]
     server: ServerOptions,
 }
@@ -47,7 +47,7 @@ pub struct SendOptions {
 pub fn send(options: SendOptions) -> Result<(), CommandFailure> {
     let body = options.body.map_or_else(read_body, Ok)?;
     let message = question::send(SendRequest {
-        vhost: options.place.vhost,
+        vhost: options.place.of(&options.destination, &options.server)?,
         destination: options.destination,
         key: options.key,
         headers: options.headers.into_iter().collect(),

@@ -1,5 +1,6 @@
 //! The queues behind MQTT's sessions and shared subscriptions.
 
+use broker::topology::Pattern;
 use sha2::{Digest, Sha256};
 
 /// RabbitMQ's, so that its permissions and policies apply.
@@ -54,6 +55,12 @@ pub fn is_membership_key(key: &str) -> bool {
     hash.is_some_and(|hash| {
         hash.len() == HASH_BYTES - 1 && hash.bytes().all(|it| it.is_ascii_hexdigit())
     })
+}
+
+/// A filter with such a binding key matches no topic that begins with `$` (MQTT-4.7.2-1).
+pub fn begins_with_wildcard(key: &str) -> bool {
+    let first = key.split(Pattern::SEPARATOR).next();
+    matches!(first, Some(Pattern::ONE | Pattern::MANY))
 }
 
 /// `None` for the queue of no session, and for a name that was too long.

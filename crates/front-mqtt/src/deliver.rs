@@ -4,7 +4,7 @@
 
 use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::event::Delivery;
-use broker::topology::Pattern;
+use declarations::mqtt_queues::begins_with_wildcard;
 use formats::mqtt::delivery::{MqttDelivery, MqttDeliveryHead};
 use mqtt::{MqttSubscriptionOptions, Qos};
 
@@ -39,12 +39,6 @@ impl RetainedLabel {
             id: u32::try_from(bits >> 4).ok().filter(|id| *id > 0),
         }
     }
-}
-
-/// Such a filter matches no topic that begins with `$` (MQTT-4.7.2-1).
-fn begins_with_wildcard(key: &str) -> bool {
-    let first = key.split(Pattern::SEPARATOR).next();
-    matches!(first, Some(Pattern::ONE | Pattern::MANY))
 }
 
 /// What the subscriptions that match a message grant.

@@ -11,6 +11,7 @@ use api::rabbitmq::{RabbitPage, RabbitQueue};
 use api::schema::RowList;
 use api::{field, fields};
 use broker::topology::{ListMatcher, NamePattern};
+use control::mqtt::PageOfMqtt;
 use control::queries::SLICE_MAX;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -83,6 +84,29 @@ pub(super) fn reply<T, Row: Serialize>(
     };
     let text = encode_listed(request, &names, &rows, &sort_rows)?;
     Ok(ApiReply::rows(text))
+}
+
+/// Answers with a page of a list that is in the order of virtual hosts and names already. `rows` returns the rows with
+/// these indexes in one virtual host, and the number of all there. `None` if the request needs all rows.
+pub(super) fn reply_plain_page<Row: Serialize>(
+    request: &ApiRequest,
+    rows: PageOfMqtt<Row>,
+) -> Result<Option<ApiReply<RowList<Row>>>, ApiError> {
+    let order = ListOrder::of(request);
+    let is_plain = !order.is_reversed && order.field.is_none_or(|it| NAMES.contains(&it));
+    let Some(page) = PageRequest::of(request)?.filter(|it| is_plain && it.name.is_none()) else {
+        return Ok(None);
+    };
+    let (as_user, mut text, mut total) = (request.control().handle, RowWriter::new(request), 0);
+    let (first, end) = (page.first(), page.first().saturating_add(page.size));
+    for scope in request.scopes()? {
+        let wanted = first.saturating_sub(total)..end.saturating_sub(total);
+        let (found, count) = rows(&as_user, scope, wanted)?;
+        found.iter().for_each(|row| text.add(to_json(row)));
+        total += count;
+    }
+    let fields = page.fields(total, total)?;
+    Ok(Some(ApiReply::rows(text.finish(Some(fields)))))
 }
 
 // The rest knows no type of rows, so that all lists share its code.
@@ -290,16 +314,23 @@ impl PageRequest {
             let mut verdicts = verdicts.collect::<Result<Vec<bool>, _>>()?.into_iter();
             objects.retain(|_| verdicts.next() == Some(true));
         }
-        let filtered = objects.len();
-        let PageRequest { number, size, .. } = self;
-        let first = (number - 1).saturating_mul(size);
-        if first > filtered {
+        let fields = self.fields(total, objects.len())?;
+        objects.drain(..self.first());
+        objects.truncate(self.size);
+        Ok(fields)
+    }
+
+    fn first(&self) -> usize {
+        (self.number - 1).saturating_mul(self.size)
+    }
+
+    fn fields(&self, total: usize, filtered: usize) -> Result<PageFields, ApiError> {
+        let PageRequest { number, size, .. } = *self;
+        if self.first() > filtered {
             let text =
                 format!("Page out of range, page: {number} page size: {size}, len: {filtered}");
             return Err(ApiError::invalid("page_out_of_range", text));
         }
-        objects.drain(..first);
-        objects.truncate(size);
         Ok(PageFields {
             total,
             filtered,

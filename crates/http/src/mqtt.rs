@@ -16,6 +16,9 @@ use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 
 pub(super) fn list_sessions(request: &ApiRequest) -> ApiResult<RowList<MqttSessionRow>> {
+    if let Some(reply) = list::reply_plain_page(request, sessions::page)? {
+        return Ok(reply);
+    }
     let found = request.scopes()?.into_iter().flat_map(sessions::all);
     let rows = |slice: &[&sessions::ListedMqttSession<'_>]| -> Result<_, ApiError> {
         Ok(sessions::rows(&request.handle, slice)?)
@@ -31,6 +34,9 @@ pub(super) fn list_sessions(request: &ApiRequest) -> ApiResult<RowList<MqttSessi
 
 /// The parameter `name` is compared with the filter.
 pub(super) fn list_subscriptions(request: &ApiRequest) -> ApiResult<RowList<MqttSubscriptionRow>> {
+    if let Some(reply) = list::reply_plain_page(request, sessions::subscription_page)? {
+        return Ok(reply);
+    }
     let mut rows = Vec::new();
     for scope in request.scopes()? {
         rows.extend(sessions::subscriptions(&request.handle, scope)?);
@@ -39,6 +45,9 @@ pub(super) fn list_subscriptions(request: &ApiRequest) -> ApiResult<RowList<Mqtt
 }
 
 pub(super) fn list_retained(request: &ApiRequest) -> ApiResult<RowList<RetainedRow>> {
+    if let Some(reply) = list::reply_plain_page(request, retained::page)? {
+        return Ok(reply);
+    }
     let (as_user, mut rows) = (request.control().handle, Vec::new());
     for scope in request.scopes()? {
         rows.extend(retained::rows(&as_user, scope)?);

@@ -80,11 +80,11 @@ fn reserve(config: &ListenersConfig) -> Result<Vec<ReservedPort>, ServerError> {
     Ok(all)
 }
 
-/// Logs why a default port stays closed.
+/// Logs why a port stays closed that is a default, or that only another broker's file names.
 pub(crate) fn report_skipped(error: &ServerError) {
     if let ServerError::Listen { name, at, source } = error {
         tracing::warn!(
-            "{at}, the default of listeners.{name}, is skipped until the next start: {source}; choose another \
+            "{at}, the port of listeners.{name}, is skipped until the next start: {source}; choose another \
              port, or false"
         );
     }

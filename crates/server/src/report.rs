@@ -9,6 +9,7 @@ use config::foreign::KeyOutcome;
 use config::networks::Network;
 use config::trust::{Trust, with_remedy};
 use config::{ClusterConfig, ListenerName, ListenersConfig, ServerConfig};
+use gateway::frontend::Protocol;
 
 use crate::error::ServerError;
 use crate::remote_logins::{RemoteLogins, is_lifted};
@@ -102,7 +103,12 @@ pub(crate) fn users(topology: &Topology, remote: &RemoteLogins) {
 pub(crate) fn anonymous(networks: &[Network]) {
     if !networks.is_empty() {
         let networks = joined(networks);
-        tracing::info!("OpenWire, STOMP and RocketMQ clients need no credentials from {networks}");
+        let specs = Protocol::ALL.into_iter().map(Protocol::spec);
+        let names = specs
+            .filter(|it| it.has_anonymous_clients)
+            .map(|it| it.name);
+        let names = Vec::from_iter(names).join(", ");
+        tracing::info!("clients of {names} need no credentials from {networks}");
     }
 }
 

@@ -51,7 +51,7 @@ pub(crate) const ROCKETMQ_PORTS: [ListenerName; 4] = [
 pub struct Trust {
     #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
     pub networks: Vec<TrustedNetwork>,
-    /// OpenWire, STOMP and RocketMQ clients need no credentials.
+    /// OpenWire, STOMP, AMQP 1.0, MQTT and RocketMQ clients need no credentials.
     pub admits_anonymous: bool,
     /// RocketMQ's brokers may register.
     pub admits_brokers: bool,
@@ -119,7 +119,7 @@ impl Trust {
         let effects = [
             (
                 self.admits_anonymous,
-                "OpenWire, STOMP and RocketMQ clients without credentials",
+                "OpenWire, STOMP, AMQP 1.0, MQTT and RocketMQ clients without credentials",
             ),
             (!self.built_in_users.is_empty(), &logins),
             (self.admits_brokers, "RocketMQ brokers that register"),

@@ -23,6 +23,7 @@ use broker::topology::{
     Action, Address, AddressArrival, AddressVisit, Binding, BindingTarget, BindingVerdict,
     NamespaceAccess, Queue, Router, Topology, TopologyScope,
 };
+use declarations::mqtt_queues::{MqttQueue, begins_with_wildcard};
 use declarations::resource::{DEFAULT_EXCHANGE, Resource};
 use declarations::rocketmq::acl_decision::denies_topic;
 use formats::selector;
@@ -69,7 +70,7 @@ pub(crate) fn explain(
     let mut selected = Ok(None);
     let mut topics = Ok(Vec::new());
     formats::view::with_properties(&record, &mut |properties| {
-        visits = topology.explain(address, &[key], properties);
+        visits = visits_of(&topology, address, key, properties);
         selected = selects(request, properties);
         topics = reached_topics(handle, scope, &visits, key, properties);
     });
@@ -98,6 +99,30 @@ pub(crate) fn explain(
         selector_matches: selected?,
         expected: expected.map(|queue| expectation(&topology, &visits, queue, &queues)),
     })
+}
+
+/// The queue of an MQTT subscriber gets a `$` topic by any wildcard, but drops it. Such a binding counts as no match.
+pub(super) fn visits_of(
+    topology: &Topology,
+    address: &Arc<Address>,
+    key: &str,
+    properties: &dyn Properties,
+) -> Vec<AddressVisit> {
+    let mut visits = topology.explain(address, &[key], properties);
+    for visit in visits.iter_mut().filter(|_| key.starts_with('$')) {
+        visit.matching.retain(|binding| match binding.spec.target {
+            BindingTarget::Queue(id) => {
+                !(is_of_mqtt(topology, id) && begins_with_wildcard(&binding.spec.key))
+            }
+            BindingTarget::Address(_) => true,
+        });
+    }
+    visits
+}
+
+pub(super) fn is_of_mqtt(topology: &Topology, queue: QueueId) -> bool {
+    let queue = topology.queue_by_id(queue);
+    queue.is_some_and(|it| MqttQueue::of(&it.spec.name).is_some())
 }
 
 /// Whether the selector of a consumer matches the message.

@@ -8,14 +8,14 @@ use broker::command_batch::{Destination, IfDeleted, PublishCommand, PublishExtra
 use broker::event::Event;
 use broker::id::{SessionId, Token};
 use broker::record::Record;
-use broker::topology::{Hold, RouteCache, Topology};
+use broker::topology::{AddressVisit, Hold, RouteCache, Topology};
 use formats::language::StoredLanguage;
 use formats::partition::{Order, PartitionChooser, tag_hash};
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
 use super::described_message::MessageDescription;
-use super::explain::{find_known, reached_queues};
+use super::explain::{find_known, is_of_mqtt, reached_queues, visits_of};
 use crate::error::ControlError;
 use crate::lists;
 use crate::queries::TakeTime;
@@ -64,6 +64,14 @@ pub(crate) fn send(
             &mut destinations,
         );
         holds = route.others.holds().to_vec();
+        if message.key.starts_with('$') {
+            let visits = visits_of(&topology, address, &message.key, properties);
+            let matched = BTreeSet::from_iter(visits.iter().flat_map(AddressVisit::queues));
+            destinations.retain(|it| match it {
+                Destination::Queue(id) => matched.contains(id) || !is_of_mqtt(&topology, *id),
+                Destination::Partition(_) | Destination::Timer(_) => true,
+            });
+        }
     });
     let unroutable = || {
         let text = "the message reaches no queue; `troika explain` says why";

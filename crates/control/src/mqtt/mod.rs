@@ -6,20 +6,51 @@
 pub mod retained;
 pub mod sessions;
 
+use std::ops::Range;
+
 use api::answer::ChangeOutcome;
 use api::json::to_json;
 use api::mqtt::{DeletedMqttObject, MqttConnectionFields, MqttDeletion, MqttQuery};
+use api::request::ListRequest;
 use broker::retained::RetainedKind;
+use broker::topology::TopologyScope;
 use formats::mqtt::topics::TopicMapping;
 use gateway::mqtt_report::{MqttClientReport, MqttCounters};
+use serde::Serialize;
 use serde_json::Value;
-use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
+use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 
 use crate::error::ControlError;
+use crate::page::EmitRow;
 use crate::{frontends, lists};
+
+/// The rows with these indexes in the natural order of a list, and the length of the whole list.
+pub type PageOfMqtt<Row> =
+    fn(&ControlHandle, TopologyScope<'_>, Range<usize>) -> Result<(Vec<Row>, usize), LoopEnded>;
+
+/// `None` if the request sorts or filters, which needs all rows.
+fn emit_plain_page<Row: Serialize>(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    request: &ListRequest,
+    emit: EmitRow<'_>,
+    page: PageOfMqtt<Row>,
+) -> Result<Option<usize>, LoopEnded> {
+    let (None, None, Some(limit)) = (&request.sort, &request.name, request.limit) else {
+        return Ok(None);
+    };
+    let (rows, total) = page(
+        handle,
+        scope,
+        request.offset..request.offset.saturating_add(limit),
+    )?;
+    rows.iter().map(to_json).for_each(emit);
+    Ok(Some(total))
+}
 
 /// The settings by which topics become keys.
 pub(crate) struct MqttTopics {
+    pub vhost: String,
     pub exchange: String,
     pub mapping: TopicMapping,
     pub retain_available: bool,
@@ -32,7 +63,9 @@ impl LoopQuery for TakeMqttTopics {
 
     fn answer(self, view: &mut LoopView<'_>) -> MqttTopics {
         let settings = &view.config.mqtt;
+        let jms_vhost = &view.config.listeners.openwire_vhost;
         MqttTopics {
+            vhost: settings.vhost.as_ref().unwrap_or(jms_vhost).clone(),
             exchange: settings.exchange.clone(),
             mapping: match settings.dots_separate {
                 true => TopicMapping::DotsSeparate,
@@ -60,15 +93,22 @@ impl LoopQuery for CountMqtt {
 
 pub(crate) fn answer(handle: &ControlHandle, query: &MqttQuery) -> Result<Value, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let (MqttQuery::Session { vhost, .. } | MqttQuery::Retained { vhost, .. }) = query;
-    let scope = lists::scope(&topology, vhost)?;
+    let scope = |vhost: &str| lists::scope(&topology, vhost);
     Ok(match query {
-        MqttQuery::Session { client_id, .. } => to_json(&sessions::show(handle, scope, client_id)?),
+        MqttQuery::Vhost => handle.ask(TakeMqttTopics)?.vhost.into(),
+        MqttQuery::Session { vhost, client_id } => {
+            to_json(&sessions::show(handle, scope(vhost)?, client_id)?)
+        }
         MqttQuery::Retained {
+            vhost,
             topic,
             body_bytes_max,
-            ..
-        } => to_json(&retained::show(handle, scope, topic, *body_bytes_max)?),
+        } => to_json(&retained::show(
+            handle,
+            scope(vhost)?,
+            topic,
+            *body_bytes_max,
+        )?),
     })
 }
 

@@ -3,6 +3,7 @@
 //! A list comes from a snapshot of the keys, and reads no message. For a user of the HTTP API, a message exists only if
 //! the user could subscribe to its topic. Deleting it also needs the right to publish there, as it does for a client.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use api::answer::MessageRow;
@@ -20,7 +21,7 @@ use gateway::guard::AuthorizationEntry;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 
-use super::{MqttTopics, TakeMqttTopics, check_topic};
+use super::{MqttTopics, TakeMqttTopics, check_topic, emit_plain_page};
 use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::lists;
@@ -36,6 +37,8 @@ struct RetainedView<'t> {
     rights: AuthorRights<'t>,
     /// ActiveMQ's authorization.
     entries: Option<Arc<[AuthorizationEntry]>>,
+    /// No right depends on the topic, and the user may read.
+    sees_all: bool,
 }
 
 struct TakeRetained(RetainedSet);
@@ -59,11 +62,17 @@ impl<'t> RetainedView<'t> {
         let Some(address) = scope.address(&topics.exchange) else {
             return Ok(None);
         };
+        let rights = AuthorRights::of(handle, scope);
+        let entries = handle.ask(ReportActivemq)?.0.authorization;
+        let sees_all = rights
+            .restricted()
+            .is_none_or(|rights| entries.is_none() && rights.reads_every_key(&topics.exchange));
         Ok(Some(RetainedView {
             set: RetainedSet::Address(address.id),
             topics,
-            rights: AuthorRights::of(handle, scope),
-            entries: handle.ask(ReportActivemq)?.0.authorization,
+            rights,
+            entries,
+            sees_all,
         }))
     }
 
@@ -86,21 +95,40 @@ pub fn rows(
     handle: &ControlHandle,
     scope: TopologyScope<'_>,
 ) -> Result<Vec<RetainedRow>, LoopEnded> {
+    Ok(page(handle, scope, 0..usize::MAX)?.0)
+}
+
+/// A [page](super::PageOfMqtt). It visits later topics only for a user who may not see all. For the others, a message
+/// that has just expired keeps its place until the broker has removed it.
+pub fn page(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    wanted: Range<usize>,
+) -> Result<(Vec<RetainedRow>, usize), LoopEnded> {
     let Some(view) = RetainedView::of(handle, scope)? else {
-        return Ok(Vec::new());
+        return Ok((Vec::new(), 0));
     };
     let vhost = scope.topology().namespace_name(scope.namespace());
     let (index, now) = handle.ask(TakeRetained(view.set))?;
-    let found = index.matching(&RetainedKeys::All, None);
-    let found = found.filter(|(key, it)| !it.has_expired(now) && view.permits(Action::Read, key));
+    let visible = || {
+        let all = index.matching(&RetainedKeys::All, None);
+        all.filter(|(key, _)| view.permits(Action::Read, key))
+    };
+    let found = visible().take(wanted.end).skip(wanted.start);
+    let found = found.filter(|(_, entry)| !entry.has_expired(now));
     let rows = found.map(|(key, entry)| RetainedRow {
         vhost: vhost.to_owned(),
         topic: view.topics.mapping.topic(&key),
         stored_bytes: entry.size,
         user: entry.user.to_string(),
         expires_ms: entry.expires.map(|at| at.0),
+        expires_in_s: entry.expires.map(|at| (at.0 - now.0).div_ceil(1000)),
     });
-    Ok(rows.collect())
+    let total = match view.sees_all {
+        true => index.len(),
+        false => visible().count(),
+    };
+    Ok((rows.collect(), total))
 }
 
 pub(crate) fn list(
@@ -109,7 +137,11 @@ pub(crate) fn list(
     emit: EmitRow<'_>,
 ) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let mut found = rows(handle, lists::requested_scope(request, &topology)?)?;
+    let scope = lists::requested_scope(request, &topology)?;
+    if let Some(total) = emit_plain_page(handle, scope, request, emit, page)? {
+        return Ok(total);
+    }
+    let mut found = rows(handle, scope)?;
     found.retain(|it| request.matches(&[&it.topic]));
     emit_page(request, &found, emit, |slice| {
         Ok(slice.iter().map(|row| (*row).clone()).collect())

@@ -1,5 +1,6 @@
 //! Lists, shows and deletes sessions and their subscriptions.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use api::missing::ObjectKind;
@@ -16,11 +17,11 @@ use declarations::resource::Resource;
 use gateway::mqtt_report::MqttClientReport;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 
-use super::TakeMqttTopics;
+use super::{TakeMqttTopics, emit_plain_page};
 use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::page::{EmitRow, emit_page};
-use crate::queries::ReportQueues;
+use crate::queries::{ReportQueues, SLICE_MAX};
 use crate::{changes, frontends, lists};
 
 /// A session whose row is not made yet.
@@ -60,19 +61,21 @@ impl<'t> ListedMqttSession<'t> {
     }
 
     fn subscriptions(&self, exchange: &str) -> Vec<MqttSubscriptionRow> {
-        let rows = self.bindings(exchange).into_iter().map(|binding| {
-            let stored = StoredSubscription::of(&binding.spec);
-            MqttSubscriptionRow {
-                vhost: self.vhost.to_owned(),
-                client_id: self.client_id.to_owned(),
-                filter: stored.filter.into(),
-                qos: stored.options.qos.number(),
-                no_local: stored.options.no_local,
-                retain_as_published: stored.options.retain_as_published,
-                id: stored.id,
-            }
-        });
-        rows.collect()
+        let bindings = self.bindings(exchange);
+        bindings.iter().map(|it| self.subscription(it)).collect()
+    }
+
+    fn subscription(&self, binding: &Binding) -> MqttSubscriptionRow {
+        let stored = StoredSubscription::of(&binding.spec);
+        MqttSubscriptionRow {
+            vhost: self.vhost.to_owned(),
+            client_id: self.client_id.to_owned(),
+            filter: stored.filter.into(),
+            qos: stored.options.qos.number(),
+            no_local: stored.options.no_local,
+            retain_as_published: stored.options.retain_as_published,
+            id: stored.id,
+        }
     }
 
     fn key(&self) -> (NamespaceId, String) {
@@ -101,7 +104,7 @@ pub fn all(scope: TopologyScope<'_>) -> impl Iterator<Item = ListedMqttSession<'
     (scope.queues()).filter_map(move |queue| ListedMqttSession::of(scope, queue))
 }
 
-/// For at most [`SLICE_MAX`](crate::queries::SLICE_MAX) sessions. `None` for one that has ended.
+/// For at most [`SLICE_MAX`] sessions. `None` for one that has ended.
 pub fn rows(
     handle: &ControlHandle,
     sessions: &[&ListedMqttSession<'_>],
@@ -146,6 +149,41 @@ pub fn subscriptions(
         .collect())
 }
 
+/// A [page](super::PageOfMqtt) of sessions. The others are only counted.
+pub fn page(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    wanted: Range<usize>,
+) -> Result<(Vec<MqttSessionRow>, usize), LoopEnded> {
+    let sessions = Vec::from_iter(all(scope).take(wanted.end).skip(wanted.start));
+    let mut found = Vec::new();
+    for slice in sessions.chunks(SLICE_MAX) {
+        found.extend(rows(handle, &Vec::from_iter(slice))?.into_iter().flatten());
+    }
+    Ok((found, all(scope).count()))
+}
+
+/// The same for subscriptions.
+pub fn subscription_page(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    wanted: Range<usize>,
+) -> Result<(Vec<MqttSubscriptionRow>, usize), LoopEnded> {
+    let exchange = handle.ask(TakeMqttTopics)?.exchange;
+    let (mut found, mut total) = (Vec::new(), 0);
+    for session in all(scope) {
+        for binding in session.bindings(&exchange) {
+            found.extend(
+                wanted
+                    .contains(&total)
+                    .then(|| session.subscription(&binding)),
+            );
+            total += 1;
+        }
+    }
+    Ok((found, total))
+}
+
 pub(crate) fn list(
     handle: &ControlHandle,
     request: &ListRequest,
@@ -163,7 +201,11 @@ pub(crate) fn list_subscriptions(
     emit: EmitRow<'_>,
 ) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let mut found = subscriptions(handle, lists::requested_scope(request, &topology)?)?;
+    let scope = lists::requested_scope(request, &topology)?;
+    if let Some(total) = emit_plain_page(handle, scope, request, emit, subscription_page)? {
+        return Ok(total);
+    }
+    let mut found = subscriptions(handle, scope)?;
     found.retain(|it| request.matches(&[&it.client_id, &it.filter]));
     emit_page(request, &found, emit, |slice| {
         Ok(slice.iter().map(|row| (*row).clone()).collect())

@@ -92,6 +92,12 @@ impl<'t> StoredRights<'t> {
         })
     }
 
+    /// Whether the user may read an address, and has no topic permission for it.
+    pub fn reads_every_key(&self, address: &str) -> bool {
+        let by_key = self.names.topic_permission(&self.user.name, address);
+        by_key.is_none() && self.check(Action::Read, Resource::Address(address)).is_ok()
+    }
+
     /// Checks that no topic permission excludes a key of messages to this address.
     pub fn check_every_key(&self, address: &str) -> Result<(), Forbidden> {
         let limited = self.address_with_forbidden_keys(Action::Write, Some(address));

@@ -105,7 +105,7 @@ impl Reactor {
             let Listener { name, at, .. } = listener;
             self.closures.skipped.insert(at.port());
             tracing::warn!(
-                "{at}, the default of listeners.{name}, is closed until the next start: another server is \
+                "{at}, the port of listeners.{name}, is closed until the next start: another server is \
                  configured for it; choose another port, or false"
             );
         }

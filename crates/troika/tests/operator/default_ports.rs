@@ -52,7 +52,7 @@ fn a_second_server_gets_the_ports_that_it_names() {
     assert_eq!(open, "");
     let overview = call((address, 15674).into(), GUEST, "GET", "/overview", "");
     assert_eq!(overview.status, 200);
-    first.says(":15674, the default of listeners.web_stomp, is closed");
+    first.says(":15674, the port of listeners.web_stomp, is closed");
     let _client = try_dial((address, 61613)).unwrap();
     for (port, expected) in [(15674, 503), (61614, 503), (61613, 200), (5672, 200)] {
         let path = format!("/health/checks/port-listener/{port}");
@@ -69,7 +69,7 @@ fn the_first_server_may_start_last() {
     drop(TcpListener::bind((address, 61613)).unwrap());
     let (first, open) = start(&root.path().join("first"), address, "");
     assert_eq!(open, "stomp");
-    first.says(":15674, the default of listeners.web_stomp, is skipped");
+    first.says(":15674, the port of listeners.web_stomp, is skipped");
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn another_broker_keeps_the_port_of_mqtt_unless_our_own_settings_name_it() {
         ("foreign", format!("[rabbitmq]\nfile = {conf:?}")),
     ] {
         let (server, _) = start(&root.path().join(name), address, &settings);
-        server.says(":1883, the default of listeners.mqtt, is skipped");
+        server.says(":1883, the port of listeners.mqtt, is skipped");
     }
     let error = refusal(serve(&root.path().join("own"), address, "mqtt = 1883"));
     assert!(error.contains(":1883 for mqtt"), "{error}");

@@ -190,3 +190,61 @@ fn retained_messages_are_only_for_users_who_may_read_their_topics() {
     let left = shown(dir, "mqtt retained list");
     assert_eq!(column(&left, "topic"), json!(["$own/a"]));
 }
+
+#[test]
+fn the_commands_use_the_virtual_host_of_mqtt_and_its_rule_for_reserved_topics() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let settings = format!("{WITH_MQTT}[mqtt]\nvhost = 'iot'\n");
+    fs::write(dir.join("troika.toml"), settings).unwrap();
+    let (server, api) = start(dir);
+    server.says("AMQP 1.0, MQTT");
+    done(dir, "vhost add iot");
+    let all = json!({"configure": ".*", "write": ".*", "read": ".*"}).to_string();
+    assert!(call(api, GUEST, "PUT", "/permissions/iot/guest", &all).status < 300);
+    let limit = r#"{"value": 1}"#;
+    assert!(
+        call(
+            api,
+            GUEST,
+            "PUT",
+            "/user-limits/guest/max-connections",
+            limit
+        )
+        .status
+            < 300
+    );
+    let first = MqttDevice::connect(dir, "dev");
+    let mut device = MqttDevice::connect(dir, "dev");
+    first.await_close();
+    assert!(
+        device.has_session,
+        "a takeover needs no room under the limit"
+    );
+
+    device.subscribe("#", Qos::AtLeastOnce);
+    assert_eq!(shown(dir, "explain mqtt://a")["queue_count"], 1);
+    assert_eq!(shown(dir, "explain mqtt://a --vhost /")["queue_count"], 0);
+    assert_eq!(shown(dir, "explain mqtt://$own/a")["queue_count"], 0);
+    fails(dir, "send mqtt://$own/a --body one", 1);
+    device.subscribe("$own/+", Qos::AtLeastOnce);
+    done(dir, "send mqtt://$own/a --body two --retain");
+    assert_eq!(device.message(), "$own/a 1 false two");
+    assert_eq!(shown(dir, "mqtt retained show $own/a")["payload"], "two");
+    assert!(done(dir, "mqtt retained list").contains("expires in s"));
+    let page = shown(dir, "mqtt subscription list --offset 1 --limit 1");
+    assert_eq!(column(&page, "filter"), json!(["$own/+"]));
+
+    for topic in ["a", "b", "c"] {
+        done(
+            dir,
+            &format!("send mqtt://{topic} --retain --body x --vhost /"),
+        );
+    }
+    let path = "/troika/mqtt/retained?page=2&page_size=2&sort=name";
+    let page = call(api, GUEST, "GET", path, "").json();
+    assert_eq!(column(&page["items"], "topic"), json!(["c", "$own/a"]));
+    assert_eq!(fields(&page, "total_count page_count"), [4, 2]);
+    done(dir, "mqtt session delete dev");
+    device.await_close();
+}
