@@ -240,7 +240,8 @@ impl EndContext<'_, '_> {
             MessageEdit::Discard => None,
         };
         if let Some(properties) = properties {
-            let (exchange, key, body) = (message.exchange, message.key, message.body);
+            let (exchange, body) = (message.exchange, message.body);
+            let key = self.link.plan.key_of(message);
             let start = properties.as_bytes().len() as u32;
             // The target refuses properties that make no envelope.
             let envelope = methods::envelope(exchange, key, properties, body.len(), now);

@@ -113,6 +113,11 @@ pub trait LinkPlan: Any {
         false
     }
 
+    /// The routing key with which the target gets the message.
+    fn key_of<'m>(&self, message: &SourceMessage<'m>) -> &'m str {
+        message.key
+    }
+
     /// Called once for each message that is taken. `properties` is empty.
     fn edit(
         &mut self,

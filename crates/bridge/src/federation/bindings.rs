@@ -8,7 +8,7 @@ use amqp::TableRef;
 use amqp::error::SHORT_STRING_MAX;
 use broker::id::{AddressId, BindingId};
 use broker::map::IdMap;
-use broker::topology::{BindingSpec, BindingTarget};
+use broker::topology::{BindingSpec, BindingTarget, Pattern};
 
 /// What an upstream gets of a binding.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -27,13 +27,13 @@ pub(super) struct FollowedBindings {
 }
 
 impl FollowedBindings {
-    /// `None` if it is known already, or if AMQP cannot express its key.
+    /// `None` if it is known already.
     pub fn add(&mut self, id: BindingId, spec: &BindingSpec) -> Option<BindingRule> {
-        if spec.key.len() > SHORT_STRING_MAX || !self.by_source.insert((spec.source, id)) {
+        if !self.by_source.insert((spec.source, id)) {
             return None;
         }
         let rule = BindingRule {
-            key: Arc::clone(&spec.key),
+            key: short_key(&spec.key),
             arguments: match TableRef::parse(&spec.arguments) {
                 Ok(_) => Arc::clone(&spec.arguments),
                 Err(_) => Arc::default(),
@@ -69,6 +69,17 @@ impl FollowedBindings {
         }
         wanted
     }
+}
+
+/// AMQP cannot express a longer key, which only a pattern can be. So `#` replaces its last words, and the local
+/// exchange drops the messages that only the wider pattern matches.
+fn short_key(key: &Arc<str>) -> Arc<str> {
+    if key.len() <= SHORT_STRING_MAX {
+        return Arc::clone(key);
+    }
+    let start = &key[..key.floor_char_boundary(SHORT_STRING_MAX - Pattern::MANY.len())];
+    let words = start.trim_end_matches(|it| it != Pattern::SEPARATOR);
+    format!("{words}{}", Pattern::MANY).into()
 }
 
 fn ids<K: Ord + Copy>(index: &BTreeSet<(K, BindingId)>, key: K) -> impl Iterator<Item = BindingId> {
@@ -133,6 +144,19 @@ impl WantedRules {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_key_becomes_a_wider_one() {
+        let word = "w".repeat(253);
+        for (key, expected) in [
+            (format!("{word}.a"), format!("{word}.a")),
+            (format!("{word}.ab"), format!("{word}.#")),
+            (format!("{word}w.a"), "#".into()),
+            (format!("a.*.{}.b", "é".repeat(200)), "a.*.#".into()),
+        ] {
+            assert_eq!(*short_key(&key.into()), expected);
+        }
+    }
 
     #[test]
     fn a_rule_is_bound_with_its_first_binding_and_unbound_with_its_last() {

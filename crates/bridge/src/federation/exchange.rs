@@ -20,6 +20,7 @@ use declarations::rabbitmq::federation::{
     DOWNSTREAM_NAME, DOWNSTREAM_VHOST, MAX_HOPS, UPSTREAM_TYPE,
 };
 use formats::amqp::path::{RECEIVED_FROM, has_visited};
+use formats::amqp::rendering::whole_key;
 use gateway::bridges::LinkStatus;
 use gateway::frontend::Context;
 
@@ -496,6 +497,11 @@ impl LinkPlan for ExchangePlan {
 
     fn edits(&self) -> bool {
         true
+    }
+
+    /// The local bindings can have long keys.
+    fn key_of<'m>(&self, message: &SourceMessage<'m>) -> &'m str {
+        whole_key(message.properties, message.key)
     }
 
     fn edit(&mut self, message: &SourceMessage<'_>, out: &mut Vec<u8>, _: Millis) -> MessageEdit {

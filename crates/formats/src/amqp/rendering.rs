@@ -147,6 +147,19 @@ pub fn has_long_key(raw: &[u8], key: &str) -> bool {
     headers.find(LONG_KEY).and_then(|it| it.as_long_string()) == Some(key.as_bytes())
 }
 
+/// The routing key of a delivery, from its header if the method has only its start.
+pub fn whole_key<'a>(properties: PropertiesRef<'a>, key: &'a str) -> &'a str {
+    let long = || {
+        let long = properties.headers()?.find(LONG_KEY)?.as_long_string()?;
+        let long = str::from_utf8(long).ok()?;
+        let start = &long[..long.floor_char_boundary(SHORT_STRING_MAX)];
+        (start == key && long.len() <= broker::retained::KEY_BYTES_MAX).then_some(long)
+    };
+    // A cut drops less than one character of UTF-8 beyond the limit.
+    let may_be_cut = key.len() + 4 > SHORT_STRING_MAX;
+    may_be_cut.then(long).flatten().unwrap_or(key)
+}
+
 /// The properties with the key as a header; `None` if a method can hold the key.
 fn with_long_key(raw: &[u8], key: &str) -> Option<Vec<u8>> {
     if key.len() <= SHORT_STRING_MAX {

@@ -3,9 +3,11 @@
 use serde_json::{Value, json};
 
 use crate::bridges::{ctl_rows, metrics, once, put};
-use crate::control::{done, fields};
+use crate::control::{done, fields, json as shown};
 use crate::holding_consumer::listener;
 use crate::http::{GUEST, call, start};
+use crate::mqtt_objects::WITH_MQTT;
+use crate::mqtt_objects::device::MqttDevice;
 use crate::rabbitmqctl::answer_of;
 use crate::server::free_address;
 use crate::waiting::{Polling, until};
@@ -122,4 +124,29 @@ fn links_are_listed_counted_and_restarted() {
     done(dir, "bridge pause up");
     let paused = rows("/state/down");
     assert_eq!(fields(&paused[3], "status error"), ["shutdown", "paused"]);
+}
+
+#[test]
+fn a_subscription_with_a_long_key_gets_the_messages_of_the_upstream() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (dir, other) = (dir.path(), other.path());
+    std::fs::write(dir.join("troika.toml"), WITH_MQTT).unwrap();
+    let ((_server, api), _peer) = (start(dir), start(other));
+    let up = json!({"uri": format!("amqp://guest:guest@{}", listener(other, "amqp"))});
+    assert_eq!(
+        put(api, GUEST, "federation-upstream/%2F/up", &up).status,
+        201
+    );
+    let policy = r#"{"pattern": "^amq.topic$", "definition": {"federation-upstream-set": "all"}}"#;
+    assert!(call(api, GUEST, "PUT", "/policies/%2F/f", policy).status < 300);
+    let start = format!("a/{}", "é".repeat(200));
+    let mut device = MqttDevice::connect(dir, "dev");
+    device.subscribe(&format!("{start}/wanted"), mqtt::Qos::AtLeastOnce);
+    until("the upstream has the binding", || {
+        shown(other, &format!("explain mqtt://{start}/wanted"))["queue_count"] == 1
+    });
+    for end in ["other", "wanted"] {
+        done(other, &format!("send mqtt://{start}/{end} --body {end}"));
+    }
+    assert_eq!(device.message(), format!("{start}/wanted 1 false wanted"));
 }
