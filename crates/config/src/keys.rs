@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig, StreamConfig};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 237] = [
+pub(super) const KEYS: [&str; 240] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -149,6 +149,9 @@ pub(super) const KEYS: [&str; 237] = [
     "mqtt.default_user",
     "mqtt.default_password",
     "mqtt.ssl_cert_login",
+    "mqtt.ssl_cert_client_id_from",
+    "mqtt.ssl_cert_login_san_type",
+    "mqtt.ssl_cert_login_san_index",
     "mqtt.ignore_colons_in_username",
     "mqtt.disconnect_on_unauthorized",
     "mqtt.retain_available",
@@ -459,6 +462,9 @@ impl ConfigValueKind {
             | "stomp.hide_server_info" => ConfigValueKind::Choice,
             "stomp.max_frame_size" | "stomp.login_timeout" => ConfigValueKind::Number,
             "mqtt.exchange" | "mqtt.vhost" | "mqtt.default_user" | "mqtt.default_password" => {
+                ConfigValueKind::Text
+            }
+            "mqtt.ssl_cert_client_id_from" | "mqtt.ssl_cert_login_san_type" => {
                 ConfigValueKind::Text
             }
             "mqtt.allowed_origins" => ConfigValueKind::Origins,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::listeners::check_origins;
-use super::{ConfigError, ServerConfig, StorePassword};
+use super::{CertLoginFrom, CertLoginSanType, ConfigError, ServerConfig, StorePassword};
 
 /// What a CONNECT needs.
 const PACKET_BYTES_MIN: u64 = 128;
@@ -27,6 +27,11 @@ pub struct MqttConfig {
     pub default_password: Option<StorePassword>,
     /// A client without credentials is the user of its certificate.
     pub ssl_cert_login: bool,
+    /// The part of a client's certificate that its client id must equal.
+    pub ssl_cert_client_id_from: Option<CertLoginFrom>,
+    /// Which alternative name that is.
+    pub ssl_cert_login_san_type: CertLoginSanType,
+    pub ssl_cert_login_san_index: usize,
     /// A user name is never `vhost:user`.
     pub ignore_colons_in_username: bool,
     pub disconnect_on_unauthorized: bool,
@@ -62,6 +67,9 @@ impl Default for MqttConfig {
             default_user: None,
             default_password: None,
             ssl_cert_login: true,
+            ssl_cert_client_id_from: None,
+            ssl_cert_login_san_type: CertLoginSanType::default(),
+            ssl_cert_login_san_index: 0,
             ignore_colons_in_username: false,
             disconnect_on_unauthorized: false,
             retain_available: true,
@@ -99,7 +107,7 @@ impl MqttConfig {
             "mqtt.prefetch" | "mqtt.max_subscriptions" => (1, SHORT_MAX),
             "mqtt.receive_maximum" => (1, 1024),
             "mqtt.topic_alias_maximum" => (0, 1024),
-            "mqtt.default_keep_alive" => (0, SHORT_MAX),
+            "mqtt.default_keep_alive" | "mqtt.ssl_cert_login_san_index" => (0, SHORT_MAX),
             "mqtt.max_packet_size" => (PACKET_BYTES_MIN, MqttConfig::PACKET_BYTES_MAX),
             "mqtt.max_packet_size_unauthenticated" => (PACKET_BYTES_MIN, 1 << 20),
             "mqtt.login_timeout" => (1, u32::MAX.into()),

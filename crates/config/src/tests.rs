@@ -102,8 +102,12 @@ fn every_listed_key_is_read() {
             "tls.versions" => Value::String("1.3".into()),
             "tls.ciphers" => Value::String("TLS_AES_256_GCM_SHA384".into()),
             "http.disabled" => Value::String("api_reference".into()),
-            "tls.cert_login_from" => Value::String("common_name".into()),
-            "tls.cert_login_san_type" => Value::String("email".into()),
+            "tls.cert_login_from" | "mqtt.ssl_cert_client_id_from" => {
+                Value::String("common_name".into())
+            }
+            "tls.cert_login_san_type" | "mqtt.ssl_cert_login_san_type" => {
+                Value::String("email".into())
+            }
             "rabbitmq.file" => Value::String(env!("CARGO_MANIFEST_DIR").into()),
             "activemq.file" => Value::String(format!(
                 "{}/../../fuzz/corpus/activemq_xml/smallest",

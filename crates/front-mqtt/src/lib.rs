@@ -63,6 +63,7 @@ use fault::MqttFault;
 use limits::STEPS_PER_TICK_MAX;
 use shared::{MqttOrder, MqttScope, MqttShared, UPKEEP_SESSION};
 
+pub use login::CertifiedClientId;
 pub use settings::{MqttLoginSettings, MqttSettings};
 
 /// The state of all MQTT connections.
@@ -81,6 +82,12 @@ impl MqttFrontend {
             connections: IdMap::default(),
             has_begun: false,
         }
+    }
+
+    /// With a reader, a client must have the id that its certificate names.
+    pub fn with_certified_ids(mut self, reader: Option<CertifiedClientId>) -> MqttFrontend {
+        self.shared.logins.certified_id = reader;
+        self
     }
 
     /// Runs `work` on one connection, and then what that has ordered for others.

@@ -24,6 +24,9 @@ use crate::shared::MqttShared;
 /// Characters of a client's names that are logged.
 const NAME_SHOWN_MAX: usize = 128;
 
+/// Reads the client id from a certificate in DER. `None` if it names none.
+pub type CertifiedClientId = Box<dyn Fn(&[u8]) -> Option<String>>;
+
 /// What all logins share.
 pub struct MqttLogins {
     settings: MqttLoginSettings,
@@ -31,6 +34,7 @@ pub struct MqttLogins {
     dots_separate: bool,
     by_certificate: VhostParameter,
     by_port: VhostParameter,
+    pub certified_id: Option<CertifiedClientId>,
 }
 
 /// A global parameter that maps names to virtual hosts. It is parsed once for each value.
@@ -64,6 +68,19 @@ impl MqttLogins {
             dots_separate: settings.dots_separate,
             by_certificate: parameter("mqtt_default_vhosts"),
             by_port: parameter("mqtt_port_to_vhost_mapping"),
+            certified_id: None,
+        }
+    }
+
+    /// As in RabbitMQ, a client may have any id unless its certificate names one.
+    pub fn may_have_id(&self, session: SessionId, client_id: &str, cx: &Context<'_>) -> bool {
+        let Some(certified_id) = &self.certified_id else {
+            return true;
+        };
+        match cx.connections.client_certificate(session) {
+            Some(certificate) => certified_id(&certificate).is_none_or(|id| id == client_id),
+            // A certificate that was too large for a relay must not be a way around the rule.
+            None => !matches!(cx.connections.tls_identity(session), TlsIdentity::User(_)),
         }
     }
 

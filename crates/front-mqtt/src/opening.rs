@@ -115,6 +115,13 @@ impl MqttConnection {
         self.phase = MqttPhase::Authenticating;
         self.set_timer(scope);
         check_connect(connect, &scope.shared.settings)?;
+        if !(scope.shared.logins).may_have_id(self.session, connect.client_id, scope.cx) {
+            let text = "the client id is not that of the certificate";
+            return Err(MqttFault::new(
+                MqttReason::CLIENT_IDENTIFIER_NOT_VALID,
+                text,
+            ));
+        }
         self.client_id = match connect.client_id {
             "" => {
                 let [high, low] = [(); 2].map(|()| (scope.cx.entropy)());

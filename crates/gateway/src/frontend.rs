@@ -381,6 +381,10 @@ pub trait Connections {
     fn tls_identity(&self, _session: SessionId) -> TlsIdentity {
         TlsIdentity::Plain
     }
+    /// The client's verified certificate, in DER. A follower passes on none above 8 KB.
+    fn client_certificate(&self, _session: SessionId) -> Option<Vec<u8>> {
+        None
+    }
     /// The name and password in the HTTP request that has opened a WebSocket.
     fn http_credentials(&self, _session: SessionId) -> Option<(String, Vec<u8>)> {
         None

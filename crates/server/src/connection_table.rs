@@ -645,6 +645,11 @@ impl Connections for ConnectionTable {
         connection.map_or(TlsIdentity::Plain, Connection::tls_identity)
     }
 
+    fn client_certificate(&self, session: SessionId) -> Option<Vec<u8>> {
+        let tls = self.get(session)?.client_tls()?;
+        Some(tls.details.certificate?.to_vec())
+    }
+
     fn http_credentials(&self, session: SessionId) -> Option<(String, Vec<u8>)> {
         self.get(session)?.websocket.as_ref()?.credentials.clone()
     }

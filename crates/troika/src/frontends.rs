@@ -4,11 +4,11 @@ use api::node::NodeIdentity;
 use bridge::BridgeFrontend;
 use broker::id::NamespaceId;
 use config::networks::Network;
-use config::{AmqpConfig, ListenerName, ListenersConfig, MqttConfig, ServerConfig};
+use config::{AmqpConfig, ListenerName, ListenersConfig, MqttConfig, ServerConfig, TlsConfig};
 use declarations::activemq::names::ACTIVEMQ_VERSION;
 use front_amqp::{AmqpFrontend, AmqpSettings, RabbitmqStompSettings};
 use front_amqp10::{Amqp10Frontend, Amqp10Settings};
-use front_mqtt::{MqttFrontend, MqttLoginSettings, MqttSettings};
+use front_mqtt::{CertifiedClientId, MqttFrontend, MqttLoginSettings, MqttSettings};
 use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use front_rocketmq::{RemotingTracker, RocketmqFrontend};
 use gateway::frontend::{Frontend, FrontendKind, Protocol, StompDialect};
@@ -17,6 +17,7 @@ use gateway::resume::ConversationTracker;
 use jms::SharedJms;
 use server::engine_settings::retention_hours;
 use server::parts::FrontendSetup;
+use server::tls::client_name::client_name;
 use server::vhosts;
 use server::websocket::WebSocketBinding;
 
@@ -58,10 +59,8 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
         },
         FrontendKind::Mqtt => FrontendSpec {
             create: |it, jms| {
-                Box::new(MqttFrontend::new(
-                    mqtt_settings(it.config, it.node),
-                    jms.clone(),
-                ))
+                let frontend = MqttFrontend::new(mqtt_settings(it.config, it.node), jms.clone());
+                Box::new(frontend.with_certified_ids(certified_client_id(&it.config.mqtt)))
             },
             vhost: None,
         },
@@ -248,6 +247,17 @@ fn mqtt_settings(config: &ServerConfig, node: &NodeIdentity) -> MqttSettings {
             ignores_colons: table.ignore_colons_in_username,
         },
     }
+}
+
+/// A client id is found in a certificate like the name of a user.
+fn certified_client_id(table: &MqttConfig) -> Option<CertifiedClientId> {
+    let rule = TlsConfig {
+        cert_login_from: table.ssl_cert_client_id_from?,
+        cert_login_san_type: table.ssl_cert_login_san_type,
+        cert_login_san_index: table.ssl_cert_login_san_index,
+        ..TlsConfig::default()
+    };
+    Some(Box::new(move |der| client_name(der, &rule)))
 }
 
 /// 0 is no limit.

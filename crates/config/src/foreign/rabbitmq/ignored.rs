@@ -126,10 +126,6 @@ const OMITTED: &ReasonedKeys = &[
         "Troika adds no client id to a message",
         "mqtt.message_interceptors",
     ),
-    (
-        "Troika does not compare a client id with a certificate",
-        "mqtt.ssl_cert_login_san_*",
-    ),
 ];
 
 const WITHOUT_EFFECT: &ReasonedKeys = &[

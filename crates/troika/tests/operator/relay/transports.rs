@@ -15,6 +15,7 @@ listeners.proxy_protocol = "web_stomp"
 listeners.web_origins = "https://shop.example"
 access.anonymous_networks = ["127.0.0.0/8", "10.0.0.0/8"]
 users = [{ name = "CN=ann" }, { name = "guest", password = "guest" }]
+mqtt.ssl_cert_client_id_from = "common_name"
 "#;
 const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:/\n\n\0";
 /// With a version that does not exist, and its refusal.
@@ -183,6 +184,21 @@ fn check_mqtt(mut stream: impl Read + Write) {
     assert_eq!(read_until(&mut stream, MQTT_CONNACK), MQTT_CONNACK);
 }
 
+/// The certificate names `ann`. The code 2 refuses a client id.
+fn check_certified_client_id(nodes: &RelayingNodes, node: usize) {
+    for (client_id, code) in [("ann", 0), ("bob", 2)] {
+        let mut stream = encrypted(
+            dial(nodes.at(node, "mqtts")),
+            &nodes.root.path().join("tls"),
+        );
+        let connect = format!("\x10\x0f\x00\x04MQTT\x04\x02\x00\x3c\x00\x03{client_id}");
+        stream.write_all(connect.as_bytes()).unwrap();
+        let mut answer = [0; 4];
+        stream.read_exact(&mut answer).unwrap();
+        assert_eq!(answer, [0x20, 2, 0, code], "{client_id}");
+    }
+}
+
 /// The packet spans two messages.
 fn check_web_mqtt(at: SocketAddr, subprotocol: &str) {
     let header = format!("Sec-WebSocket-Protocol: {subprotocol}\r\n");
@@ -214,6 +230,7 @@ fn all_transports_work_at_the_leader_and_through_a_follower() {
                 dial(nodes.at(node, "mqtts")),
                 &nodes.root.path().join("tls"),
             ));
+            check_certified_client_id(&nodes, node);
             check_web_mqtt(nodes.at(node, "web_mqtt"), "mqtt");
             check_web_mqtt(nodes.at(node, "stomp_ws"), "mqttv3.1");
         }

@@ -3,13 +3,15 @@
 //! Invariant: none of them stops the start, because releases without MQTT have accepted all. A key that cannot be kept
 //! closes the ports that it is about.
 
+use serde::de::DeserializeOwned;
+
 use super::plugin_ports::BIND_OF;
 use super::{
     ConfLine, ConfTranslator, GUEST, KeyResult, as_it_is, ignored, is_on, nothing, number, omitted,
     tls,
 };
 use crate::listeners::check_origins;
-use crate::{ListenHost, MqttConfig};
+use crate::{CertLoginFrom, CertLoginSanType, ListenHost, MqttConfig};
 
 const MQTT: &str = "listeners.mqtt";
 const MQTTS: &str = "listeners.mqtts";
@@ -25,7 +27,11 @@ const CHOICES: [&str; 4] = [
     "mqtt.ssl_cert_login",
     "mqtt.ignore_colons_in_username",
 ];
-const NUMBERS: [(&str, &str); 6] = [
+const NUMBERS: [(&str, &str); 7] = [
+    (
+        "mqtt.ssl_cert_login_san_index",
+        "mqtt.ssl_cert_login_san_index",
+    ),
     ("mqtt.login_timeout", "mqtt.login_timeout"),
     ("mqtt.topic_alias_maximum", "mqtt.topic_alias_maximum"),
     ("mqtt.mailbox_soft_limit", "mqtt.max_pending"),
@@ -42,7 +48,10 @@ pub(super) fn ports_of(key: &str) -> &'static [&'static str] {
     match key.split_once('.') {
         Some(("web_mqtt", rest)) if rest.starts_with("ssl") => &[WEB_TLS],
         Some(("web_mqtt", _)) => &[WEB, WEB_TLS],
-        Some(("mqtt", "ssl_cert_client_id_from")) => &[MQTTS, WEB_TLS],
+        Some((
+            "mqtt",
+            "ssl_cert_client_id_from" | "ssl_cert_login_san_type" | "ssl_cert_login_san_index",
+        )) => &[MQTTS, WEB_TLS],
         Some(("mqtt", _)) => &[MQTT, MQTTS, WEB, WEB_TLS],
         _ => &[],
     }
@@ -95,7 +104,16 @@ impl<'a> ConfTranslator<'a> {
                 as_it_is("Troika has it off, too")
             }
             ["mqtt", "ssl_cert_client_id_from"] => {
-                Err("Troika does not compare a client id with a certificate".into())
+                self.copy_name::<CertLoginFrom>("mqtt.ssl_cert_client_id_from", line)
+            }
+            ["mqtt", "ssl_cert_login_san_type"]
+                if self.value("mqtt.ssl_cert_client_id_from")
+                    != Some("subject_alternative_name") =>
+            {
+                as_it_is("no client id is compared with an alternative name")
+            }
+            ["mqtt", "ssl_cert_login_san_type"] => {
+                self.copy_name::<CertLoginSanType>("mqtt.ssl_cert_login_san_type", line)
             }
             [plugin, "proxy_protocol"] => {
                 is_on(value)?;
@@ -120,6 +138,18 @@ impl<'a> ConfTranslator<'a> {
                 self.add("mqtt.allowed_origins", origin, line)
             }
             _ => Ok(ignored::outcome(key)),
+        }
+    }
+
+    /// For a key whose values are the variants of `Part`.
+    fn copy_name<Part: DeserializeOwned>(
+        &mut self,
+        ours: &'static str,
+        line: &ConfLine,
+    ) -> KeyResult {
+        match toml::Value::from(line.value.trim_matches('"')).try_into::<Part>() {
+            Ok(_) => self.copy(ours, line),
+            Err(_) => Err("Troika cannot read this part of a certificate".into()),
         }
     }
 
@@ -200,7 +230,9 @@ fn listeners_of(plugin: &str) -> [&'static str; 2] {
 mod tests {
     use std::fs;
 
-    use crate::{ListenerName, MqttConfig, ServerConfig, StorePassword};
+    use crate::{
+        CertLoginFrom, CertLoginSanType, ListenerName, MqttConfig, ServerConfig, StorePassword,
+    };
 
     const CERTIFICATE: &str = "ssl_options.certfile = a.pem\n";
 
@@ -224,6 +256,8 @@ mod tests {
             mqtt.prefetch = 0\nmqtt.login_timeout = 0\nmqtt.topic_alias_maximum = 3\n\
             mqtt.mailbox_soft_limit = 9\nmqtt.max_packet_size_authenticated = 4096\n\
             mqtt.max_packet_size_unauthenticated = 512\nmqtt.subscription_ttl = 1500\n\
+            mqtt.ssl_cert_client_id_from = subject_alternative_name\n\
+            mqtt.ssl_cert_login_san_type = uri\nmqtt.ssl_cert_login_san_index = 1\n\
             web_mqtt.allow_origins.1 = https://shop.example\n\
             mqtt.retained_message_store = rabbit_mqtt_retained_msg_store_noop";
         let erlang =
@@ -236,6 +270,9 @@ mod tests {
             allow_anonymous: false,
             default_user: Some("ann".into()),
             default_password: Some(StorePassword("guest".into())),
+            ssl_cert_client_id_from: Some(CertLoginFrom::Alternative),
+            ssl_cert_login_san_type: CertLoginSanType::Uri,
+            ssl_cert_login_san_index: 1,
             ignore_colons_in_username: true,
             disconnect_on_unauthorized: true,
             retain_available: false,
@@ -302,6 +339,13 @@ mod tests {
             ),
             (
                 format!("{CERTIFICATE}mqtt.ssl_cert_client_id_from = distinguished_name"),
+                "1883 8883 15675",
+            ),
+            (
+                format!(
+                    "{CERTIFICATE}mqtt.ssl_cert_client_id_from = subject_alternative_name\n\
+                     mqtt.ssl_cert_login_san_type = other_name"
+                ),
                 "1883 15675",
             ),
             ("mqtt.alow_anonymous = false\nmqtt.listeners.tcp.1 = 7".into(), ""),
