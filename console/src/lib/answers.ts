@@ -2111,6 +2111,8 @@ export interface ReleasedObjects {
 export type RemainingMessages = number | string;
 
 export interface RetainedRow {
+  expires_in_s: number | null;
+  /** In milliseconds since 1970. */
   expires_ms: number | null;
   /** Of payload, topic and properties. */
   stored_bytes: number;

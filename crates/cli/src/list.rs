@@ -44,7 +44,8 @@ pub struct ListOptions {
 /// Which objects are listed, and how.
 #[derive(Args)]
 pub struct ListFilter {
-    /// Only objects of this virtual host [default: /, or mqtt.vhost for MQTT; all when listing clients, permissions or bridges]
+    /// Only objects of this virtual host [default: /, or mqtt.vhost for MQTT; all when listing clients,
+    /// permissions or bridges]
     #[arg(long, value_name = "NAME")]
     vhost: Option<String>,
     /// Only objects whose name contains this text
