@@ -1,5 +1,6 @@
 //! Output of the node: events for sessions, entries for the log, loads for the readers.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::bookmark::Bookmark;
@@ -16,6 +17,7 @@ use crate::refusal::Refusal;
 use crate::retained::RetainedPage;
 use crate::schedule::{CronRule, JobCopy, JobOccurrence, RewrittenMessage, Schedule};
 use crate::shard_state::{Bucket, ReleaseCounts};
+use crate::streams::{ChunkDelivery, StreamBounds};
 use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact, UserSpec};
 
 /// An event for one session, except [`Event::Changed`], which goes to every front end.
@@ -50,6 +52,12 @@ pub enum Event {
         annotations: Arc<[u8]>,
     },
     Deliver(Delivery),
+    /// The next messages for a [subscription](crate::streams::StreamCommand::Subscribe).
+    Chunk {
+        session: SessionId,
+        consumer: ConsumerId,
+        chunk: Box<ChunkDelivery>,
+    },
     /// The answer to `Get`: the message, if there was one, and the number of messages that are
     /// still ready.
     Got {
@@ -123,6 +131,7 @@ impl Event {
             | Event::BrowseEnded { session, .. }
             | Event::Annotated { session, .. }
             | Event::Drained { session, .. }
+            | Event::Chunk { session, .. }
             | Event::ActiveChanged { session, .. }
             | Event::Cancelled { session, .. }
             | Event::TimedOut { session, .. }
@@ -165,6 +174,7 @@ pub enum CommandAnswer {
     /// The prepared branches, by name.
     Branches(Vec<BranchReport>),
     Bounds(PartitionBounds),
+    StreamBounds(StreamBounds),
     Offset(Option<Position>),
     Lease(LeaseAnswer),
     Cursors(Vec<(PartitionId, ConsumerGroupId, Position)>),
@@ -276,6 +286,8 @@ pub struct Delivery {
     pub queue: QueueId,
     pub position: Position,
     pub message: MessageRef,
+    /// Its place in a packed record, for [`Record::decode_at`]; else 0.
+    pub packed_at: u16,
     /// The message was delivered before.
     pub redelivered: bool,
     pub counts: ReleaseCounts,
@@ -436,6 +448,11 @@ pub trait Records {
 
     /// Passes the properties of a record to `look`.
     fn with_properties(&self, record: &Record<'_>, visit: &mut dyn FnMut(&dyn Properties));
+
+    /// The range of the body in a message of a packed record, which nobody has read so far.
+    fn body_of_packed(&self, message: &[u8]) -> Range<u32> {
+        0..message.len() as u32
+    }
 
     /// The message of a job as its receivers get it; `None` if that is the stored one.
     fn copy_of_job(

@@ -2,10 +2,12 @@
 //! message in the log, and decide about expiry and tags without reading it.
 
 use crate::id::{Index, MessageRef, Millis, ShardId};
+use crate::streams::{PackedMessages, PackedPlace};
 
 /// `index 44 | slot 12 | flags 8 | size 32 | aux 32`, little endian on disk.
 ///
-/// `aux` is the expiry in a queue and the tag hash in a partition. An expiry is stored in units of
+/// `aux` is the expiry in a queue, the tag hash in a partition, and a [`PackedPlace`] in a stream.
+/// An expiry is stored in units of
 /// 8 ms modulo 2³², rounded up. It is unambiguous within 198 days of now. An expiry after more than
 /// [`IndexEntry::LIFE_MS_MAX`] is stored in units of 4 seconds since 1970, which last until 2514.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,6 +28,8 @@ impl EntryFlags {
     pub const MESSAGE_GROUP: EntryFlags = EntryFlags(8);
     /// The message expires on arrival unless a consumer takes it immediately.
     pub const ZERO_TTL: EntryFlags = EntryFlags(16);
+    /// The message is one of a packed record. Nothing expires in a stream, so it shares a bit with `ZERO_TTL`.
+    pub const PACKED: EntryFlags = EntryFlags(16);
     /// The size is that of the body, because the queue limits the size of its messages.
     pub const BODY_SIZE: EntryFlags = EntryFlags(32);
     /// The size has two parts: that of the body, and that of the rest of the record.
@@ -42,6 +46,10 @@ impl EntryFlags {
 
     pub fn has(self, other: EntryFlags) -> bool {
         self.0 & other.0 == other.0
+    }
+
+    pub fn is_packed(self) -> bool {
+        self.0 & Self::PACKED.with(Self::EXPIRES).0 == Self::PACKED.0
     }
 }
 
@@ -92,7 +100,8 @@ impl IndexEntry {
         fits.then_some(rest << Self::BODY_BITS | body_size)
     }
 
-    /// The size of the whole record in bytes; estimated if the entry has only that of the body.
+    /// The size of the whole record in bytes; estimated if the entry has only that of the body. The messages of a
+    /// packed record have equal shares.
     pub fn size(self) -> u32 {
         let size = (self.0 >> 64) as u32;
         if self.flags().has(EntryFlags::SPLIT_SIZE) {
@@ -111,6 +120,8 @@ impl IndexEntry {
             size & ((1 << Self::BODY_BITS) - 1)
         } else if self.flags().has(EntryFlags::BODY_SIZE) {
             size
+        } else if self.flags().is_packed() {
+            size.saturating_sub(PackedMessages::LENGTH_BYTES as u32)
         } else {
             size.saturating_sub(Self::RECORD_OVERHEAD)
         }
@@ -118,6 +129,33 @@ impl IndexEntry {
 
     pub fn aux(self) -> u32 {
         (self.0 >> 96) as u32
+    }
+
+    pub fn packed(self) -> Option<PackedPlace> {
+        self.flags().is_packed().then(|| PackedPlace(self.aux()))
+    }
+
+    /// The number of messages before this one in its record.
+    pub fn packed_at(self) -> u16 {
+        self.packed().map_or(0, PackedPlace::at)
+    }
+
+    /// Where the message is in the log: entry, slot, and place in the record.
+    pub fn place(self) -> (Index, u16, u16) {
+        (self.index(), self.slot(), self.packed_at())
+    }
+
+    /// An entry for each stored message of the record that has this one. The last gets the remainder of the size.
+    pub fn of_each_message(self) -> impl ExactSizeIterator<Item = IndexEntry> {
+        let first = self.packed();
+        let stored = first.map_or(1, PackedPlace::messages);
+        let (size, all) = ((self.0 >> 64) as u32, u32::from(self.packed_at() + stored));
+        let (share, remainder) = (size / all, size % all);
+        (0..stored).map(move |number| {
+            let size = share + if number + 1 == stored { remainder } else { 0 };
+            let aux = first.map_or(self.aux(), |first| first.skipping(number).0);
+            IndexEntry(u128::from(self.0 as u64) | u128::from(size) << 64 | u128::from(aux) << 96)
+        })
     }
 
     pub fn message(self, shard: ShardId) -> MessageRef {

@@ -59,6 +59,7 @@ pub mod schedule;
 pub mod shard_state;
 pub mod shared_table;
 mod state_slice;
+pub mod streams;
 pub mod topology;
 pub mod user_shares;
 

@@ -5,7 +5,7 @@
 //! ```text
 //! version 1 | flags 16 | language | [priority] | received | [expires] | [delivery time]
 //! | [namespace] | address | key | [partition] | [origin] | [message group] | [copies]
-//! | [attempts | deaths…] | [schedule] | [parts] | [annotations] | [copy label]
+//! | [attempts | deaths…] | [schedule] | [parts] | [annotations] | [copy label] | [packed | filter value]
 //! | body start | body length | native bytes to the end
 //! ```
 
@@ -65,6 +65,11 @@ pub struct Envelope<'a> {
     /// Set in a [copy](crate::retained::RetainedCopy) of a retained message, by its requester. It needs machine
     /// version 4.
     pub copy_label: Option<u64>,
+    /// The native bytes are [several messages](crate::streams::PackedMessages). It needs machine version 4.
+    pub is_packed: bool,
+    /// What a publisher has given beside the message, for [filters](crate::streams::StreamFilter). It needs machine
+    /// version 4.
+    pub filter_value: Option<&'a str>,
     /// The range of the body within the native bytes.
     pub body: Range<u32>,
 }
@@ -170,7 +175,9 @@ const SCHEDULE: u16 = 1024;
 const PARTS: u16 = 2048;
 const ANNOTATIONS: u16 = 4096;
 const COPY_LABEL: u16 = 8192;
-const ALL_FLAGS: u16 = 16_383;
+/// Whether it is packed, and the filter value.
+const STREAM: u16 = 16_384;
+const ALL_FLAGS: u16 = 32_767;
 
 impl<'a> Envelope<'a> {
     /// An envelope with only the required fields.
@@ -195,6 +202,8 @@ impl<'a> Envelope<'a> {
             parts: None,
             annotations: None,
             copy_label: None,
+            is_packed: false,
+            filter_value: None,
             body: 0..0,
         }
     }
@@ -204,7 +213,12 @@ impl<'a> Envelope<'a> {
         self.parts.is_some()
             || self.annotations.is_some()
             || self.copy_label.is_some()
+            || self.has_stream_fields()
             || self.language.is_extended()
+    }
+
+    fn has_stream_fields(&self) -> bool {
+        self.is_packed || self.filter_value.is_some()
     }
 
     /// All routing keys, the primary one first.
@@ -249,6 +263,7 @@ impl<'a> Envelope<'a> {
             (PARTS, self.parts.is_some()),
             (ANNOTATIONS, self.annotations.is_some()),
             (COPY_LABEL, self.copy_label.is_some()),
+            (STREAM, self.has_stream_fields()),
         ] {
             flags |= if set { bit } else { 0 };
         }
@@ -299,6 +314,10 @@ impl<'a> Envelope<'a> {
         }
         if let Some(label) = self.copy_label {
             out.put_number(label);
+        }
+        if flags & STREAM != 0 {
+            out.put_flag(self.is_packed);
+            out.put_option(self.filter_value, |out, value| out.put_str(value));
         }
         out.put_number(u64::from(self.body.start));
         out.put_number(u64::from(self.body.end - self.body.start));
@@ -442,6 +461,11 @@ impl<'a> Record<'a> {
         } else {
             None
         };
+        let (is_packed, filter_value) = if has(STREAM) {
+            (reader.flag()?, reader.option(ByteReader::str)?)
+        } else {
+            (false, None)
+        };
         let start = reader.u32()?;
         let length = reader.u32()?;
         let native = reader.rest();
@@ -469,9 +493,18 @@ impl<'a> Record<'a> {
             parts,
             annotations,
             copy_label,
+            is_packed,
+            filter_value,
             body: start..end,
         };
         Ok(Record { envelope, native })
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.envelope.encode(&mut out);
+        out.extend_from_slice(self.native);
+        out
     }
 
     pub fn body(&self) -> &'a [u8] {
@@ -528,6 +561,8 @@ mod tests {
                 parts: Some(b"\x01p"),
                 annotations: Some(b"why"),
                 copy_label: Some(300),
+                is_packed: true,
+                filter_value: Some("red"),
                 body: 0..4,
                 ..Envelope::new(Language(2), "", "q", Millis(1))
             },

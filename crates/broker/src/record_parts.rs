@@ -132,12 +132,7 @@ impl<'a> Record<'a> {
     /// The bytes of [`Record::decode_in`], for a reader that does not know the queue.
     pub fn bytes_in(bytes: &'a [u8], queue: QueueId) -> Cow<'a, [u8]> {
         match Record::decode_in(bytes, queue) {
-            Ok(record) if record.envelope.parts.is_some() => {
-                let mut out = Vec::with_capacity(bytes.len());
-                record.envelope.encode(&mut out);
-                out.extend_from_slice(record.native);
-                Cow::Owned(out)
-            }
+            Ok(record) if record.envelope.parts.is_some() => Cow::Owned(record.to_bytes()),
             Ok(_) | Err(_) => Cow::Borrowed(bytes),
         }
     }

@@ -367,8 +367,13 @@ fn add_live_message(
     live: &mut Vec<RecordId>,
     live_bytes: &mut u64,
 ) {
-    live.extend(RecordId::from_number(message.as_u64()));
-    *live_bytes += u64::from(bytes) + HEAD_BYTES;
+    *live_bytes += u64::from(bytes);
+    // The messages of a packed record follow each other, each with its share of the size.
+    let id = RecordId::from_number(message.as_u64());
+    if live.last() != id.as_ref() {
+        live.extend(id);
+        *live_bytes += HEAD_BYTES;
+    }
 }
 
 /// Estimates the live bytes of each candidate. The bytes of a span are distributed over its

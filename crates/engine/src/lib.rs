@@ -143,6 +143,10 @@ impl Records for StoredRecords {
         formats::view::with_properties(record, look);
     }
 
+    fn body_of_packed(&self, message: &[u8]) -> std::ops::Range<u32> {
+        formats::amqp10::chunks::body_of(message)
+    }
+
     fn copy_of_job(
         &self,
         record: &Record<'_>,

@@ -10,11 +10,14 @@
 //! - A tap that is not read for [`IDLE_MS_MAX`] is removed.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use broker::command_batch::{Destination, record_ranges};
 use broker::event::{Delivery, Event, Records, ShardEntry};
 use broker::id::{Millis, QueueId, SessionId};
 use broker::record::Record;
+use broker::streams::{ChunkDelivery, PackedMessages};
+use formats::amqp10::chunks::body_of;
 use gateway::dial::is_bridge_session;
 use gateway::frontend::Protocol;
 
@@ -147,7 +150,14 @@ impl MessageTaps {
         }
         for (head, range) in entry.heads.iter().zip(record_ranges(&entry.heads)) {
             let destinations = Cow::Borrowed(head.destinations.as_slice());
-            self.offer(&entry.records[range], &Passage::Stored(destinations));
+            let (record, passage) = (&entry.records[range], Passage::Stored(destinations));
+            match head.summary.packed() {
+                None => self.offer(record, &passage),
+                Some(first) => {
+                    let places = first.at()..first.at() + first.messages();
+                    self.offer_packed(record, places, &passage);
+                }
+            }
         }
     }
 
@@ -168,6 +178,7 @@ impl MessageTaps {
                     delivery: Some(delivery),
                     ..
                 } => self.offer_delivery(delivery, records),
+                Event::Chunk { chunk, .. } => self.offer_chunk(session, chunk, records),
                 Event::Read { result, .. } => {
                     let passage = Passage::Delivered {
                         session,
@@ -190,7 +201,37 @@ impl MessageTaps {
             queue: Some(delivery.queue),
             redelivered: delivery.redelivered,
         };
-        self.offer(&Record::bytes_in(record, delivery.queue), &passage);
+        let place = (Some(delivery.queue), delivery.packed_at);
+        self.offer(&Record::bytes_at(record, place, records), &passage);
+    }
+
+    fn offer_chunk(&mut self, session: SessionId, chunk: &ChunkDelivery, records: &dyn Records) {
+        let passage = Passage::Delivered {
+            session,
+            queue: Some(chunk.stream),
+            redelivered: false,
+        };
+        for part in &chunk.parts {
+            let record = records.record(part.message).unwrap_or_default();
+            let record = Record::bytes_in(record, chunk.stream);
+            self.offer_packed(&record, part.places(), &passage);
+        }
+    }
+
+    /// Offers the messages at these places of a record that may be packed.
+    fn offer_packed(&mut self, bytes: &[u8], places: Range<u16>, passage: &Passage<'_>) {
+        let Some(packed) = Record::decode(bytes)
+            .ok()
+            .filter(|it| it.envelope.is_packed)
+        else {
+            return self.offer(bytes, passage);
+        };
+        for message in PackedMessages::of(&packed, places.start).take(places.len()) {
+            // Without a budget it is only counted as missed.
+            let is_examined = self.taps.iter().any(|tap| tap.units > 0);
+            let alone = is_examined.then(|| packed.unpacked(message, body_of(message)).to_bytes());
+            self.offer(&alone.unwrap_or_default(), passage);
+        }
     }
 
     fn offer(&mut self, record: &[u8], passage: &Passage<'_>) {

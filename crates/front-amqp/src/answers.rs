@@ -288,6 +288,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Changes(_)
         | CommandAnswer::QueueBookmarks(_)
         | CommandAnswer::Retained(_)
+        | CommandAnswer::StreamBounds(_)
         | CommandAnswer::Delayed(_) => 0,
     }
 }

@@ -167,5 +167,6 @@ fn stored<'c>(delivery: &Delivery, scope: &AmqpScope<'_, 'c>) -> Record<'c> {
     let bytes = records
         .record(delivery.message)
         .expect("a delivered record can be read");
-    Record::decode_in(bytes, delivery.queue).expect("a stored record can be decoded")
+    Record::decode_at(bytes, (delivery.queue, delivery.packed_at), records)
+        .expect("a stored record can be decoded")
 }

@@ -324,7 +324,10 @@ impl Frontend for AmqpFrontend {
             // This front end reads no partitions; changes arrive through `topology_changed`.
             Event::Read { .. } | Event::Removed { .. } | Event::Changed(_) => {}
             // It shows no annotations, drains no consumer and watches none.
-            Event::Annotated { .. } | Event::Drained { .. } | Event::ActiveChanged { .. } => {}
+            Event::Annotated { .. }
+            | Event::Chunk { .. }
+            | Event::Drained { .. }
+            | Event::ActiveChanged { .. } => {}
         }
     }
 

@@ -324,6 +324,7 @@ impl MqttConnection {
             | Event::Got { .. }
             | Event::Ready { .. }
             | Event::BrowseEnded { .. }
+            | Event::Chunk { .. }
             | Event::Drained { .. }
             | Event::ActiveChanged { .. }
             | Event::TimedOut { .. }

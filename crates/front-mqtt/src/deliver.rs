@@ -67,7 +67,7 @@ impl MqttConnection {
         if feed.is_returning() || self.outgoing.is_backlog_full() {
             return feed.give_back(position);
         }
-        let Some(record) = scope.cx.record_in(delivery.message, queue) else {
+        let Some(record) = scope.cx.delivered(delivery) else {
             let (fallback, cause) = (None, Some("the message cannot be read".into()));
             let outcome = DeliveryOutcome::Reject { fallback, cause };
             return scope

@@ -302,6 +302,7 @@ impl Frontend for RocketmqFrontend {
             | Event::Ready { .. }
             | Event::BrowseEnded { .. }
             | Event::Annotated { .. }
+            | Event::Chunk { .. }
             | Event::Drained { .. }
             | Event::ActiveChanged { .. }
             | Event::Cancelled { .. }

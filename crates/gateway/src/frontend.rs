@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Command, DeliveryOutcome, Positions};
 use broker::counters::{QueueReport, QueueSizes};
-use broker::event::{Event, Records};
+use broker::event::{Delivery, Event, Records};
 use broker::id::{
     ConsumerId, MessageRef, Millis, NamespaceId, QueueId, ReactorId, SessionId, Token,
 };
@@ -207,6 +207,13 @@ impl<'a> Context<'a> {
             host: peer.reached_ip().to_string().into(),
             port: peer.local.port(),
         })
+    }
+
+    /// The record of a delivered message alone, also if it is one of a [packed](broker::streams) record.
+    #[inline]
+    pub fn delivered(&self, delivery: &Delivery) -> Option<Record<'a>> {
+        let bytes = self.records.record(delivery.message)?;
+        Record::decode_at(bytes, (delivery.queue, delivery.packed_at), self.records).ok()
     }
 
     /// Assigns a connection to its user, and to the namespace in which the user works.

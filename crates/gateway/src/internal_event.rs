@@ -44,12 +44,9 @@ impl RecordReaders {
 
 impl InternalEvent {
     pub fn new(event: Event, stored: &dyn Records) -> InternalEvent {
-        let record = |(message, queue)| {
+        let record = |(message, queue, at)| {
             let bytes = stored.record(message).unwrap_or_default();
-            match queue {
-                Some(queue) => Record::bytes_in(bytes, queue).into_owned(),
-                None => bytes.to_vec(),
-            }
+            Record::bytes_at(bytes, (queue, at), stored).into_owned()
         };
         let records = messages_of(&event).into_iter().map(record).collect();
         InternalEvent { event, records }
@@ -69,28 +66,40 @@ impl From<Event> for InternalEvent {
     }
 }
 
-/// Each with its queue, if it is in one.
-fn messages_of(event: &Event) -> Vec<(MessageRef, Option<QueueId>)> {
+/// Each with its queue, if it is in one, and its place in a packed record.
+fn messages_of(event: &Event) -> Vec<(MessageRef, Option<QueueId>, u16)> {
     match event {
-        Event::Deliver(delivery) => vec![(delivery.message, Some(delivery.queue))],
-        Event::Removed { removed, .. } => vec![(removed.message, Some(removed.queue))],
+        Event::Deliver(delivery) => {
+            vec![(delivery.message, Some(delivery.queue), delivery.packed_at)]
+        }
+        Event::Chunk { chunk, .. } => (chunk.parts.iter())
+            .flat_map(|part| {
+                part.places()
+                    .map(|at| (part.message, Some(chunk.stream), at))
+            })
+            .collect(),
+        Event::Removed { removed, .. } => vec![(removed.message, Some(removed.queue), 0)],
         Event::Got { delivery, .. } => delivery
             .iter()
-            .map(|it| (it.message, Some(it.queue)))
+            .map(|it| (it.message, Some(it.queue), 0))
             .collect(),
         Event::Read { result, .. } => result
             .messages
             .iter()
-            .map(|(_, message)| (*message, None))
+            .map(|(_, message)| (*message, None, 0))
             .collect(),
         Event::Done {
             result: Ok(CommandAnswer::Message(message)),
             ..
-        } => vec![(*message, None)],
+        } => vec![(*message, None, 0)],
         Event::Done {
             result: Ok(CommandAnswer::Retained(page)),
             ..
-        } => page.messages.iter().map(|it| (it.message, None)).collect(),
+        } => page
+            .messages
+            .iter()
+            .map(|it| (it.message, None, 0))
+            .collect(),
         Event::Done { .. }
         | Event::Stored { .. }
         | Event::Unroutable { .. }

@@ -815,6 +815,10 @@ impl Records for HarnessLog {
         formats::view::with_properties(record, look);
     }
 
+    fn body_of_packed(&self, message: &[u8]) -> std::ops::Range<u32> {
+        formats::amqp10::chunks::body_of(message)
+    }
+
     fn copy_of_job(
         &self,
         record: &Record<'_>,

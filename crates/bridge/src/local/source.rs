@@ -73,7 +73,7 @@ impl LocalSource {
 
     fn deliver(&mut self, delivery: &Delivery, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.credit = self.credit.saturating_sub(1);
-        let record = cx.cx.record_in(delivery.message, delivery.queue);
+        let record = cx.cx.delivered(delivery);
         let (Some(record), Some((_, queue_type))) = (record, self.queue) else {
             return Err(LinkFault::new("a stored message cannot be read"));
         };
@@ -227,6 +227,7 @@ impl LinkEnd for LocalSource {
             | Event::Ready { .. }
             | Event::BrowseEnded { .. }
             | Event::Annotated { .. }
+            | Event::Chunk { .. }
             | Event::Drained { .. }
             | Event::ActiveChanged { .. }
             | Event::Read { .. }

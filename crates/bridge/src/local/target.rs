@@ -239,6 +239,7 @@ impl LinkEnd for LocalTarget {
             | Event::Ready { .. }
             | Event::BrowseEnded { .. }
             | Event::Annotated { .. }
+            | Event::Chunk { .. }
             | Event::Drained { .. }
             | Event::ActiveChanged { .. }
             | Event::Cancelled { .. }

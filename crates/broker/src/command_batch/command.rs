@@ -20,6 +20,7 @@ use crate::queue_bookmarks::{BookmarkQuery, BookmarkReply, QueueBookmarkChange};
 use crate::retained::RetainedCommand;
 use crate::schedule::{DelayedAction, DelayedSelection, JobGuard};
 use crate::shard_state::RecallMark;
+use crate::streams::StreamCommand;
 use crate::topology::TopologyChange;
 
 /// A command of a session. Commands of one session are executed in order.
@@ -174,6 +175,9 @@ pub enum Command {
         positions: Positions,
         outcome: DeliveryOutcome,
     },
+
+    /// Boxed because it is large, and stands for many messages.
+    Stream(Box<StreamCommand>),
 
     /// Reads a partition from an offset; answered by `Read`.
     Read {

@@ -7,6 +7,7 @@ use crate::id::{Millis, PartitionId, QueueId, ShardId};
 use crate::index_entry::EntryFlags;
 use crate::record::Envelope;
 use crate::shard_state::{Bucket, HolderKey};
+use crate::streams::PackedPlace;
 
 /// The destination of one copy of a message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -42,7 +43,7 @@ pub struct IndexSummary {
     pub priority: Option<u8>,
     pub expires: Option<Millis>,
     /// Readers of a partition filter by it; unused in queues. Of a message with
-    /// [`EntryFlags::HELD`], it is the [`HolderKey`].
+    /// [`EntryFlags::HELD`], it is the [`HolderKey`]; of a packed record, the [`PackedPlace`].
     pub tag_hash: u32,
     /// The size of the body in bytes.
     pub body_size: u32,
@@ -75,6 +76,11 @@ impl IndexSummary {
             body_size: envelope.body.end - envelope.body.start,
             is_extended: envelope.is_extended(),
         }
+    }
+
+    /// The first message that is stored, if the record is packed.
+    pub fn packed(self) -> Option<PackedPlace> {
+        self.flags.is_packed().then_some(PackedPlace(self.tag_hash))
     }
 
     /// The summary of the copy that the address of the envelope holds for this time.

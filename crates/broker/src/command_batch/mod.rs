@@ -1,6 +1,7 @@
 //! Command batches: the messages that a reactor read in one iteration, in the layout of the log,
 //! and the commands of all its sessions in order of arrival.
 
+mod append;
 mod branch;
 mod command;
 mod consume;
@@ -9,6 +10,7 @@ mod extras;
 mod lease;
 mod message_batch;
 
+pub use append::{AppendedEntry, AppendedMessages, AppendedRecords, StreamAppend};
 pub use branch::{BranchCommand, BranchDecider, BranchPreparation};
 pub use command::{Command, DeleteCondition, KeySearch, OffsetBoundary, PartitionRead};
 pub use consume::{
@@ -192,29 +194,8 @@ impl CommandBatch {
                 None if shard == ShardId::LOG && extras.is_some() => Destinations::none(),
                 None => continue,
             };
-            let batches = &mut self.batches[shard];
-            // A transaction starts a new batch, and most are one log entry.
-            let bytes_max = match in_transaction {
-                true => MessageBatch::TRANSACTION_BYTES_MAX,
-                false => MessageBatch::BYTES_MAX,
-            };
-            let full = batches.last().is_none_or(|batch| {
-                batch.heads.len() >= MessageBatch::MESSAGES_MAX || batch.bytes() >= bytes_max
-            });
-            let of_read = self.read_record_bytes.take_if(|_| shard == ShardId::LOG);
-            if let Some(record_bytes) = of_read.filter(|_| !in_transaction) {
-                batches.pop_if(|batch| batch.heads.is_empty());
-                batches.push(MessageBatch::with_space(BatchSize {
-                    record_bytes,
-                    ..self.expected
-                }));
-            } else if batches.is_empty() {
-                batches.push(MessageBatch::with_space(self.expected));
-            } else if full {
-                batches.push(MessageBatch::default());
-            }
-            let number = batches.len() - 1;
-            let slot = batches[number].push(envelope, native, summary, destinations);
+            let number = self.open_batch(shard);
+            let slot = self.batches[shard][number].push(envelope, native, summary, destinations);
             copies[shard] = Some(BatchSlot {
                 batch: number as u32,
                 slot,
@@ -231,6 +212,34 @@ impl CommandBatch {
                 extras,
             },
         );
+    }
+
+    /// The number of the message batch that takes the next record.
+    #[inline(always)]
+    fn open_batch(&mut self, shard: ShardId) -> usize {
+        let in_transaction = self.transaction_start.is_some();
+        let batches = &mut self.batches[shard];
+        // A transaction starts a new batch, and most are one log entry.
+        let bytes_max = match in_transaction {
+            true => MessageBatch::TRANSACTION_BYTES_MAX,
+            false => MessageBatch::BYTES_MAX,
+        };
+        let full = batches.last().is_none_or(|batch| {
+            batch.heads.len() >= MessageBatch::MESSAGES_MAX || batch.bytes() >= bytes_max
+        });
+        let of_read = self.read_record_bytes.take_if(|_| shard == ShardId::LOG);
+        if let Some(record_bytes) = of_read.filter(|_| !in_transaction) {
+            batches.pop_if(|batch| batch.heads.is_empty());
+            batches.push(MessageBatch::with_space(BatchSize {
+                record_bytes,
+                ..self.expected
+            }));
+        } else if batches.is_empty() {
+            batches.push(MessageBatch::with_space(self.expected));
+        } else if full {
+            batches.push(MessageBatch::default());
+        }
+        batches.len() - 1
     }
 
     /// Stores a message in its destinations, of which there may be none, and one copy for each address

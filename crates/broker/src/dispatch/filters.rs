@@ -61,12 +61,20 @@ impl FilterEvaluator {
         bytes: &[u8],
         records: &dyn Records,
     ) -> bool {
+        matches!(&Record::decode(bytes), Ok(record) if self.matches_decoded(filter, of, record, records))
+    }
+
+    pub fn matches_decoded(
+        &self,
+        filter: &Predicate,
+        of: Destination,
+        record: &Record<'_>,
+        records: &dyn Records,
+    ) -> bool {
         let mut matches = false;
-        if let Ok(record) = Record::decode(bytes) {
-            records.with_properties(&record, &mut |properties| {
-                matches = self.matches(filter, of, properties);
-            });
-        }
+        records.with_properties(record, &mut |properties| {
+            matches = self.matches(filter, of, properties);
+        });
         matches
     }
 

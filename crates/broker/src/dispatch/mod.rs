@@ -50,6 +50,7 @@ mod serve;
 mod settle;
 mod sizes;
 mod stream;
+mod stream_chunks;
 mod stream_takeover;
 
 use std::collections::{BTreeSet, VecDeque};

@@ -302,6 +302,7 @@ impl DeliveryStep<'_> {
             queue: self.id,
             position,
             message: self.shard_state.message(entry),
+            packed_at: 0,
             redelivered,
             counts: self.known.release_counts(position),
             in_message_group: in_group,

@@ -13,6 +13,7 @@ use super::consumers::{Consumer, SessionDispatch};
 use super::delivery_step::DeliveryStep;
 use super::reads::MessageScan;
 use super::serve::{has_turn, is_served};
+use super::stream_chunks::ChunkReader;
 use super::stream_takeover::UnfinishedReads;
 use super::{QueueDispatch, StallReason};
 use crate::band::Band;
@@ -42,6 +43,8 @@ pub(super) struct StreamReaders {
     queued: VecDeque<ConsumerId>,
     /// Empty unless there is a single active consumer.
     pub unfinished: UnfinishedReads,
+    /// The consumers that get chunks, whether they can read on or not.
+    pub subscriptions: IdMap<ConsumerId, ChunkReader>,
 }
 
 impl StreamReaders {
@@ -65,6 +68,7 @@ impl StreamReaders {
 
     pub fn forget(&mut self, id: ConsumerId) {
         self.at_end.remove(&id);
+        self.subscriptions.remove(&id);
         self.loading.retain(|(other, _)| *other != id);
         self.queued.retain(|other| *other != id);
     }
@@ -72,7 +76,7 @@ impl StreamReaders {
 
 impl Consumer {
     /// The offset of the next message that it reads.
-    fn offset(&self) -> Position {
+    pub(super) fn offset(&self) -> Position {
         self.scan.at(Band::FIRST)
     }
 
@@ -103,7 +107,7 @@ impl Consumer {
 
     /// Whether a message was stored before the time at which the consumer starts. Messages that
     /// arrived after the consumer are never skipped, so a time in the future means the next one.
-    fn skips(&self, position: Position, record: &[u8]) -> bool {
+    pub(super) fn skips(&self, position: Position, record: &[u8]) -> bool {
         self.stored_from > Millis(0)
             && self.end.has_passed(position)
             && Record::decode(record)
@@ -131,6 +135,28 @@ impl QueueDispatch {
     pub fn is_loading(&self) -> bool {
         let readers = self.readers.as_ref();
         readers.is_some_and(|readers| !readers.loading.is_empty() || !readers.queued.is_empty())
+    }
+
+    /// Whether so many consumers load that others wait for their turn.
+    pub(super) fn has_queued_readers(&self) -> bool {
+        (self.readers.as_ref()).is_some_and(|readers| !readers.queued.is_empty())
+    }
+
+    /// Takes a consumer off the lists that needs a load. Returns false if it must wait for its turn first.
+    pub(super) fn begin_loading(&mut self, id: ConsumerId, consumer: &mut Consumer) -> bool {
+        consumer.awaits_load = true;
+        self.consumers.close(id, consumer);
+        let readers = self.readers.get_or_insert_default();
+        let has_turn = readers.loading.len() < LOADING_MAX;
+        if !has_turn {
+            readers.queued.push_back(id);
+        }
+        has_turn
+    }
+
+    pub(super) fn await_load(&mut self, id: ConsumerId, reason: StallReason) {
+        let readers = self.readers.get_or_insert_default();
+        readers.loading.push((id, reason));
     }
 
     /// Takes a consumer off the lists until a message arrives.
@@ -192,6 +218,13 @@ impl DeliveryStep<'_> {
         id: ConsumerId,
         consumer: &mut Consumer,
     ) -> u64 {
+        let readers = queue.readers.get_or_insert_default();
+        if let Some(mut reader) = readers.subscriptions.remove(&id) {
+            let bytes = self.deliver_chunk(queue, (id, consumer), &mut reader);
+            let readers = queue.readers.get_or_insert_default();
+            readers.subscriptions.insert(id, reader);
+            return bytes;
+        }
         let end = match consumer.browses() {
             true => consumer.end.at(Band::FIRST),
             false => self.known.next_position(Band::FIRST),
@@ -209,7 +242,11 @@ impl DeliveryStep<'_> {
         let start = filters.spent();
         let scanned = scan.run(self.shard_state, records, filters, |position, record| {
             !consumer.skips(position, record)
-                && filter.is_none_or(|filter| filters.matches_record(filter, of, record, records))
+                && filter.is_none_or(|filter| {
+                    let record =
+                        Record::decode_at(record, (self.id, self.packed_at(position)), records);
+                    record.is_ok_and(|record| filters.matches_decoded(filter, of, &record, records))
+                })
         });
         let next = match &scanned {
             Ok(found) => found.next,
@@ -242,11 +279,19 @@ impl DeliveryStep<'_> {
                 found.bytes
             }
             Err((load, _)) => {
-                consumer.awaits_load = true;
-                queue.consumers.close(id, consumer);
-                self.load_for(queue, id, load, next);
+                if queue.begin_loading(id, consumer) {
+                    queue.await_load(id, self.load(load, next));
+                }
                 0
             }
+        }
+    }
+
+    /// The place of a message in its record. Its page is in memory.
+    fn packed_at(&self, position: Position) -> u16 {
+        match self.known.log().get(position) {
+            EntryLookup::Entry(entry) => entry.packed_at(),
+            EntryLookup::Absent | EntryLookup::Spilled(_) => unreachable!("a scan has found it"),
         }
     }
 
@@ -264,6 +309,7 @@ impl DeliveryStep<'_> {
             queue: self.id,
             position,
             message,
+            packed_at: self.packed_at(position),
             redelivered: false,
             counts: ReleaseCounts::default(),
             in_message_group: InMessageGroup::No,
@@ -279,7 +325,12 @@ impl DeliveryStep<'_> {
     }
 
     /// The consumer has read everything.
-    fn reach_end(&mut self, queue: &mut QueueDispatch, id: ConsumerId, consumer: &mut Consumer) {
+    pub(super) fn reach_end(
+        &mut self,
+        queue: &mut QueueDispatch,
+        id: ConsumerId,
+        consumer: &mut Consumer,
+    ) {
         if consumer.browses() {
             self.end_browse(id, consumer);
         }
@@ -288,13 +339,8 @@ impl DeliveryStep<'_> {
     }
 
     /// Requests what a consumer needs to read on from a position.
-    fn load_for(&mut self, queue: &mut QueueDispatch, id: ConsumerId, load: Load, from: Position) {
-        let readers = queue.readers.get_or_insert_default();
-        if readers.loading.len() >= LOADING_MAX {
-            readers.queued.push_back(id);
-            return;
-        }
-        let reason = match load {
+    fn load(&mut self, load: Load, from: Position) -> StallReason {
+        match load {
             Load::Page(slot) => {
                 self.pending_loads
                     .request_page(slot, self.now, self.effects);
@@ -312,8 +358,7 @@ impl DeliveryStep<'_> {
                 StallReason::Record(first)
             }
             Load::Candidates { .. } => unreachable!("a scan needs only pages and records"),
-        };
-        readers.loading.push((id, reason));
+        }
     }
 
     /// Notifies consumers once that a fetch would return a message.

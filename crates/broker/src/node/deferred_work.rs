@@ -18,6 +18,7 @@ use crate::command_batch::{Command, DeliveryOutcome};
 use crate::event::{CommandAnswer, ReportedAction};
 use crate::id::{Millis, NamespaceId, Position, QueueId, SessionId, ShardId, Token};
 use crate::map::IdMap;
+use crate::streams::StreamCommand;
 use crate::topology::{BindingTarget, Topology, TopologyChange};
 
 /// The cost budget per millisecond: about 0.1 ms of work on consumers and queues.
@@ -188,6 +189,7 @@ impl Node {
             command,
             Command::Publish { .. } | Command::Pause | Command::Resume
         ) && self.deferred_work.deferred_commands.contains_key(&session)
+            && !matches!(command, Command::Stream(it) if matches!(**it, StreamCommand::Append(_)))
     }
 
     /// Defers a command until the settlements of its session are complete.

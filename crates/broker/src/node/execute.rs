@@ -80,6 +80,7 @@ impl Node {
                     self.defer_settlement(session, queue, positions, outcome),
                 positions => self.settle(session, queue, positions.as_slice(), &outcome, cx),
             },
+            Stream(command) => self.execute_stream(session, *command, cx),
 
             // Partitions and their cursors.
             Read { token, read } => self.reads().read(session, token, read),

@@ -83,6 +83,7 @@ mod routing_rules;
 mod shard;
 mod slice_digest;
 mod spill;
+mod streams;
 mod tables;
 mod temporary_targets;
 mod timers;

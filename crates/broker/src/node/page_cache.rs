@@ -42,7 +42,10 @@ impl Default for PageCache {
 impl PageCache {
     /// Counts the index entries of these messages.
     pub fn stored(&mut self, heads: &[MessageHead]) {
-        let entries = heads.iter().map(|head| head.destinations.as_slice().len());
+        let entries = heads.iter().map(|head| {
+            let messages = head.summary.packed().map_or(1, |first| first.messages());
+            head.destinations.as_slice().len() * usize::from(messages)
+        });
         self.new_entries += entries.sum::<usize>();
     }
 

@@ -57,7 +57,7 @@ impl Node {
         self.shards[ShardId::LOG].state.queue_bookmarks()
     }
 
-    fn decided_bookmark(&self, queue: QueueId, name: &str) -> Option<u64> {
+    pub(super) fn decided_bookmark(&self, queue: QueueId, name: &str) -> Option<u64> {
         let own = self.decided_bookmarks.0.get(&queue);
         match own.and_then(|own| own.values.value(name)) {
             Some(value) => value.copied(),

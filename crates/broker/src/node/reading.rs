@@ -165,6 +165,7 @@ impl Node {
             | Get { token, .. } | StartPartition { token, .. } | ScanDelayed { token, .. } | Recall { token, .. }
             | ReadBookmark { token, .. } | ChangeAll { token, .. } | SetQueueBookmarks { token, .. }
             | ReadQueueBookmarks { token, .. } => return Some((token, Err(Refusal::ReadOnly))),
+            Stream(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),
             Retained(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),
             // Nobody awaits an answer, or the command follows one that was refused.
             BeginTooLarge | Begin | Branch(_) | WatchRemovals(_) | WatchJobs { .. } | GuardJobs(_) | Credit { .. }

@@ -163,7 +163,7 @@ impl QueueState {
         &self.marked_before
     }
 
-    /// The index entry of a message that is stored in this queue at `time`.
+    /// The index entry of a record that is stored in this queue at `time`.
     pub(super) fn entry_for(
         &self,
         (index, slot): (Index, u16),
@@ -173,7 +173,8 @@ impl QueueState {
         let summary = head.summary;
         if self.is_stream() {
             // Only retention removes messages, whatever expiration they have.
-            return IndexEntry::new(index, slot, summary.flags, head.size, 0);
+            let aux = summary.packed().map_or(0, |first| first.0);
+            return IndexEntry::new(index, slot, summary.flags, head.size, aux);
         }
         let ttl = self.options.message_ttl_ms.map(|ttl| time.plus(ttl));
         let (flags, aux) = match summary.expires.into_iter().chain(ttl).min() {
@@ -196,7 +197,13 @@ impl QueueState {
         let pages = self
             .pages
             .get_or_insert_with(band, || IndexPages::starting_at(band.start()));
-        pages.push(entry, time);
+        match entry.packed() {
+            None => _ = pages.push(entry, time),
+            Some(first) => {
+                pages.push_all(entry.of_each_message(), time);
+                self.stored.messages += u64::from(first.messages() - 1);
+            }
+        }
         self.stored.count(head.size);
         entry.flags().has(EntryFlags::EXPIRES)
     }

@@ -45,7 +45,7 @@ pub struct PageRebuild {
 
 type PreparedMessages = (Index, Millis, Vec<(u16, MessageHead)>);
 /// The place of a message in the log.
-type EntrySlotKey = (Index, u16);
+type EntrySlotKey = (Index, u16, u16);
 /// Placement order: log entry, stage, ordinal within the stage.
 type PlacementOrder = (Index, PlacementStage, u32);
 
@@ -125,13 +125,13 @@ impl DamagedOwner {
     /// filled up a page with copies; the first position counts.
     fn note_intact<'e>(&mut self, entries: impl Iterator<Item = (Position, &'e IndexEntry)>) {
         for (position, entry) in entries {
-            let key = (entry.index(), entry.slot());
+            let key = entry.place();
             self.intact.entry(key).or_insert(position);
         }
     }
 
     fn note(&mut self, placement: Option<PlacementOrder>, entry: IndexEntry, time: Millis) {
-        let key = (entry.index(), entry.slot());
+        let key = entry.place();
         let placed = placement.is_some_and(|(index, _, _)| self.log_ranges.contains(index));
         if !placed && !self.log_ranges.contains(key.0) {
             return;
@@ -151,7 +151,7 @@ impl DamagedOwner {
     }
 
     fn note_possible(&mut self, entry: IndexEntry, time: Millis) {
-        let key = (entry.index(), entry.slot());
+        let key = entry.place();
         let is_known = self.found.contains_key(&key) || self.intact.contains_key(&key);
         if self.log_ranges.contains(key.0) && !is_known {
             self.possible.insert(key, (entry, time));
@@ -336,7 +336,9 @@ impl ShardState {
                             && let Some(owned) = owners.get_mut(&owner)
                         {
                             let entry = queue.entry_for((index, *slot), head, time);
-                            owned.note(placement, entry, time);
+                            for entry in entry.of_each_message() {
+                                owned.note(placement, entry, time);
+                            }
                         }
                     }
                     Destination::Partition(id) => {

@@ -252,6 +252,7 @@ fn invalid_commands_are_answered() {
         | Event::Ready { .. }
         | Event::BrowseEnded { .. }
         | Event::Annotated { .. }
+        | Event::Chunk { .. }
         | Event::Drained { .. }
         | Event::ActiveChanged { .. }
         | Event::Cancelled { .. }

@@ -36,6 +36,7 @@ mod script;
 mod script_rules;
 mod script_words;
 mod script_world;
+mod streams;
 mod subscriptions;
 mod sweep;
 mod test_node;

@@ -171,6 +171,7 @@ impl ScriptWorld {
             Event::BrowseEnded { consumer, .. } => {
                 Some(format!("browse-ended {}", self.name_of(consumer)))
             }
+            Event::Chunk { chunk, .. } => Some(format!("{chunk:?}")),
             Event::Drained { token, .. } => Some(format!("done {}", self.pending_commands[&token])),
             Event::ActiveChanged {
                 consumer,
@@ -253,6 +254,7 @@ impl ScriptWorld {
                         | CommandAnswer::OldestTime(_)
                         | CommandAnswer::Bookmark(_)
                         | CommandAnswer::Changes(_)
+                        | CommandAnswer::StreamBounds(_)
                         | CommandAnswer::QueueBookmarks(_)
                         | CommandAnswer::Retained(_)),
                     ) => Some(format!("{other:?}")),

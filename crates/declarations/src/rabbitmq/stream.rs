@@ -8,6 +8,7 @@ use amqp::{AmqpValueRef, TableRef};
 use broker::command_batch::{AckMode, StreamStart};
 use broker::filter::{FilterLimits, Operand, Predicate};
 use broker::id::{Millis, Position};
+use broker::streams::FILTER_VALUE;
 
 use super::equivalence::erlang;
 use super::error::{self, AmqpError};
@@ -19,7 +20,6 @@ const OFFSET: &str = "x-stream-offset";
 const FILTER: &str = "x-stream-filter";
 const MATCH_UNFILTERED: &str = "x-stream-match-unfiltered";
 /// The header by which publishers name the filter value of a message.
-const FILTER_VALUE: &str = "x-stream-filter-value";
 
 const SEGMENT_SIZE_MAX: i64 = 3_000_000_000;
 const FILTER_SIZES: RangeInclusive<i64> = 16..=255;

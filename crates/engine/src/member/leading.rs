@@ -56,6 +56,7 @@ fn is_about_decision(event: &Event) -> bool {
         | Event::Ready { .. }
         | Event::BrowseEnded { .. }
         | Event::Annotated { .. }
+        | Event::Chunk { .. }
         | Event::Drained { .. }
         | Event::ActiveChanged { .. }
         | Event::Cancelled { .. }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use amqp10::{Amqp10Encoder, Amqp10MessageHead, Value, descriptor};
+use amqp10::{Amqp10Encoder, Amqp10MessageHead, Message, Value, descriptor};
 use broker::command_batch::AnnotatedOutcome;
 use broker::id::Position;
 use broker::record::Record;
@@ -65,6 +65,7 @@ pub(super) fn write_before_body<'r>(
 ) -> ConvertedBody<'r> {
     let head = DeliveryHead::new(&record.envelope, delivery);
     let message = match StoredLanguage::of(record) {
+        StoredLanguage::Amqp10 if is_raw(record) => None,
         StoredLanguage::Amqp10 => Amqp10MessageHead::scan(record.native).ok(),
         StoredLanguage::Amqp => return amqp_to_amqp10::write(record, &head, out),
         StoredLanguage::Openwire
@@ -85,6 +86,11 @@ pub(super) fn write_before_body<'r>(
         }
     });
     ConvertedBody::Encoded(message.rest.into())
+}
+
+/// Whether a record has [unchecked bytes](super::chunks) that are not AMQP 1.0.
+fn is_raw(record: &Record<'_>) -> bool {
+    record.body().len() == record.native.len() && Message::scan(record.native).is_err()
 }
 
 impl DeliveryHead<'_> {

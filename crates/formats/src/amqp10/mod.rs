@@ -13,6 +13,7 @@
 
 pub mod address;
 pub(crate) mod annotations;
+pub mod chunks;
 pub mod delivery;
 pub(crate) mod ids;
 pub(crate) mod job_copies;

@@ -13,6 +13,7 @@ use std::cell::OnceCell;
 use amqp10::{Map, Message, Value as Amqp10Value};
 use broker::properties::{Properties, Value};
 use broker::record::{Envelope, Record};
+use broker::streams::FILTER_VALUE;
 
 use super::annotations::{SENDER_NOTE, is_vouched_annotation};
 use super::delivery::{Amqp10Delivery, write_before_body};
@@ -220,6 +221,9 @@ impl<'a> Amqp10View<'a> {
 impl Properties for Amqp10View<'_> {
     fn property(&self, name: &str) -> Option<Value<'_>> {
         match name {
+            FILTER_VALUE if self.envelope.filter_value.is_some() => {
+                return self.envelope.filter_value.map(Value::Text);
+            }
             SENDER => return self.sender.map(Value::Text),
             TIMESTAMP => return self.sections.find("@p.creation-time"),
             _ if names_section(name) => return self.sections.find(name),

@@ -36,6 +36,8 @@ impl Amqp10Connection {
                     session.annotate_next(handle, annotations)
                 });
             }
+            // Only subscriptions get chunks.
+            Event::Chunk { .. } => {}
             Event::Drained {
                 consumer, token, ..
             } => {

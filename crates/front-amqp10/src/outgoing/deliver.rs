@@ -32,7 +32,7 @@ impl Amqp10Session {
             .outgoing
             .get_mut(&handle)
             .expect("a listed consumer has a link");
-        let record = scope.cx.record_in(delivery.message, delivery.queue);
+        let record = scope.cx.delivered(delivery);
         let record = record.expect("a delivered record can be read");
         let annotations = link
             .next_annotations

@@ -66,7 +66,10 @@ impl OpenwireConnection {
             // `topology_changed`.
             Event::Read { .. } | Event::TimedOut { .. } | Event::Changed(_) => {}
             // It shows no annotations, drains no consumer and watches none.
-            Event::Annotated { .. } | Event::Drained { .. } | Event::ActiveChanged { .. } => {}
+            Event::Annotated { .. }
+            | Event::Chunk { .. }
+            | Event::Drained { .. }
+            | Event::ActiveChanged { .. } => {}
         }
     }
 

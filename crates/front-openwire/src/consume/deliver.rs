@@ -100,7 +100,7 @@ impl OpenwireConsumer {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(DispatchedId, Option<Millis>), Unencodable> {
         let missing = || Unencodable::Record(openwire::OpenwireMalformed::Truncated);
-        let record = scope.cx.record_in(delivery.message, delivery.queue);
+        let record = scope.cx.delivered(delivery);
         let record = record.ok_or_else(missing)?;
 
         // Acknowledgements refer to ids. Subscriptions that only count need none.
@@ -137,7 +137,7 @@ impl OpenwireConsumer {
             let queue = forwarded.or_else(|| part.source.destination(None));
             return stomp.write_stored(
                 self.id.value,
-                (&record, delivery.message),
+                (&record, delivery.name()),
                 queue,
                 &stamp,
                 out,
@@ -176,12 +176,12 @@ impl OpenwireConsumer {
                 AttachmentSource::Topic { .. } => forwarded.unwrap_or_else(|| of_key(&record)),
             };
             let mut message =
-                convert::to_openwire::message(&portable, &record.envelope, delivery.message);
+                convert::to_openwire::message(&portable, &record.envelope, delivery.name());
             message.destination = Some(destination.clone());
             (
                 message,
                 destination,
-                foreign_id(delivery.message, like.as_ref()),
+                foreign_id(delivery.name(), like.as_ref()),
             )
         };
         add_dead_letter_properties(&mut message, &record.envelope);

@@ -214,7 +214,7 @@ impl Forwarder {
     ) -> Result<(), String> {
         let source = self.demands.source(delivery.consumer);
         let source = source.filter(|_| !scope.wire.lifecycle.is_closing());
-        let record = scope.cx.record_in(delivery.message, delivery.queue);
+        let record = scope.cx.delivered(delivery);
         let (Some((demand, place)), Some(record)) = (source, record) else {
             settle_delivery(delivery, DeliveryOutcome::ReleaseUntouched, scope);
             return Ok(());
@@ -336,7 +336,7 @@ impl Forwarder {
             message
         } else {
             let portable = convert::portable(record);
-            let mut message = to_openwire::message(&portable, &record.envelope, delivery.message);
+            let mut message = to_openwire::message(&portable, &record.envelope, delivery.name());
             // The numbers of records are unique only in one broker.
             let id = message.message_id.as_mut();
             if let Some(producer) = id.and_then(|id| id.producer_id.as_mut()) {

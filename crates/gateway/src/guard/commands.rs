@@ -5,6 +5,7 @@ use broker::command_batch::{
 };
 use broker::drops::DropReason;
 use broker::id::{ConsumerId, SessionId, Token};
+use broker::streams::{AppendedEntry, StreamAppend};
 use broker::topology::Hold;
 
 use super::SendPermit;
@@ -105,6 +106,20 @@ impl<'a> GuardedCommands<'a> {
     ) {
         permit.assert_covers(publish.envelope);
         self.0.publish(session, publish, native);
+    }
+
+    /// # Panics
+    /// As [`GuardedCommands::publish`], and in a transaction.
+    #[inline]
+    pub fn append<'e>(
+        &mut self,
+        session: SessionId,
+        permit: SendPermit,
+        append: StreamAppend<'_>,
+        entries: impl IntoIterator<Item = AppendedEntry<'e>>,
+    ) {
+        permit.assert_covers(append.envelope);
+        self.0.append(session, append, entries);
     }
 
     /// # Panics

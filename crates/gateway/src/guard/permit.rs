@@ -4,6 +4,7 @@ use broker::command_batch::{Command, LeaseCommand};
 use broker::event::FoundMessage;
 use broker::id::{AddressId, ConsumerGroupId, MessageRef, Millis, NamespaceId, PartitionId, Token};
 use broker::shard_state::RecallMark;
+use broker::streams::StreamCommand;
 use declarations::activemq::names::MANAGEMENT;
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
@@ -112,6 +113,15 @@ impl Rights {
                 false => self.check_queue_by_id(Action::Read, change.queue, cx),
             },
             Command::Retained(command) => self.check_retained(command, cx),
+            Command::Stream(command) => match **command {
+                StreamCommand::Subscribe { stream, .. }
+                | StreamCommand::Bounds { stream, .. }
+                | StreamCommand::OffsetAt { stream, .. } => {
+                    self.check_queue_by_id(Action::Read, stream, cx)
+                }
+                // It has a proof of its own.
+                StreamCommand::Append(_) => self.refuse_command(),
+            },
 
             Command::Read { read, .. } => {
                 self.check_topic(Action::Read, read.partition.address, cx)

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::filters::FilterEvaluator;
 use super::leads::FloodLeads;
 use super::pending_loads::PendingLoads;
-use crate::command_batch::{KeySearch, OffsetBoundary, PartitionRead};
+use crate::command_batch::{Destination, KeySearch, OffsetBoundary, PartitionRead};
 use crate::event::{DelayedPlace, Effects, Event, Load, LookupCandidate, Records};
-use crate::id::{MessageRef, Millis, PartitionId, SessionId, Token};
+use crate::id::{MessageRef, Millis, PartitionId, QueueId, SessionId, Token};
 use crate::refusal::Refusal;
 use crate::shard_state::ShardState;
 use delayed::DelayedList;
@@ -132,7 +132,22 @@ impl Reads {
         side: OffsetBoundary,
         shard_state: &ShardState,
     ) {
-        let search = OffsetSearch::begin(partition, time, side, shard_state);
+        let search =
+            OffsetSearch::begin(Destination::Partition(partition), time, side, shard_state);
+        self.ready.push((session, token, ReadTask::Search(search)));
+    }
+
+    /// The same for the first message of a stream at or after the time.
+    pub fn stream_offset_at(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        stream: QueueId,
+        time: Millis,
+        shard_state: &ShardState,
+    ) {
+        let source = Destination::Queue(stream);
+        let search = OffsetSearch::begin(source, time, OffsetBoundary::Lower, shard_state);
         self.ready.push((session, token, ReadTask::Search(search)));
     }
 

@@ -1,17 +1,17 @@
-//! Searches a partition by time, with a binary search over the times in the records.
+//! Searches a partition or stream by time, with a binary search over the times in the records.
 
 use super::ReadTask;
 use super::read_step::ReadStep;
-use crate::command_batch::OffsetBoundary;
+use crate::command_batch::{Destination, OffsetBoundary};
 use crate::event::{CommandAnswer, Load, Records};
-use crate::id::{Millis, PartitionId, Position};
+use crate::id::{Millis, Position};
 use crate::record::Record;
-use crate::shard_state::{EntryLookup, ShardState};
+use crate::shard_state::{EntryLookup, IndexPages, ShardState};
 
 /// The result is in `low..=high`.
 #[derive(Clone, Debug)]
 pub(super) struct OffsetSearch {
-    partition: PartitionId,
+    source: Destination,
     time: Millis,
     boundary: OffsetBoundary,
     low: Position,
@@ -20,12 +20,12 @@ pub(super) struct OffsetSearch {
 
 impl OffsetSearch {
     pub fn begin(
-        partition: PartitionId,
+        source: Destination,
         time: Millis,
         side: OffsetBoundary,
         shard_state: &ShardState,
     ) -> OffsetSearch {
-        let (low, high) = match shard_state.partition(partition) {
+        let (low, high) = match index_of(source, shard_state) {
             Some((pages, first)) => (
                 pages.page_before(threshold(time, side)).max(first),
                 pages.next(),
@@ -33,7 +33,7 @@ impl OffsetSearch {
             None => (Position(0), Position(0)),
         };
         OffsetSearch {
-            partition,
+            source,
             time,
             boundary: side,
             low,
@@ -43,7 +43,7 @@ impl OffsetSearch {
 
     pub fn step(mut self, shard_state: &ShardState, records: &dyn Records) -> ReadStep {
         let threshold = threshold(self.time, self.boundary);
-        let Some((pages, first)) = shard_state.partition(self.partition) else {
+        let Some((pages, first)) = index_of(self.source, shard_state) else {
             return ReadStep::Done(Ok(CommandAnswer::Offset(None)));
         };
         while self.low < self.high {
@@ -79,6 +79,18 @@ impl OffsetSearch {
         ReadStep::Done(Ok(CommandAnswer::Offset(Some(
             found.clamp(first, pages.next()),
         ))))
+    }
+}
+
+/// The pages and the first offset.
+fn index_of(source: Destination, shard_state: &ShardState) -> Option<(&IndexPages, Position)> {
+    match source {
+        Destination::Partition(partition) => shard_state.partition(partition),
+        Destination::Queue(stream) => {
+            let pages = shard_state.queue(stream)?.log();
+            Some((pages, pages.stream_bounds().first))
+        }
+        Destination::Timer(_) => None,
     }
 }
 

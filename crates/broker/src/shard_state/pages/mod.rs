@@ -15,6 +15,7 @@ mod encode;
 mod live;
 mod locate;
 mod measurement;
+mod packed;
 mod rebuild;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ pub(super) use encode::entry;
 pub(super) use live::LiveScanResult;
 pub use locate::MessagePosition;
 pub use measurement::IndexMeasurement;
+pub(crate) use packed::MessageSpan;
 
 /// The number of entries in a full page.
 pub const PAGE_ENTRIES: usize = 512;

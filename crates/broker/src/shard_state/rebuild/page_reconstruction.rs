@@ -82,7 +82,7 @@ impl<'a> PageReconstruction<'a> {
 
     fn put(&mut self, first: Position, entries: Box<[IndexEntry]>) {
         for (entry, at) in entries.iter().zip(first.0..) {
-            let key = (entry.index(), entry.slot());
+            let key = entry.place();
             self.damaged.intact.insert(key, Position(at));
         }
         self.open.remove(&first);
@@ -119,7 +119,7 @@ impl<'a> PageReconstruction<'a> {
         let mut sequence: Vec<(PlacementOrder, IndexEntry)> = sequence
             .filter(|(placement, _)| log_range.contains(&placement.0))
             .collect();
-        sequence.sort_unstable_by_key(|(placement, _)| *placement);
+        sequence.sort_unstable_by_key(|(placement, entry)| (*placement, entry.packed_at()));
         sequence.into_iter().map(|(_, entry)| entry).collect()
     }
 
@@ -149,7 +149,7 @@ impl<'a> PageReconstruction<'a> {
     /// positions contradict each other.
     fn start(&self, sequence: &[IndexEntry], log_range: &RangeInclusive<Index>) -> Option<u64> {
         let standing = sequence.iter().zip(0..).filter_map(|(entry, at)| {
-            let position = self.damaged.intact.get(&(entry.index(), entry.slot()))?;
+            let position = self.damaged.intact.get(&entry.place())?;
             Some((*position, at))
         });
         let front = self.pages.next().band().start();
@@ -181,7 +181,7 @@ impl<'a> PageReconstruction<'a> {
             if !log_range.contains(of.start()) || !log_range.contains(of.end()) {
                 return None;
             }
-            let keys = (*of.start(), 0)..=(*of.end(), u16::MAX);
+            let keys = (*of.start(), 0, 0)..=(*of.end(), u16::MAX, u16::MAX);
             let mut found = self.damaged.found.range(keys.clone());
             // A message that may belong to this page was placed by a log entry outside the range.
             let strayed = found.any(|(_, found)| {
@@ -207,7 +207,7 @@ impl<'a> PageReconstruction<'a> {
     /// Whether these can be the entries of the page: they match its summary, and none of them is on
     /// another page.
     fn fits(&self, first: Position, window: &[IndexEntry]) -> bool {
-        let key = |entry: &IndexEntry| (entry.index(), entry.slot());
+        let key = |entry: &IndexEntry| entry.place();
         let stands = |entry: &IndexEntry| self.damaged.intact.contains_key(&key(entry));
         self.pages.resembles(first, window) && !window.iter().any(stands)
     }
@@ -332,7 +332,7 @@ fn messages_in<T: Clone>(
 ) -> BTreeMap<EntrySlotKey, T> {
     let mut named = BTreeMap::new();
     for log_range in run.iter().filter_map(|first| pages.log_range_of(*first)) {
-        let keys = (*log_range.start(), 0)..=(*log_range.end(), u16::MAX);
+        let keys = (*log_range.start(), 0, 0)..=(*log_range.end(), u16::MAX, u16::MAX);
         named.extend(of.range(keys).map(|(key, what)| (*key, what.clone())));
     }
     named
@@ -389,12 +389,12 @@ impl FoundEntry {
     }
 
     /// The placement order if it is known, else the order in the log.
-    fn order(&self) -> PlacementOrder {
+    fn order(&self) -> (PlacementOrder, u16) {
         let written = (
             self.entry.index(),
             PlacementStage::Stored,
             u32::from(self.entry.slot()),
         );
-        self.placement.unwrap_or(written)
+        (self.placement.unwrap_or(written), self.entry.packed_at())
     }
 }

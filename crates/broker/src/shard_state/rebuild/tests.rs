@@ -468,7 +468,7 @@ fn a_transaction_that_was_aborted_is_not_counted() {
         }
     }
     let owned = &rebuilding.owners[&PageOwner::Queue(queue(), Band::FIRST)];
-    assert!(!owned.found.keys().any(|(index, _)| *index == Index(5)));
+    assert!(!owned.found.keys().any(|(index, ..)| *index == Index(5)));
     state.rebuild(rebuilding);
 }
 

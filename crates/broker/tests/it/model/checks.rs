@@ -195,6 +195,7 @@ impl BrokerModel {
             | Event::Ready { .. }
             | Event::BrowseEnded { .. }
             | Event::Annotated { .. }
+            | Event::Chunk { .. }
             | Event::Drained { .. }
             | Event::ActiveChanged { .. }
             | Event::Cancelled { .. }

@@ -79,9 +79,12 @@ impl SimScenario {
                 ensure(known, || format!("{consumer:?} is told and not there"))
             }
             Event::Removed { .. } => Err(SimFailure::Violation("nobody watches removals".into())),
-            Event::Annotated { .. } | Event::Drained { .. } | Event::ActiveChanged { .. } => Err(
-                SimFailure::Violation("nobody annotates, drains or watches".into()),
-            ),
+            Event::Annotated { .. }
+            | Event::Chunk { .. }
+            | Event::Drained { .. }
+            | Event::ActiveChanged { .. } => Err(SimFailure::Violation(
+                "nobody annotates, drains or watches".into(),
+            )),
             Event::Changed(_) => Ok(()),
         }
     }

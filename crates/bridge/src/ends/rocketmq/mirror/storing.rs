@@ -153,6 +153,7 @@ impl MirrorSource {
             | Event::Ready { .. }
             | Event::BrowseEnded { .. }
             | Event::Annotated { .. }
+            | Event::Chunk { .. }
             | Event::Drained { .. }
             | Event::ActiveChanged { .. }
             | Event::Cancelled { .. }

@@ -1,0 +1,45 @@
+//! Writes the messages of a stream for readers of [chunks](broker::streams::ChunkDelivery).
+//!
+//! Packed messages are delivered as they were sent. They are unchecked: one that is not AMQP 1.0 is a body without
+//! properties for all other readers. Any other message is written as for an AMQP 1.0 receiver.
+
+use std::ops::Range;
+
+use amqp10::Message;
+use broker::event::Records;
+use broker::id::Millis;
+use broker::record::Record;
+use broker::streams::{ChunkDelivery, PackedMessages};
+
+use super::annotations::write_sized;
+use super::delivery::{Amqp10Delivery, write};
+
+/// Appends each message behind its length. Returns when the last one was received.
+///
+/// # Panics
+/// Unless the event with the chunk is being handled.
+pub fn write_entries(chunk: &ChunkDelivery, records: &dyn Records, out: &mut Vec<u8>) -> Millis {
+    let mut received = Millis(0);
+    for part in &chunk.parts {
+        let bytes = records.record(part.message);
+        let record =
+            Record::decode_in(bytes.expect("a delivered record can be read"), chunk.stream);
+        let record = record.expect("a stored record can be decoded");
+        received = record.envelope.received;
+        if record.envelope.is_packed {
+            out.extend_from_slice(PackedMessages::bytes_of(&record, *part));
+            continue;
+        }
+        write_sized(out, |out| {
+            let rest = write(&record, &Amqp10Delivery::default(), out);
+            out.extend_from_slice(&rest);
+        });
+    }
+    received
+}
+
+/// The body range of a packed message: as in [`crate::language`], or all of it if it is not AMQP 1.0.
+pub fn body_of(message: &[u8]) -> Range<u32> {
+    let body = Message::scan(message).map_or(0..message.len(), |it| it.content_range());
+    body.start as u32..body.end as u32
+}
