@@ -8,11 +8,11 @@ use declarations::rabbitmq::error::AmqpError;
 use gateway::access::{Credentials, Denied, Login, User};
 use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{CloseMode, EntryRefusal, Protocol};
+use gateway::sasl::{self, SaslResponse};
 
 use crate::client::{AwaitedLogin, ChallengedClient, client_name};
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
 use crate::heartbeats::AmqpHeartbeats;
-use crate::sasl::{self, SaslResponse};
 
 const LOCALES: &[u8] = b"en_US";
 

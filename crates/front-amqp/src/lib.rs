@@ -48,7 +48,6 @@ mod publish;
 mod queue;
 mod refused_change;
 mod report;
-mod sasl;
 mod settings;
 mod settling;
 mod stomp;

@@ -5,8 +5,7 @@ use amqp::{AmqpValue, FrameMax, SaslMechanism, Table};
 use broker::topology::Topology;
 use declarations::rabbitmq::parameter::{RABBITMQ_VERSION, cluster_name};
 use gateway::frontend::TlsIdentity;
-
-use crate::sasl::suits;
+use gateway::sasl::suits;
 
 /// Maximum consumers per connection.
 pub(crate) const CONSUMERS_MAX: usize = 65_536;

@@ -45,7 +45,6 @@ mod settings;
 mod shared;
 mod subscribe;
 mod subscriptions;
-mod timers;
 mod token;
 mod wills;
 

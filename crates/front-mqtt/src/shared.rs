@@ -9,6 +9,7 @@ use broker::map::IdMap;
 use formats::mqtt::topics::TopicMapping;
 use gateway::frontend::{Alarms, Context, Protocol};
 use gateway::mqtt_report::MqttCounters;
+use gateway::timers::SessionTimers;
 use jms::SharedJms;
 
 use crate::bindings::WatchedBindings;
@@ -20,7 +21,6 @@ use crate::login::MqttLogins;
 use crate::outgoing::ReservedId;
 use crate::router::MqttRouter;
 use crate::settings::MqttSettings;
-use crate::timers::MqttTimers;
 use crate::wills::WaitingWills;
 
 /// Gives the commands that belong to no connection.
@@ -42,7 +42,7 @@ pub(crate) struct MqttShared {
     /// The connections that consume each shared queue.
     pub share_consumers: BTreeSet<(QueueId, SessionId)>,
     pub wills: WaitingWills,
-    pub timers: MqttTimers,
+    pub timers: SessionTimers,
     /// The unacknowledged deliveries with QoS 1 of durable sessions without a connection.
     pub parked: IdMap<QueueId, Box<[ReservedId]>>,
     /// The exchanges that clients have used.
@@ -102,7 +102,7 @@ impl MqttShared {
             groups: SharedGroups::new(mapping),
             share_consumers: BTreeSet::new(),
             wills: WaitingWills::default(),
-            timers: MqttTimers::default(),
+            timers: SessionTimers::default(),
             parked: IdMap::default(),
             exchanges: BTreeMap::new(),
             orders: VecDeque::new(),

@@ -38,6 +38,8 @@ pub mod output_budget;
 pub mod refused_change;
 pub mod report;
 pub mod resume;
+pub mod sasl;
 pub mod sender;
 pub mod serving;
 pub mod stream_report;
+pub mod timers;

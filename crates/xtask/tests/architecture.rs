@@ -35,7 +35,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "gateway",
-        &["broker", "declarations", "formats", "openwire", "remoting"],
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "openwire",
+            "remoting",
+        ],
     ),
     (
         "jms",

@@ -1,30 +1,31 @@
 //! The SASL mechanisms: how a client proves who it is.
 
 use amqp::{SaslMechanism, TableRef};
-use gateway::access::Credentials;
-use gateway::frontend::TlsIdentity;
+
+use crate::access::Credentials;
+use crate::frontend::TlsIdentity;
 
 /// The answer of a client that has read [`CHALLENGE`] begins with it.
 const CHALLENGE_ANSWER: &[u8] = b"My password is ";
 /// The challenge of [`SaslMechanism::ChallengeDemo`].
-pub(crate) const CHALLENGE: &[u8] = b"Please tell me your password";
+pub const CHALLENGE: &[u8] = b"Please tell me your password";
 
 /// Whether a mechanism is offered to this client. As in RabbitMQ, a client without a certificate may
 /// try EXTERNAL, and gets the reason.
-pub(crate) fn suits(mechanism: SaslMechanism, identity: &TlsIdentity) -> bool {
+pub fn suits(mechanism: SaslMechanism, identity: &TlsIdentity) -> bool {
     mechanism != SaslMechanism::External || *identity != TlsIdentity::Plain
 }
 
 /// What a response contains.
 #[derive(Clone, Copy)]
-pub(crate) enum SaslResponse<'a> {
+pub enum SaslResponse<'a> {
     Credentials(Credentials<'a>),
     /// A user name. The client sends the password when it is asked for it.
     User(&'a str),
 }
 
 /// Parses the response of start-ok; `None` if it is malformed. Names must be UTF-8.
-pub(crate) fn first_response<'a>(
+pub fn first_response<'a>(
     mechanism: SaslMechanism,
     response: &'a [u8],
     anonymous_user: &'a str,
@@ -48,7 +49,7 @@ pub(crate) fn first_response<'a>(
 }
 
 /// Parses the response of secure-ok.
-pub(crate) fn challenge_response<'a>(user: &'a str, response: &'a [u8]) -> Option<Credentials<'a>> {
+pub fn challenge_response<'a>(user: &'a str, response: &'a [u8]) -> Option<Credentials<'a>> {
     let password = response.strip_prefix(CHALLENGE_ANSWER)?;
     Some(Credentials::Password {
         name: user,

@@ -1,6 +1,6 @@
-//! One timer for each connection, in slots of [`SLOT_MS`].
+//! One timer for each connection, in slots of 100 ms.
 //!
-//! Input does not move a timer. It fires once in each keep-alive period, and is set again from the last input.
+//! Input does not move a timer. It fires once in each period of silence, and is set again from the last input.
 
 use std::collections::BTreeSet;
 
@@ -10,13 +10,13 @@ use broker::id::{Millis, SessionId};
 const SLOT_MS: u64 = 100;
 
 #[derive(Default)]
-pub(crate) struct MqttTimers {
-    /// In the time of [`MqttTimers::clock`].
+pub struct SessionTimers {
+    /// In the time of [`SessionTimers::clock`].
     slots: BTreeSet<(Millis, SessionId)>,
     skipped_ms: u64,
 }
 
-impl MqttTimers {
+impl SessionTimers {
     /// The broker's time without its skips, which count for no limit.
     #[inline]
     pub fn clock(&self, now: Millis) -> Millis {
