@@ -622,6 +622,24 @@ impl GatewayHarness {
         }
     }
 
+    /// Also runs the turns that are due at once. Returns their number.
+    pub fn run_due(&mut self) -> usize {
+        let is_due = |it: &GatewayHarness| {
+            it.event_loop
+                .frontends
+                .deadline()
+                .is_some_and(|at| at <= it.now())
+        };
+        let mut turns = 0;
+        while is_due(self) {
+            let Ok(_) = self.event_loop.turn(|_| self.alarms);
+            turns += 1;
+            assert!(turns < TURNS_MAX, "a front end is always due");
+        }
+        self.run();
+        turns
+    }
+
     /// Runs until nothing is left to do.
     pub fn run(&mut self) {
         for _ in 0..TURNS_MAX {

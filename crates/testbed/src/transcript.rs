@@ -24,6 +24,7 @@ use gateway::frontend::{Alarms, CloseMode, Frontend, Protocol};
 use jms::{ActivemqSettings, SharedJms};
 
 use crate::harness::GatewayHarness;
+use crate::stream_client::{self, StreamPeer};
 use crate::transcript_amqp::{self, AmqpTranscriptClient};
 use crate::transcript_openwire::OpenwireTranscriptClient;
 use crate::transcript_rocketmq::RocketmqTranscriptClient;
@@ -66,6 +67,7 @@ fn frontends_with(settings: AmqpSettings) -> Vec<(Protocol, Box<dyn Frontend>)> 
     let mut all = amqp_client::frontends_with(settings);
     all.extend(openwire_client::frontends());
     all.extend(rocketmq_client::frontends());
+    all.push(stream_client::frontend(Default::default()));
     all
 }
 
@@ -84,6 +86,7 @@ fn frontends_for(activemq: &ActivemqSettings) -> Vec<(Protocol, Box<dyn Frontend
         ),
     ];
     all.extend(rocketmq_client::frontends());
+    all.push(stream_client::frontend(Default::default()));
     all
 }
 
@@ -155,7 +158,7 @@ impl Conversation {
             Protocol::Stomp => Box::new(StompTranscriptClient::connect(world, &mut words)),
             Protocol::Amqp10 => panic!("transcripts have no client for AMQP 1.0"),
             Protocol::Mqtt => panic!("transcripts have no client for MQTT"),
-            Protocol::Stream => panic!("transcripts have no client for the stream protocol"),
+            Protocol::Stream => Box::new(StreamPeer::connect(world, &mut words)),
         };
         words.finish();
         let participant = Participant {

@@ -11,6 +11,7 @@ use front_amqp10::{Amqp10Frontend, Amqp10Settings};
 use front_mqtt::{CertifiedClientId, MqttFrontend, MqttLoginSettings, MqttSettings};
 use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use front_rocketmq::{RemotingTracker, RocketmqFrontend};
+use front_stream::{StreamFrontend, StreamSettings};
 use gateway::frontend::{Frontend, FrontendKind, Protocol, StompDialect};
 use gateway::frontends::Frontends;
 use gateway::resume::ConversationTracker;
@@ -65,7 +66,7 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
             vhost: None,
         },
         FrontendKind::Stream => FrontendSpec {
-            create: |_, _| Box::new(crate::unserved::UnservedFrontend),
+            create: |it, _| Box::new(StreamFrontend::new(stream_settings(it.config))),
             vhost: None,
         },
         FrontendKind::Bridges => FrontendSpec {
@@ -260,6 +261,26 @@ fn certified_client_id(table: &MqttConfig) -> Option<CertifiedClientId> {
     Some(Box::new(move |der| client_name(der, &rule)))
 }
 
+/// Settings of the stream protocol's front end. The configuration has checked that all values fit their types.
+fn stream_settings(config: &ServerConfig) -> StreamSettings {
+    let (table, amqp) = (&config.stream, &config.amqp);
+    StreamSettings {
+        version: amqp.version.clone(),
+        mechanisms: amqp.auth_mechanisms.clone(),
+        anonymous_user: amqp.anonymous_login_user.clone(),
+        handshake_limit_ms: amqp.handshake_timeout,
+        heartbeat_s: table.heartbeat as u16,
+        frame_bytes_max: table.frame_max as u32,
+        frame_bytes_before_open: table.initial_frame_max as u32,
+        message_bytes_max: amqp.max_message_size as usize,
+        batch_bytes_max: table.max_uncompressed_sub_entry_batch_size as u32,
+        unconfirmed_max: table.initial_credits as usize,
+        unblocking_margin: table.credits_required_for_unblocking as usize,
+        unsent_bytes_max: config.limits.outbox_bytes.saturating_mul(2),
+        partitions_max: table.max_super_stream_partitions as usize,
+    }
+}
+
 /// 0 is no limit.
 fn limit(count: u64) -> usize {
     match count {
@@ -408,6 +429,10 @@ mod tests {
         assert_eq!(
             mqtt_settings(&ServerConfig::default(), &NodeIdentity::single()),
             MqttSettings::default()
+        );
+        assert_eq!(
+            stream_settings(&ServerConfig::default()),
+            StreamSettings::default()
         );
         assert_eq!(
             rocketmq_settings(&ServerConfig::default()),

@@ -4,7 +4,6 @@ mod activemq_settings;
 pub mod broker_search;
 mod frontends;
 mod meeting;
-mod unserved;
 
 use std::any::Any;
 use std::rc::Rc;

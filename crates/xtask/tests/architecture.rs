@@ -87,6 +87,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "front-stream",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "stream",
+        ],
+    ),
+    (
         "front-openwire",
         &[
             "amqp",
@@ -223,6 +234,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "front-mqtt",
             "front-openwire",
             "front-rocketmq",
+            "front-stream",
             "gateway",
             "grpc",
             "http",
@@ -270,12 +282,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "front-mqtt",
             "front-openwire",
             "front-rocketmq",
+            "front-stream",
             "gateway",
             "jms",
             "mqtt",
             "openwire",
             "remoting",
             "stomp",
+            "stream",
         ],
     ),
     // It has only tests.
@@ -340,6 +354,7 @@ const WITHOUT_IO: &[&str] = &[
     "front-mqtt",
     "front-openwire",
     "front-rocketmq",
+    "front-stream",
     "bridge",
     "cluster",
 ];

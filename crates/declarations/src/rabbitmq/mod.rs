@@ -22,3 +22,4 @@ pub mod reply_queue;
 pub mod requester;
 pub mod sharding;
 pub mod stream;
+pub mod super_stream;

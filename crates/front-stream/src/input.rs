@@ -1,0 +1,324 @@
+//! Reads the frames of a connection, holds them back, and knows which module takes each.
+
+use gateway::frontend::{UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX};
+use stream::{StreamCode, StreamFrame, StreamKey, StreamRequest, StreamResponse};
+
+use crate::connection::{StreamConnection, StreamPhase};
+use crate::shared::StreamScope;
+use crate::tracking::CollectedOffsets;
+
+/// While frames wait, the socket is not read. Otherwise its end could overtake them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StreamInput {
+    Open,
+    Paused {
+        has_unread: bool,
+    },
+    /// The frames that have waited are offered again.
+    Resumed,
+}
+
+/// What a connection's input waits for.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum StreamWait {
+    /// The check of the password in the request with this correlation id.
+    Login(u32),
+    /// Fewer unconfirmed messages of this connection.
+    FewerConfirms,
+    /// The answers to all its messages.
+    AllConfirms,
+    Alarm,
+    /// The memory that all connections share.
+    Room,
+    Unpacker,
+    /// The next turn.
+    Lookups,
+}
+
+impl StreamConnection {
+    /// Returns the number of consumed bytes.
+    pub fn read(&mut self, bytes: &[u8], scope: &mut StreamScope<'_, '_>) -> usize {
+        if self.is_open() {
+            self.last_input = scope.clock();
+        }
+        let (mut rest, mut offsets) = (bytes, CollectedOffsets::default());
+        while !rest.is_empty()
+            && !self.has_ended()
+            && !self.is_held()
+            && !self.has_many_unsent(scope)
+        {
+            let (frame, size) = match StreamFrame::decode(rest, self.frame_bytes_max(scope)) {
+                Ok(Some(decoded)) => decoded,
+                Ok(None) => {
+                    self.expect_frame(rest, scope);
+                    break;
+                }
+                Err(malformed) => {
+                    self.store_offsets(&mut offsets, scope);
+                    self.refuse_frame(malformed.code, malformed.text, scope);
+                    break;
+                }
+            };
+            self.wait = self.wait_before(&frame, scope);
+            if self.wait.is_some() {
+                break;
+            }
+            self.take_frame(frame, &mut offsets, scope);
+            rest = &rest[size..];
+        }
+        self.store_offsets(&mut offsets, scope);
+        if self.has_ended() {
+            self.discard(rest, scope);
+            return bytes.len();
+        }
+        let has_unread = !rest.is_empty();
+        if self.is_held() && (has_unread || self.unfinished.is_some()) {
+            self.input = StreamInput::Paused { has_unread };
+            scope.cx.connections.pause_reading(self.session);
+        } else {
+            self.open_input(scope);
+        }
+        bytes.len() - rest.len()
+    }
+
+    pub fn end_wait(&mut self, ended: &StreamWait) {
+        self.wait.take_if(|wait| wait == ended);
+    }
+
+    /// Continues with what has waited, once nothing holds it back.
+    pub fn proceed(&mut self, scope: &mut StreamScope<'_, '_>) {
+        if self.wait.is_none() {
+            self.continue_frame(scope);
+        }
+        match self.input {
+            _ if self.is_held() => {}
+            StreamInput::Paused { has_unread: true } => {
+                self.input = StreamInput::Resumed;
+                scope.cx.connections.resume(self.session);
+            }
+            StreamInput::Paused { has_unread: false } => self.open_input(scope),
+            StreamInput::Open | StreamInput::Resumed => {}
+        }
+    }
+
+    pub fn open_input(&mut self, scope: &mut StreamScope<'_, '_>) {
+        if std::mem::replace(&mut self.input, StreamInput::Open) != StreamInput::Open {
+            scope.cx.connections.resume_reading(self.session);
+        }
+    }
+
+    fn is_held(&self) -> bool {
+        self.wait.is_some() || self.pending.is_some()
+    }
+
+    /// A small request can have a large answer. The server offers the input again when it has sent more.
+    fn has_many_unsent(&self, scope: &StreamScope<'_, '_>) -> bool {
+        let bytes_max = match self.phase {
+            StreamPhase::Greeting => UNAUTHENTICATED_UNSENT_BYTES_MAX,
+            _ => scope.shared.settings.unsent_bytes_max,
+        };
+        scope.cx.connections.unsent(self.session) > bytes_max
+    }
+
+    fn frame_bytes_max(&self, scope: &StreamScope<'_, '_>) -> u32 {
+        match self.is_open() {
+            true => self.terms.frame_bytes_max,
+            false => scope.shared.settings.frame_bytes_before_open,
+        }
+    }
+
+    fn expect_frame(&self, bytes: &[u8], scope: &mut StreamScope<'_, '_>) {
+        if self.phase == StreamPhase::Greeting
+            && let Some(size) =
+                StreamFrame::size(bytes).filter(|size| *size >= UNAUTHENTICATED_BYTES_MAX)
+        {
+            scope.cx.connections.expect_frame(self.session, size);
+        }
+    }
+
+    fn wait_before(
+        &self,
+        frame: &StreamFrame<'_>,
+        scope: &mut StreamScope<'_, '_>,
+    ) -> Option<StreamWait> {
+        let StreamFrame::Request(_, request) = frame else {
+            return None;
+        };
+        match *request {
+            _ if !self.is_open() => None,
+            // No confirm may follow the answer, or reach the next publisher with this id.
+            StreamRequest::DeclarePublisher { publisher, .. }
+            | StreamRequest::DeletePublisher { publisher } => self
+                .unconfirmed
+                .has(publisher)
+                .then_some(StreamWait::AllConfirms),
+            StreamRequest::Close { .. } => {
+                (!self.unconfirmed.is_empty()).then_some(StreamWait::AllConfirms)
+            }
+            StreamRequest::Metadata { .. }
+            | StreamRequest::Route { .. }
+            | StreamRequest::Partitions { .. }
+            | StreamRequest::CreateSuperStream { .. }
+            | StreamRequest::DeleteSuperStream { .. }
+                if scope.shared.lookups.is_used_up() =>
+            {
+                scope.shared.lookups.line.push_back(self.session);
+                Some(StreamWait::Lookups)
+            }
+            _ => None,
+        }
+    }
+
+    fn take_frame<'f>(
+        &mut self,
+        frame: StreamFrame<'f>,
+        offsets: &mut CollectedOffsets<'f>,
+        scope: &mut StreamScope<'_, '_>,
+    ) {
+        match frame {
+            StreamFrame::Heartbeat => {}
+            _ if !self.is_open() => self.take_handshake(frame, scope),
+            StreamFrame::Publish(publish) => self.publish(publish, scope),
+            StreamFrame::Credit {
+                subscription,
+                credit,
+            } => self.add_credit(subscription, credit, scope),
+            StreamFrame::StoreOffset {
+                name,
+                stream,
+                offset,
+            } => {
+                if offsets.is_full() {
+                    self.store_offsets(offsets, scope);
+                }
+                offsets.set(stream, name, offset);
+            }
+            StreamFrame::Request(correlation, request) => {
+                self.store_offsets(offsets, scope);
+                if let Err(code) = self.take_request(correlation, request, scope) {
+                    self.respond(correlation, request.refusal(code), scope);
+                }
+            }
+            StreamFrame::Response(correlation, StreamResponse::ConsumerUpdate { start, .. }) => {
+                self.update_answered(correlation, start, scope);
+            }
+            StreamFrame::Response(..)
+            | StreamFrame::PublishConfirm { .. }
+            | StreamFrame::PublishError { .. }
+            | StreamFrame::Deliver { .. }
+            | StreamFrame::CreditError { .. }
+            | StreamFrame::MetadataUpdate { .. }
+            | StreamFrame::Tune { .. } => {
+                self.store_offsets(offsets, scope);
+                self.refuse_unexpected(frame.key(), scope);
+            }
+        }
+    }
+
+    /// An error is the code of the answer.
+    fn take_request(
+        &mut self,
+        correlation: u32,
+        request: StreamRequest<'_>,
+        scope: &mut StreamScope<'_, '_>,
+    ) -> Result<(), StreamCode> {
+        use StreamRequest as Request;
+        let key = request.key();
+        let succeed = |it: &mut Self, scope: &mut StreamScope<'_, '_>| {
+            it.respond(
+                correlation,
+                StreamResponse::Code(key, StreamCode::OK),
+                scope,
+            );
+        };
+        match request {
+            Request::DeclarePublisher {
+                publisher,
+                name,
+                stream,
+            } => {
+                self.declare_publisher(publisher, name, stream, scope)?;
+                succeed(self, scope);
+            }
+            Request::DeletePublisher { publisher } => {
+                self.delete_publisher(publisher, scope)
+                    .ok_or(StreamCode::PUBLISHER_DOES_NOT_EXIST)?;
+                succeed(self, scope);
+            }
+            Request::Subscribe {
+                subscription,
+                stream,
+                start,
+                credit,
+                properties,
+            } => {
+                let pending =
+                    self.subscribe(subscription, stream, (start, credit), properties, scope)?;
+                self.await_broker(correlation, pending);
+            }
+            Request::Unsubscribe { subscription } => {
+                self.unsubscribe(subscription, scope)
+                    .ok_or(StreamCode::SUBSCRIPTION_ID_DOES_NOT_EXIST)?;
+                succeed(self, scope);
+            }
+            Request::QueryPublisherSequence { name, stream } => {
+                self.query_sequence(correlation, name, stream, scope)?
+            }
+            Request::QueryOffset { name, stream } => {
+                self.query_offset(correlation, name, stream, scope)?
+            }
+            Request::StreamStats { stream } => self.query_stats(correlation, stream, scope)?,
+            Request::ResolveOffsetSpec { stream, start, .. } => {
+                self.resolve(correlation, stream, start, scope)?
+            }
+            Request::Metadata { streams } => self.metadata(correlation, streams, scope),
+            Request::Route { key, super_stream } => {
+                self.route(correlation, key, super_stream, scope)?
+            }
+            Request::Partitions { super_stream } => {
+                self.partitions(correlation, super_stream, scope)?
+            }
+            Request::Create { stream, arguments } => {
+                self.create(correlation, stream, arguments, scope)?
+            }
+            Request::Delete { stream } => self.delete(correlation, stream, scope)?,
+            Request::CreateSuperStream {
+                super_stream,
+                partitions,
+                keys,
+                arguments,
+            } => {
+                self.create_super_stream(
+                    correlation,
+                    super_stream,
+                    (partitions, keys),
+                    arguments,
+                    scope,
+                )?;
+            }
+            Request::DeleteSuperStream { super_stream } => {
+                self.delete_super_stream(correlation, super_stream, scope)?
+            }
+            Request::ExchangeCommandVersions { versions } => {
+                self.exchange_versions(correlation, versions, scope)
+            }
+            Request::SaslAuthenticate { mechanism, data } => {
+                self.authenticate(correlation, mechanism, data, scope)
+            }
+            Request::Close { .. } => self.close_for_client(correlation, scope),
+            Request::PeerProperties { .. }
+            | Request::SaslHandshake
+            | Request::Open { .. }
+            | Request::ConsumerUpdate { .. } => self.refuse_unexpected(key, scope),
+        }
+        Ok(())
+    }
+
+    pub fn refuse_unexpected(&mut self, key: StreamKey, scope: &mut StreamScope<'_, '_>) {
+        self.refuse_frame(
+            StreamCode::UNKNOWN_FRAME,
+            &format!("{key:?} is not expected here"),
+            scope,
+        );
+    }
+}

@@ -1,0 +1,73 @@
+//! The publishers of a connection.
+
+use std::sync::Arc;
+
+use broker::id::QueueId;
+use broker::streams::StreamTracking;
+use gateway::guard::StreamUse;
+use stream::StreamCode;
+
+use crate::connection::StreamConnection;
+use crate::limits::REFERENCE_BYTES_MAX;
+use crate::shared::StreamScope;
+
+pub(crate) struct DeclaredPublisher {
+    pub stream: QueueId,
+    pub stream_name: Arc<str>,
+    /// The bookmark of its sequence, if it has a name.
+    pub sequence: Option<Arc<str>>,
+    /// As in RabbitMQ, a batch counts as one.
+    pub published: u64,
+    pub confirmed: u64,
+    pub errored: u64,
+}
+
+impl StreamConnection {
+    pub fn declare_publisher(
+        &mut self,
+        id: u8,
+        name: &str,
+        stream: &str,
+        scope: &mut StreamScope<'_, '_>,
+    ) -> Result<(), StreamCode> {
+        // RabbitMQ's clients expect this during a disk alarm.
+        if scope.shared.alarms.disk {
+            return Err(StreamCode::PRECONDITION_FAILED);
+        }
+        let found = self.permitted_stream(StreamUse::Publish, stream, scope);
+        if !matches!(found, Err(StreamCode::ACCESS_REFUSED))
+            && (name.len() > REFERENCE_BYTES_MAX || self.publishers.contains_key(&id))
+        {
+            return Err(StreamCode::PRECONDITION_FAILED);
+        }
+        let queue = found?;
+        let sequence = (!name.is_empty()).then(|| StreamTracking::Sequence.bookmark(name));
+        let mut others = self.publishers.values();
+        if sequence.is_some() && others.any(|it| it.stream == queue.id && it.sequence == sequence) {
+            return Err(StreamCode::PRECONDITION_FAILED);
+        }
+        let publisher = DeclaredPublisher {
+            stream: queue.id,
+            stream_name: Arc::clone(&queue.spec.name),
+            sequence,
+            published: 0,
+            confirmed: 0,
+            errored: 0,
+        };
+        self.publishers.insert(id, Box::new(publisher));
+        scope.shared.add_use(queue.id, self.session);
+        scope.shared.counters.publishers += 1;
+        Ok(())
+    }
+
+    pub fn delete_publisher(
+        &mut self,
+        id: u8,
+        scope: &mut StreamScope<'_, '_>,
+    ) -> Option<Box<DeclaredPublisher>> {
+        let publisher = self.publishers.remove(&id)?;
+        scope.shared.remove_use(publisher.stream, self.session);
+        scope.shared.counters.publishers -= 1;
+        Some(publisher)
+    }
+}
