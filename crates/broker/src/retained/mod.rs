@@ -4,7 +4,7 @@
 //! A message becomes retained by the [extras](crate::command_batch::PublishExtras) of its publish. It is in no queue
 //! for that: the shard state has its key and its place in the log. All of it needs machine version 4.
 //!
-//! Caveat: keys stay in memory, with about 250 bytes each. Records do not.
+//! Caveat: keys stay in memory, with about 250 bytes each. So do up to 32 MB of small records, on the leader.
 
 mod index;
 mod scan;
@@ -126,6 +126,17 @@ impl RetainedSet {
             false => RetainedSet::Address(AddressId(reader.number()?)),
             true => RetainedSet::Wills(NamespaceId(reader.number()?)),
         })
+    }
+}
+
+impl RetainedKeys {
+    /// The keys that the pattern of a binding matches.
+    pub(crate) fn of_binding(pattern: &Arc<str>) -> RetainedKeys {
+        let matcher = Pattern::new(Arc::clone(pattern));
+        match matcher.is_exact() {
+            true => RetainedKeys::One(Arc::clone(pattern)),
+            false => RetainedKeys::Matching(matcher),
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 //! Caveat: if words follow a `#`, all keys under that `#` are examined.
 
 use std::cmp::Ordering;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use super::{RetainedKey, RetainedKeys};
@@ -23,7 +23,7 @@ pub(crate) struct RetainedScan {
 
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum ScanProgress {
-    /// It is found again until it is [passed](RetainedScan::pass).
+    /// It is found again until it is [passed](RetainedScan::pass). A single selected key may not be in the set.
     Found(RetainedKey),
     OutOfSteps,
     End,
@@ -50,22 +50,23 @@ impl RetainedScan {
                 return ScanProgress::OutOfSteps;
             }
             *steps -= 1;
+            if let RetainedKeys::One(only) = &self.keys {
+                let only = RetainedKey(Arc::clone(only));
+                match (from.as_ref(), Bound::Unbounded).contains(&only) {
+                    true => return ScanProgress::Found(only),
+                    false => break,
+                }
+            }
             let Some(key) = first_from(from.as_ref()) else {
                 break;
             };
             self.from = match &self.keys {
-                RetainedKeys::All => return ScanProgress::Found(key.clone()),
-                RetainedKeys::One(only) if *only == key.0 => {
+                RetainedKeys::Matching(pattern) if !pattern.matches(&key.0) => {
+                    next_candidate(pattern, key)
+                }
+                RetainedKeys::Matching(_) | RetainedKeys::One(_) | RetainedKeys::All => {
                     return ScanProgress::Found(key.clone());
                 }
-                RetainedKeys::Matching(pattern) if pattern.matches(&key.0) => {
-                    return ScanProgress::Found(key.clone());
-                }
-                RetainedKeys::One(only) => {
-                    let only = RetainedKey(Arc::clone(only));
-                    (only > *key).then_some(Bound::Included(only))
-                }
-                RetainedKeys::Matching(pattern) => next_candidate(pattern, key),
             };
             self.passed = Some(Arc::clone(&key.0));
         }

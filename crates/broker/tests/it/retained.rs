@@ -503,12 +503,28 @@ fn a_will_is_sent_and_removed_in_one_entry_and_ends_with_its_namespace() {
 }
 
 #[test]
+fn a_small_message_is_copied_without_the_log() {
+    let mut test = TestNode::new();
+    for (key, body) in [("a", "a"), ("b", "b"), ("a", "a2")] {
+        retain(&mut test, key, body);
+        test.run();
+    }
+    test.records.log.clear();
+    for key in ["a", "absent"] {
+        subscribe(&mut test, queue("q"), key);
+        test.run();
+    }
+    assert_eq!(consume(&mut test), ["a2*"]);
+}
+
+#[test]
 fn a_message_whose_record_is_missing_is_dropped() {
     let mut test = TestNode::new();
     for key in ["a", "b"] {
         retain(&mut test, key, key);
     }
     test.run();
+    test.restart_cold();
     test.records.log.pop_first();
     subscribe(&mut test, queue("q"), "#");
     test.run();

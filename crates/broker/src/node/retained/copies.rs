@@ -22,7 +22,7 @@ use crate::retained::{
     RetainedCopy, RetainedKey, RetainedKeys, RetainedScan, RetainedSet, ScanProgress,
 };
 use crate::shard_state::{EntryLookup, Fact, QueueState};
-use crate::topology::{Binding, BindingTarget, Pattern, TopologyFact};
+use crate::topology::{Binding, BindingTarget, TopologyFact};
 
 /// The jobs for one queue.
 const JOBS_MAX: usize = 2048;
@@ -132,7 +132,7 @@ impl Node {
             Some((source, queue)) => {
                 targets.queues.entry(queue.id).or_default().jobs += 1;
                 targets.last_number += 1;
-                let keys = RetainedKeys::Matching(Pattern::new(Arc::clone(&copy.key)));
+                let keys = RetainedKeys::of_binding(&copy.key);
                 return self.retained.jobs.request(RetainedJob::Copy(CopyJob {
                     requester,
                     number: targets.last_number,
@@ -248,12 +248,15 @@ impl Node {
                 if room == 0 {
                     return JobTurn::Paused;
                 }
-                let Some(record) = self.retained_record(message, records) else {
+                let small = self.retained.small.record(message);
+                let record = small.as_deref();
+                let Some(record) = record.or_else(|| self.retained_record(message, records)) else {
                     let awaited = AwaitedMessage { set, key, message };
                     let ahead = (job.scan.clone(), room.min(AHEAD_MAX) as usize);
                     self.load_retained(&awaited, ahead, now, records, effects);
                     return JobTurn::Awaits(awaited);
                 };
+                self.retained.small.offer(message, record);
                 match Record::decode(record) {
                     Ok(record) => self.store_copy(job, &binding, record, now, records),
                     Err(_) => self.count_drops(DropReason::Damaged, 1),

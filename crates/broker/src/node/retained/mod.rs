@@ -6,6 +6,7 @@
 mod copies;
 mod reads;
 mod removals;
+mod small_records;
 mod work;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 use copies::CopyTargets;
 use removals::RetainedRemoval;
+use small_records::SmallRecords;
 use work::{RetainedJob, RetainedJobs};
 
 use super::Node;
@@ -35,6 +37,7 @@ pub(super) struct RetainedWork {
     unapplied: BTreeMap<RetainedSet, UnappliedValues<RetainedKey, RetainedEntry>>,
     /// With the unapplied changes.
     shares: RetainedShares,
+    small: SmallRecords,
     pub jobs: RetainedJobs,
     pub targets: CopyTargets,
     /// No expired message is removed before this time.
@@ -43,6 +46,7 @@ pub(super) struct RetainedWork {
 
 impl RetainedWork {
     pub fn applied(&mut self, fact: &RetainedFact) {
+        self.small.applied(fact);
         if let Some(unapplied) = self.unapplied.get_mut(&fact.set) {
             unapplied.applied(&RetainedKey(Arc::clone(&fact.key)));
             if unapplied.is_empty() {
@@ -158,7 +162,10 @@ impl Node {
         entry: Option<RetainedEntry>,
     ) -> Option<Fact> {
         match self.decided_entry(set, &key).cloned() {
-            Some(before) => self.retained.shares.release(set, &key, &before),
+            Some(before) => {
+                self.retained.shares.release(set, &key, &before);
+                self.retained.small.remove(before.message);
+            }
             None if entry.is_none() => return None,
             None => {}
         }

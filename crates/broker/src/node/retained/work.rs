@@ -86,6 +86,7 @@ impl Node {
         records: &dyn Records,
         effects: &mut Effects,
     ) {
+        self.keep_small_records(records);
         let jobs = &mut self.retained.jobs;
         let begin = jobs.applied_entries + self.shards[ShardId::LOG].pending.len() as u64;
         (jobs.held).extend(jobs.requested.drain(..).map(|job| (begin, job)));
