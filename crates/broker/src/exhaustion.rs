@@ -77,6 +77,11 @@ impl FilterSteps {
         }
     }
 
+    /// Other work of this step has used up the turn.
+    pub(crate) fn end_turn(&self) {
+        self.add(FilterSteps::IN_TURN);
+    }
+
     /// Whether other connections go first. Stays true until the reset.
     #[inline]
     pub fn is_turn_over(&self) -> bool {

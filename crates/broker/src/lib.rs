@@ -35,6 +35,7 @@ pub mod band;
 pub mod bookmark;
 pub mod bytes;
 pub mod command_batch;
+mod compact_map;
 pub mod counters;
 pub mod deduplication_key;
 pub mod dispatch;

@@ -2,12 +2,12 @@
 //! thousands, so a step visits only those that can receive a message now.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
 use super::consumers::Consumer;
 use super::parked::{ConsumerFilter, FEW_MAX, ParkedConsumers};
 use crate::band::Frontier;
 use crate::command_batch::Exclusivity;
+use crate::compact_map::{CompactMap, CompactSet};
 use crate::id::ConsumerId;
 use crate::map::IdMap;
 
@@ -52,20 +52,16 @@ pub(super) struct ClosedScan {
 
 #[derive(Debug, Default)]
 pub(super) struct ConsumerList {
-    all: BTreeSet<ConsumerId>,
+    all: CompactSet<ConsumerId>,
     /// Can receive a message, as far as known.
-    open: BTreeMap<ConsumerRank, ConsumerId>,
-    /// Open consumers that must be notified when no message is left, because they fetch or browse.
-    polling: BTreeMap<ConsumerRank, ConsumerId>,
+    open: CompactMap<ConsumerRank, ConsumerId>,
     /// Can receive a message, but none matches their filter.
     pub parked: ParkedConsumers,
     /// Since the last call of `transfer_closed_scans`.
     pub closed: Vec<ClosedScan>,
-    /// Want a notification when a fetch would return a message.
-    watching: BTreeMap<ConsumerRank, ConsumerId>,
-    /// Consumers of which only one is served.
-    single_active: BTreeMap<ConsumerRank, ConsumerId>,
-    /// The one that is served.
+    /// Created with the first consumer on one of them.
+    rare: Option<Box<RareConsumerLists>>,
+    /// The single active consumer that is served.
     active: Option<ConsumerId>,
     /// Replaces the active one when all deliveries are settled.
     successor: Option<ConsumerId>,
@@ -76,7 +72,25 @@ pub(super) struct ConsumerList {
     last_turn: u64,
 }
 
+#[derive(Debug, Default)]
+struct RareConsumerLists {
+    /// Open consumers that must be notified when no message is left, because they fetch or browse.
+    polling: CompactMap<ConsumerRank, ConsumerId>,
+    /// Want a notification when a fetch would return a message.
+    watching: CompactMap<ConsumerRank, ConsumerId>,
+    /// Consumers of which only one is served.
+    single_active: CompactMap<ConsumerRank, ConsumerId>,
+}
+
 impl ConsumerList {
+    fn rare(&mut self) -> &mut RareConsumerLists {
+        self.rare.get_or_insert_default()
+    }
+
+    fn first_single_active(&self) -> Option<ConsumerId> {
+        self.rare.as_ref()?.single_active.first().map(|(_, id)| id)
+    }
+
     /// The number of consumers that are not browsers.
     pub fn receivers(&self) -> usize {
         self.all.len() - self.browsers
@@ -102,7 +116,7 @@ impl ConsumerList {
     /// The first waiting consumer, if it replaces the active one when all deliveries are settled.
     fn find_successor(&self, others: &IdMap<ConsumerId, Consumer>) -> Option<ConsumerId> {
         let active = &others[&self.active?];
-        let first = *self.single_active.values().next()?;
+        let first = self.first_single_active()?;
         others[&first].succeeds(active).then_some(first)
     }
 
@@ -117,9 +131,9 @@ impl ConsumerList {
         };
         let replaced = consumers.get_mut(&active).expect("attached to this queue");
         self.set_listed(active, replaced, ListMembership::default());
-        self.single_active.remove(&replaced.rank);
+        self.rare().single_active.remove(&replaced.rank);
         replaced.rank = self.next_rank(replaced);
-        self.single_active.insert(replaced.rank, active);
+        self.rare().single_active.insert(replaced.rank, active);
         self.active = Some(successor);
         for id in [active, successor] {
             let consumer = consumers.get_mut(&id).expect("attached to this queue");
@@ -150,12 +164,12 @@ impl ConsumerList {
         self.exclusive += usize::from(consumer.is_exclusive());
         self.filtered += usize::from(!consumer.takes_all());
         if consumer.is_single_active() {
-            self.single_active.insert(consumer.rank, id);
+            self.rare().single_active.insert(consumer.rank, id);
             let active = self.active.map(|active| &others[&active]);
             if active.is_none_or(|active| consumer.replaces_active(active)) {
                 self.active = Some(id);
             } else if active.is_some_and(|active| consumer.succeeds(active))
-                && self.single_active.values().next() == Some(&id)
+                && self.first_single_active() == Some(id)
             {
                 self.successor = Some(id);
             }
@@ -175,9 +189,11 @@ impl ConsumerList {
         self.browsers -= usize::from(gone.browses());
         self.exclusive -= usize::from(gone.is_exclusive());
         self.filtered -= usize::from(!gone.takes_all());
-        self.single_active.remove(&gone.rank);
+        if let Some(rare) = &mut self.rare {
+            rare.single_active.remove(&gone.rank);
+        }
         if self.active == Some(id) {
-            self.active = self.single_active.values().next().copied();
+            self.active = self.first_single_active();
             // Consumers that were not served before.
             let candidates = match self.active {
                 Some(next) => vec![next],
@@ -255,16 +271,19 @@ impl ConsumerList {
         if was == listed {
             return;
         }
-        for (list, was, is) in [
-            (&mut self.open, was.open, listed.open),
-            (&mut self.polling, was.polling, listed.polling),
-            (&mut self.watching, was.watching, listed.watching),
-        ] {
-            match (was, is) {
-                (false, true) => list.insert(consumer.rank, id),
-                (true, false) => list.remove(&consumer.rank),
-                (false, false) | (true, true) => None,
-            };
+        let rank = consumer.rank;
+        let set = |list: &mut CompactMap<_, _>, is_member| match is_member {
+            true => list.insert(rank, id),
+            false => list.remove(&rank),
+        };
+        if was.open != listed.open {
+            set(&mut self.open, listed.open);
+        }
+        if was.polling != listed.polling {
+            set(&mut self.rare().polling, listed.polling);
+        }
+        if was.watching != listed.watching {
+            set(&mut self.rare().watching, listed.watching);
         }
         match (was.parked, listed.parked, &consumer.filter) {
             (false, true, Some(filter)) => self.parked.insert(filter, consumer.rank, id),
@@ -293,11 +312,7 @@ impl ConsumerList {
 
     /// The first consumer at or after this rank that can receive a message.
     pub fn open_from(&self, at: ConsumerRank) -> Option<ConsumerId> {
-        // Nearly always the first of all, because those that were served are at the back.
-        let first = self.open.first_key_value();
-        let next = first.filter(|(rank, _)| **rank >= at);
-        let next = next.or_else(|| self.open.range(at..).next());
-        next.map(|(_, id)| *id)
+        self.open.value_from(at)
     }
 
     /// Whether a consumer that is not a browser can receive a message.
@@ -316,11 +331,11 @@ impl ConsumerList {
 
     /// The first consumer at or after this rank that must be notified when no message is left.
     pub fn polling_from(&self, at: ConsumerRank) -> Option<ConsumerId> {
-        self.polling.range(at..).next().map(|(_, id)| *id)
+        self.rare.as_ref()?.polling.value_from(at)
     }
 
     /// The first consumer at or after this rank that waits for a message to fetch.
     pub fn watching_from(&self, at: ConsumerRank) -> Option<ConsumerId> {
-        self.watching.range(at..).next().map(|(_, id)| *id)
+        self.rare.as_ref()?.watching.value_from(at)
     }
 }

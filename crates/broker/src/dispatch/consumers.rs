@@ -1,13 +1,12 @@
 //! Consumers and sessions: attaching, credit, and which consumers can receive more.
 
-use std::collections::BTreeSet;
-
 use super::consumer_list::{ConsumerRank, ListMembership};
 use super::drains::PendingDrain;
 use super::parked::ConsumerFilter;
 use super::{Dispatch, OutstandingState, PendingGet};
 use crate::band::Frontier;
 use crate::command_batch::{ConsumerOptions, Credit, Exclusivity, StreamStart, TakeOver};
+use crate::compact_map::CompactSet;
 use crate::id::{ConsumerId, Millis, Position, QueueId, SessionId};
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::{QueueState, ShardState};
@@ -19,9 +18,9 @@ const RETURNED_PER_COST: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct SessionDispatch {
-    pub consumers: BTreeSet<ConsumerId>,
+    pub consumers: CompactSet<ConsumerId>,
     /// Queues with unsettled deliveries or pending `Get` commands of this session.
-    pub holds: BTreeSet<QueueId>,
+    pub holds: CompactSet<QueueId>,
     /// The session asked to pause deliveries.
     pub is_paused: bool,
     /// The session has ended and receives nothing more.

@@ -89,12 +89,12 @@ const RESUMED_QUEUES_MAX: usize = 64;
 /// One step looks at most at this many queues whose first message has expired or is due again.
 const DUE_QUEUES_MAX: usize = 4096;
 /// One step visits at most this many queues with work, besides those whose records were just loaded. A message for
-/// more is delivered in several steps.
-const VISITED_QUEUES_MAX: usize = 2048;
+/// more is delivered in several turns: each queue can cost a write to a socket, which takes about 15 µs.
+const VISITED_QUEUES_MAX: usize = 1024;
 
 pub struct Dispatch {
     shard: ShardId,
-    /// Boxed, because a value has a kilobyte: a map has up to twice as many slots, and moves them all when it grows.
+    /// Boxed, because a value has 800 bytes: a map has up to twice as many slots, and moves them all when it grows.
     queues: IdMap<QueueId, Box<QueueDispatch>>,
     consumers: IdMap<ConsumerId, Consumer>,
     sessions: IdMap<SessionId, SessionDispatch>,
@@ -334,14 +334,14 @@ impl Dispatch {
         self.pending_loads.released(message);
     }
 
-    /// Delivers messages and handles everything that is due.
+    /// Delivers messages and handles everything that is due. Returns whether more queues had work than a step visits.
     pub fn advance(
         &mut self,
         shard_state: &ShardState,
         now: Millis,
         records: &dyn Records,
         effects: &mut Effects,
-    ) {
+    ) -> bool {
         self.pending_loads.advance(now);
         self.filters.now = Some(now);
         self.lag.advance(now);
@@ -365,6 +365,7 @@ impl Dispatch {
         self.pending_loads.has_waiting = !self.waiting.is_empty();
         let (mut fresh_left, mut loaded_left) =
             (fresh_bytes_max(self.dirty.len()), DELIVERED_BYTES_MAX);
+        let is_crowded = self.dirty.len() > VISITED_QUEUES_MAX;
         // Visits each queue once; a queue that stays dirty continues in the next step, behind those
         // that were not visited.
         for visited in 0..self.dirty.len() {
@@ -427,6 +428,7 @@ impl Dispatch {
         };
         self.awaited.advance(now, &self.pending_loads, is_free);
         self.pending_loads.send_requests(effects);
+        is_crowded
     }
 
     /// [`Dispatch::advance`] for a node that only serves reads of partitions.

@@ -83,10 +83,8 @@ type ByText = BTreeMap<Box<[u8]>, Vec<ConsumerFilter>>;
 
 #[derive(Debug, Default)]
 pub(super) struct ParkedConsumers {
-    consumers: BTreeMap<(ConsumerFilter, ConsumerRank), ConsumerId>,
-    /// Filters that require a text in a property: by property, then by text.
-    by_text: BTreeMap<Box<str>, ByText>,
-    others: BTreeSet<ConsumerFilter>,
+    /// Created with the first one.
+    index: Option<Box<ParkedIndex>>,
     /// Messages that it has passed were evaluated, or were in the queue before the consumers were
     /// parked.
     evaluated: Frontier,
@@ -95,13 +93,16 @@ pub(super) struct ParkedConsumers {
     returned: BTreeSet<Position>,
 }
 
-impl ParkedConsumers {
-    pub fn is_empty(&self) -> bool {
-        self.consumers.is_empty()
-    }
+#[derive(Debug, Default)]
+struct ParkedIndex {
+    consumers: BTreeMap<(ConsumerFilter, ConsumerRank), ConsumerId>,
+    /// Filters that require a text in a property: by property, then by text.
+    by_text: BTreeMap<Box<str>, ByText>,
+    others: BTreeSet<ConsumerFilter>,
+}
 
-    /// Whether a consumer with this filter can be parked.
-    pub fn has_room_for(&self, filter: &ConsumerFilter) -> bool {
+impl ParkedIndex {
+    fn has_room_for(&self, filter: &ConsumerFilter) -> bool {
         let Some((name, text)) = filter.predicate.required_text() else {
             return self.others.len() < SAME_TEXT_FILTERS_MAX || self.others.contains(filter);
         };
@@ -112,7 +113,7 @@ impl ParkedConsumers {
         alike.is_none_or(|alike| alike.len() < SAME_TEXT_FILTERS_MAX || alike.contains(filter))
     }
 
-    pub fn insert(&mut self, filter: &ConsumerFilter, at: ConsumerRank, id: ConsumerId) {
+    fn insert(&mut self, filter: &ConsumerFilter, at: ConsumerRank, id: ConsumerId) {
         let is_first = self.first(filter).is_none();
         self.consumers.insert((filter.clone(), at), id);
         if !is_first {
@@ -127,7 +128,7 @@ impl ParkedConsumers {
         filters.push(filter.clone());
     }
 
-    pub fn remove(&mut self, filter: &ConsumerFilter, at: ConsumerRank) {
+    fn remove(&mut self, filter: &ConsumerFilter, at: ConsumerRank) {
         self.consumers.remove(&(filter.clone(), at));
         if self.first(filter).is_some() {
             return;
@@ -154,6 +155,50 @@ impl ParkedConsumers {
         (found == filter).then_some(*id)
     }
 
+    /// Adds the filters that match a message. Returns the number of lookups and evaluations.
+    fn find(
+        &self,
+        properties: &dyn Properties,
+        matches: impl Fn(&Predicate) -> bool,
+        found: &mut Vec<ConsumerFilter>,
+    ) -> usize {
+        let indexed = self.by_text.iter().filter_map(|(name, texts)| {
+            let value = properties.property(name)?;
+            texts.get(value.as_bytes()?)
+        });
+        let mut evaluated = self.by_text.len();
+        for filter in indexed.flatten().chain(&self.others) {
+            evaluated += 1;
+            if matches(&filter.predicate) {
+                found.push(filter.clone());
+            }
+        }
+        evaluated
+    }
+}
+
+impl ParkedConsumers {
+    pub fn is_empty(&self) -> bool {
+        self.index.as_ref().is_none_or(|it| it.consumers.is_empty())
+    }
+
+    /// Whether a consumer with this filter can be parked.
+    pub fn has_room_for(&self, filter: &ConsumerFilter) -> bool {
+        self.index.as_ref().is_none_or(|it| it.has_room_for(filter))
+    }
+
+    pub fn insert(&mut self, filter: &ConsumerFilter, at: ConsumerRank, id: ConsumerId) {
+        self.index.get_or_insert_default().insert(filter, at, id);
+    }
+
+    pub fn remove(&mut self, filter: &ConsumerFilter, at: ConsumerRank) {
+        self.index.as_mut().expect("inserted").remove(filter, at);
+    }
+
+    fn first_of_all(&self) -> Option<ConsumerId> {
+        self.index.as_ref()?.consumers.values().next().copied()
+    }
+
     /// Records a message that is free again.
     pub fn returned(&mut self, position: Position) {
         if !self.is_empty() && self.evaluated.has_passed(position) {
@@ -178,27 +223,6 @@ impl ParkedConsumers {
         }
         scan
     }
-
-    /// Adds the filters that match a message. Returns the number of lookups and evaluations.
-    fn find(
-        &self,
-        properties: &dyn Properties,
-        matches: impl Fn(&Predicate) -> bool,
-        found: &mut Vec<ConsumerFilter>,
-    ) -> usize {
-        let indexed = self.by_text.iter().filter_map(|(name, texts)| {
-            let value = properties.property(name)?;
-            texts.get(value.as_bytes()?)
-        });
-        let mut evaluated = self.by_text.len();
-        for filter in indexed.flatten().chain(&self.others) {
-            evaluated += 1;
-            if matches(&filter.predicate) {
-                found.push(filter.clone());
-            }
-        }
-        evaluated
-    }
 }
 
 impl QueueDispatch {
@@ -218,7 +242,13 @@ impl QueueDispatch {
         scan: &Frontier,
         consumers: &mut IdMap<ConsumerId, Consumer>,
     ) {
-        let Some(id) = self.consumers.parked.first(filter) else {
+        let Some(id) = self
+            .consumers
+            .parked
+            .index
+            .as_ref()
+            .and_then(|it| it.first(filter))
+        else {
             return;
         };
         let consumer = consumers.get_mut(&id).expect("attached to this queue");
@@ -228,8 +258,7 @@ impl QueueDispatch {
     }
 
     fn unpark_all(&mut self, consumers: &mut IdMap<ConsumerId, Consumer>) {
-        while let Some((_, id)) = self.consumers.parked.consumers.first_key_value() {
-            let id = *id;
+        while let Some(id) = self.consumers.parked.first_of_all() {
             let consumer = consumers.get_mut(&id).expect("attached to this queue");
             self.consumers.relist(id, consumer);
         }
@@ -311,7 +340,7 @@ impl DeliveryStep<'_> {
         position: Position,
         evaluations: &mut usize,
     ) -> Option<Vec<ConsumerFilter>> {
-        let mut found = Vec::new();
+        let (index, mut found) = (queue.consumers.parked.index.as_ref()?, Vec::new());
         *evaluations += 1;
         let EntryLookup::Entry(entry) = self.known.entry(position) else {
             return None;
@@ -327,7 +356,7 @@ impl DeliveryStep<'_> {
                 let matches = |filter: &Predicate| {
                     filters.is_turn_over(start) || filters.matches(filter, of, properties)
                 };
-                *evaluations += queue.consumers.parked.find(properties, matches, &mut found);
+                *evaluations += index.find(properties, matches, &mut found);
             });
         }
         Some(found)

@@ -10,7 +10,7 @@ use crate::map::IdMap;
 pub(super) struct ReturnedMessages {
     /// Whether each counts as redelivered.
     positions: BTreeMap<Position, bool>,
-    order: ReturnOrder,
+    order: Option<Box<ReturnOrder>>,
 }
 
 /// The order of return; empty unless the queue delivers in this order.
@@ -31,16 +31,18 @@ impl ReturnedMessages {
     pub fn insert_first(&mut self, position: Position, redelivered: bool) {
         self.remove(position);
         self.insert(position, redelivered);
-        self.order.last += 1;
-        self.order.positions.insert(self.order.last, position);
-        self.order.numbers.insert(position, self.order.last);
+        let order = self.order.get_or_insert_default();
+        order.last += 1;
+        order.positions.insert(order.last, position);
+        order.numbers.insert(position, order.last);
     }
 
     pub fn remove(&mut self, position: Position) {
         if self.positions.remove(&position).is_some()
-            && let Some(number) = self.order.numbers.remove(&position)
+            && let Some(order) = &mut self.order
+            && let Some(number) = order.numbers.remove(&position)
         {
-            self.order.positions.remove(&number);
+            order.positions.remove(&number);
         }
     }
 
@@ -52,7 +54,7 @@ impl ReturnedMessages {
 
     /// The message that is delivered before all others; `None` if the order of positions counts.
     pub fn first_in_order(&self) -> Option<Position> {
-        let first = self.order.positions.first_key_value();
+        let first = self.order.as_ref()?.positions.first_key_value();
         first.map(|(_, position)| *position)
     }
 

@@ -81,6 +81,7 @@ mod retention;
 mod routing;
 mod routing_rules;
 mod shard;
+mod shared_topology;
 mod slice_digest;
 mod spill;
 mod streams;
@@ -168,6 +169,8 @@ pub struct Node {
     /// `visible` without its volatile objects, while a member of a cluster leads. It is what remains
     /// of the lead, and would take too long to build then.
     logged: Option<Topology>,
+    /// The facts that `visible` has applied since `planned` was made from it.
+    unshared_facts: u64,
     tag_hash: fn(&str) -> u32,
     implicit_options: fn(&str) -> QueueOptions,
     partition_age_ms: fn(&PartitionsSpec) -> Option<u64>,
@@ -260,6 +263,7 @@ impl Node {
             planned: parts.topology.clone(),
             visible: parts.topology,
             logged: None,
+            unshared_facts: 0,
             tag_hash: parts.tag_hash,
             implicit_options: parts.implicit_options,
             partition_age_ms: parts.partition_age_ms,
@@ -360,6 +364,7 @@ impl Node {
             self.keep_routing_rules();
         }
         self.take_removals();
+        let version = self.visible.version();
         for shard in ShardId::ALL {
             while !self.is_entry_held(shard)
                 && let Some(pending) = self.shards[shard].next_to_apply()
@@ -367,11 +372,16 @@ impl Node {
                 self.apply(pending, shard, now, effects);
             }
         }
+        if self.visible.version() != version {
+            self.share_topology();
+        }
         self.advanced = now;
         self.pending_loads.advance(now);
         self.trim(now);
         for shard in self.shards.values_mut() {
-            shard.dispatch.advance(&shard.state, now, records, effects);
+            if shard.dispatch.advance(&shard.state, now, records, effects) {
+                self.visible.exhaustions().filter_steps().end_turn();
+            }
             let steps = shard.dispatch.filters.take_spent();
             self.visible.exhaustions().filter_steps().add(steps);
             while let Some(source) = shard.dispatch.filters.next_exhausted() {
@@ -427,6 +437,7 @@ impl Node {
             match fact {
                 Fact::Topology(change) => {
                     self.visible.apply(change);
+                    self.unshared_facts += 1;
                     if let Some(logged) = &mut self.logged
                         && change.durability() == Durability::Durable
                     {

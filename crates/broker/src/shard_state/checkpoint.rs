@@ -249,7 +249,7 @@ impl ShardState {
             if reader.flag()? {
                 state.expiring.insert(id);
             }
-            state.queues.insert(id, queue);
+            state.queues.insert(id, Box::new(queue));
         }
         for _ in 0..reader.count()? {
             let id = fact::partition(reader)?;

@@ -86,7 +86,8 @@ use producers::ProducerSequences;
 
 pub struct ShardState {
     shard: ShardId,
-    queues: IdMap<QueueId, QueueState>,
+    /// Boxed, because a map has up to twice as many slots, and moves them all when it grows.
+    queues: IdMap<QueueId, Box<QueueState>>,
     partitions: BTreeMap<PartitionId, PartitionState>,
     cursors: BTreeMap<(PartitionId, ConsumerGroupId), Position>,
     leases: BTreeMap<LeaseKey, PartitionLeases>,
@@ -226,7 +227,7 @@ impl ShardState {
     }
 
     pub fn queue(&self, queue: QueueId) -> Option<&QueueState> {
-        self.queues.get(&queue)
+        self.queues.get(&queue).map(Box::as_ref)
     }
 
     pub fn message(&self, entry: IndexEntry) -> MessageRef {

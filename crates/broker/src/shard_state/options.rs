@@ -118,7 +118,7 @@ pub(super) struct EnforcedOptions {
     priority_default: u8,
     is_single_active: bool,
     is_history: bool,
-    return_rules: Option<ReturnRules>,
+    return_rules: Option<Box<ReturnRules>>,
     /// `None` if the queue has no limits.
     length_limits: Option<Box<LengthLimits>>,
     /// Present if and only if the queue is a stream.
@@ -144,7 +144,7 @@ impl EnforcedOptions {
             priority_default: options.priority_default,
             is_single_active: options.single_active_consumer,
             is_history: spec.name.is_empty(),
-            return_rules: ReturnRules::of(&options.returns),
+            return_rules: ReturnRules::of(&options.returns).map(Box::new),
             length_limits: LengthLimits::of(options).map(Box::new),
             retention: None,
         }
@@ -179,7 +179,7 @@ impl QueueState {
 
     /// `None` if returned messages get their places back.
     pub fn return_rules(&self) -> Option<&ReturnRules> {
-        self.options.return_rules.as_ref()
+        self.options.return_rules.as_deref()
     }
 
     pub fn length_limits(&self) -> Option<&LengthLimits> {
@@ -240,6 +240,6 @@ impl ShardState {
     ) -> impl Iterator<Item = (QueueId, &QueueState)> + '_ {
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
         let streams = self.streams.range((from, Bound::Unbounded));
-        streams.map(|id| (*id, &self.queues[id]))
+        streams.map(|id| (*id, &*self.queues[id]))
     }
 }

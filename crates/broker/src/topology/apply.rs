@@ -4,8 +4,6 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use rpds::RedBlackTreeMapSync;
-
 use super::address::Address;
 use super::bindings::Binding;
 use super::namespace::Names;
@@ -308,25 +306,13 @@ impl Topology {
 
     fn remove_target(&mut self, target: BindingTarget, owner: Option<SessionId>) {
         self.unbind_target(target);
-        let Some(session) = owner else { return };
-        let Some(owned) = self.owned.get_mut(&session) else {
-            return;
-        };
-        owned.remove_mut(&target);
-        if owned.is_empty() {
-            self.owned.remove_mut(&session);
+        if let Some(session) = owner {
+            self.owned.remove_mut(&(session, target));
         }
     }
 
     fn own(&mut self, session: SessionId, target: BindingTarget) {
-        if !self.owned.contains_key(&session) {
-            self.owned
-                .insert_mut(session, RedBlackTreeMapSync::new_sync());
-        }
-        self.owned
-            .get_mut(&session)
-            .expect("inserted above")
-            .insert_mut(target, ());
+        self.owned.insert_mut((session, target), ());
     }
 
     pub(super) fn bind(&mut self, binding: Arc<Binding>) {

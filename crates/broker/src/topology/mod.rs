@@ -253,7 +253,7 @@ pub struct Topology {
     /// The bindings to each target.
     incoming: RedBlackTreeMapSync<BindingTarget, BindingSet>,
     /// The objects to delete when a session ends.
-    owned: RedBlackTreeMapSync<SessionId, RedBlackTreeMapSync<BindingTarget, ()>>,
+    owned: RedBlackTreeMapSync<(SessionId, BindingTarget), ()>,
 }
 
 impl Topology {
@@ -335,6 +335,18 @@ impl Topology {
         }
     }
 
+    /// Makes the same topology again from an earlier one and the facts since then, so that both share their nodes.
+    pub(crate) fn rebuild_from(&mut self, earlier: &Topology, facts: &[&TopologyFact]) {
+        let mut rebuilt = Topology {
+            rules: None,
+            ..earlier.clone()
+        };
+        facts.iter().for_each(|fact| rebuilt.apply(fact));
+        // These do not follow from facts alone.
+        (rebuilt.rules, rebuilt.counters) = (self.rules.take(), self.counters);
+        *self = rebuilt;
+    }
+
     pub fn address_by_id(&self, id: AddressId) -> Option<&Arc<Address>> {
         self.addresses.get(&id)
     }
@@ -370,10 +382,9 @@ impl Topology {
 
     /// The objects owned by a session, queues before addresses.
     pub fn owned_by(&self, session: SessionId) -> impl Iterator<Item = BindingTarget> {
-        self.owned
-            .get(&session)
-            .into_iter()
-            .flat_map(|owned| owned.keys().copied())
+        let first = (session, BindingTarget::Queue(QueueId(0)));
+        let following = self.owned.range(first..).map(|(key, ())| *key);
+        following.map_while(move |(owner, target)| (owner == session).then_some(target))
     }
 
     pub fn address_count(&self) -> usize {

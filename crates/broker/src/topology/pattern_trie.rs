@@ -28,7 +28,7 @@ pub(super) struct PatternTrie {
 /// The node after some parts of a pattern.
 #[derive(Clone)]
 struct TrieNode {
-    children: RedBlackTreeMapSync<Arc<str>, Arc<TrieNode>>,
+    children: RedBlackTreeMapSync<Arc<str>, TrieNode>,
     one: Option<Arc<TrieNode>>,
     /// Such a child has no `many` child itself, because consecutive `#` are merged.
     many: Option<Arc<TrieNode>>,
@@ -94,9 +94,10 @@ impl TrieNode {
             PatternPart::Many => Arc::make_mut(self.many.get_or_insert_default()),
             PatternPart::Word(word) => {
                 if !self.children.contains_key(word) {
-                    self.children.insert_mut(Arc::from(word), Arc::default());
+                    self.children
+                        .insert_mut(Arc::from(word), TrieNode::default());
                 }
-                Arc::make_mut(self.children.get_mut(word).expect("inserted above"))
+                self.children.get_mut(word).expect("inserted above")
             }
         }
     }
@@ -109,7 +110,6 @@ impl TrieNode {
             Some(PatternPart::Many) => remove_below(&mut self.many, rest, id),
             Some(PatternPart::Word(word)) => {
                 if let Some(child) = self.children.get_mut(word) {
-                    let child = Arc::make_mut(child);
                     child.remove(rest, id);
                     if child.is_empty() {
                         self.children.remove_mut(word);

@@ -85,6 +85,35 @@ fn the_changes_of_one_turn_share_an_entry() {
     assert_eq!(test.events.iter().filter(is_answer).count(), 200);
 }
 
+/// The node replaces its planned topology when many changes are applied.
+#[test]
+fn changes_that_wait_for_their_sync_stay_decided() {
+    let mut test = TestNode::new();
+    test.durability = SyncMode::OnRequest;
+    let ask = |test: &mut TestNode, changes| {
+        let namespace = test.namespace;
+        test.ask(S, |token| Command::change_all(token, namespace, changes));
+        test.run();
+    };
+    let declare = |name: &str| TopologyChange::DeclareQueue(queue(name));
+    let many = (0..1000).map(|number| declare(&number.to_string()));
+    ask(&mut test, many.collect());
+    test.sync();
+    let delete = TopologyChange::DeleteQueue { name: "0".into() };
+    ask(&mut test, vec![declare("late"), delete]);
+    assert_eq!(test.node.topology().queue_count(), 1000);
+    ask(&mut test, vec![bind("late", "a")]);
+    ask(&mut test, vec![declare("0"), bind("0", "b")]);
+    test.sync();
+    test.run();
+    test.crash();
+    let topology = test.node.topology();
+    assert_eq!(
+        (topology.queue_count(), topology.binding_count()),
+        (1001, 2)
+    );
+}
+
 #[test]
 fn a_pattern_may_be_long_but_not_deep() {
     let mut test = TestNode::new();
@@ -177,7 +206,7 @@ fn a_message_for_many_queues_is_delivered_in_several_steps() {
     let envelope = Envelope::new(Language(1), "keys", "k", test.now);
     test.publish(S, None, &envelope, &destinations, "m");
     test.run();
-    assert_eq!((test.events.len(), test.delivered_max), (QUEUES, 2048));
+    assert_eq!((test.events.len(), test.delivered_max), (QUEUES, 1024));
     assert_eq!(test.released, ["m"]);
     let sent = (1..).find(|_| {
         test.publish(S, None, &envelope, &destinations, "m");

@@ -273,12 +273,12 @@ fn check_consistent(topology: &Topology) {
             .count(),
         0
     );
-    assert_eq!(
-        topology
-            .owned
-            .values()
-            .filter(|owned| owned.is_empty())
-            .count(),
-        0
-    );
+    for (session, target) in topology.owned.keys() {
+        let owner = match *target {
+            BindingTarget::Queue(id) => topology.queue_by_id(id).unwrap().spec.owner,
+            BindingTarget::Address(id) => topology.address_by_id(id).unwrap().spec.owner,
+        };
+        assert_eq!(owner, Some(*session));
+        assert!(topology.owned_by(*session).any(|own| own == *target));
+    }
 }
