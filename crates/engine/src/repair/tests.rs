@@ -13,7 +13,11 @@ use broker::id::{
     ConsumerId, Durability, Millis, NamespaceId, Position, QueueId, SessionId, Token,
 };
 use broker::record::{Envelope, Language, Record};
-use broker::topology::{QueueSpec, TopologyChange};
+use broker::streams::{
+    AppendedEntry, AppendedMessages, StreamAppend, StreamCommand, StreamSubscription,
+    StreamTracking,
+};
+use broker::topology::{QueueSpec, QueueType, TopologyChange};
 use gateway::frontend::Alarms;
 use gateway::frontends::Frontends;
 use gateway::internal_event::InternalEvent;
@@ -72,7 +76,10 @@ impl RepairHarness {
     }
 
     fn declare(&mut self) -> QueueId {
-        let spec = QueueSpec::new("q", Durability::Durable);
+        self.declare_as(QueueSpec::new("q", Durability::Durable))
+    }
+
+    fn declare_as(&mut self, spec: QueueSpec) -> QueueId {
         let (token, change) = (self.token(), TopologyChange::DeclareQueue(spec));
         self.event_loop.commands.push(
             SESSION,
@@ -250,6 +257,72 @@ fn damaged_pages_are_rebuilt() {
         let damaged = OfflineDataDir::open(dir.path()).unwrap().damaged_pages();
         assert!(damaged.is_empty(), "{damaged:?}");
         check_live_messages(dir.path());
+    }
+}
+
+#[test]
+fn the_pages_of_packed_records_are_rebuilt() {
+    for slots in [vec![1], vec![0, 1, 2]] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut harness = RepairHarness::open(dir.path()).unwrap();
+        let stream = harness.declare_as(QueueSpec {
+            queue_type: QueueType::Stream,
+            ..QueueSpec::new("q", Durability::Durable)
+        });
+        let publisher = StreamTracking::Sequence.bookmark("p");
+        // Each append repeats the last 30 messages of the one before.
+        for first in (0..MESSAGES).step_by(100) {
+            let ids = first.saturating_sub(30)..first + 100;
+            let messages: Vec<_> = ids.map(|id| (id, id.to_string())).collect();
+            let entries = messages.iter().map(|(id, text)| AppendedEntry {
+                publishing_id: *id,
+                filter_value: None,
+                messages: AppendedMessages::One(text.as_bytes()),
+            });
+            let append = StreamAppend {
+                token: harness.token(),
+                stream,
+                envelope: &Envelope::new(Language(4), "", "q", NOW),
+                publisher: Some(&publisher),
+            };
+            harness.event_loop.commands.append(SESSION, append, entries);
+            harness.run_until_idle();
+        }
+        harness.event_loop.engine.checkpoint(NOW);
+        harness.run_until_idle();
+        drop(harness);
+
+        let file = dir.path().join("pages");
+        let mut bytes = fs::read(&file).unwrap();
+        for slot in &slots {
+            bytes[SLOTS_AT + slot * SLOT_BYTES + 100] ^= 4;
+        }
+        fs::write(&file, bytes).unwrap();
+        let rebuilt = repair(dir.path(), &EngineSettings::default())
+            .unwrap()
+            .pages;
+        assert_eq!((rebuilt.exact, rebuilt.lost), (slots.len() as u64, 0));
+
+        // A subscription reads all messages from the disk, then a browser does.
+        let mut harness = RepairHarness::open(dir.path()).unwrap();
+        let subscribe = StreamCommand::Subscribe {
+            token: harness.token(),
+            consumer: ConsumerId(2),
+            stream,
+            subscription: StreamSubscription {
+                start: StreamStart::First,
+                credit: u32::MAX,
+                chunk_bytes_max: 4096,
+                filter: None,
+            },
+        };
+        harness.event_loop.commands.push(SESSION, subscribe.into());
+        harness.run_until_idle();
+        assert_eq!(harness.status(), MESSAGES);
+        assert_eq!(
+            harness.drain(),
+            Vec::from_iter((0..MESSAGES).chain(0..MESSAGES))
+        );
     }
 }
 

@@ -164,6 +164,13 @@ impl SimScenario {
             return self.undo_refused(ask);
         }
         match (ask, result) {
+            (SimRequest::Packed(numbers), Ok(CommandAnswer::Done)) => {
+                self.counters.count("packed");
+                let judge = &mut self.partitions.judge;
+                numbers
+                    .iter()
+                    .try_for_each(|number| judge.confirmed(*number))
+            }
             (SimRequest::Commit { group, .. }, Ok(CommandAnswer::Done)) => {
                 self.queues.group_applied(group)
             }
@@ -263,6 +270,10 @@ impl SimScenario {
                     self.unconfirmed.remove(&sequence);
                 }
                 Ok(())
+            }
+            SimRequest::Packed(numbers) => {
+                let judge = &mut self.partitions.judge;
+                numbers.iter().try_for_each(|number| judge.refused(*number))
             }
             SimRequest::Commit { group, settled } => {
                 self.queues.group_discarded(group)?;

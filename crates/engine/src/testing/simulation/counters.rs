@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 pub(super) struct SimCounters(BTreeMap<&'static str, u64>);
 
 /// Events that a default run must contain.
-pub(super) const EXPECTED: [&str; 30] = [
+pub(super) const EXPECTED: [&str; 31] = [
     "slow read",
     "cancelled",
     "change of the lead",
@@ -26,6 +26,7 @@ pub(super) const EXPECTED: [&str; 30] = [
     "got",
     "compacted",
     "orderly stop",
+    "packed",
     "page written",
     "purged",
     "read",

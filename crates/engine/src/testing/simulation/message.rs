@@ -5,8 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use amqp::{BasicProperties, Table, TableRef};
+use amqp10::{Map, Value, descriptor, write_section};
 use broker::filter::{Comparison, Literal, Operand, Predicate};
 use broker::record::Record;
+use formats::language::StoredLanguage;
 
 /// The property with the number, by which a queue recognises duplicates.
 pub(super) const NUMBER: &str = "number";
@@ -53,11 +55,25 @@ pub(super) fn native(number: u64) -> (Vec<u8>, Range<u32>) {
     (native, start..end)
 }
 
+/// The same message in AMQP 1.0, for a packed record.
+pub(super) fn sections(number: u64) -> Vec<u8> {
+    let (native, body) = native(number);
+    let properties = [(Value::String("parity"), Value::String(parity(number)))];
+    let (properties, mut out) = (Value::Map(Map::of(&properties)), Vec::new());
+    write_section(descriptor::APPLICATION_PROPERTIES, properties, &mut out);
+    let body = Value::Binary(&native[body.start as usize..]);
+    write_section(descriptor::DATA, body, &mut out);
+    out
+}
+
 /// The number of a message, if all its bytes are correct.
 pub(super) fn number_of(record: &Record<'_>) -> Option<u64> {
     let Range { start, end } = record.envelope.body;
     let body = record.native.get(start as usize..end as usize)?;
     let digits = body.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let number = std::str::from_utf8(&body[..digits]).ok()?.parse().ok()?;
+    if StoredLanguage::of(record) == StoredLanguage::Amqp10 {
+        return (sections(number) == record.native).then_some(number);
+    }
     (native(number) == (record.native.to_vec(), start..end)).then_some(number)
 }

@@ -104,7 +104,7 @@ impl SimScenario {
         (number, copies)
     }
 
-    fn envelope(&self, persistent: bool, key: &'static str) -> Envelope<'static> {
+    pub fn envelope(&self, persistent: bool, key: &'static str) -> Envelope<'static> {
         let mut envelope = Envelope::new(StoredLanguage::Amqp.id(), "", key, self.node.now);
         envelope.persistent = persistent;
         envelope
@@ -274,6 +274,7 @@ impl SimScenario {
             0 => 300,
             _ => 1 + self.node.rng.below(6),
         };
+        let (mut packed, mut repeated) = (Vec::new(), Vec::new());
         for _ in 0..many {
             let session = self.random_session();
             let number = self.number();
@@ -292,6 +293,13 @@ impl SimScenario {
                 copies.push((SimQueue::Strict, number));
             }
             self.partitions.judge.sent(number, SENDER, Some(partition));
+            if partition == STREAM && self.stream.is_some() {
+                if copies.is_empty() && !number.is_multiple_of(4) {
+                    packed.push(number);
+                    continue;
+                }
+                self.append_packed(std::mem::take(&mut packed), &mut repeated);
+            }
             let token = self.node.token();
             self.send(session, Some(token), number, envelope, &destinations, None);
             self.pending.insert(
@@ -304,5 +312,6 @@ impl SimScenario {
                 },
             );
         }
+        self.append_packed(packed, &mut repeated);
     }
 }

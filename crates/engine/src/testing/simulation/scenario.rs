@@ -82,6 +82,8 @@ pub(super) enum SimRequest {
         /// The sequence number of its producer.
         sequence: Option<u64>,
     },
+    /// The new messages of an append to the stream.
+    Packed(Vec<u64>),
     Commit {
         /// The judge's group of its messages.
         group: usize,

@@ -5,12 +5,15 @@ use broker::command_batch::{
 };
 use broker::event::{Delivery, Event};
 use broker::id::{Durability, NamespaceId, Position, QueueId};
+use broker::record::Envelope;
+use broker::streams::{AppendedEntry, AppendedMessages, StreamAppend, StreamTracking};
 use broker::topology::{QueueSpec, QueueType, TopologyChange};
+use formats::language::StoredLanguage;
 
 use super::deliveries::number_in;
 use super::failure::{SimFailure, SimResult, ensure};
 use super::judge::PartitionListing;
-use super::message::{parity, parity_filter};
+use super::message::{parity, parity_filter, sections};
 use super::partitions::PARTITIONS;
 use super::scenario::{SCENARIO_SESSION, SimConsumer, SimRequest, SimScenario};
 
@@ -46,6 +49,34 @@ impl SimScenario {
         })?;
         self.stream = found;
         Ok(())
+    }
+
+    /// Appends messages behind duplicates of `repeated`, which they then replace. Their numbers are their ids.
+    pub fn append_packed(&mut self, numbers: Vec<u64>, repeated: &mut Vec<u64>) {
+        let Some(stream) = self.stream.filter(|_| !numbers.is_empty()) else {
+            return;
+        };
+        let all = repeated.iter().chain(&numbers);
+        let messages: Vec<_> = all.map(|number| (*number, sections(*number))).collect();
+        let entries = messages.iter().map(|(number, message)| AppendedEntry {
+            publishing_id: *number,
+            filter_value: None,
+            messages: AppendedMessages::One(message),
+        });
+        let envelope = Envelope {
+            language: StoredLanguage::Amqp10.id(),
+            ..self.envelope(true, NAME)
+        };
+        let append = StreamAppend {
+            token: self.node.token(),
+            stream,
+            envelope: &envelope,
+            publisher: Some(&StreamTracking::Sequence.bookmark(NAME)),
+        };
+        self.node.batch().append(SCENARIO_SESSION, append, entries);
+        repeated.clone_from(&numbers);
+        self.pending
+            .insert(append.token, SimRequest::Packed(numbers));
     }
 
     /// Attaches a consumer that starts anywhere in the stream.

@@ -1,5 +1,6 @@
 //! Samples of sent and stored messages, for the tests in the modules below.
 
+mod chunks;
 mod conversions;
 mod random;
 mod stored;

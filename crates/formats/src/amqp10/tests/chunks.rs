@@ -1,0 +1,110 @@
+//! Packed messages for other readers, and other messages for readers of chunks.
+
+use broker::event::Records;
+use broker::id::QueueId;
+use broker::streams::{ChunkDelivery, ChunkPart, FILTER_VALUE, PackedMessages};
+
+use super::*;
+use crate::amqp10::chunks::{body_of, write_entries};
+
+const STREAM: QueueId = QueueId(1);
+/// A header section, and then no section.
+const RAW: &[u8] = b"\x00\x53\x70\x45raw";
+
+/// By slot.
+struct SlotRecords(Vec<Vec<u8>>);
+
+impl Records for SlotRecords {
+    fn record(&self, message: MessageRef) -> Option<&[u8]> {
+        Some(self.0.get(usize::from(message.slot()))?)
+    }
+
+    fn with_properties(
+        &self,
+        record: &Record<'_>,
+        look: &mut dyn FnMut(&dyn broker::properties::Properties),
+    ) {
+        crate::view::with_properties(record, look);
+    }
+
+    fn body_of_packed(&self, message: &[u8]) -> std::ops::Range<u32> {
+        body_of(message)
+    }
+}
+
+fn data(bytes: &[u8]) -> Vec<u8> {
+    let mut section = Vec::new();
+    write_section(descriptor::DATA, Value::Binary(bytes), &mut section);
+    section
+}
+
+fn packed(messages: &[&[u8]]) -> Vec<u8> {
+    let with_length = |it: &&[u8]| [&(it.len() as u32).to_be_bytes(), *it].concat();
+    let native: Vec<u8> = messages.iter().flat_map(with_length).collect();
+    let envelope = Envelope {
+        is_packed: true,
+        filter_value: Some("red"),
+        ..Envelope::new(StoredLanguage::Amqp10.id(), "", "s", NOW)
+    };
+    let native = &native[..];
+    Record { envelope, native }.to_bytes()
+}
+
+#[test]
+fn other_readers_get_single_messages_and_raw_bytes_as_a_body() {
+    let records = SlotRecords(vec![packed(&[&data(b"one"), RAW, b"text"])]);
+    for (at, expected) in [(0, &b"one"[..]), (1, RAW), (2, b"text")] {
+        let record = Record::decode_at(&records.0[0], (STREAM, at), &records).unwrap();
+        assert_eq!(record.body(), expected);
+        with_native(&record, |_, body| assert_eq!(body, expected));
+        let delivered = deliver(&record, Amqp10Delivery::default());
+        let content = Message::scan(&delivered).unwrap().content_range();
+        assert_eq!(&delivered[content], expected);
+        let mut is_red = false;
+        records.with_properties(&record, &mut |properties| {
+            is_red = properties.property(FILTER_VALUE) == Some(Seen::Text("red"));
+        });
+        assert!(is_red);
+    }
+}
+
+#[test]
+fn a_chunk_has_packed_messages_unchanged_and_others_with_their_route() {
+    let foreign = StoredSample::published(&[0, 0], b"other");
+    let foreign = foreign.record();
+    let records = SlotRecords(vec![
+        packed(&[b"a", b"b", RAW]),
+        foreign.to_bytes(),
+        packed(&[b"", b"d"]),
+    ]);
+    let part = |slot, skipped, messages, ends_record| ChunkPart {
+        message: MessageRef::new(ShardId::LOG, Index(1), slot),
+        skipped,
+        messages,
+        ends_record,
+    };
+    let chunk = ChunkDelivery {
+        stream: STREAM,
+        first: Position(1),
+        messages: 4,
+        last_chunk: Position(0),
+        parts: vec![
+            part(0, 1, 2, true),
+            part(1, 0, 1, true),
+            part(2, 0, 1, false),
+        ],
+    };
+    let mut entries = Vec::new();
+    assert_eq!(write_entries(&chunk, &records, &mut entries), NOW);
+    let entries: Vec<_> = PackedMessages::parse(4, &entries).unwrap().collect();
+    assert_eq!([entries[0], entries[1], entries[3]], [b"b", RAW, b""]);
+    let converted = Message::scan(entries[2]).unwrap();
+    assert_eq!(&entries[2][converted.content_range()], b"other");
+    assert_eq!(
+        named(converted.message_annotations),
+        [
+            ("x-exchange", Value::String(foreign.envelope.address)),
+            ("x-routing-key", Value::String(foreign.envelope.key)),
+        ]
+    );
+}
