@@ -27,6 +27,7 @@ impl BenchTestServer {
             .arg(dir.join("data"));
         ports::choose(&mut command, free_address().port());
         command.args(["--stomp-port", "0", "--grpc-port", "0", "--mqtt-port", "0"]);
+        command.args(["--stream-port", "0"]);
         let spawned = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         let mut running = BenchTestServer {
             child: spawned.unwrap(),
@@ -116,6 +117,15 @@ fn mqtt_counts_agree() {
     check(
         "mqtt",
         "mqtt --messages 2000 --qos 2 --mqtt-version 3.1.1 --producers 3 --idle 2 --subscriptions 5 --retained 5",
+    );
+}
+
+#[test]
+fn stream_counts_agree() {
+    check("stream", "stream --messages 2000 --window 300");
+    check(
+        "stream",
+        "stream --fill 2000 --drain --size 28 --producers 3 --consumers 2 --queues 2 --sub-entries 7 --prefetch 1",
     );
 }
 
