@@ -1,4 +1,4 @@
-//! Checks that the numbers in the README match those in `docs/reference/benchmarks.md`, or those of LavinMQ and
+//! Checks that the numbers in the README match those in `docs/reference/benchmarks.md`, or those of LavinMQ, memory and
 //! clusters in `docs/decisions/measurements.md`, rounded.
 //!
 //! Caveat: a number passes if any number in the document rounds to it.

@@ -14,13 +14,12 @@ pub const AMQP10_HEADLINE: &str = "amqp10-headline";
 pub const MQTT_HEADLINE: &str = "mqtt-headline";
 
 /// The sections of the manual's page. All others are in a decision.
-const IN_MANUAL: [&str; 6] = [
+const IN_MANUAL: [&str; 5] = [
     "amqp",
     "openwire",
     "rocketmq",
     AMQP10_HEADLINE,
     MQTT_HEADLINE,
-    "memory",
 ];
 
 pub const TABLE_HEAD: &str = "| load | broker | messages per second | CPU per message, µs | \
