@@ -26,8 +26,6 @@ pub(crate) struct UnconfirmedRuns {
     /// The publishing ids of all runs, and then those of the run that is being read.
     pub ids: VecDeque<u64>,
     bytes: usize,
-    /// Whether the connection is in the list of those that get confirms.
-    is_listed: bool,
 }
 
 /// Entries of one frame with one answer.
@@ -78,9 +76,10 @@ impl StreamConnection {
         self.unconfirmed.bytes += run.bytes;
         if let Some(publisher) = self.publishers.get_mut(&run.publisher) {
             publisher.published += run.entries as u64;
+            publisher.has_gap |= run.code.is_some() && publisher.sequence.is_some();
         }
         if run.code.is_some() {
-            self.confirm_later(scope);
+            self.finish_later(scope);
         }
         self.unconfirmed.runs.push_back(run);
     }
@@ -105,22 +104,18 @@ impl StreamConnection {
             }
         };
         let index = (number - self.unconfirmed.first) as usize;
-        self.unconfirmed.runs[index].code = Some(code);
-        self.confirm_later(scope);
-    }
-
-    fn confirm_later(&mut self, scope: &mut StreamScope<'_, '_>) {
-        if !std::mem::replace(&mut self.unconfirmed.is_listed, true) {
-            scope.shared.confirming.push(self.session);
+        let run = &mut self.unconfirmed.runs[index];
+        run.code = Some(code);
+        if !code.is_ok()
+            && let Some(publisher) = self.publishers.get_mut(&run.publisher)
+        {
+            publisher.has_gap = publisher.sequence.is_some();
         }
+        self.finish_later(scope);
     }
 
     /// Answers the runs that have no open one before them: one frame for each publisher, unless some are refused.
     pub fn send_confirms(&mut self, scope: &mut StreamScope<'_, '_>) {
-        self.unconfirmed.is_listed = false;
-        if !self.is_open() {
-            return;
-        }
         let (mut answered, mut end, mut bytes) = (Vec::new(), 0, 0);
         while let Some(run) = self.unconfirmed.runs.front()
             && let Some(code) = run.code
@@ -148,6 +143,11 @@ impl StreamConnection {
         self.unconfirmed.ids.drain(..end);
         self.unconfirmed.bytes -= bytes;
         scope.shared.room.release(bytes);
+        for (id, ..) in answered.iter().filter(|(_, code, _)| !code.is_ok()) {
+            if let Some(publisher) = self.publishers.get(id).filter(|it| it.has_gap) {
+                self.leave_stream(publisher.stream, scope);
+            }
+        }
 
         if self.unconfirmed.is_empty() || self.unconfirmed.has_margin(&scope.shared.settings) {
             self.end_wait(&StreamWait::FewerConfirms);

@@ -50,6 +50,8 @@ pub(crate) struct StreamConnection {
     pub next_correlation: u32,
     pub counters: ClientCounters,
     pub is_socket_closed: bool,
+    /// Whether the connection is in the list of those that are unfinished.
+    pub is_listed: bool,
     /// Before Open, the start of the time limit.
     pub last_input: Millis,
     /// Whether something was sent since the last heartbeat was due.
@@ -116,6 +118,7 @@ impl StreamConnection {
             next_correlation: 0,
             counters: ClientCounters::default(),
             is_socket_closed: false,
+            is_listed: false,
             last_input: scope.clock(),
             has_sent: false,
             heartbeat_due: None,

@@ -87,8 +87,8 @@ impl StreamConnection {
 
     /// Continues with what has waited, once nothing holds it back.
     pub fn proceed(&mut self, scope: &mut StreamScope<'_, '_>) {
-        if self.wait.is_none() {
-            self.continue_frame(scope);
+        if self.wait.is_none() && self.unfinished.is_some() {
+            self.finish_later(scope);
         }
         match self.input {
             _ if self.is_held() => {}
@@ -101,6 +101,21 @@ impl StreamConnection {
         }
     }
 
+    /// [`StreamConnection::finish`] is called when the batch ends.
+    pub fn finish_later(&mut self, scope: &mut StreamScope<'_, '_>) {
+        if !std::mem::replace(&mut self.is_listed, true) {
+            scope.shared.unfinished.push_back(self.session);
+        }
+    }
+
+    pub fn finish(&mut self, scope: &mut StreamScope<'_, '_>) {
+        self.is_listed = false;
+        if self.is_open() {
+            self.send_confirms(scope);
+            self.continue_frame(scope);
+        }
+    }
+
     pub fn open_input(&mut self, scope: &mut StreamScope<'_, '_>) {
         if std::mem::replace(&mut self.input, StreamInput::Open) != StreamInput::Open {
             scope.cx.connections.resume_reading(self.session);
@@ -108,7 +123,7 @@ impl StreamConnection {
     }
 
     fn is_held(&self) -> bool {
-        self.wait.is_some() || self.pending.is_some()
+        self.wait.is_some() || self.pending.is_some() || self.unfinished.is_some()
     }
 
     /// A small request can have a large answer. The server offers the input again when it has sent more.

@@ -15,6 +15,7 @@
 //! # Invariants
 //!
 //! - Each published entry gets one confirm or one error while its connection lasts, in the order of its publisher.
+//! - A publisher with a name stores nothing behind a refused entry until it is declared again.
 //! - At most one member of a group reads. An open ConsumerUpdate holds back no input.
 //! - One batch is unpacked at a time, and a turn unpacks a limited amount.
 //! - An idle connection has one timer. Only a stop and the deletion of a virtual host walk all connections.
@@ -214,7 +215,7 @@ impl Frontend for StreamFrontend {
         }
         self.shared.unpacking.refill();
         while let Some(session) = self.shared.unpacking.take_next() {
-            self.with(session, cx, |it, _| it.called_to_unpack());
+            self.with(session, cx, StreamConnection::called_to_unpack);
         }
     }
 
@@ -238,8 +239,8 @@ impl Frontend for StreamFrontend {
     }
 
     fn finish(&mut self, cx: &mut Context<'_>) {
-        while let Some(session) = self.shared.confirming.pop() {
-            self.with(session, cx, StreamConnection::send_confirms);
+        while let Some(session) = self.shared.unfinished.pop_front() {
+            self.with(session, cx, StreamConnection::finish);
         }
         self.shared.last_chunk.trim();
     }

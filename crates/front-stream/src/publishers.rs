@@ -16,6 +16,9 @@ pub(crate) struct DeclaredPublisher {
     pub stream_name: Arc<str>,
     /// The bookmark of its sequence, if it has a name.
     pub sequence: Option<Arc<str>>,
+    /// An entry of a publisher with a name was refused. A later one would make it a duplicate, so that its next attempt
+    /// would be confirmed and not stored. So the publisher stores nothing more, and is dropped after its error.
+    pub has_gap: bool,
     /// As in RabbitMQ, a batch counts as one.
     pub published: u64,
     pub confirmed: u64,
@@ -50,6 +53,7 @@ impl StreamConnection {
             stream: queue.id,
             stream_name: Arc::clone(&queue.spec.name),
             sequence,
+            has_gap: false,
             published: 0,
             confirmed: 0,
             errored: 0,

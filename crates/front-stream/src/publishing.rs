@@ -59,6 +59,7 @@ impl StreamConnection {
         }
     }
 
+    /// Must not be called for an event: the refusal of an earlier run may be among those that follow.
     pub fn continue_frame(&mut self, scope: &mut StreamScope<'_, '_>) {
         let Some(mut frame) = self.unfinished.take() else {
             return;
@@ -76,9 +77,10 @@ impl StreamConnection {
     }
 
     /// It was the first in the unpacker's line.
-    pub fn called_to_unpack(&mut self) {
+    pub fn called_to_unpack(&mut self, scope: &mut StreamScope<'_, '_>) {
         self.is_next_to_unpack = true;
         self.end_wait(&StreamWait::Unpacker);
+        self.continue_frame(scope);
     }
 
     /// Takes entries until none is left, or the connection waits.
@@ -119,8 +121,15 @@ impl StreamConnection {
         if self.wait.is_some() {
             return Ok(());
         }
-        if !self.publishers.contains_key(&publisher) {
-            return Err((StreamCode::PUBLISHER_DOES_NOT_EXIST, ""));
+        match self.publishers.get(&publisher) {
+            None => return Err((StreamCode::PUBLISHER_DOES_NOT_EXIST, "no such publisher")),
+            Some(known) if known.has_gap => {
+                return Err((
+                    StreamCode::STREAM_NOT_AVAILABLE,
+                    "an earlier message was refused",
+                ));
+            }
+            Some(_) => {}
         }
         let Some(batch) = compressed else {
             return self.append(publisher, entries, None, scope);

@@ -40,8 +40,8 @@ pub(crate) struct StreamShared {
     pub unpacking: TurnAllowance,
     pub lookups: TurnAllowance,
     pub last_chunk: BuiltChunk,
-    /// Connections that get confirms when the batch ends.
-    pub confirming: Vec<SessionId>,
+    /// Connections that get confirms or continue a frame when the batch ends.
+    pub unfinished: VecDeque<SessionId>,
     /// Connections whose user has other rights.
     pub unreviewed: BTreeSet<SessionId>,
     /// Connections whose Publish waits for the end of the alarms.
@@ -82,7 +82,7 @@ impl StreamShared {
             unpacking: TurnAllowance::new(UNPACKED_BYTES_PER_TURN),
             lookups: TurnAllowance::new(LOOKUPS_PER_TURN),
             last_chunk: BuiltChunk::default(),
-            confirming: Vec::new(),
+            unfinished: VecDeque::new(),
             unreviewed: BTreeSet::new(),
             blocked: BTreeSet::new(),
             alarms: Alarms::NONE,

@@ -255,3 +255,27 @@ fn readers_that_take_nothing_share_the_bound_of_unsent_output() {
     }
     assert!((1 << 20..MEMORY_BYTES / 2).contains(&unsent), "{unsent}");
 }
+
+#[test]
+fn a_frame_that_has_waited_does_not_overtake_a_refused_one() {
+    let world = &mut harness_with(StreamSettings {
+        unconfirmed_max: 1,
+        ..StreamSettings::default()
+    });
+    let (mut peer, mut reader) = (publisher(world), StreamPeer::open(world));
+    peer.say(world, "publisher 1 s p");
+    world.stop_log();
+    peer.say(world, "publish 0 1=a");
+    world.disk_full(true);
+    assert_eq!(peer.say(world, "publish 1 1=b; publish 1 2=c"), "");
+    world.continue_log();
+    world.disk_full(false);
+    assert_eq!(
+        peer.read(world),
+        "confirm 0: 1; error 1: 1=0x0f; lost s 0x06; error 1: 2=0x12"
+    );
+    assert_eq!(
+        reader.say(world, "sequence s p"),
+        "query-publisher-sequence ok 0"
+    );
+}
