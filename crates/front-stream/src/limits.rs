@@ -8,6 +8,8 @@ pub(crate) const PROPERTIES_BYTES_MAX: usize = 64 << 10;
 pub(crate) const PROPERTY_OVERHEAD_BYTES: usize = 32;
 /// The entries of a chunk, unless it has a single message.
 pub(crate) const CHUNK_BYTES_MAX: u32 = 256 << 10;
+/// RabbitMQ's chunks begin small and grow, too. Clients with little credit expect a short stream to have several.
+pub(crate) const FIRST_CHUNK_MESSAGES: u16 = 64;
 
 /// The unconfirmed messages of one connection, and of all.
 pub(crate) const UNCONFIRMED_BYTES_MAX: usize = 16 << 20;

@@ -11,7 +11,8 @@ use stream::{DELIVER_OVERHEAD_BYTES, OffsetSpec, StreamCode, StreamFrame, Stream
 
 use crate::connection::{PendingStreamKind, StreamConnection};
 use crate::limits::{
-    CHUNK_BYTES_MAX, PROPERTIES_BYTES_MAX, PROPERTY_OVERHEAD_BYTES, REFERENCE_BYTES_MAX,
+    CHUNK_BYTES_MAX, FIRST_CHUNK_MESSAGES, PROPERTIES_BYTES_MAX, PROPERTY_OVERHEAD_BYTES,
+    REFERENCE_BYTES_MAX,
 };
 use crate::membership::ActiveMembership;
 use crate::shared::StreamScope;
@@ -78,6 +79,7 @@ impl ClientSubscription {
                 start,
                 credit,
                 chunk_bytes_max: room.clamp(1, CHUNK_BYTES_MAX),
+                first_chunk_messages: FIRST_CHUNK_MESSAGES,
                 filter: self.filter(),
             },
         }

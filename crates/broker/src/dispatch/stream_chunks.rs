@@ -30,6 +30,8 @@ const AHEAD_PAGES_MAX: u64 = 32;
 #[derive(Debug)]
 pub(super) struct ChunkReader {
     bytes_max: u32,
+    /// Of the next chunk.
+    messages_max: u16,
     filter: Option<StreamFilter>,
     /// The records before this position were requested.
     requested: Position,
@@ -47,6 +49,7 @@ struct ChunkScan {
     first: Position,
     parts: Vec<ChunkPart>,
     messages: u16,
+    messages_max: u16,
     bytes: usize,
     /// The last messages, which the filter does not match.
     others: u16,
@@ -64,7 +67,8 @@ enum MissingPart {
 impl ChunkScan {
     /// Adds as much of a span as fits. Returns whether more may follow.
     fn add(&mut self, span: MessageSpan, message: MessageRef, record: &[u8], max: usize) -> bool {
-        if self.messages + span.messages > MESSAGES_MAX {
+        let is_too_long = self.messages + span.messages > self.messages_max;
+        if is_too_long && !self.parts.is_empty() {
             return false;
         }
         let (skipped, place) = (span.entry.packed_at(), span.entry.packed());
@@ -76,14 +80,14 @@ impl ChunkScan {
         let begun = self.parts.pop_if(is_continued);
         if begun.is_none() {
             let mut bytes = record.len() + place.map_or(CONVERSION_BYTES, |_| 0);
-            has_room = self.bytes + bytes <= max;
+            has_room = self.bytes + bytes <= max && !is_too_long;
             if self.parts.is_empty() {
                 self.first = span.first;
             } else if !has_room {
                 return false;
             }
             if !has_room && place.is_some() {
-                (messages, bytes) = fitting_messages(record, span, max);
+                (messages, bytes) = fitting_messages(record, span, self.messages_max, max);
             }
             self.bytes += bytes;
         }
@@ -108,12 +112,19 @@ impl ChunkScan {
 }
 
 /// How many messages of a span in a packed record have room, and their size; at least one.
-fn fitting_messages(record: &[u8], span: MessageSpan, bytes_max: usize) -> (u16, usize) {
+fn fitting_messages(
+    record: &[u8],
+    span: MessageSpan,
+    messages_max: u16,
+    bytes_max: usize,
+) -> (u16, usize) {
     let Ok(decoded) = Record::decode(record) else {
         return (1, record.len());
     };
     let (mut count, mut bytes) = (0, 0);
-    for message in PackedMessages::of(&decoded, span.entry.packed_at()).take(span.messages.into()) {
+    for message in PackedMessages::of(&decoded, span.entry.packed_at())
+        .take(span.messages.min(messages_max).into())
+    {
         let with_next = bytes + PackedMessages::LENGTH_BYTES + message.len();
         if count > 0 && with_next > bytes_max {
             break;
@@ -134,6 +145,7 @@ impl Dispatch {
         let queue = self.queues.get_mut(&stream).expect("it has a consumer");
         let reader = ChunkReader {
             bytes_max: subscription.chunk_bytes_max.max(1),
+            messages_max: subscription.first_chunk_messages.clamp(1, MESSAGES_MAX),
             filter: subscription.filter,
             requested: Position(0),
         };
@@ -161,6 +173,7 @@ impl DeliveryStep<'_> {
         let log = self.known.log();
         if !scan.parts.is_empty() {
             consumer.count_delivered();
+            reader.messages_max = MESSAGES_MAX.min(2 * reader.messages_max);
             queue.counters.deliveries.delivered += u64::from(scan.messages);
             let chunk = ChunkDelivery {
                 stream: self.id,
@@ -199,6 +212,7 @@ impl DeliveryStep<'_> {
         let bytes_max = self.rations.limit(consumer.session, reader.bytes_max) as usize;
         let mut scan = ChunkScan {
             next: consumer.offset(),
+            messages_max: reader.messages_max,
             ..ChunkScan::default()
         };
         for _ in 0..SPANS_MAX {

@@ -67,6 +67,8 @@ pub struct StreamSubscription {
     /// For the messages with their lengths; exceeded only by a single one. The size of a message that is not packed
     /// is an estimate.
     pub chunk_bytes_max: u32,
+    /// The most messages in the first chunk. The limit doubles with each chunk, up to 8,192.
+    pub first_chunk_messages: u16,
     pub filter: Option<StreamFilter>,
 }
 

@@ -83,6 +83,7 @@ fn from(start: StreamStart) -> StreamSubscription {
         start,
         credit: u32::MAX,
         chunk_bytes_max: 256 << 10,
+        first_chunk_messages: u16::MAX,
         filter: None,
     }
 }
@@ -257,6 +258,7 @@ fn all_readers_get_the_messages_of_random_appends() {
             let subscription = StreamSubscription {
                 credit: 0,
                 chunk_bytes_max,
+                first_chunk_messages: [1, 64, u16::MAX][start as usize % 3],
                 filter: filter.map(|takes_unfiltered| StreamFilter::new(["red"], takes_unfiltered)),
                 ..from(StreamStart::Offset(Position(start)))
             };

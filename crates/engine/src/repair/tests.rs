@@ -313,6 +313,7 @@ fn the_pages_of_packed_records_are_rebuilt() {
                 start: StreamStart::First,
                 credit: u32::MAX,
                 chunk_bytes_max: 4096,
+                first_chunk_messages: u16::MAX,
                 filter: None,
             },
         };

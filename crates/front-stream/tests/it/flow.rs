@@ -279,3 +279,19 @@ fn a_frame_that_has_waited_does_not_overtake_a_refused_one() {
         "query-publisher-sequence ok 0"
     );
 }
+
+#[test]
+fn the_chunks_of_a_subscription_begin_small() {
+    let world = &mut harness();
+    let mut peer = publisher(world);
+    let entries = String::from_iter((0..500).map(|id| format!(" {id}=m{id}")));
+    peer.say(world, &format!("publish 0{entries}"));
+    assert_eq!(
+        peer.say(world, "subscribe 0 s first 1"),
+        "subscribe ok; deliver 0 @0 m0 … m63 (64)"
+    );
+    assert_eq!(
+        peer.say(world, "credit 0 9"),
+        "deliver 0 @64 m64 … m191 (128); deliver 0 @192 m192 … m447 (256); deliver 0 @448 m448 … m499 (52)"
+    );
+}
