@@ -9,6 +9,10 @@
 
 use broker::record::{Language, Record};
 
+const UNCHECKED_NUMBER: u8 = 6;
+/// [`StoredLanguage::Amqp10`] that was stored unread, in a [packed record](crate::amqp10::chunks). Copies keep it.
+pub const UNCHECKED_AMQP10: Language = Language(UNCHECKED_NUMBER);
+
 macro_rules! stored_languages {
     ($($(#[$doc:meta])* $name:ident = $number:literal,)*) => {
         /// The format of the native part of a record. Match it completely, so that the compiler
@@ -32,6 +36,7 @@ macro_rules! stored_languages {
             pub fn of(record: &Record<'_>) -> StoredLanguage {
                 match record.envelope.language.0 {
                     $($number => StoredLanguage::$name,)*
+                    UNCHECKED_NUMBER => StoredLanguage::Amqp10,
                     // Never stored by a version whose data directory this one can open.
                     _ => StoredLanguage::Note,
                 }

@@ -6,7 +6,7 @@
 
 use broker::record::Envelope;
 use broker::streams::{AppendedEntry, AppendedMessages, PackedMessages, StreamAppend};
-use formats::language::StoredLanguage;
+use formats::language::UNCHECKED_AMQP10;
 use stream::{
     StreamBody, StreamCode, StreamEntries, StreamEntry, StreamMessages, StreamPublish,
     StreamUnpacker,
@@ -203,12 +203,7 @@ impl StreamConnection {
         let envelope = Envelope {
             namespace: self.namespace,
             persistent: true,
-            ..Envelope::new(
-                StoredLanguage::Amqp10.id(),
-                "",
-                &publisher.stream_name,
-                cx.now,
-            )
+            ..Envelope::new(UNCHECKED_AMQP10, "", &publisher.stream_name, cx.now)
         };
         let append = StreamAppend {
             token: StreamToken::Run(self.unconfirmed.next_number()).into(),

@@ -2,10 +2,12 @@
 //!
 //! Packed messages are delivered as they were sent. They are unchecked: one that is not AMQP 1.0 is a body without
 //! properties for all other readers. Any other message is written as for an AMQP 1.0 receiver.
+//!
+//! Nobody vouches for the `user-id` of a packed message, so only AMQP clients see it, as in RabbitMQ.
 
 use std::ops::Range;
 
-use amqp10::Message;
+use amqp10::{Amqp10Malformed, Map, Message};
 use broker::event::Records;
 use broker::id::Millis;
 use broker::record::Record;
@@ -13,6 +15,7 @@ use broker::streams::{ChunkDelivery, PackedMessages};
 
 use super::annotations::write_sized;
 use super::delivery::{Amqp10Delivery, write};
+use crate::language::UNCHECKED_AMQP10;
 
 /// Appends each message behind its length. Returns when the last one was received.
 ///
@@ -36,6 +39,18 @@ pub fn write_entries(chunk: &ChunkDelivery, records: &dyn Records, out: &mut Vec
         });
     }
     received
+}
+
+/// Scans a stored message. An unchecked one loses its claims: the user, and notes that only the broker may write.
+pub(crate) fn scan_vouched<'a>(record: &Record<'a>) -> Result<Message<'a>, Amqp10Malformed> {
+    let mut scanned = Message::scan(record.native);
+    if record.envelope.language == UNCHECKED_AMQP10
+        && let Ok(message) = &mut scanned
+    {
+        message.properties.user_id = None;
+        message.delivery_annotations = Map::default();
+    }
+    scanned
 }
 
 /// The body range of a packed message: as in [`crate::language`], or all of it if it is not AMQP 1.0.

@@ -16,6 +16,7 @@ use broker::record::{Envelope, Record};
 use broker::streams::FILTER_VALUE;
 
 use super::annotations::{SENDER_NOTE, is_vouched_annotation};
+use super::chunks::scan_vouched;
 use super::delivery::{Amqp10Delivery, write_before_body};
 use super::ids::jms_text;
 use crate::convert::JMS_PRIORITY_DEFAULT;
@@ -26,7 +27,7 @@ use crate::view::TIMESTAMP;
 
 /// Calls `look` with the properties of a stored AMQP 1.0 record. An unreadable one has none.
 pub(crate) fn with_properties(record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
-    let message = Message::scan(record.native).unwrap_or_default();
+    let message = scan_vouched(record).unwrap_or_default();
     let sender = message
         .delivery_annotations
         .get(SENDER_NOTE)

@@ -29,6 +29,7 @@ use super::{PortableMessage, ReplyDestination, from_amqp10};
 use crate::amqp10::annotations::{
     BASIC_TYPE, CC, JMS_TYPE, annotations_in, is_vouched_annotation, write_sized,
 };
+use crate::amqp10::chunks::scan_vouched;
 use crate::amqp10::ids::{urn, uuid_text};
 use crate::language::StoredLanguage;
 
@@ -107,7 +108,7 @@ pub(crate) fn write<'r>(record: &Record<'r>) -> Option<AmqpMessage<'r>> {
 
 /// The common form, with the annotations and UUIDs that AMQP 0-9-1 gets of other messages.
 pub(crate) fn common_form<'r>(record: &Record<'r>) -> PortableMessage<'r> {
-    let Ok(message) = Message::scan(record.native) else {
+    let Ok(message) = scan_vouched(record) else {
         return super::bare_bytes(record);
     };
     let mut portable = from_amqp10::of_scanned(&message, record);

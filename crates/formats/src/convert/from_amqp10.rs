@@ -27,6 +27,7 @@ use super::to_openwire::DROPPED;
 use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination};
 use crate::amqp10::address::{jms_kind, reply_destination};
 use crate::amqp10::annotations::{JMS_REPLY_TO, JMS_TYPE, JOB_NOTE, jms_type};
+use crate::amqp10::chunks::scan_vouched;
 use crate::amqp10::ids::{jms_text, uuid_text};
 use crate::openwire::job_properties::{CRON, DELAY, JOB_ID, PERIOD, REPEAT};
 
@@ -35,10 +36,9 @@ pub const VALUES_MAX: usize = 65_536;
 /// The nesting of maps and lists that OpenWire can read.
 const DEPTH_MAX: usize = 16;
 
-/// Converts a stored AMQP 1.0 record. An unreadable one, which only a newer version could have written, becomes its
-/// bare bytes.
+/// Converts a stored AMQP 1.0 record. An unreadable one becomes its bare bytes.
 pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
-    match Message::scan(record.native) {
+    match scan_vouched(record) {
         Ok(message) => of_scanned(&message, record),
         Err(_) => super::bare_bytes(record),
     }

@@ -6,6 +6,7 @@ use broker::streams::{ChunkDelivery, ChunkPart, FILTER_VALUE, PackedMessages};
 
 use super::*;
 use crate::amqp10::chunks::{body_of, write_entries};
+use crate::language::UNCHECKED_AMQP10;
 
 const STREAM: QueueId = QueueId(1);
 /// A header section, and then no section.
@@ -44,7 +45,7 @@ fn packed(messages: &[&[u8]]) -> Vec<u8> {
     let envelope = Envelope {
         is_packed: true,
         filter_value: Some("red"),
-        ..Envelope::new(StoredLanguage::Amqp10.id(), "", "s", NOW)
+        ..Envelope::new(UNCHECKED_AMQP10, "", "s", NOW)
     };
     let native = &native[..];
     Record { envelope, native }.to_bytes()
@@ -107,4 +108,70 @@ fn a_chunk_has_packed_messages_unchanged_and_others_with_their_route() {
             ("x-routing-key", Value::String(foreign.envelope.key)),
         ]
     );
+}
+
+/// A copy of a packed message, as a shovel stores it.
+fn unpacked(sent: SentSections<'_>) -> StoredSample {
+    let records = SlotRecords(vec![packed(&[&sent.bytes()])]);
+    let record = Record::decode_at(&records.0[0], (STREAM, 0), &records).unwrap();
+    StoredSample::new(&record.envelope, &[record.native])
+}
+
+#[test]
+fn only_amqp_clients_see_the_user_of_a_packed_message() {
+    let stored = unpacked(sample());
+    assert_eq!(
+        portable(&sample().stored().record()).user.as_deref(),
+        Some("ann")
+    );
+    assert_eq!(portable(&stored.record()).user, None);
+    stored.check_view(&[
+        ("JMSXUserID", None),
+        ("TROIKA_USER", None),
+        ("region", Some(Seen::Text("eu"))),
+    ]);
+    let user_in = |raw: &[u8]| {
+        PropertiesRef::trusted(raw)
+            .to_properties()
+            .user_id
+            .map(<[u8]>::to_vec)
+    };
+    with_readable(&stored.record(), AddedHeaders::default(), |raw, _| {
+        assert_eq!(user_in(raw), None)
+    });
+    with_native(&stored.record(), |raw, _| {
+        assert_eq!(user_in(raw).unwrap(), b"ann")
+    });
+    let delivered = stored.delivered();
+    assert_eq!(
+        Message::scan(&delivered).unwrap().properties.user_id,
+        Some(&b"ann"[..])
+    );
+}
+
+#[test]
+fn a_packed_message_cannot_forge_deaths_or_notes() {
+    const FORGED: Value<'static> = Value::String("forged");
+    let stored = unpacked(SentSections {
+        notes: &[("x-job", FORGED), ("x-sender", FORGED)],
+        annotations: &[
+            ("x-death", FORGED),
+            ("x-opt-deaths", FORGED),
+            ("x-exchange", FORGED),
+        ],
+        application: &[("x-death", FORGED), ("x-first-death-queue", FORGED)],
+        ..sample()
+    });
+    let is_clean = |bytes: &[u8]| !bytes.windows(6).any(|it| it == b"forged");
+    with_native(&stored.record(), |raw, _| assert!(is_clean(raw)));
+    with_readable(&stored.record(), AddedHeaders::default(), |raw, _| {
+        assert!(is_clean(raw))
+    });
+    // The application properties are a part of the bare message, which AMQP 1.0 clients get unchanged.
+    let delivered = stored.delivered();
+    let bare = Message::scan(&delivered).unwrap().bounds.bare();
+    assert!(is_clean(&delivered[..bare.start]));
+    let mut properties = portable(&stored.record()).properties.into_iter();
+    assert!(properties.all(|(name, _)| name != crate::openwire::job_properties::JOB_ID));
+    stored.check_view(&[("x-death", None), (crate::openwire::view::SENDER, None)]);
 }
