@@ -89,6 +89,12 @@ fn qos_2_is_exactly_once_across_elections() {
 }
 
 #[test]
+fn stream_entries_are_stored_once_across_elections() {
+    let expected = ["lead lost", "power failure of all", "wiped follower"];
+    frontends::stream::run_with_streams(SimSetup::Cluster(ALL_DATA), 4, &expected);
+}
+
+#[test]
 fn random_scenarios_with_a_witness() {
     let expected = [
         "confirmed",

@@ -10,6 +10,7 @@ use broker::topology::{
     TopologyChange, UserSpec,
 };
 use front_mqtt::{MqttFrontend, MqttSettings};
+use front_stream::{StreamFrontend, StreamSettings};
 use gateway::frontend::{FrontendKind, Peer, Protocol};
 use gateway::frontends::Frontends;
 use jms::SharedJms;
@@ -46,11 +47,22 @@ fn with_mqtt(identity: u128) -> Frontends {
     frontends
 }
 
+fn with_streams(identity: u128) -> Frontends {
+    let mut frontends = in_namespace(identity);
+    let stream = StreamFrontend::new(StreamSettings {
+        heartbeat_s: 0,
+        ..StreamSettings::default()
+    });
+    frontends.insert(FrontendKind::Stream, Box::new(stream), NamespaceId::DEFAULT);
+    frontends
+}
+
 impl SimHarness {
     pub fn new(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimHarness> {
-        let new_frontends: NewFrontends = match super::mqtt::SEEDS.contains(&seed) {
-            true => with_mqtt,
-            false => in_namespace,
+        let new_frontends: NewFrontends = match seed {
+            _ if super::mqtt::SEEDS.contains(&seed) => with_mqtt,
+            _ if super::stream::SEEDS.contains(&seed) => with_streams,
+            _ => in_namespace,
         };
         let mut harness = SimHarness {
             node: SimNode::new(setup, seed, bug, new_frontends)?,

@@ -18,6 +18,7 @@
 //! - Prefetch limits and link credit hold. A drain ends, and not before its last message.
 //! - A message that returns has the annotations of its last outcome `modified`.
 //! - MQTT's sessions stay, and a message with QoS 2 arrives exactly once.
+//! - A stream has each confirmed entry of a named publisher once, and keeps its stored offsets.
 //! - Offsets have no gaps, and their messages do not change.
 //! - Every request is answered.
 //!
@@ -53,6 +54,7 @@ mod rocketmq_half_messages;
 pub(super) mod rocketmq_recalls;
 mod scenario;
 mod stomp;
+pub(super) mod stream;
 
 use std::ops::Range;
 

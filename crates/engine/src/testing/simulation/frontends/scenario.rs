@@ -24,6 +24,7 @@ use super::openwire::SimOpenwireClient;
 use super::rocketmq::SimRocketmqClient;
 use super::rocketmq_recalls::{self, SimRecallClient};
 use super::stomp::SimStompClient;
+use super::stream::{self, SharedStreamJudges, SimStreamClient};
 
 const STEPS: u64 = 250;
 /// A step of three members costs more.
@@ -107,12 +108,19 @@ impl FrontendScenario {
             scenario.run_client(&mut client, SimMqttClient::subscribe)?;
             scenario.add_client(client);
         }
+        let has_streams = stream::SEEDS.contains(&seed);
+        if has_streams {
+            scenario.add_stream_clients(seed, bug)?;
+        }
         for _ in 0..steps {
             if let Err(stop) = scenario.step() {
                 scenario.handle_failure(stop)?;
             }
         }
         scenario.finish()?;
+        if has_streams && scenario.harness.node.has_compacted() {
+            scenario.counters.count("streams with a compacted segment");
+        }
         scenario.harness.node.report(&mut scenario.counters);
         Ok(scenario)
     }
@@ -149,6 +157,19 @@ impl FrontendScenario {
             session: None,
         });
         self.clients.len() - 1
+    }
+
+    fn add_stream_clients(&mut self, seed: u64, bug: InjectedBug) -> SimResult {
+        let judges = SharedStreamJudges::default();
+        let new_client = |index| SimStreamClient::new(index, &judges, bug);
+        self.run_client(&mut new_client(0), SimStreamClient::create_streams)?;
+        if !seed.is_multiple_of(2) {
+            self.clients.clear();
+        }
+        for index in 0..stream::CLIENTS {
+            self.add_client(new_client(index));
+        }
+        Ok(())
     }
 
     /// Of the scenario's version of AMQP.
@@ -502,7 +523,7 @@ impl FrontendScenario {
             self.disconnect(at);
         }
         let mut sessions = std::mem::take(&mut self.clients);
-        sessions.retain(|one| one.client.wire() == Protocol::Mqtt);
+        sessions.retain(|one| matches!(one.client.wire(), Protocol::Mqtt | Protocol::Stream));
         self.drain_sessions(&mut sessions)?;
         self.drain_queues()?;
         self.crash()?;
@@ -560,7 +581,7 @@ impl FrontendScenario {
         Err(SimFailure::Violation("they never stop talking".into()))
     }
 
-    /// The clients of MQTT resume their sessions, and finish all their messages.
+    /// The clients of MQTT and of streams connect again, and finish all their messages.
     fn drain_sessions(&mut self, sessions: &mut Vec<ScenarioClient>) -> SimResult {
         if sessions.is_empty() {
             return Ok(());

@@ -24,6 +24,7 @@ mod positions;
 mod queues;
 mod recalls;
 mod restarts;
+mod streams;
 mod violations;
 
 pub(super) use exactly_once::ExactlyOnceJudge;
@@ -32,6 +33,7 @@ pub(super) use leases::{LeaseJudge, LeasedPlace, UsedReceipt};
 pub(super) use partitions::{OffsetCommit, PartitionJudge, PartitionListing};
 pub(super) use queues::{ExpectedState, JudgedDelivery, QueueJudge, ReceivedMessage};
 pub(super) use recalls::RecallJudge;
+pub(super) use streams::StreamJudge;
 
 /// The highest priority of a message.
 pub(super) const PRIORITY_MAX: u8 = 3;
