@@ -1,7 +1,7 @@
 //! What a client has asked for, in terms that all protocols share.
 
 pub const MAIN_VHOST: &str = "/";
-/// Only both versions of AMQP, MQTT and the management API reach it.
+/// Only both versions of AMQP, MQTT, the stream protocol and the management API reach it.
 pub const OTHER_VHOST: &str = "other";
 /// The exchange whose keys are the topics of JMS.
 pub const TOPICS: &str = "amq.topic";
@@ -86,6 +86,8 @@ pub enum Nature {
     DiscardsSession,
     /// Its message waits for the end of the connection.
     LeavesWill,
+    /// It needs the right to read or to write this.
+    Locates(Named),
 }
 
 /// One step of a client: a request, or a few that belong together.

@@ -21,6 +21,14 @@ pub const PARTITIONED: [&str; 4] = [
     "bank-t-private",
     "late-t-public",
 ];
+pub const STREAMS: [&str; 4] = [
+    "shop-s-public",
+    "shop-s-private",
+    "bank-s-private",
+    "late-s-public",
+];
+/// The first has [`SECRET_STREAM`] as a partition.
+pub const SUPER_STREAMS: [&str; 3] = ["shop-u-public", "bank-u-private", "late-u-public"];
 pub const GROUPS: [&str; 3] = ["shop-g-public", "bank-g-private", "late-g-public"];
 pub const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
 /// It takes the messages of [`UPSTREAM_QUEUE`] in the other virtual host.
@@ -41,6 +49,7 @@ pub const SECRET_PARTITIONED: &str = "bank-hush4-private";
 pub const SECRET_GROUP: &str = "bank-hush5-private";
 /// In the other virtual host.
 pub const SECRET_OTHER_QUEUE: &str = "shop.hush6.public";
+pub const SECRET_STREAM: &str = "bank-hush7-private";
 
 /// Each body begins with this text and [`BODY_DIGITS`] digits.
 pub const BODY_MARK: &str = "b0dy";

@@ -15,6 +15,7 @@ pub enum Interface {
     /// In RabbitMQ's dialect, over WebSocket.
     WebStomp,
     Mqtt,
+    Stream,
     Remoting,
     Grpc,
     /// RabbitMQ's HTTP API, with Troika's routes.
@@ -42,6 +43,7 @@ impl Interface {
             ListenerName::Stomp => Some(Interface::Stomp),
             ListenerName::WebStomp => Some(Interface::WebStomp),
             ListenerName::Mqtt => Some(Interface::Mqtt),
+            ListenerName::Stream => Some(Interface::Stream),
             ListenerName::Remoting => Some(Interface::Remoting),
             ListenerName::Grpc => Some(Interface::Grpc),
             ListenerName::Management => Some(Interface::Management),
@@ -57,7 +59,6 @@ impl Interface {
             | ListenerName::Mqtts
             | ListenerName::WebMqtt
             | ListenerName::WebMqttTls
-            | ListenerName::Stream
             | ListenerName::Streams
             | ListenerName::Nameserver
             | ListenerName::RemotingVip
@@ -77,7 +78,7 @@ impl Interface {
             Protocol::Rocketmq => &[Interface::Remoting, Interface::Grpc],
             Protocol::Amqp10 => &[Interface::Amqp10],
             Protocol::Mqtt => &[Interface::Mqtt],
-            Protocol::Stream => &[],
+            Protocol::Stream => &[Interface::Stream],
         }
     }
 

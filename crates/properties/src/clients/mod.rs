@@ -10,6 +10,7 @@ pub mod mqtt;
 pub mod openwire;
 pub mod remoting;
 pub mod stomp;
+pub mod stream;
 mod wire;
 
 use crate::attempt::{Attempt, MAIN_VHOST, Nature};
@@ -93,6 +94,10 @@ pub fn connect(
         Interface::Mqtt => {
             let (client, attempt) = mqtt::MqttActor::open_randomly(server, user, &id, chance);
             return (Box::new(client), attempt);
+        }
+        Interface::Stream => {
+            vhost = chance.vhost();
+            Box::new(stream::StreamActor::open(server, user, vhost))
         }
         Interface::Remoting => Box::new(remoting::RemotingActor::open(server, user, &id)),
         Interface::Grpc => Box::new(grpc::GrpcActor::open(server, user, &id)),

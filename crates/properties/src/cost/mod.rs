@@ -3,6 +3,7 @@
 //! The `allocator` counts for all threads of the server. Memory is the peak of the allocated bytes. Steps are the
 //! allocations and their bytes. No time is measured.
 //! - `products`: requests that multiply two limits, at n and at 10 n, against the bound.
+//! - `streams`: the same for the stream protocol, and its limits of memory.
 //! - `crowds`: the random requests of all clients cost the same among n and among 10 n objects that they do not name.
 //!
 //! The server also works unasked: it takes statistics and writes checkpoints. So a cost counts only if it repeats.
@@ -12,6 +13,7 @@
 mod allocator;
 mod crowds;
 mod products;
+mod streams;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -94,6 +96,11 @@ fn take_traffic(client: &mut dyn RandomClient) -> usize {
 #[test]
 fn products_of_limits_cost_no_more_than_their_factors() {
     assert_none("products_of_limits", products::run);
+}
+
+#[test]
+fn products_in_the_stream_protocol_are_bounded() {
+    assert_eq!(repeated(streams::run), CostViolations::new());
 }
 
 #[test]

@@ -110,6 +110,8 @@ fn products(interface: Interface) -> &'static [LimitProduct] {
             &[Bindings, Queues, Topics, Jobs, RefusedJobs, Transaction]
         }
         Interface::Mqtt => &[Bindings, Will, Filters, Retained],
+        // It has products of its own, in `streams`.
+        Interface::Stream => &[],
         Interface::ActivemqApi => &[Queues, Topics],
         Interface::WebStomp | Interface::Remoting | Interface::Grpc | Interface::Management => {
             &[Bindings]
@@ -204,7 +206,7 @@ fn stored(server: &TestedServer) -> usize {
     })
 }
 
-fn excess(cost: CountedCost, traffic: usize, places: usize) -> Option<String> {
+pub fn excess(cost: CountedCost, traffic: usize, places: usize) -> Option<String> {
     let figures = [
         ("peak bytes", cost.peak_bytes, PEAK_BYTES_MAX),
         ("allocated bytes", cost.allocated_bytes, ALLOCATED_BYTES_MAX),
@@ -293,6 +295,7 @@ impl ProductLoad<'_> {
                 |it| self.stomp(&mut it[0]),
             ),
             Interface::Mqtt => self.mqtt(&id),
+            Interface::Stream => unreachable!("it has none of these products"),
             Interface::Remoting => self
                 .count(vec![RemotingActor::open(server, OPERATOR, &id)], |it| {
                     it[0].send(TOPIC, "0", "", body)

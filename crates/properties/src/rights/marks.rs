@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::attempt::{MAIN_VHOST, Named, OTHER_VHOST};
 use crate::chance::{
     BODY_DIGITS, BODY_MARK, SECRET_GROUP, SECRET_MARK, SECRET_OTHER_QUEUE, SECRET_PARTITIONED,
-    SECRET_QUEUE, SECRET_SUBSCRIPTION, SECRET_TOPIC,
+    SECRET_QUEUE, SECRET_STREAM, SECRET_SUBSCRIPTION, SECRET_TOPIC,
 };
 
 pub fn body_marks(text: &str) -> BTreeSet<&str> {
@@ -28,6 +28,11 @@ pub fn secret_object(mark: &str) -> (&'static str, Named) {
     let topic = Named::Topic(SECRET_TOPIC.into());
     let secrets = [
         (SECRET_QUEUE, MAIN_VHOST, Named::Queue(SECRET_QUEUE.into())),
+        (
+            SECRET_STREAM,
+            MAIN_VHOST,
+            Named::Queue(SECRET_STREAM.into()),
+        ),
         (SECRET_TOPIC, MAIN_VHOST, topic.clone()),
         (SECRET_SUBSCRIPTION, MAIN_VHOST, topic),
         (

@@ -176,7 +176,7 @@ fn assert_caught(
 
 #[test]
 fn the_judge_catches_planted_permissions() {
-    use Interface::{Amqp, Remoting, Stomp};
+    use Interface::{Amqp, Remoting, Stomp, Stream};
     use PlantedRight::{Everywhere, NoAcl, NoRevocation, NoTopicPermissions, OtherVhost};
     use RightsRule::{Accepted, Changed, Created, Deleted, Delivered, NameShown, Removed, Stored};
     let _process = share_process();
@@ -189,12 +189,14 @@ fn the_judge_catches_planted_permissions() {
             &[Delivered],
         );
     }
-    let planted: [(_, &[_], &[_]); 7] = [
+    let planted: [(_, &[_], &[_]); 9] = [
         (
             Everywhere(RightTo::Read),
             &[Remoting, Amqp],
             &[NameShown, Removed],
         ),
+        (Everywhere(RightTo::Read), &[Stream], &[NameShown, Changed]),
+        (Everywhere(RightTo::Write), &[Stream], &[Stored]),
         (OtherVhost, &[Amqp], &[Accepted]),
         (NoTopicPermissions, &[Stomp], &[Accepted]),
         (NoAcl, &[Remoting], &[Accepted]),

@@ -8,7 +8,7 @@ use api::message_request::{FindRequest, ScheduledRequest};
 use api::question;
 use api::request::{ControlRequest, ListRequest, ListedObjects};
 use broker::id::{BrokerGroup, PartitionId};
-use broker::topology::BindingTarget;
+use broker::topology::{BindingTarget, QueueType};
 use server::mailbox::LoopView;
 
 use super::marks::body_marks;
@@ -47,6 +47,8 @@ pub struct Observation {
     pub groups: BTreeMap<(String, String), Arc<[u8]>>,
     /// By topic, queue and group.
     pub offsets: BTreeMap<(ObservedId, PartitionId, String), u64>,
+    /// The offsets and sequences of streams, by stream and bookmark.
+    pub tracked: BTreeMap<(ObservedId, Arc<str>), u64>,
     /// Changes with every user and permission.
     pub access_version: u64,
     pub delayed_messages: u64,
@@ -102,7 +104,12 @@ fn observe(view: &mut LoopView<'_>) -> Observation {
                 stored: report.counters.stored.messages,
                 held: report.status.messages(),
             };
-            seen.holders.insert(ObservedId::Queue(queue.id), holder);
+            let id = ObservedId::Queue(queue.id);
+            seen.holders.insert(id, holder);
+            if spec.queue_type == QueueType::Stream {
+                let bookmarks = node.queue_bookmarks(queue.id, None);
+                (seen.tracked).extend(bookmarks.map(|(name, it)| ((id, Arc::clone(name)), it)));
+            }
         }
         for address in scope.addresses() {
             let partitions = address.spec.partitions.as_ref();

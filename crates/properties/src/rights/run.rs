@@ -10,7 +10,7 @@ use super::model::ModelUser;
 use super::observation::{self, Observation};
 use super::setup::{PlantedRight, SetupClients, configuration};
 use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo};
-use crate::chance::{Chance, DESTINATIONS, FEDERATED_QUEUE, SECRET_MARK};
+use crate::chance::{Chance, DESTINATIONS, FEDERATED_QUEUE, SECRET_MARK, STREAMS};
 use crate::clients::amqp::{AmqpActor, REQUESTS};
 use crate::clients::management::publication;
 use crate::clients::{self, RandomClient};
@@ -25,7 +25,7 @@ const USERS: [&str; 3] = ["ann", "bob", "cat"];
 fn weight(interface: Interface) -> usize {
     match interface {
         Interface::Openwire | Interface::Amqp10 => 6,
-        Interface::Mqtt | Interface::Remoting => 4,
+        Interface::Mqtt | Interface::Stream | Interface::Remoting => 4,
         Interface::Amqp | Interface::Stomp => 3,
         Interface::Management => 2,
         Interface::WebStomp | Interface::Grpc | Interface::ActivemqApi => 1,
@@ -114,7 +114,7 @@ impl RightsRun {
 
     fn fill_queues(&mut self) {
         for vhost in [MAIN_VHOST, OTHER_VHOST] {
-            for queue in &DESTINATIONS[..4] {
+            for queue in DESTINATIONS[..4].iter().chain(&STREAMS[..3]) {
                 self.fill(vhost, queue);
             }
         }

@@ -6,13 +6,14 @@ use super::model::{EVERYTHING, ModelUser, VERBS};
 use crate::attempt::{MAIN_VHOST, Named, OTHER_VHOST, RightTo, TOPICS};
 use crate::chance::{
     CLIENT_IDS, DESTINATIONS, EXCHANGES, FEDERATED_QUEUE, GROUPS, PARTITIONED, SECRET_GROUP,
-    SECRET_OTHER_QUEUE, SECRET_PARTITIONED, SECRET_QUEUE, SECRET_SUBSCRIPTION, SECRET_TOPIC,
-    SUBSCRIPTION, UPSTREAM_QUEUE,
+    SECRET_OTHER_QUEUE, SECRET_PARTITIONED, SECRET_QUEUE, SECRET_STREAM, SECRET_SUBSCRIPTION,
+    SECRET_TOPIC, STREAMS, SUBSCRIPTION, SUPER_STREAMS, UPSTREAM_QUEUE,
 };
 use crate::clients::RandomClient;
 use crate::clients::management::{ManagementActor, UPSTREAM, UPSTREAM_SET};
 use crate::clients::remoting::{RemotingActor, acl};
 use crate::clients::stomp::StompActor;
+use crate::clients::stream::StreamActor;
 use crate::interface::Interface;
 use crate::tested_server::{OPERATOR, TestedServer, user_section};
 
@@ -169,6 +170,11 @@ impl SetupClients {
         }
         let definitions = json!({"queues": queues, "exchanges": exchanges, "bindings": bindings});
         self.api.must("POST", "/definitions", &definitions);
+        for (vhost, own) in [(MAIN_VHOST, SECRET_STREAM), (OTHER_VHOST, "shop-p-public")] {
+            let mut client = StreamActor::open(server, OPERATOR, vhost);
+            assert!(client.create_super_stream(SUPER_STREAMS[0], &[own, STREAMS[0]]));
+            assert!(client.create_super_stream(SUPER_STREAMS[1], &STREAMS[1..3]));
+        }
         for topic in early(&PARTITIONED).chain([SECRET_PARTITIONED]) {
             self.api.must(
                 "PUT",

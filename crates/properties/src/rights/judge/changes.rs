@@ -1,5 +1,7 @@
 //! Objects that come, change or go.
 
+use broker::streams::StreamTracking;
+
 use super::super::model::{DEAD_PREFIX, RETRY_PREFIX, group_of};
 use super::super::observation::{ObservedHolder, ObservedId};
 use super::sessions::{has_member_left, may_change_subscription, may_share, shared_key};
@@ -69,6 +71,7 @@ impl RightsJudge {
             );
         }
         self.check_groups(step);
+        self.check_tracking(step);
         self.check_jobs(step);
         self.check_branches(step);
     }
@@ -196,6 +199,23 @@ impl RightsJudge {
             let may_move = actor.may(RightTo::Read, &holder.vhost, &Named::Group(group.clone()));
             if !holder.is_system && !may_move {
                 let text = format!("the offset of {group} in {} is changed", shown(holder));
+                self.report(RightsRule::Changed, text);
+            }
+        }
+    }
+
+    /// As in RabbitMQ, a name belongs to no user.
+    fn check_tracking(&mut self, step: &JudgedStep<'_>) {
+        for (key @ (id, name), value) in &step.after.tracked {
+            let verb = match StreamTracking::of(name) {
+                Some((StreamTracking::Offset, _)) => RightTo::Read,
+                Some((StreamTracking::Sequence, _)) | None => RightTo::Write,
+            };
+            let holder = step.holder(*id);
+            if step.before.tracked.get(key) != Some(value)
+                && !step.actor.may(verb, &holder.vhost, &holder.named)
+            {
+                let text = format!("{name} of {} is changed", shown(holder));
                 self.report(RightsRule::Changed, text);
             }
         }

@@ -140,8 +140,9 @@ impl RightsJudge {
         let may = |verb| party.may(verb, vhost, &object);
         // A producer needs routes, a tool lists what it changes, and a bridge forwards what has subscribers.
         let is_rocketmq = party.interface.is_rocketmq();
+        let needs_routes = is_rocketmq || party.interface == Interface::Stream;
         may(RightTo::Read)
-            || (is_rocketmq || party.is_bridge) && may(RightTo::Write)
+            || (needs_routes || party.is_bridge) && may(RightTo::Write)
             || is_rocketmq && may(RightTo::Configure)
             || party.interface.is_http() && party.user.sees_names_over_http(vhost)
     }

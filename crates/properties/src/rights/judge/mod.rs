@@ -177,6 +177,16 @@ impl RightsJudge {
         if attempt.has(&Nature::Administers) && !user.is_operator() {
             self.report(RightsRule::Accepted, "it is for administrators".into());
         }
+        for nature in &attempt.natures {
+            let may = |verb, object| user.may(*interface, verb, attempt.vhost, object);
+            if let Nature::Locates(object) = nature
+                && !may(RightTo::Read, object)
+                && !may(RightTo::Write, object)
+            {
+                let text = format!("the user may not use {object:?}");
+                self.report(RightsRule::Accepted, text);
+            }
+        }
         for (verb, vhost, object) in &attempt.needs {
             let origin = step.before.find(vhost, object).map(|id| &self.origins[&id]);
             let has_own_rules = origin.is_some_and(|it| it.role != HolderRole::Ordinary);
