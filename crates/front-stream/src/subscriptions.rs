@@ -31,7 +31,7 @@ pub(crate) struct ClientSubscription {
     pub properties: Vec<(Box<str>, Box<str>)>,
     pub membership: Option<ActiveMembership>,
     pub consumed: u64,
-    /// Known from the first chunk on.
+    /// Known from the first chunk on, or from the start if that is fixed.
     pub next_offset: Option<u64>,
 }
 
@@ -60,7 +60,7 @@ impl ClientSubscription {
 
     /// The command that makes its consumer. Lists show that of a waiting member, too.
     pub fn attachment(
-        &self,
+        &mut self,
         token: StreamToken,
         start: OffsetSpec,
         frame_bytes_max: u32,
@@ -69,6 +69,11 @@ impl ClientSubscription {
         let (start, credit) = match self.is_reading {
             true => (start_of(start, cx), self.credit),
             false => (StreamStart::Next, 0),
+        };
+        self.next_offset = match start {
+            StreamStart::First => Some(0),
+            StreamStart::Offset(offset) => Some(offset.0),
+            StreamStart::Last | StreamStart::Next | StreamStart::Time(_) => None,
         };
         let room = frame_bytes_max.saturating_sub(DELIVER_OVERHEAD_BYTES as u32);
         StreamCommand::Subscribe {
