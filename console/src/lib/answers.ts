@@ -1385,6 +1385,8 @@ export interface RabbitConnection {
   ssl_protocol: string | null;
   /** `opening`, `running`, `blocked` or `closing`. */
   state: string;
+  /** Only of the stream protocol: its consumers. */
+  subscriptions?: number;
   /** Of heartbeats, in seconds. */
   timeout?: number;
   type: string;
@@ -1986,6 +1988,12 @@ export interface RabbitShovel {
   vhost: string;
 }
 
+/** The same by name. The parameter `type` chooses one of the two. */
+export interface RabbitStreamTracking {
+  offsets?: Record<string, number>;
+  writers?: Record<string, number>;
+}
+
 /** Regular expressions for the routing keys of an exchange. */
 export interface RabbitTopicPermission {
   exchange: string;
@@ -2255,6 +2263,22 @@ export interface ShownMqttSession {
   subscriptions: MqttSubscriptionRow[];
 }
 
+/** A stream with its clients of the stream protocol. */
+export interface ShownStream {
+  /** The members of a group are together, in the order in which they joined. */
+  consumers: StreamConsumerRow[];
+  /** Equal to `next_offset` if the stream is empty. */
+  first_offset: number;
+  has_more_tracking: boolean;
+  last_chunk_offset: number;
+  next_offset: number;
+  publishers: StreamPublisherRow[];
+  /** Consumers of all protocols. */
+  readers: number;
+  /** The first 500 stored offsets and sequences, if the user may read the stream. */
+  tracking: StreamTrackingRow[];
+}
+
 /** Why messages were not moved. */
 export interface StayingMessages {
   /** For programs and translations. */
@@ -2265,6 +2289,66 @@ export interface StayingMessages {
   queue: string | null;
   /** In English. */
   text: string;
+}
+
+export interface StreamConnectionDetails {
+  name: string;
+  node: string;
+  peer_host: string;
+  peer_port: number;
+  user: string;
+}
+
+/** A subscription of the stream protocol. */
+export interface StreamConsumerRow {
+  active: boolean;
+  /** `up`, or in a group `single_active` or `waiting`. */
+  activity_status: string;
+  /** The client's name for itself. */
+  client: string;
+  connection_details: StreamConnectionDetails;
+  /** Not in the HTTP API. */
+  connection_pid?: string;
+  consumed: number;
+  /** In chunks. */
+  credits: number;
+  /** Of a single active consumer. */
+  group: string | null;
+  /** Of the last message that it got; before the first, where it begins. 0 while it waits. */
+  offset: number;
+  /** The messages that it has yet to get. */
+  offset_lag: number;
+  properties: Record<string, unknown>;
+  queue: ConsumedQueue;
+  /** The name of `queue`. */
+  stream: string;
+  subscription_id: number;
+}
+
+/** The numbers count messages. */
+export interface StreamPublisherRow {
+  /** The client's name for itself. */
+  client: string;
+  confirmed: number;
+  connection_details: StreamConnectionDetails;
+  /** Not in the HTTP API. */
+  connection_pid?: string;
+  errored: number;
+  published: number;
+  publisher_id: number;
+  queue: ConsumedQueue;
+  /** The name under which its messages are de-duplicated, or empty. */
+  reference: string;
+  /** The name of `queue`. */
+  stream: string;
+}
+
+export interface StreamTrackingRow {
+  /** The messages after a stored offset. */
+  lag: number | null;
+  name: string;
+  type: TrackingType;
+  value: number;
 }
 
 /** A queue that gets the messages of a JMS topic. */
@@ -2311,6 +2395,8 @@ export interface TopicRow {
   /** Only in the lists of the HTTP API. */
   vhost?: string;
 }
+
+export type TrackingType = "offset" | "writer";
 
 /** The body of a request that moves or deletes messages. */
 export interface TransferFields {

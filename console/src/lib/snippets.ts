@@ -1,6 +1,6 @@
 // Programs for the usual clients.
 
-import text from './snippets.txt?raw';
+import url from './snippets.txt?url';
 
 export interface Snippet {
   /** The protocol of its listener, or `amqp10`. */
@@ -18,7 +18,12 @@ function parse(section: string): Snippet {
   return { protocol, label, install, code: lines.join('\n') };
 }
 
-export const SNIPPETS: readonly Snippet[] = text.split('\n== ').slice(1).map(parse);
+/** They are a file of their own, so that other pages do not load them. */
+export async function loadSnippets(): Promise<Snippet[]> {
+  const response = await fetch(url);
+  if (!response.ok) throw new Error(response.statusText);
+  return (await response.text()).split('\n== ').slice(1).map(parse);
+}
 
 /** The protocols in the order in which they are offered. */
-export const SNIPPET_PROTOCOLS = ['amqp', 'amqp10', 'mqtt', 'openwire', 'nameserver'] as const;
+export const SNIPPET_PROTOCOLS = ['amqp', 'amqp10', 'mqtt', 'stream', 'openwire', 'nameserver'] as const;

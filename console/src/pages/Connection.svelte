@@ -1,6 +1,7 @@
 <!-- One connection, with what the client says about itself: foreign text. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
+  import type { StreamConsumerRow, StreamPublisherRow } from '../lib/answers';
   import { get, path, request } from '../lib/api';
   import { bytes, count, rate } from '../lib/format';
   import { live } from '../lib/live.svelte';
@@ -13,6 +14,7 @@
   import Dialog from '../parts/Dialog.svelte';
   import Failure from '../parts/Failure.svelte';
   import Links from '../parts/SessionLinks.svelte';
+  import StreamClients from '../parts/StreamClients.svelte';
   import Time from '../parts/Time.svelte';
   import Title from '../parts/Title.svelte';
   import Values from '../parts/Values.svelte';
@@ -23,6 +25,16 @@
   const channels = live((signal) => get<Channel[]>(`${url}/channels`, signal));
   const ofThis = new URLSearchParams({ connection: name }).toString();
   const consumers = live((signal) => get<Consumer[]>(`/consumers?${ofThis}`, signal));
+
+  const streamVhost = $derived(connection.data?.protocol === 'stream' && connection.data.vhost);
+  const streams = live(async (signal) => {
+    if (!streamVhost) return {};
+    const own = `/stream/connections${path(streamVhost, name)}`;
+    return {
+      publishers: await get<StreamPublisherRow[]>(`${own}/publishers`, signal),
+      consumers: await get<StreamConsumerRow[]>(`${own}/consumers`, signal),
+    };
+  });
 
   const closing = new Action();
   let isClosing = $state(false);
@@ -120,6 +132,7 @@
   {/if}
 
   {#if data.container_id !== undefined}<Links {url} />{/if}
+  <StreamClients {...streams.data} hasStreams />
 
   <section>
     <h2>{t('consumers')}</h2>

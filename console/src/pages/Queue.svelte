@@ -1,6 +1,6 @@
 <!-- One queue: what flows, who reads it, where its messages come from, which settings hold. -->
 <script lang="ts">
-  import type { RabbitQueueDetails } from '../lib/answers';
+  import type { RabbitQueueDetails, ShownStream } from '../lib/answers';
   import { get, path, request } from '../lib/api';
   import { count, rate, short } from '../lib/format';
   import { levels, type Line, range, rates, timesOf, Watched } from '../lib/history';
@@ -18,6 +18,7 @@
   import KindMark from '../parts/KindMark.svelte';
   import Publish from '../parts/Publish.svelte';
   import Settings from '../parts/EffectiveSettings.svelte';
+  import StreamClients from '../parts/StreamClients.svelte';
   import Title from '../parts/Title.svelte';
   import TransferDialog from '../parts/TransferDialog.svelte';
   import Trouble from '../parts/Trouble.svelte';
@@ -39,6 +40,9 @@
   const reload = () => queue.reload();
 
   const isStream = $derived(queue.data?.type === 'stream');
+  const stream = live(async (signal) =>
+    isStream ? get<ShownStream>(`/troika/streams${path(vhost, name)}`, signal) : undefined,
+  );
   const held = $derived(t(isStream ? 'retained' : 'ready'));
 
   /** The samples of the server, or what this page has seen. */
@@ -137,6 +141,11 @@
     <h2>{t('consumers')}</h2>
     <Consumers consumers={data.consumer_details ?? []} none={t('consumers.none')} />
   </section>
+
+  {#if stream.data}
+    <StreamClients {...stream.data} />
+    {#if stream.data.has_more_tracking}<p class="none">{t('stream.more')}</p>{/if}
+  {/if}
 
   <section>
     <h2>{t('settings')}</h2>

@@ -2,17 +2,24 @@
 <script lang="ts">
   import type { Listener } from '../lib/objects';
   import { change, route } from '../lib/route.svelte';
-  import { SNIPPET_PROTOCOLS, SNIPPETS } from '../lib/snippets';
+  import { loadSnippets, type Snippet, SNIPPET_PROTOCOLS } from '../lib/snippets';
   import { t } from '../lib/words.svelte';
   import Copy from './Copy.svelte';
 
   const { listeners }: { listeners: Listener[] } = $props();
 
+  let snippets = $state.raw<Snippet[]>([]);
+  let hasFailed = $state(false);
+  loadSnippets().then(
+    (loaded) => (snippets = loaded),
+    () => (hasFailed = true),
+  );
+
   const listenerOf = (protocol: string) => (protocol === 'amqp10' ? 'amqp' : protocol);
   const portOf = (protocol: string) => listeners.find((one) => one.protocol === listenerOf(protocol))?.port;
   const protocols = $derived(SNIPPET_PROTOCOLS.filter((protocol) => portOf(protocol) !== undefined));
   const protocol = $derived(protocols.find((one) => one === route.query.get('protocol')) ?? protocols[0]);
-  const offered = $derived(SNIPPETS.filter((snippet) => snippet.protocol === protocol));
+  const offered = $derived(snippets.filter((snippet) => snippet.protocol === protocol));
   const shown = $derived(offered.find(({ label }) => label === route.query.get('language')) ?? offered[0]);
   const code = $derived(
     shown?.code.replaceAll('HOST', location.hostname).replaceAll('PORT', String(portOf(shown.protocol))) ??
@@ -51,6 +58,8 @@
     <Copy text={code} />
   </div>
   {#if protocol === 'openwire'}<p class="none">{t('start.openwire.others')}</p>{/if}
+{:else if hasFailed}
+  <p class="none">{t('start.failed')}</p>
 {/if}
 
 <style>

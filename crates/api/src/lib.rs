@@ -12,6 +12,7 @@
 //! - [`rabbitmq`]: answers with RabbitMQ's fields. [`node`]: the name and the role of a server.
 //! - [`cluster`]: the members of a cluster, as one node sees them.
 //! - [`mqtt`]: MQTT's sessions, subscriptions and retained messages.
+//! - [`streams`]: the publishers, consumers and stored offsets of streams.
 //! - [`bodies`]: of Troika's own HTTP requests. [`schema`]: describes bodies and answers.
 //! - [`names`], [`features`]: what the server and the command lines both know of RabbitMQ.
 //!
@@ -42,4 +43,5 @@ pub mod report;
 pub mod request;
 pub mod schema;
 pub mod socket;
+pub mod streams;
 pub mod take_over;

@@ -149,6 +149,7 @@ listed_rows! {
     UserRow: Users,
     SettingRow: Settings,
     CertificateRow: Certificates,
+    crate::streams::StreamConsumerRow: StreamConsumers,
 }
 
 pub fn status() -> Question<NoRow, ServerStatus> {

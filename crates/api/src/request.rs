@@ -24,6 +24,7 @@ use crate::message_request::{
 };
 use crate::missing::MissingObject;
 use crate::mqtt::{MqttDeletion, MqttQuery};
+use crate::streams::{StreamChange, StreamQuery};
 
 /// Asks for all kinds of errors: as a line of its own at the socket, which is answered like a request,
 /// and as a parameter with the value `true` by HTTP. An older server refuses the line, and ignores the
@@ -126,6 +127,7 @@ pub enum ControlRequest {
         definitions: Value,
     },
     Mqtt(MqttQuery),
+    Stream(StreamQuery),
     Backup(BackupRequest),
     Cluster(ClusterCommand),
     Affiliation(AffiliationCommand),
@@ -238,6 +240,7 @@ pub enum ChangeRequest {
     DeleteMessages(SelectedMessages),
     CancelScheduled(ScheduledSelection),
     DeleteMqtt(MqttDeletion),
+    Stream(StreamChange),
     DeclareExchange(NewExchange),
     DeleteExchange {
         #[serde(default = "default_vhost")]
@@ -552,6 +555,10 @@ pub enum ListedObjects {
     MqttSessions,
     MqttSubscriptions,
     RetainedMessages,
+    /// Of the stream protocol.
+    StreamPublishers,
+    StreamConsumers,
+    StreamGroups,
     /// The configuration in use, and the place where each key is set.
     Settings,
     /// Of the server and of authorities.

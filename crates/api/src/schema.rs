@@ -16,7 +16,7 @@ use std::marker::PhantomData;
 use crate::rabbitmq::NoItems;
 use crate::{
     answer, bodies, bridge, cluster, definitions, message_request, mqtt, object_request, rabbitmq,
-    report,
+    report, streams,
 };
 
 /// An object with the schema of each type, by name.
@@ -120,6 +120,9 @@ named! {
     }
     mqtt::{
         MqttSessionRow, MqttSubscriptionRow, RetainedRow, ShownMqttSession,
+    }
+    streams::{
+        RabbitStreamTracking, ShownStream, StreamConsumerRow, StreamPublisherRow,
     }
     rabbitmq::{
         ConsoleLogin, HealthCheck, RabbitBinding, RabbitChannel, RabbitChannelDetails,

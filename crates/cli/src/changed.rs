@@ -165,6 +165,7 @@ impl ChangedObject {
             | ChangeRequest::FreeTable { .. }
             | ChangeRequest::SetAlarmLimit { .. }
             | ChangeRequest::ForceAlarm { .. }
+            | ChangeRequest::Stream(_)
             | ChangeRequest::SuspendListeners
             | ChangeRequest::ResumeListeners
             | ChangeRequest::CloseClients { .. }

@@ -9,6 +9,7 @@ use api::mqtt::{MqttSessionRow, MqttSubscriptionRow, RetainedRow};
 use api::question::ListTotal;
 use api::rabbitmq::{RabbitParameter, RabbitPermission, RabbitPolicy, RabbitTopicPermission};
 use api::request::{ControlRequest, FieldNames, ListRequest, ListedObjects, ShownObject};
+use api::streams::{StreamClientFields, StreamConsumerRow, StreamGroupRow, StreamPublisherRow};
 use api::{field, fields};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -87,7 +88,7 @@ impl ListKind {
     }
 }
 
-const KINDS: [ListKind; 23] = [
+const KINDS: [ListKind; 26] = [
     ListKind {
         name: "queues",
         objects: ListedObjects::Queues,
@@ -138,6 +139,37 @@ const KINDS: [ListKind; 23] = [
         columns: &fields!(ConsumerRow:
             name, connection, queues, group, prefetch, unacknowledged, delivered, acknowledged,
         ),
+    },
+    ListKind {
+        name: "stream-publishers",
+        objects: ListedObjects::StreamPublishers,
+        columns: &[
+            field!(StreamClientFields, stream),
+            field!(StreamClientFields, client),
+            field!(StreamPublisherRow, reference),
+            field!(StreamPublisherRow, published),
+            field!(StreamPublisherRow, confirmed),
+            field!(StreamPublisherRow, errored),
+        ],
+    },
+    ListKind {
+        name: "stream-consumers",
+        objects: ListedObjects::StreamConsumers,
+        columns: &[
+            field!(StreamClientFields, stream),
+            field!(StreamClientFields, client),
+            field!(StreamConsumerRow, group),
+            field!(StreamConsumerRow, active),
+            field!(StreamConsumerRow, offset),
+            field!(StreamConsumerRow, offset_lag),
+            field!(StreamConsumerRow, credits),
+            field!(StreamConsumerRow, consumed),
+        ],
+    },
+    ListKind {
+        name: "stream-groups",
+        objects: ListedObjects::StreamGroups,
+        columns: &fields!(StreamGroupRow: stream, reference, consumers, active, offset_lag),
     },
     ListKind {
         name: "mqtt-sessions",

@@ -37,6 +37,7 @@ enum SnippetProtocol {
     #[value(alias = "jms")]
     Openwire,
     Rocketmq,
+    Stream,
 }
 
 struct ClientSnippet {
@@ -66,6 +67,7 @@ pub fn snippet(options: &SnippetOptions) -> Result<(), CommandFailure> {
         SnippetProtocol::Mqtt => ("mqtt", "mqtt"),
         SnippetProtocol::Openwire => ("openwire", "openwire"),
         SnippetProtocol::Rocketmq => ("nameserver", "nameserver"),
+        SnippetProtocol::Stream => ("stream", "stream"),
     };
     let snippet = find(protocol, &options.language)?;
     let (host, port) = address(&options.server, listener)?;

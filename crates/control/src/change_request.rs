@@ -166,6 +166,9 @@ impl ControlState {
             ChangeRequest::CancelScheduled(wanted) => {
                 scheduled::cancel(handle, wanted).map(messages)
             }
+            ChangeRequest::Stream(change) => {
+                crate::streams::changes::make(handle, change).map(Into::into)
+            }
             ChangeRequest::DeleteMqtt(deletion) => {
                 crate::mqtt::delete(handle, deletion).map(Into::into)
             }

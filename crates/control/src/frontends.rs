@@ -3,6 +3,7 @@
 use gateway::frontend::Protocol;
 use gateway::mqtt_report::OperatedMqtt;
 use gateway::operated::{OperatedActivemq, OperatedRabbitmq, OperatedRocketmq};
+use gateway::stream_report::OperatedStreams;
 use server::mailbox::LoopView;
 
 pub(crate) fn rabbitmq<'a>(view: &'a mut LoopView<'_>) -> Option<&'a mut dyn OperatedRabbitmq> {
@@ -25,4 +26,8 @@ pub(crate) fn rocketmq<'a>(view: &'a mut LoopView<'_>) -> Option<&'a mut dyn Ope
         .frontends
         .at(Protocol::Rocketmq)?
         .as_rocketmq()
+}
+
+pub(crate) fn streams<'a>(view: &'a mut LoopView<'_>) -> Option<&'a mut dyn OperatedStreams> {
+    view.event_loop.frontends.at(Protocol::Stream)?.as_streams()
 }

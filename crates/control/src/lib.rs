@@ -17,6 +17,7 @@
 //!   [`amqp_session`]: the connection of such a user.
 //! - [`bridges`]: shovels, upstreams and network connectors, with their status.
 //! - [`mqtt`]: sessions, subscriptions and retained messages.
+//! - [`streams`]: their publishers, consumers, groups and stored offsets, and super streams.
 //! - [`tables`]: the tables that all users share, and who fills them.
 //! - `backups`: keeps the files of a backup while they are copied.
 //! - `settings`: the configuration in use, and certificates. `rights`: what a user may do.
@@ -74,6 +75,7 @@ pub mod service;
 pub mod sessions;
 mod settings;
 mod status;
+pub mod streams;
 mod subscribers;
 pub mod tables;
 mod transactions;

@@ -27,7 +27,7 @@ use super::{access_lists, parameters, rows, settings, transactions};
 use crate::error::ControlError;
 use crate::kinds::is_exchange;
 use crate::mqtt::{retained, sessions};
-use crate::rabbitmq;
+use crate::{rabbitmq, streams};
 
 /// The names of a virtual host.
 pub fn scope<'t>(topology: &'t Topology, vhost: &str) -> Result<TopologyScope<'t>, ControlError> {
@@ -102,6 +102,9 @@ pub(super) fn list(
         ListedObjects::MqttSessions => sessions::list(handle, request, emit),
         ListedObjects::MqttSubscriptions => sessions::list_subscriptions(handle, request, emit),
         ListedObjects::RetainedMessages => retained::list(handle, request, emit),
+        ListedObjects::StreamPublishers => streams::clients::list_publishers(handle, request, emit),
+        ListedObjects::StreamConsumers => streams::clients::list_consumers(handle, request, emit),
+        ListedObjects::StreamGroups => streams::clients::list_groups(handle, request, emit),
         ListedObjects::Settings => settings::list(handle, request, emit),
         ListedObjects::Certificates => settings::list_certificates(handle, request, emit),
     }

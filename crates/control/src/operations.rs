@@ -9,6 +9,7 @@ use api::message_request::SelectedMessages;
 use api::mqtt::DeletedMqttObject;
 use api::object_request::BindingChange;
 use api::request::{AlarmResource, ChangeRequest, UserChange, VhostChange};
+use api::streams::StreamAction;
 use gateway::refused_change::{ChangeKind, binding_name};
 use serde_json::{Value, json};
 use server::audit::description::DELETE_ADDRESS;
@@ -164,6 +165,17 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
                 DeletedMqttObject::Retained { filter } => done("delete retained messages", filter),
             }
         },
+        ChangeRequest::Stream(change) => AuditedAction {
+            vhost: Some(change.vhost.clone()),
+            ..match &change.action {
+                StreamAction::AddSuperStream { .. } => done("add super stream", &change.name),
+                StreamAction::DeleteSuperStream => done("delete super stream", &change.name),
+                StreamAction::Track(values) => AuditedAction {
+                    value: json!({ "changes": values.len(), "first": values.first() }),
+                    ..done("change tracking of stream", &change.name)
+                },
+            }
+        },
         ChangeRequest::ResetGroup(reset) => AuditedAction {
             vhost: Some(reset.vhost.clone()),
             value: json!({ "topic": reset.topic, "start": reset.start }),
@@ -279,6 +291,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::DeleteMessages(_)
         | ChangeRequest::CancelScheduled(_)
         | ChangeRequest::DeleteMqtt(_)
+        | ChangeRequest::Stream(_)
         | ChangeRequest::ResetGroup(_)
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }

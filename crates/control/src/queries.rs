@@ -214,7 +214,7 @@ pub struct ConnectionDetails {
 }
 
 /// Slots that one query visits, also if they have nothing to report.
-const SLOTS_MAX: u32 = 4096;
+pub(crate) const SLOTS_MAX: u32 = 4096;
 
 impl LoopQuery for ReportConnections {
     type Answer = ConnectionSlice;
@@ -240,7 +240,10 @@ impl LoopQuery for ReportConnections {
 }
 
 /// `None` for the server's own connections, too.
-fn connection_at(view: &mut LoopView<'_>, slot: ConnectionSlot) -> Option<ConnectionDetails> {
+pub(crate) fn connection_at(
+    view: &mut LoopView<'_>,
+    slot: ConnectionSlot,
+) -> Option<ConnectionDetails> {
     let connection = view.event_loop.connections.at(slot)?;
     if connection.local_user.is_some() {
         return None;

@@ -306,7 +306,7 @@ pub(super) fn consumer(
         client: connection.client.to_string(),
         channel: consumer.channel,
         queues: owned(queue_names(consumer, topology)),
-        group: None,
+        group: consumer.membership.as_ref().map(|it| it.group.to_string()),
         acknowledges: Some(consumer.acknowledges),
         prefetch: Some(consumer.prefetch),
         unacknowledged: Some(consumer.unsettled),

@@ -359,6 +359,7 @@ impl ControlState {
             ControlRequest::ImportDefinitions { vhost, definitions } => {
                 definitions::import(&self.handle, vhost.as_deref(), definitions, emit)
             }
+            ControlRequest::Stream(query) => crate::streams::answer(&self.handle, query, emit),
             ControlRequest::Mqtt(query) => crate::mqtt::answer(&self.handle, query),
             ControlRequest::Backup(request) => backups::answer(&self.handle, *request, emit),
             ControlRequest::PreviewDefinitions { vhost, definitions } => {

@@ -76,6 +76,7 @@ fn consumer(consumer: &AmqpConsumer) -> ConsumerReport {
         arguments: consumer.arguments.clone(),
         selector: None,
         is_network: false,
+        membership: None,
         counters: consumer.counters,
     }
 }

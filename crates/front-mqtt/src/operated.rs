@@ -117,6 +117,7 @@ impl OperatedFrontend for MqttFrontend {
                 arguments: Box::default(),
                 selector: None,
                 is_network: false,
+                membership: None,
                 counters: feed.counters,
             }
         });

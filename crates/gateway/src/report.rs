@@ -192,7 +192,16 @@ pub struct ConsumerReport {
     pub selector: Option<Box<str>>,
     /// The consumer works for another broker of a network.
     pub is_network: bool,
+    /// Only the stream protocol has such groups.
+    pub membership: Option<SingleActiveMember>,
     pub counters: DeliveryCounters,
+}
+
+/// A member of a group in which one consumer is active.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SingleActiveMember {
+    pub group: Box<str>,
+    pub is_active: bool,
 }
 
 /// A topic without a state of its own in the broker.

@@ -4,7 +4,7 @@
 use broker::counters::DeliveryCounters;
 use broker::id::{QueueId, SessionId};
 
-use crate::report::ConsumerReport;
+use crate::report::{ConsumerReport, SingleActiveMember};
 
 /// No method walks the connections.
 pub trait OperatedStreams {
@@ -64,6 +64,10 @@ impl StreamConsumerReport {
             arguments: property_table(properties.map(|(name, value)| (&**name, &**value))),
             selector: None,
             is_network: false,
+            membership: self.group.clone().map(|group| SingleActiveMember {
+                group,
+                is_active: self.is_active,
+            }),
             counters: DeliveryCounters {
                 delivered: self.consumed,
                 ..DeliveryCounters::default()

@@ -24,7 +24,7 @@ use super::request::ApiRequest;
 const DEFAULT_REASON: &str = "Closed via management plugin";
 
 /// Those that the user may see, in the virtual host of the path if there is one.
-fn visible(request: &ApiRequest) -> Result<Vec<ConnectionDetails>, ApiError> {
+pub(super) fn visible(request: &ApiRequest) -> Result<Vec<ConnectionDetails>, ApiError> {
     let vhost = request.head.path("vhost");
     if vhost.is_some() && request.scope().is_none() {
         return Err(ApiError::no_object());
@@ -58,7 +58,7 @@ fn may_see(request: &ApiRequest, connection: &ConnectionDetails) -> bool {
     request.user.is_monitoring() || *connection.user == *request.user.name
 }
 
-fn row(request: &ApiRequest, connection: &ConnectionDetails) -> RabbitConnection {
+pub(super) fn row(request: &ApiRequest, connection: &ConnectionDetails) -> RabbitConnection {
     let node = &request.node;
     let mut row = clients::connection(connection, &request.topology, node.identity());
     (row.pid, row.typed_client_properties) = (None, None);
@@ -88,7 +88,7 @@ fn find_named(request: &ApiRequest, name: &str) -> Result<Option<ConnectionDetai
 }
 
 /// The connection with the name in the path.
-fn find(request: &ApiRequest) -> Result<ConnectionDetails, ApiError> {
+pub(super) fn find(request: &ApiRequest) -> Result<ConnectionDetails, ApiError> {
     find_named(request, request.path("connection"))?.ok_or_else(ApiError::no_object)
 }
 
@@ -100,7 +100,7 @@ pub(super) fn close(request: &ApiRequest) -> ApiResult {
     close_all(request, &[find(request)?])
 }
 
-fn close_all(request: &ApiRequest, connections: &[ConnectionDetails]) -> ApiResult {
+pub(super) fn close_all(request: &ApiRequest, connections: &[ConnectionDetails]) -> ApiResult {
     let is_own = |one: &ConnectionDetails| *one.user == *request.user.name;
     if !request.user.is_administrator() && !connections.iter().all(is_own) {
         return Err(ApiError::not_authorised(

@@ -80,6 +80,7 @@ mod sessions;
 mod shovels;
 mod slots;
 mod statistics;
+mod streams;
 mod topics;
 mod troika;
 mod users;

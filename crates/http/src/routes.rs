@@ -7,7 +7,7 @@ use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, bridges, connections, definitions, destinations, events, exchanges,
     features, federation, health, limits, members, messages, mqtt, openapi, overview, parameters,
-    policies, queues, quorum, rights, sessions, shovels, topics, troika, users, vhosts,
+    policies, queues, quorum, rights, sessions, shovels, streams, topics, troika, users, vhosts,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -168,6 +168,23 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         get(Vhost, connections::channels, "The channels in a virtual host");
     "/consumers": get(Management, connections::consumers, "All consumers of queues");
     "/consumers/{vhost}": get(Vhost, connections::consumers, "The consumers in a virtual host");
+
+    "/stream/connections": get(Management, streams::list_connections, "Connections of the stream protocol");
+    "/stream/connections/{vhost}": get(VisibleVhost, streams::list_connections, "The same of a virtual host");
+    "/stream/connections/{vhost}/{connection}":
+        get(Management, streams::connection, "A connection of the stream protocol"),
+        delete(Management, streams::close, "Closes it; the header X-Reason says why");
+    "/stream/connections/{vhost}/{connection}/publishers": get(Management, streams::publishers, "Its publishers");
+    "/stream/connections/{vhost}/{connection}/consumers": get(Management, streams::consumers, "Its consumers");
+    "/stream/publishers": get(Management, streams::publishers, "Publishers of the stream protocol");
+    "/stream/publishers/{vhost}": get(VisibleVhost, streams::publishers, "The same of a virtual host");
+    "/stream/publishers/{vhost}/{queue}": get(VisibleVhost, streams::publishers, "The same of a stream");
+    "/stream/consumers": get(Management, streams::consumers, "Consumers of the stream protocol");
+    "/stream/consumers/{vhost}": get(VisibleVhost, streams::consumers, "The same of a virtual host");
+    "/stream/{vhost}/{queue}/tracking":
+        get(Vhost, streams::tracking, "Stored offsets and sequences; type is offset or writer");
+    "/stream/super-streams/{vhost}/{name}":
+        put(Vhost, streams::put_super_stream, "Creates a super stream with partitions or binding-keys");
 
     "/exchanges": get(Vhost, exchanges::list, "All exchanges");
     "/exchanges/{vhost}": get(Vhost, exchanges::list, "The exchanges of a virtual host");
@@ -392,6 +409,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         delete(VhostPolicymaker, bridges::delete, "Deletes a bridge; an internal shovel only with force=true");
     "/troika/bridges/{vhost}/{kind}/{name}/{action}":
         post(VhostPolicymaker, bridges::act, "The action is pause, resume, restart or skip");
+    "/troika/streams/{vhost}/{queue}": get(Vhost, streams::show, "The bounds, clients and stored offsets of a stream");
     "/troika/mqtt/sessions": get(Vhost, mqtt::list_sessions, "MQTT sessions with an expiry or a subscription");
     "/troika/mqtt/sessions/{vhost}": get(Vhost, mqtt::list_sessions, "The MQTT sessions of a virtual host");
     "/troika/mqtt/sessions/{vhost}/{client}":

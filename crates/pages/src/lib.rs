@@ -14,6 +14,8 @@ pub static CONSOLE: &[(&str, &[u8])] = &[
     ("/console.js", console_file!("console.js")),
     ("/console.css", console_file!("console.css")),
     ("/icon.svg", console_file!("icon.svg")),
+    // The snippets, which only their page loads.
+    ("/console.txt", console_file!("console.txt")),
 ];
 
 /// Path below `/docs/` and content of each file of the guides, which `build.rs` renders from `docs/` and
@@ -32,7 +34,7 @@ mod tests {
     #[test]
     fn the_first_load_is_small() {
         let mut gzip = Vec::new();
-        for (_, content) in CONSOLE {
+        for (_, content) in CONSOLE.iter().filter(|(path, _)| *path != "/console.txt") {
             let mut encoder = GzEncoder::new(*content, Compression::best());
             encoder.read_to_end(&mut gzip).unwrap();
         }

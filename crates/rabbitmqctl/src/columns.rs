@@ -7,6 +7,10 @@ use api::rabbitmq::{
     RabbitQueue, RabbitVhost,
 };
 use api::request::ListedObjects;
+use api::streams::{
+    StreamClientFields, StreamConnectionDetails, StreamConsumerRow, StreamGroupRow,
+    StreamPublisherRow,
+};
 use api::{field, fields};
 use serde_json::Value;
 
@@ -36,6 +40,10 @@ pub(super) enum ListScope {
     Everything,
     /// The connections of MQTT, in all virtual hosts.
     MqttClients,
+    /// The same of the stream protocol.
+    StreamClients,
+    /// Objects of a virtual host, whose rows have RabbitMQ's names everywhere.
+    StreamObjects,
 }
 
 #[derive(Clone, Copy)]
@@ -52,7 +60,7 @@ enum ColumnSource {
     Computed(&'static str, fn(&Value) -> Cell),
 }
 
-pub(super) static LISTS: [List; 8] = [
+pub(super) static LISTS: [List; 12] = [
     List {
         verb: "list_queues",
         objects: ListedObjects::Queues,
@@ -176,6 +184,110 @@ pub(super) static LISTS: [List; 8] = [
         empty: "exchange messages_unconfirmed retainer_pid ssl_login_name",
     },
     List {
+        verb: "list_stream_connections",
+        objects: ListedObjects::Connections,
+        scope: ListScope::StreamClients,
+        default_columns: "node conn_name",
+        fields: &fields!(RabbitConnection:
+            pid, node, user, vhost, host, port, peer_host, peer_port, connected_at, auth_mechanism,
+            frame_max, ssl, ssl_protocol, ssl_key_exchange, ssl_cipher, ssl_hash, peer_cert_issuer,
+            peer_cert_serial_number, peer_cert_subject, peer_cert_validity,
+        ),
+        derived: &[
+            ("conn_name", Renamed(field!(RabbitConnection, name))),
+            ("connection_state", Renamed(field!(RabbitConnection, state))),
+            ("heartbeat", Renamed(field!(RabbitConnection, timeout))),
+            (
+                "subscriptions",
+                Renamed(field!(RabbitConnection, subscriptions)),
+            ),
+            (
+                "client_properties",
+                Arguments(field!(RabbitConnection, typed_client_properties)),
+            ),
+        ],
+        empty: "",
+    },
+    List {
+        verb: "list_stream_publishers",
+        objects: ListedObjects::StreamPublishers,
+        scope: ListScope::StreamObjects,
+        default_columns: "publisher_id stream reference messages_published messages_confirmed \
+                          messages_errored",
+        fields: &fields!(StreamPublisherRow: publisher_id, reference),
+        derived: &[
+            ("stream", Renamed(field!(StreamClientFields, stream))),
+            (
+                "connection_pid",
+                Renamed(field!(StreamClientFields, connection_pid)),
+            ),
+            (
+                "node",
+                Computed(
+                    field!(StreamClientFields, connection_details),
+                    node_of_client,
+                ),
+            ),
+            (
+                "messages_published",
+                Renamed(field!(StreamPublisherRow, published)),
+            ),
+            (
+                "messages_confirmed",
+                Renamed(field!(StreamPublisherRow, confirmed)),
+            ),
+            (
+                "messages_errored",
+                Renamed(field!(StreamPublisherRow, errored)),
+            ),
+        ],
+        empty: "",
+    },
+    List {
+        verb: "list_stream_consumers",
+        objects: ListedObjects::StreamConsumers,
+        scope: ListScope::StreamObjects,
+        default_columns: "subscription_id stream messages_consumed offset offset_lag credits active \
+                          activity_status properties",
+        fields: &fields!(StreamConsumerRow:
+            subscription_id, offset, offset_lag, credits, active, activity_status,
+        ),
+        derived: &[
+            ("stream", Renamed(field!(StreamClientFields, stream))),
+            (
+                "connection_pid",
+                Renamed(field!(StreamClientFields, connection_pid)),
+            ),
+            (
+                "node",
+                Computed(
+                    field!(StreamClientFields, connection_details),
+                    node_of_client,
+                ),
+            ),
+            (
+                "messages_consumed",
+                Renamed(field!(StreamConsumerRow, consumed)),
+            ),
+            (
+                "properties",
+                Computed(field!(StreamConsumerRow, properties), |all| {
+                    Cell::Map(all.clone())
+                }),
+            ),
+        ],
+        empty: "",
+    },
+    List {
+        verb: "list_stream_consumer_groups",
+        objects: ListedObjects::StreamGroups,
+        scope: ListScope::StreamObjects,
+        default_columns: "stream reference partition_index consumers",
+        fields: &fields!(StreamGroupRow: stream, reference, partition_index, consumers),
+        derived: &[],
+        empty: "",
+    },
+    List {
         verb: "list_channels",
         objects: ListedObjects::Channels,
         scope: ListScope::Everything,
@@ -270,6 +382,10 @@ fn protocol(name: &Value) -> Cell {
         }
         _ => Cell::Value(name.clone()),
     }
+}
+
+fn node_of_client(connection: &Value) -> Cell {
+    Cell::Value(connection[field!(StreamConnectionDetails, node)].clone())
 }
 
 fn queue_name(queue: &Value) -> Cell {

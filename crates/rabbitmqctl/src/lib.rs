@@ -53,6 +53,8 @@ mod runtime;
 mod shovels;
 mod single_node;
 mod status;
+mod streams;
+mod super_streams;
 mod target;
 mod tls;
 mod upgrade;

@@ -1,5 +1,7 @@
 //! Commands that list objects, with columns that the user chooses.
 
+use api::field;
+use api::rabbitmq::RabbitConnection;
 use api::request::{ControlRequest, FieldNames, ListRequest};
 use serde_json::Value;
 
@@ -83,7 +85,7 @@ fn given_columns(call: &Call) -> impl Iterator<Item = &str> {
     names.filter(|name| !name.is_empty())
 }
 
-fn check_columns(call: &Call) -> Result<(), UsageError> {
+pub(super) fn check_columns(call: &Call) -> Result<(), UsageError> {
     check_known(call, &list_of(call).columns().collect::<Vec<_>>())
 }
 
@@ -101,18 +103,25 @@ pub(super) fn check_known(call: &Call, columns: &[&str]) -> Result<(), UsageErro
     }
 }
 
-fn list(call: &Call) -> Result<Answer, CtlError> {
+pub(super) fn list(call: &Call) -> Result<Answer, CtlError> {
     let list = list_of(call);
     let vhost = match list.scope {
-        ListScope::Vhost => Some(call.vhost()),
-        ListScope::Everything | ListScope::MqttClients => None,
+        ListScope::Vhost | ListScope::StreamObjects => Some(call.vhost()),
+        ListScope::Everything | ListScope::MqttClients | ListScope::StreamClients => None,
     };
-    let columns = chosen_columns(call, &list.columns().collect::<Vec<_>>());
+    let known = Vec::from_iter(list.columns());
+    let columns = match call.options.is_set("verbose") {
+        true => Some(known),
+        false => chosen_columns(call, &known),
+    };
     let columns = columns.unwrap_or_else(|| list.default_columns.split_whitespace().collect());
     // A queue is unavailable only if its node is, and then there is no answer.
     let wants_unavailable = call.options.is_set("offline") && !call.options.is_set("online");
     let request = ControlRequest::List(ListRequest {
-        fields: FieldNames::Rabbitmq,
+        fields: match list.scope {
+            ListScope::StreamObjects => FieldNames::Troika,
+            _ => FieldNames::Rabbitmq,
+        },
         ..list_request(list.objects, vhost)
     });
     let rows = match call.relay(&request) {
@@ -128,7 +137,11 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
             .map(|column| list.cell(row, column))
             .collect()
     };
-    let is_listed = |row: &&Value| list.scope != ListScope::MqttClients || row[MQTT].is_object();
+    let is_listed = |row: &&Value| match list.scope {
+        ListScope::MqttClients => row[MQTT].is_object(),
+        ListScope::StreamClients => row[field!(RabbitConnection, protocol)] == "stream",
+        ListScope::Vhost | ListScope::Everything | ListScope::StreamObjects => true,
+    };
     let rows = rows.iter().filter(is_listed).map(cells).collect();
     Ok(Answer::Rows { columns, rows })
 }

@@ -343,8 +343,7 @@ pub(super) static STATUS: [CtlVerb; 1] = [verb(
     |call| {
         expect_stream(call, "get stream status of a", "queue")?;
         match call.options.is_set("tracking") {
-            // Consumers store their offsets themselves.
-            true => Ok(Answer::Done),
+            true => super::streams::tracking_status(call),
             false => stream_status(call),
         }
     },
@@ -378,16 +377,16 @@ static QUORUM_FIELDS: [StatusField; 10] = [
     ("Term", None),
     ("Machine Version", None),
 ];
-static STREAM_FIELDS: [StatusField; 9] = [
-    ("role", Some(|_| "writer".into())),
-    ("node", Some(|call| call.node().into())),
-    ("epoch", None),
-    ("offset", None),
-    ("committed_offset", None),
-    ("committed_chunk_id", None),
-    ("first_offset", None),
-    ("readers", None),
-    ("segments", None),
+const STREAM_COLUMNS: [&str; 9] = [
+    "role",
+    "node",
+    "epoch",
+    "offset",
+    "committed_offset",
+    "committed_chunk_id",
+    "first_offset",
+    "readers",
+    "segments",
 ];
 
 fn quorum_status(call: &Call) -> Result<Answer, CtlError> {
@@ -400,26 +399,42 @@ fn quorum_status(call: &Call) -> Result<Answer, CtlError> {
     })
 }
 
+/// Only the leader has figures. Streams have no epochs or segments of their own.
 fn stream_status(call: &Call) -> Result<Answer, CtlError> {
-    let Some(cluster) = call.status()?.cluster else {
-        return Ok(status(call, &STREAM_FIELDS));
+    let question = api::streams::show_stream(call.vhost().into(), call.argument(0).into());
+    let shown = call
+        .ask(&question)
+        .map_err(|error| call.failure(error))?
+        .result;
+    let last = shown.next_offset as i64 - 1;
+    let last_chunk = last.min(shown.last_chunk_offset as i64);
+    let figures = [
+        last,
+        last,
+        last_chunk,
+        shown.first_offset as i64,
+        shown.readers.into(),
+    ];
+    let row = |(node, is_leader): (String, bool)| {
+        let role = if is_leader { "writer" } else { "replica" };
+        let figures = figures.map(|it| Value::from(is_leader.then_some(it)));
+        let start = [role.into(), node.into(), Value::Null];
+        let values = start.into_iter().chain(figures).chain([Value::Null]);
+        values.map(Cell::Value).collect()
     };
-    let columns: Vec<_> = STREAM_FIELDS.iter().map(|(name, _)| *name).collect();
-    let connected = cluster
-        .members
-        .iter()
-        .filter(|member| member.is_connected && member.has_data());
-    let rows = connected.map(|member| {
-        let role = if member.is_leader {
-            "writer"
-        } else {
-            "replica"
-        };
-        let known = [role, &rabbitmq_name(&member.name)].map(Value::from);
-        let values = known.into_iter().chain(std::iter::repeat(Value::Null));
-        values.take(columns.len()).map(Cell::Value).collect()
-    });
-    let rows = rows.collect();
+    let rows = match call.status()?.cluster {
+        None => vec![row((call.node().to_owned(), true))],
+        Some(cluster) => {
+            let connected = cluster
+                .members
+                .iter()
+                .filter(|it| it.is_connected && it.has_data());
+            connected
+                .map(|it| row((rabbitmq_name(&it.name), it.is_leader)))
+                .collect()
+        }
+    };
+    let columns = STREAM_COLUMNS.to_vec();
     Ok(Answer::Rows { columns, rows })
 }
 

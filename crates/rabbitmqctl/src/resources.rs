@@ -96,7 +96,7 @@ fn disk_limit(call: &Call) -> Result<Limit, UsageError> {
 }
 
 /// Reads a number with an optional unit, such as `2GiB`. `invalid` is the error.
-fn bytes(text: &str, invalid: &str) -> Result<u64, UsageError> {
+pub(super) fn bytes(text: &str, invalid: &str) -> Result<u64, UsageError> {
     let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
     let factor = match text[digits.len()..].to_lowercase().as_str() {
         "" => Some(1),

@@ -9,8 +9,8 @@ use super::output::{Answer, Format};
 use super::{
     RabbitmqTool, clustering, connections, definitions, diagnostics, eval, features, federation,
     force_boot, lifecycle, lists, log, node, parameters, peek, permissions, plugins, policies,
-    queues, refused, replicas, report, resources, runtime, shovels, single_node, upgrade, users,
-    vhosts,
+    queues, refused, replicas, report, resources, runtime, shovels, single_node, streams,
+    super_streams, upgrade, users, vhosts,
 };
 
 pub(super) struct CtlVerb {
@@ -32,8 +32,9 @@ pub(super) struct CtlVerb {
     pub run: fn(&Call) -> Result<Answer, CtlError>,
 }
 
-static CTL: [&[CtlVerb]; 22] = [
+static CTL: [&[CtlVerb]; 23] = [
     &lists::VERBS,
+    &streams::SHARED,
     &queues::VERBS,
     &connections::VERBS,
     &vhosts::VERBS,
@@ -85,7 +86,10 @@ static QUEUES: [&[CtlVerb]; 4] = [
     &replicas::STATUS,
     &peek::VERBS,
 ];
-static STREAMS: [&[CtlVerb]; 3] = [
+static STREAMS: [&[CtlVerb]; 6] = [
+    &streams::SHARED,
+    &streams::TRACKING,
+    &super_streams::VERBS,
     &replicas::STREAMS,
     &replicas::COORDINATOR,
     &replicas::STATUS,

@@ -1,7 +1,7 @@
 //! The address at which a client is told to make its further connections. The node that it has dialled chooses it.
 //!
-//! The first that applies: the settings, the name in the client's TLS handshake, `broker.advertised_host`, loopback for a
-//! client from the host of an unreachable container, and the address that the client has reached.
+//! The first that applies: the settings, the name in the client's TLS handshake, `broker.advertised_host`, loopback
+//! for a client from the host of an unreachable container, and the address that the client has reached.
 //!
 //! Invariant: a client that dials the advertised address is told the same one again. Clients reconnect until it is.
 
@@ -63,7 +63,7 @@ impl AdvertisingRules {
         let ip = self.broker_host.unwrap_or_else(|| self.reachable_ip(peer));
         let host = match named {
             Some(name) => name.into(),
-            // Java names no host without a dot in the handshake, and certificates have this name rather than an address.
+            // Java sends no name without a dot, and certificates have this name rather than an address.
             None if tls.is_some() && is_localhost(ip) => ListenHost::LOCALHOST.into(),
             // Go's client cannot dial an address of IPv6.
             None if self.has_ipv4_loopback && is_localhost(ip) => {

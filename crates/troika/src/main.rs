@@ -86,6 +86,8 @@ enum Verb {
     #[command(subcommand)]
     Mqtt(cli::MqttVerb),
     #[command(subcommand)]
+    Stream(cli::StreamVerb),
+    #[command(subcommand)]
     Bridge(cli::BridgeVerb),
     #[command(subcommand)]
     Transaction(cli::TransactionVerb),
@@ -137,7 +139,7 @@ enum Verb {
     /// Show the replicas of queues, as RabbitMQ's tool does
     #[command(disable_help_flag = true)]
     RabbitmqQueues(ToolArguments),
-    /// Show the replicas of streams, as RabbitMQ's tool does
+    /// Manage streams and super streams, as RabbitMQ's tool does
     #[command(disable_help_flag = true)]
     RabbitmqStreams(ToolArguments),
     /// Prepare the server for a restart, as RabbitMQ's tool does
@@ -212,6 +214,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Vhost(verb)) => cli::change_vhost(verb)?,
         Some(Verb::Policy(verb)) => cli::change_policy(verb)?,
         Some(Verb::Mqtt(verb)) => cli::mqtt(verb)?,
+        Some(Verb::Stream(verb)) => cli::change_stream(verb)?,
         Some(Verb::Bridge(verb)) => cli::change_bridge(verb)?,
         Some(Verb::Transaction(verb)) => cli::change_transaction(verb)?,
         Some(Verb::Table(verb)) => cli::change_table(verb)?,

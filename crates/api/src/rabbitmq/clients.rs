@@ -61,6 +61,9 @@ pub struct RabbitConnection {
     /// Only of AMQP 1.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container_id: Option<String>,
+    /// Only of the stream protocol: its consumers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subscriptions: Option<usize>,
     /// Only of MQTT.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mqtt: Option<MqttConnectionFields>,

@@ -32,6 +32,7 @@ impl RequestPlace {
             | ControlRequest::PreviewTableFreeing { .. }
             | ControlRequest::Explain(_)
             | ControlRequest::Mqtt(_)
+            | ControlRequest::Stream(_)
             | ControlRequest::Peek(_)
             | ControlRequest::HashMessages(_)
             | ControlRequest::Find(_)
@@ -77,6 +78,9 @@ impl RequestPlace {
             | ListedObjects::MqttSessions
             | ListedObjects::MqttSubscriptions
             | ListedObjects::RetainedMessages
+            | ListedObjects::StreamPublishers
+            | ListedObjects::StreamConsumers
+            | ListedObjects::StreamGroups
             | ListedObjects::Parameters => RequestPlace::Leader,
         }
     }
@@ -114,6 +118,7 @@ impl RequestPlace {
             | ChangeRequest::DeleteMessages(_)
             | ChangeRequest::CancelScheduled(_)
             | ChangeRequest::DeleteMqtt(_)
+            | ChangeRequest::Stream(_)
             | ChangeRequest::DeclareExchange(_)
             | ChangeRequest::DeleteExchange { .. }
             | ChangeRequest::Bind(_)

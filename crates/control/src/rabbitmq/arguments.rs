@@ -13,7 +13,7 @@ pub(crate) fn to_json(table: &[u8]) -> FreeFields {
 }
 
 /// The same as RabbitMQ's HTTP API shows it.
-pub(super) fn to_shown_json(table: &[u8]) -> FreeFields {
+pub(crate) fn to_shown_json(table: &[u8]) -> FreeFields {
     let mut fields = to_json(table);
     fields.values_mut().for_each(show_void);
     fields

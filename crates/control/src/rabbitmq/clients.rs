@@ -7,6 +7,7 @@ use api::rabbitmq::{
     ChannelConnection, ConsumedQueue, ConsumerChannel, FreeFields, RabbitChannel, RabbitConnection,
     RabbitConsumer,
 };
+use api::streams::{StreamClientFields, StreamConnectionDetails};
 use broker::topology::{Queue, Topology};
 use gateway::frontend::Protocol;
 use gateway::report::{ChannelReport, ConnectionState, ConsumerReport};
@@ -53,6 +54,7 @@ pub fn connection(
     let protocol = match (peer.protocol, mqtt) {
         (Protocol::Amqp, _) => "AMQP 0-9-1".to_owned(),
         (Protocol::Amqp10, _) => "AMQP 1-0".to_owned(),
+        (Protocol::Stream, _) => "stream".to_owned(),
         (_, Some(client)) => {
             let web = if connection.is_websocket { "Web " } else { "" };
             format!("{web}MQTT {}", client.version.replace('.', "-"))
@@ -100,6 +102,7 @@ pub fn connection(
         frame_max: amqp.map(|amqp| amqp.frame_max),
         timeout: (amqp.map(|amqp| amqp.heartbeat_s)).or(mqtt.map(|it| it.keep_alive_s)),
         mqtt: mqtt.map(crate::mqtt::connection_fields),
+        subscriptions: (peer.protocol == Protocol::Stream).then_some(report.consumers),
         container_id: container.map(|it| it.id.to_string()),
         typed_client_properties: amqp.map(|amqp| arguments::to_typed_json(&amqp.client_properties)),
         pid: Some(pid::connection(node, connection.session)),
@@ -144,6 +147,39 @@ pub fn channel(
     }
 }
 
+/// `member` is whether the member of a group is active.
+pub(crate) fn activity_status(member: Option<bool>) -> &'static str {
+    match member {
+        None => "up",
+        Some(true) => "single_active",
+        Some(false) => "waiting",
+    }
+}
+
+pub(crate) fn stream_client(
+    connection: &ConnectionDetails,
+    stream: &Queue,
+    topology: &Topology,
+    node: &NodeIdentity,
+) -> StreamClientFields {
+    StreamClientFields {
+        queue: ConsumedQueue {
+            name: stream.spec.name.to_string(),
+            vhost: topology.namespace_name(stream.spec.namespace).to_owned(),
+        },
+        connection_details: StreamConnectionDetails {
+            name: connection_name(&connection.peer),
+            user: connection.user.to_string(),
+            node: dialled_node(connection, node),
+            peer_host: host(connection.peer.remote),
+            peer_port: connection.peer.remote.port(),
+        },
+        stream: stream.spec.name.to_string(),
+        client: connection.client.to_string(),
+        connection_pid: Some(pid::connection(node, connection.session)),
+    }
+}
+
 /// A consumer of several queues has a row for each.
 pub fn consumer(
     connection: &ConnectionDetails,
@@ -155,7 +191,9 @@ pub fn consumer(
     let channel = consumer.channel.unwrap_or(0);
     let connection_name = connection_name(&connection.peer);
     // Which consumer of such a queue is active is not reported.
-    let active = (!queue.spec.effective_options().single_active_consumer).then_some(true);
+    let is_known = !queue.spec.effective_options().single_active_consumer;
+    let member = consumer.membership.as_ref().map(|it| it.is_active);
+    let active = member.or(is_known.then_some(true));
     RabbitConsumer {
         queue: ConsumedQueue {
             name: queue.spec.name.to_string(),
@@ -177,7 +215,7 @@ pub fn consumer(
         consumer_timeout: CONSUMER_TIMEOUT_MS,
         prefetch_count: consumer.prefetch,
         active,
-        activity_status: active.map(|_| "up".to_owned()),
+        activity_status: active.map(|_| activity_status(member).to_owned()),
         arguments: arguments::to_shown_json(&consumer.arguments),
         channel_pid: Some(pid::channel(node, connection.session, channel)),
         typed_arguments: Some(arguments::to_typed_json(&consumer.arguments)),

@@ -82,6 +82,9 @@ pub fn list(
         | ListedObjects::MqttSessions
         | ListedObjects::MqttSubscriptions
         | ListedObjects::RetainedMessages
+        | ListedObjects::StreamPublishers
+        | ListedObjects::StreamConsumers
+        | ListedObjects::StreamGroups
         | ListedObjects::Settings
         | ListedObjects::Certificates => {
             let text = "RabbitMQ has no such objects";

@@ -147,6 +147,7 @@ impl OutgoingLink {
             arguments: Box::default(),
             selector: self.selector.clone(),
             is_network: false,
+            membership: None,
             counters: self.counters,
         }
     }

@@ -54,6 +54,7 @@ fn consumer(consumer: &OpenwireConsumer) -> ConsumerReport {
         arguments: Box::default(),
         selector: selector.map(|text| text.to_str().into()),
         is_network: false,
+        membership: None,
         counters: consumer.counters,
     }
 }

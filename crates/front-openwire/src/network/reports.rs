@@ -74,6 +74,7 @@ impl Forwarder {
             arguments: Box::default(),
             selector: (demand.info.selector.as_ref()).map(|text| text.to_str().into()),
             is_network: true,
+            membership: None,
             counters: demand.counters,
         })
     }

@@ -4,7 +4,7 @@
 //!   [`rabbitmq`]'s plugin; [`catalog`] lists them by family, a [`selection`] chooses some.
 //! - `/metrics/activemq`, `/metrics/rocketmq`: with the names of the usual exporters for
 //!   [`activemq`] and [`rocketmq`].
-//! - `/metrics/bridges`: each link of the [`bridges`]. [`mqtt`] adds its totals to `/metrics`.
+//! - `/metrics/bridges`: each link of the [`bridges`]. [`mqtt`] and [`streams`] add their totals to `/metrics`.
 //! - [`cluster`] adds those of a member. Only the leader reports queues and clients, so sums over nodes are right.
 //! - [`reading`] asks the event loop. [`text`] writes the format while it does.
 //!
@@ -27,6 +27,7 @@ mod rabbitmq;
 mod reading;
 mod rocketmq;
 mod selection;
+mod streams;
 mod text;
 mod totals;
 

@@ -23,6 +23,7 @@ use super::family::{Labelled, MetricFamily, MetricSums, write_each};
 use super::memory::{MEMORY_PARTS, WHOLE_PROCESS};
 use super::reading::{ConnectionTotals, Scrape};
 use super::selection::MetricSelection;
+use super::streams;
 use super::text::{MetricKind, MetricsText, ScrapeAborted, ScrapeResult};
 use super::totals::{queue_type_label, write_health, write_identity, write_totals};
 
@@ -41,6 +42,8 @@ pub(super) fn aggregated(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     write_totals(&totals, scrape, out)?;
     bridges::write_counts(scrape, out)?;
     super::mqtt::write_totals(scrape, out)?;
+    streams::write_totals(scrape, out)?;
+    streams::write_highest_lag(scrape, out)?;
     write_identity("aggregated", scrape, out)
 }
 
@@ -123,6 +126,8 @@ pub(super) fn per_object(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     write_totals(&totals, scrape, out)?;
     bridges::write_counts(scrape, out)?;
     super::mqtt::write_totals(scrape, out)?;
+    streams::write_totals(scrape, out)?;
+    streams::write_lags(PREFIX, all, scrape, out)?;
     write_queue_info(PREFIX, all, scrape, out)?;
     write_identity("per-object", scrape, out)
 }
@@ -142,7 +147,7 @@ pub(super) fn detailed_families() -> Vec<&'static str> {
         names(CHANNEL_MESSAGES),
         names(CONNECTION_BYTES),
         names(CONNECTIONS),
-        vec![LOGINS.name, QUEUE_CONSUMERS.name],
+        vec![LOGINS.name, QUEUE_CONSUMERS.name, streams::FAMILY],
         of_cluster,
     ]
     .concat()
@@ -174,6 +179,9 @@ pub(super) fn detailed(
             &connections,
             out,
         )?;
+    }
+    if selection.has_family(streams::FAMILY) {
+        streams::write_lags(DETAILED, selection, scrape, out)?;
     }
     write_cluster(selection, scrape, out)?;
     let described = [

@@ -177,12 +177,16 @@ impl<'a> Scrape<'a> {
         let namespace = handle.ask(FindNamespace(Protocol::Rocketmq))?;
         let groups = connected_groups(handle, namespace)?;
         let protocols = self.overview.protocols.iter().zip(traffic);
+        let streams = handle.ask(control::streams::clients::CountStreamClients)?;
         let protocols = protocols.map(|((protocol, clients), traffic)| ProtocolReading {
             protocol: *protocol,
             clients: *clients,
             traffic,
             connections: 0,
-            publishers: 0,
+            publishers: match protocol {
+                Protocol::Stream => streams.publishers as usize,
+                _ => 0,
+            },
             // The other consumers are reported by their connections.
             consumers: match protocol {
                 Protocol::Rocketmq => groups.iter().map(|group| group.members.len()).sum(),
@@ -206,6 +210,8 @@ impl ConnectionTotals {
                 channels.filter(|one| one.counters.published > 0).count()
             }
             Protocol::Amqp10 => report.container.as_ref().map_or(0, |it| it.incoming_links),
+            // Its front end has counted them.
+            Protocol::Stream => 0,
             _ => usize::from(report.counters.published > 0),
         };
         let protocol = connection.peer.protocol;

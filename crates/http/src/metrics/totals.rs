@@ -17,7 +17,7 @@ use super::rabbitmq::PREFIX;
 use super::reading::{ConnectionTotals, ProtocolReading, Scrape};
 use super::text::{MetricKind, MetricsText, ScrapeResult};
 
-const GLOBAL: &str = "rabbitmq_global_";
+pub(super) const GLOBAL: &str = "rabbitmq_global_";
 const OWN: &str = "troika_";
 
 /// The limits of [`BodySizes`] as dashboards query them, and the one above all.

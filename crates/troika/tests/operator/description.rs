@@ -11,6 +11,8 @@ use crate::amqp10_clients::client::{BlockingAmqp10, password};
 use crate::control::done;
 use crate::holding_consumer::{HoldingConsumer, listener};
 use crate::http::{GUEST, call, start};
+use crate::stream_objects::WITH_STREAMS;
+use crate::stream_objects::client::BlockingStream;
 use crate::waiting::dial;
 
 /// They make the objects that are read afterwards: method, route, and body.
@@ -71,6 +73,7 @@ impl DescribedApi {
             "{vhost}" => "%2F",
             "{node}" => "rabbit@localhost",
             "{kind}" if route.starts_with("/troika/bridges") => "shovel",
+            "{queue}" if route.contains("/stream") => "s",
             "{kind}" | "{queue}" | "{destination}" => "q",
             "{exchange}" | "{source}" => "x",
             "{user}" | "{username}" => "guest",
@@ -219,6 +222,7 @@ fn has_type(value: &Value, name: &Value) -> bool {
 #[test]
 fn answers_are_as_described() {
     let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("troika.toml"), WITH_STREAMS).unwrap();
     let (_server, address) = start(dir.path());
     let mut api = DescribedApi {
         address,
@@ -260,6 +264,16 @@ fn answers_are_as_described() {
         "/connections/{connection}/sessions",
     ] {
         assert_eq!(api.check("GET", route, "", ""), 200);
+    }
+    let mut streaming = BlockingStream::guest(dir.path(), "c");
+    streaming.publish("s", "p", 2);
+    streaming.subscribe("s", &[("a", "b")]);
+    streaming.store_offset("s", "n", 1);
+    let connections = call(address, GUEST, "GET", "/stream/connections", "").json();
+    let name = connections[0]["name"].as_str().unwrap();
+    api.connection = name.replace(' ', "%20").replace('>', "%3E");
+    for route in api.routes("get").iter().filter(|it| it.contains("/stream")) {
+        assert_eq!(api.check("GET", route, "", ""), 200, "{route}");
     }
     api.connection = with_channels;
     api.change(LAST_CHANGES);

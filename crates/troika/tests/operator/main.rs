@@ -75,6 +75,7 @@ mod shovel_user_id;
 mod slaves;
 mod standby;
 mod start;
+mod stream_objects;
 mod surface;
 mod surprises;
 mod tables;

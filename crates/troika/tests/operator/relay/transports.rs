@@ -8,6 +8,7 @@ use super::client::{SteppingClient, encrypted};
 use super::connections;
 use super::nodes::RelayingNodes;
 use crate::http::start_at;
+use crate::stream_objects::client::BlockingStream;
 use crate::waiting::dial;
 
 const SETTINGS: &str = r#"
@@ -235,6 +236,32 @@ fn all_transports_work_at_the_leader_and_through_a_follower() {
             check_web_mqtt(nodes.at(node, "stomp_ws"), "mqttv3.1");
         }
         assert!(nodes.log(leader).contains("it speaks neither"));
+    });
+}
+
+#[test]
+fn a_stream_client_is_sent_to_the_node_that_it_has_reached() {
+    let nodes = RelayingNodes::start(&SETTINGS.replace("web_stomp", "stream"));
+    nodes.within_one_lead(|leader, follower| {
+        for node in [leader, follower] {
+            let at = nodes.at(node, "stream");
+            for (header, expected) in [
+                ("PROXY UNKNOWN\r\n", at.to_string()),
+                (
+                    "PROXY TCP4 127.0.0.9 10.0.0.1 40000 7\r\n",
+                    "10.0.0.1:7".into(),
+                ),
+            ] {
+                let mut socket = dial(at);
+                socket.write_all(header.as_bytes()).unwrap();
+                let client = BlockingStream::open(socket, &stream::StreamLogin::GUEST);
+                assert_eq!(client.advertised, expected);
+            }
+            let at = nodes.at(node, "streams");
+            let socket = encrypted(dial(at), &nodes.root.path().join("tls"));
+            let client = BlockingStream::open(socket, &stream::StreamLogin::GUEST);
+            assert_eq!(client.advertised, format!("localhost:{}", at.port()));
+        }
     });
 }
 
