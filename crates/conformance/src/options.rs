@@ -157,6 +157,7 @@ fn peer_ports(text: &str) -> Result<ServerPorts, String> {
             "nameserver" => ports.nameserver = port,
             "stomp" => ports.stomp = port,
             "mqtt" => ports.mqtt = port,
+            "stream" => ports.stream = port,
             "stomp_ws" => ports.stomp_ws = port,
             other => return Err(format!("--peer: there is no protocol \"{other}\"")),
         }

@@ -151,6 +151,8 @@ impl ProgramLaunch<'_> {
             .arg(format!("mqtt={}", self.ports.mqtt))
             .arg(format!("mqtts={}", self.ports.mqtts))
             .arg(format!("web_mqtt={}", self.ports.web_mqtt))
+            .arg(format!("stream={}", self.ports.stream))
+            .arg(format!("streams={}", self.ports.streams))
             .arg(format!("tls={}", self.dir.join("tls").display()))
             .arg(format!("run={}", self.run));
         if let Some(standby) = self.standby {

@@ -433,8 +433,8 @@ fn program(run: &str, server: &mut ServerUnderTest, dir: &Path, case: &Case) -> 
                     server.kill_and_restart()?;
                     running[at].send_line("RESTARTED");
                 }
-                ProgramEvent::Line(line) if line == "STOP ME" => {
-                    server.stop_and_restart()?;
+                ProgramEvent::Line(line) if line.starts_with("STOP ME") => {
+                    server.stop_and_restart(&Vec::from_iter(line.split(' ').skip(2)))?;
                     running[at].send_line("RESTARTED");
                 }
                 ProgramEvent::Line(line) if line.starts_with("LIST ") => {

@@ -38,6 +38,7 @@ pub struct ServerPorts {
     pub web_stomp: u16,
     pub mqtt: u16,
     pub web_mqtt: u16,
+    pub stream: u16,
     pub auto: u16,
     /// Only open if the server has a certificate.
     pub amqps: u16,
@@ -45,6 +46,7 @@ pub struct ServerPorts {
     pub stomps: u16,
     pub stomp_wss: u16,
     pub mqtts: u16,
+    pub streams: u16,
     pub auto_tls: u16,
 }
 
@@ -54,7 +56,7 @@ static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
 /// The claims on the ports of the latest servers. Older servers have ended.
 static CLAIMS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
 const CLAIMS_MAX: usize = 128;
-const PORTS_PER_SERVER: u16 = 22;
+const PORTS_PER_SERVER: u16 = 23;
 
 impl ServerPorts {
     pub const WELL_KNOWN: ServerPorts = ServerPorts {
@@ -79,6 +81,8 @@ impl ServerPorts {
         mqtt: 1883,
         mqtts: 8883,
         web_mqtt: 15675,
+        stream: 5552,
+        streams: 5551,
     };
 
     /// Free ports. Parallel runs get different ones: each claims the first port for UDP.
@@ -127,6 +131,8 @@ impl ServerPorts {
                     mqtt: base + 19,
                     mqtts: base + 20,
                     web_mqtt: base + 21,
+                    stream: base + 10,
+                    streams: base + 22,
                 };
             }
         }
@@ -261,11 +267,15 @@ impl ServerUnderTest {
         }
     }
 
-    /// Stops the server with SIGTERM and starts it with the same data and ports.
-    pub fn stop_and_restart(&mut self) -> Result<(), String> {
+    /// Stops the server with SIGTERM, runs `troika` with the words if there are any, and starts it with the same
+    /// data directory and ports.
+    pub fn stop_and_restart(&mut self, words: &[&str]) -> Result<(), String> {
         match self {
             ServerUnderTest::Troika(troika) => {
                 troika.stop()?;
+                if !words.is_empty() {
+                    troika.operate(words)?;
+                }
                 troika.start()
             }
             ServerUnderTest::Pair(_) | ServerUnderTest::Peer(_) => {
@@ -371,6 +381,7 @@ impl TroikaProcess {
             stomps,
             stomp_wss,
             mqtts,
+            streams,
             auto_tls,
             ..
         } = troika.ports;
@@ -387,6 +398,7 @@ openwires = {openwires}
 stomps = {stomps}
 stomp_wss = {stomp_wss}
 mqtts = {mqtts}
+streams = {streams}
 auto_tls = {auto_tls}
 management_tls = 0
 tls_required = ["management"]
@@ -489,6 +501,7 @@ tags = ["management"]
             .args(["--web-stomp-port", &self.ports.web_stomp.to_string()])
             .args(["--mqtt-port", &self.ports.mqtt.to_string()])
             .args(["--web-mqtt-port", &self.ports.web_mqtt.to_string()])
+            .args(["--stream-port", &self.ports.stream.to_string()])
             .args(["--auto-port", &self.ports.auto.to_string()])
             .args(["--grpc-port", &self.ports.grpc.to_string()])
             .args(flags)

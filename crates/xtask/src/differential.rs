@@ -13,6 +13,7 @@ mod rocketmq;
 mod rocketmq_migration;
 mod same_xml;
 mod several_brokers;
+mod stream;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -26,12 +27,13 @@ pub const USAGE: &str =
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
        cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]
        cargo xtask differential rocketmq-migration [--only VERSION] [--troika FILE]
-       cargo xtask differential amqp10|mqtt [--only TEXT] [--troika FILE]";
+       cargo xtask differential amqp10|mqtt|stream [--only TEXT] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
         amqp10       compares what the clients of AMQP 1.0 see, with RabbitMQ and with ActiveMQ
         mqtt         the same for MQTT, also with Mosquitto
+        stream       the same for the stream protocol, with RabbitMQ, as root
         stomp        compares RabbitMQ's dialect of STOMP, and stomp-activemq the other one
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
@@ -50,6 +52,7 @@ enum ComparedApi {
     /// Both dialects.
     Amqp10,
     Mqtt,
+    Stream,
     /// RabbitMQ's.
     Http,
     /// ActiveMQ's.
@@ -85,6 +88,7 @@ impl DifferentialPlan {
             Some((&"amqp", rest)) => (ComparedApi::Amqp, rest),
             Some((&"amqp10", rest)) => (ComparedApi::Amqp10, rest),
             Some((&"mqtt", rest)) => (ComparedApi::Mqtt, rest),
+            Some((&"stream", rest)) => (ComparedApi::Stream, rest),
             Some((&"http", rest)) => (ComparedApi::Http, rest),
             Some((&"activemq", rest)) => (ComparedApi::Activemq, rest),
             Some((&"stomp", rest)) => (ComparedApi::Stomp, rest),
@@ -144,6 +148,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
     let original = match plan.api {
         ComparedApi::Amqp10 => return amqp10::run(only, troika),
         ComparedApi::Mqtt => return mqtt::run(only, troika),
+        ComparedApi::Stream => return stream::run(only, troika),
         ComparedApi::ActivemqXml => return same_xml::run(only, troika),
         ComparedApi::Rocketmq => return rocketmq::run(only, troika),
         ComparedApi::SeveralBrokers => return several_brokers::run(only, troika),
@@ -197,6 +202,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             .arg(format!("management={}", troika.ports.management())),
         ComparedApi::Amqp10
         | ComparedApi::Mqtt
+        | ComparedApi::Stream
         | ComparedApi::ActivemqXml
         | ComparedApi::Rocketmq
         | ComparedApi::SeveralBrokers

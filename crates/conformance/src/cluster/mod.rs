@@ -42,6 +42,7 @@ mod relays;
 mod requirements;
 mod rounds;
 mod status;
+mod streams;
 mod two_machines;
 mod upgrade;
 mod watching;
@@ -94,6 +95,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         recalls::SCENARIOS,
         xa::SCENARIOS,
         pop::SCENARIOS,
+        streams::SCENARIOS,
         masters_recipe::SCENARIOS,
         masters_rounds::SCENARIOS,
         pair_rounds::SCENARIOS,

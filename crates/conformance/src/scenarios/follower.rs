@@ -6,13 +6,14 @@ use crate::case::{Case, CaseKind, ServerSetup};
 
 const PREFIX: &str = "follower: ";
 
-/// These run without `--long`, too: both AMQPs, OpenWire, TLS, the command line and a foreign suite.
+/// These run without `--long`, too: both AMQPs, OpenWire, streams, TLS, the command line and a foreign suite.
 pub const QUICK: &[&str] = &[
     "amqp_basics",
     "amqp_permissions",
     "amqp10_go_amqp",
     "amqp.Encrypted amqp-5",
     "openwire.AckModes openwire-5.18",
+    "stream_go",
     "suite amqp",
 ];
 

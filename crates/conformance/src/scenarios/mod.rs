@@ -12,6 +12,7 @@ pub mod mqtt;
 mod rocketmq_clients;
 mod short;
 mod stomp;
+pub mod stream;
 #[cfg(test)]
 mod tests;
 mod threaded;
@@ -501,6 +502,7 @@ fn by_subject() -> Vec<Case> {
     cases.push(broker_conf::case());
     cases.extend(amqp10::cases());
     cases.extend(mqtt::PROGRAMS.iter().map(mqtt::MqttProgram::case));
+    cases.extend(stream::cases());
     cases.extend(stomp::cases());
     cases.extend(stomp::differential_cases());
     cases.extend(rocketmq_clients::cases());

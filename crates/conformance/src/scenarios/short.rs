@@ -1,7 +1,7 @@
 //! The scenarios of `cargo xtask test`.
 //!
 //! With their installation, they must stay near 150 s of processor time. They use what the README's examples use:
-//! Python, Java and Maven. The clients of AMQP 1.0 and MQTT also need Go, and the former Node.js.
+//! Python, Java and Maven. The clients of AMQP 1.0, MQTT and streams also need Go, and the first Node.js.
 
 pub const SHORT_RUN: &[&str] = &[
     // Each protocol.
@@ -26,6 +26,11 @@ pub const SHORT_RUN: &[&str] = &[
     "mqtt_paho_go",
     "mqtt_partners",
     "mqtt_tools",
+    // Those of streams.
+    "stream.StreamClient",
+    "stream_frames",
+    "stream_go",
+    "stream_rstream",
     // Messages across protocols.
     "stomp_to_jms",
     "matrix queue pika to jms openwire-5.18",

@@ -8,7 +8,7 @@ use crate::{guides, paths, run};
 
 /// How a program makes a client, and what it must have as often: the use of its language's time-outs. Java's clients of
 /// RocketMQ and pika get theirs without that.
-const CLIENTS: [(&str, &str); 23] = [
+const CLIENTS: [(&str, &str); 26] = [
     ("new ConnectionFactory(", "patient(new ConnectionFactory("),
     (
         "new CachingConnectionFactory(",
@@ -61,6 +61,15 @@ const CLIENTS: [(&str, &str); 23] = [
         "setConnectionTimeout(ANSWER_MS / 1000)",
     ),
     ("MqttClient.builder(", "mqttConnectTimeout(ANSWER_MS"),
+    (
+        "Environment.builder(",
+        "rpcTimeout(Duration.ofMillis(ANSWER_MS))",
+    ),
+    (
+        "stream.NewEnvironmentOptions(",
+        "SetRPCTimeout(timeouts.Answer)",
+    ),
+    ("import rstream", "DEFAULT_REQUEST_TIMEOUT = ANSWER_S"),
     ("Bunny.new(", "BUNNY_TIMEOUTS"),
 ];
 
@@ -121,6 +130,10 @@ fn every_program_on_disk_is_run() {
         "mqtt.HivemqPeer".into(),
         "mqtt.Paho".into(),
         "mqtt.Partners".into(),
+        "stream_wire".into(),
+        "stream.Reader".into(),
+        "stream.Recovery".into(),
+        "stream.Writer".into(),
         "Certificates".into(),
         "BranchId".into(),
         "xa.Shop".into(),

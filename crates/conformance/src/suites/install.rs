@@ -40,7 +40,7 @@ impl PackageSuite {
         let source = source.join(self.directory());
         let programs = match self.registry {
             Registry::Crates => self.build_crate(&source)?,
-            Registry::Go => vec![self.build_go_module(&source)?],
+            Registry::Go => self.build_go_module(&source)?,
             Registry::Python => Vec::new(),
         };
         Ok(InstalledSuite { source, programs })
@@ -115,15 +115,25 @@ impl PackageSuite {
         quiet(toolchain::python(&packages)?.args(unpack).current_dir(into))
     }
 
-    fn build_go_module(&self, source: &Path) -> Result<PathBuf, String> {
+    fn build_go_module(&self, source: &Path) -> Result<Vec<PathBuf>, String> {
         let name = format!("{}-tests", self.name());
+        // With several packages, Go fills a directory.
+        let has_several = self.go_packages().count() > 1;
+        let output = if has_several { "tests/" } else { "tests" };
         let built = CacheEntry::foreign(&name, (source, self.build)).fill(|into| {
             let mut go = toolchain::go();
             go.args(["test", "-c", "-vet=off"]).args(self.build);
-            go.arg("-o").arg(into.join("tests"));
+            go.arg("-o").arg(into.join(output));
             toolchain::download(go.current_dir(source)).map(drop)
         })?;
-        Ok(built.join("tests"))
+        let program = |package: &str| {
+            let last = package.rsplit('/').next().unwrap_or(package);
+            built.join(format!("{output}{last}.test"))
+        };
+        Ok(match has_several {
+            true => self.go_packages().map(program).collect(),
+            false => vec![built.join(output)],
+        })
     }
 
     /// All crates share one target directory, which cargo locks during a build. Their tests run without

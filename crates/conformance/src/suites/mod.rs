@@ -82,8 +82,20 @@ password_hash = "sha256$c2FsdA$NHAy7DiSA1mGbRwRjHWbg0BHoEJ2mXEN0VucONtEgqo"
 tags = ["administrator"]
 "#;
 
+/// The tests of the stream client look their connections up by this host name, as their own RabbitMQ advertises it.
+const RABBITMQ_STREAM_CONFIGURATION: &str = r#"
+[stream]
+advertised_host = "localhost"
+
+[[users]]
+name = "guest"
+password = "guest"
+tags = ["administrator"]
+"#;
+
 const GO_AMQP: &str = "github.com/Azure/go-amqp";
 const RABBITMQ_AMQP10: &str = "github.com/rabbitmq/rabbitmq-amqp-go-client";
+const RABBITMQ_STREAM: &str = "github.com/rabbitmq/rabbitmq-stream-go-client";
 
 pub struct PackageSuite {
     pub package: &'static str,
@@ -107,6 +119,25 @@ enum Registry {
 
 /// In the order of installation: those with the longest tests first.
 pub const ALL: &[PackageSuite] = &[
+    PackageSuite {
+        package: RABBITMQ_STREAM,
+        version: "v1.8.3",
+        registry: Registry::Go,
+        build: &[
+            "-tags=debug",
+            "./pkg/stream",
+            "./pkg/ha",
+            "./pkg/integration_test",
+        ],
+        selection: &[
+            "-ginkgo.v",
+            "-ginkgo.no-color",
+            // These dial hosts that do not exist.
+            "-ginkgo.skip=Connection No Endpoint|some not reachable end-points",
+        ],
+        // Go counts the specs of each package as one more.
+        tests: 249,
+    },
     PackageSuite {
         package: "github.com/rabbitmq/amqp091-go",
         version: "v1.17.0",
@@ -235,6 +266,7 @@ impl PackageSuite {
         match self.package {
             RABBITMQ_AMQP10 => RABBITMQ_AMQP10_CONFIGURATION,
             GO_AMQP => GO_AMQP_CONFIGURATION,
+            RABBITMQ_STREAM => RABBITMQ_STREAM_CONFIGURATION,
             _ => CONFIGURATION,
         }
     }
@@ -246,21 +278,27 @@ impl PackageSuite {
 
     /// Whether only `--long` runs it.
     pub fn is_long(&self) -> bool {
-        self.is_of_amqp10()
+        self.needs_recent_go()
     }
 
-    fn is_of_amqp10(&self) -> bool {
-        [GO_AMQP, RABBITMQ_AMQP10].contains(&self.package)
+    fn needs_recent_go(&self) -> bool {
+        [GO_AMQP, RABBITMQ_AMQP10, RABBITMQ_STREAM].contains(&self.package)
     }
 
     /// What its installation and its tests need.
     pub fn prerequisites(&self) -> Vec<ScenarioNeed> {
         vec![match self.registry {
             Registry::Crates => ScenarioNeed::Tool(system::OPENSSL),
-            Registry::Go if self.is_of_amqp10() => ScenarioNeed::RecentGo,
+            Registry::Go if self.needs_recent_go() => ScenarioNeed::RecentGo,
             Registry::Go => ScenarioNeed::Tool(system::GO),
             Registry::Python => ScenarioNeed::PythonPackages,
         }]
+    }
+
+    /// Those below the root of a Go module, in the order of their programs.
+    fn go_packages(&self) -> impl Iterator<Item = &'static str> {
+        let words = self.build.iter().copied();
+        words.filter(|word| word.starts_with("./"))
     }
 
     /// The commands that run the tests. Each prints a line for each test.
@@ -271,6 +309,7 @@ impl PackageSuite {
                 &ScenarioNeed::PythonPackages.installed()?,
             )?);
         }
+        let mut packages = self.go_packages();
         for command in &mut commands {
             match self.registry {
                 Registry::Crates => command
@@ -291,8 +330,7 @@ impl PackageSuite {
                 ]),
             };
             // Go runs tests in the directory of their package.
-            let package = self.build.iter().find(|word| word.starts_with("./"));
-            let dir = installed.source.join(package.unwrap_or(&""));
+            let dir = installed.source.join(packages.next().unwrap_or_default());
             command.args(self.selection).current_dir(dir);
         }
         Ok(commands)

@@ -18,9 +18,10 @@ pub use error::{CANNOT_RUN, MachineObstacle, PrerequisiteError};
 use system::SystemTool;
 
 /// Python packages with fixed versions.
-const PYTHON: [&str; 8] = [
+const PYTHON: [&str; 9] = [
     "pika==1.5.2",
     "paho-mqtt==2.2.0",
+    "rstream==1.1.1",
     "celery==5.7.0",
     "aio-pika==10.2.1",
     "pytest==9.2.0",
@@ -95,11 +96,14 @@ pub const GO_AMQP10: &str = "amqp10";
 
 /// The set of jars, and the module below `go`, with the clients of MQTT.
 pub const MQTT_CLIENTS: &str = "mqtt";
+/// Likewise for RabbitMQ's stream protocol.
+pub const STREAM_CLIENTS: &str = "stream";
 
 /// The Java packages that do not compile with the set `compile`.
 const ROCKETMQ5_SOURCES: &str = "java/src/main/java/troika/rocketmq5";
 const AMQP10_SOURCES: &str = "java/src/main/java/troika/amqp10";
 const MQTT_SOURCES: &str = "java/src/main/java/troika/mqtt";
+const STREAM_SOURCES: &str = "java/src/main/java/troika/stream";
 
 /// Something that a scenario needs besides the server. What a machine can refuse comes before the downloads.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -121,15 +125,13 @@ pub enum ScenarioNeed {
     NodePackages,
     /// The compiled Go scenarios.
     GoPrograms,
-    /// A Go that can build the clients of AMQP 1.0 and MQTT.
+    /// A Go that can build the clients of AMQP 1.0, MQTT and streams.
     RecentGo,
-    /// The compiled scenarios of the module [`GO_AMQP10`].
-    Amqp10GoPrograms,
-    /// Those of the module [`MQTT_CLIENTS`].
-    MqttGoPrograms,
+    /// The compiled scenarios of a module below `go`, which needs that Go.
+    RecentGoPrograms(&'static str),
     /// One set of client versions: a profile of the Maven project.
     Jars(&'static str),
-    /// The compiled Java scenarios, except for the packages `rocketmq5`, `amqp10` and `mqtt`.
+    /// The compiled Java scenarios, except for the packages `rocketmq5`, `amqp10`, `mqtt` and `stream`.
     JavaClasses,
     /// Those with `rocketmq5`, which compiles only with the large jars of the gRPC client.
     Rocketmq5Classes,
@@ -137,6 +139,8 @@ pub enum ScenarioNeed {
     Amqp10Classes,
     /// Those with `mqtt`.
     MqttClasses,
+    /// Those with `stream`.
+    StreamClasses,
     /// Those in [`JAKARTA_SOURCES`], compiled with `jakarta.jms` in place of `javax.jms`.
     JakartaClasses,
     /// The files of Debian's package `prometheus`.
@@ -161,15 +165,15 @@ impl ScenarioNeed {
             "rocketmq-grpc" | "rocketmq-5.5" => ScenarioNeed::Rocketmq5Classes,
             QPID_JMS | RABBITMQ_AMQP10 => ScenarioNeed::Amqp10Classes,
             MQTT_CLIENTS => ScenarioNeed::MqttClasses,
+            STREAM_CLIENTS => ScenarioNeed::StreamClasses,
             _ => ScenarioNeed::JavaClasses,
         }
     }
 
     /// The compiled scenarios of a Go module.
-    pub fn go_programs_for(module: &str) -> ScenarioNeed {
+    pub fn go_programs_for(module: &'static str) -> ScenarioNeed {
         match module {
-            GO_AMQP10 => ScenarioNeed::Amqp10GoPrograms,
-            MQTT_CLIENTS => ScenarioNeed::MqttGoPrograms,
+            GO_AMQP10 | MQTT_CLIENTS | STREAM_CLIENTS => ScenarioNeed::RecentGoPrograms(module),
             _ => ScenarioNeed::GoPrograms,
         }
     }
@@ -198,8 +202,7 @@ impl ScenarioNeed {
             ScenarioNeed::NodePackages => vec![system::NODE, system::NPM],
             ScenarioNeed::GoPrograms
             | ScenarioNeed::RecentGo
-            | ScenarioNeed::Amqp10GoPrograms
-            | ScenarioNeed::MqttGoPrograms => {
+            | ScenarioNeed::RecentGoPrograms(_) => {
                 vec![system::GO]
             }
             ScenarioNeed::Jars(_)
@@ -207,6 +210,7 @@ impl ScenarioNeed {
             | ScenarioNeed::Rocketmq5Classes
             | ScenarioNeed::Amqp10Classes
             | ScenarioNeed::MqttClasses
+            | ScenarioNeed::StreamClasses
             | ScenarioNeed::JakartaClasses => {
                 vec![system::JAVA, system::MAVEN]
             }
@@ -233,15 +237,13 @@ impl ScenarioNeed {
             ScenarioNeed::NodePackages => node_packages("node", &ours.join("node"))?,
             ScenarioNeed::GoPrograms => go_programs(&ours.join("go"), "")?,
             ScenarioNeed::RecentGo => system::check_recent_go().map(|()| PathBuf::new())?,
-            ScenarioNeed::Amqp10GoPrograms => {
+            ScenarioNeed::RecentGoPrograms(module) => {
                 ScenarioNeed::RecentGo.prepared()?;
-                go_programs(&ours.join("go"), GO_AMQP10)?
+                go_programs(&ours.join("go"), module)?
             }
-            ScenarioNeed::MqttGoPrograms => {
-                ScenarioNeed::RecentGo.prepared()?;
-                go_programs(&ours.join("go"), MQTT_CLIENTS)?
+            ScenarioNeed::Jars(set @ (MQTT_CLIENTS | STREAM_CLIENTS)) => {
+                jars(&ours.join(set).join("pom.xml"), set)?
             }
-            ScenarioNeed::Jars(MQTT_CLIENTS) => jars(&ours.join("mqtt/pom.xml"), MQTT_CLIENTS)?,
             ScenarioNeed::Jars(set) => jars(&ours.join("java/pom.xml"), set)?,
             ScenarioNeed::JavaClasses => java_classes(&ours.join("java/src"))?,
             ScenarioNeed::Rocketmq5Classes => {
@@ -251,6 +253,9 @@ impl ScenarioNeed {
                 more_classes("amqp10", AMQP10_SOURCES, &[QPID_JMS, RABBITMQ_AMQP10])?
             }
             ScenarioNeed::MqttClasses => more_classes("mqtt", MQTT_SOURCES, &[MQTT_CLIENTS])?,
+            ScenarioNeed::StreamClasses => {
+                more_classes("stream", STREAM_SOURCES, &[STREAM_CLIENTS])?
+            }
             ScenarioNeed::JakartaClasses => jakarta_classes(&ours.join("java/src/main/java"))?,
             ScenarioNeed::Prometheus => debian("prometheus", PROMETHEUS)?,
             ScenarioNeed::Rabbitmq => debian("rabbitmq", RABBITMQ)?,
@@ -414,7 +419,12 @@ pub fn jars(pom: &Path, profile: &str) -> Result<PathBuf, String> {
 
 fn java_classes(source: &Path) -> Result<PathBuf, String> {
     let (jars, mut sources) = (ScenarioNeed::Jars("compile").installed()?, sources(source)?);
-    for package in [ROCKETMQ5_SOURCES, AMQP10_SOURCES, MQTT_SOURCES] {
+    for package in [
+        ROCKETMQ5_SOURCES,
+        AMQP10_SOURCES,
+        MQTT_SOURCES,
+        STREAM_SOURCES,
+    ] {
         sources.retain(|path, _| !path.starts_with(paths::crate_dir().join(package)));
     }
     CacheEntry::own("java", (&jars, &sources))

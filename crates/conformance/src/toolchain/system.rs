@@ -83,14 +83,14 @@ pub fn install(tools: &[SystemTool]) -> Result<(), PrerequisiteError> {
     }
 }
 
-/// Debian 12 has an older Go than the clients of AMQP 1.0 and MQTT need.
+/// Debian 12 has an older Go than the clients of AMQP 1.0, MQTT and streams need.
 pub fn check_recent_go() -> Result<(), PrerequisiteError> {
     let words = ["list", "-f", "{{context.ReleaseTags}}", "errors"];
     let releases = captured(go().args(words).current_dir(paths::root()))?;
     match releases.contains("go1.25") {
         true => Ok(()),
         false => Err(PrerequisiteError::obstacle(
-            "the clients of AMQP 1.0 and MQTT need Go 1.25",
+            "the clients of AMQP 1.0, MQTT and streams need Go 1.25",
             "install a current Go, and put it first in PATH",
         )),
     }

@@ -33,6 +33,11 @@ pub const ACTIVEMQ_AMQP10: ComparedOriginal = ComparedOriginal {
     differences: "crates/conformance/amqp10/activemq-differences.txt",
 };
 
+pub const RABBITMQ_STREAM: ComparedOriginal = ComparedOriginal {
+    name: "RabbitMQ",
+    differences: "crates/conformance/stream/rabbitmq-differences.txt",
+};
+
 /// With their names for the argument `original`.
 pub const MQTT_ORIGINALS: [(&str, ComparedOriginal); 3] = [
     (
@@ -228,7 +233,7 @@ impl StepTotals {
 #[cfg(test)]
 mod tests {
     use conformance::scenarios::compared::GROUPS;
-    use conformance::scenarios::{amqp10, compared_rocketmq, mqtt};
+    use conformance::scenarios::{amqp10, compared_rocketmq, mqtt, stream};
 
     use super::*;
 
@@ -250,6 +255,10 @@ mod tests {
                 let is_run = amqp10::PROGRAMS.iter().any(|it| it.name == known.program);
                 assert!(is_run, "{}", known.program);
             }
+        }
+        for known in known_differences(RABBITMQ_STREAM).unwrap() {
+            let is_run = stream::PROGRAMS.iter().any(|it| it.name == known.program);
+            assert!(is_run, "{}", known.program);
         }
         for (_, original) in MQTT_ORIGINALS {
             for known in known_differences(original).unwrap() {

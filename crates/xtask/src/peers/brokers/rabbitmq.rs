@@ -60,6 +60,7 @@ impl RunningBroker {
             settings += &format!("mqtt.listeners.tcp.1 = 127.0.0.1:{}\n", self.ports.mqtt());
         }
         if plugins.contains("rabbitmq_stream") {
+            settings += "stream.advertised_host = 127.0.0.1\n";
             settings += &format!(
                 "stream.listeners.tcp.1 = 127.0.0.1:{}\n",
                 self.ports.stream()

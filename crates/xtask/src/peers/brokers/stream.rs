@@ -29,6 +29,14 @@ impl RunningBroker {
         running.tree = ProcessTree::new(roots, &running.dir);
         Ok(running)
     }
+
+    /// With its HTTP API, too.
+    pub fn managed_rabbitmq_with_streams() -> Result<RunningBroker, String> {
+        let mut running = RunningBroker::new(ComparedBroker::RabbitMq, BrokerPorts::free())?;
+        running.rabbitmq(&[PLUGINS[0], "rabbitmq_management"])?;
+        running.wait_for(&[running.ports.stream(), running.ports.management()])?;
+        Ok(running)
+    }
 }
 
 impl RunningCluster {
