@@ -214,6 +214,9 @@ class Troika(Broker):
         self.rabbitmqctl = [s.args["troika"], "rabbitmqctl", *self.place]
         ports = free_ports(len(PORTS))
         flags = [word for name, port in zip(PORTS, ports, strict=True) for word in (f"--{name}-port", str(port))]
+        if "rabbitmq_stream" in s.args:
+            [self.stream] = free_ports(1)
+            flags += ["--stream-port", str(self.stream)]
         super().__init__(s, [s.args["troika"], "serve", *self.place, *flags], ports[0], ports[1])
 
     def bridge(self, *words):

@@ -7,7 +7,8 @@
 //! [`StreamFrame::decode`] reads a frame of either side, and [`StreamFrame::encode`] writes one.
 //! [`StreamPublishWriter`] and [`StreamChunkWriter`] write messages straight into an output buffer. [`StreamUnpacker`]
 //! unpacks a sub-entry batch in steps. [`StreamClient`] logs in, and [`StreamChunkReader`] reads a chunk while it
-//! arrives. The crate does no I/O and reads no clock.
+//! arrives. [`StreamSubscriber`] reads a stream for a migration, and [`OffsetTranslation`] carries its stored offsets
+//! over. The crate does no I/O and reads no clock.
 //!
 //! The reference is `PROTOCOL.adoc` of RabbitMQ 4.3. Where its server differs from that text, the server counts.
 //!
@@ -28,6 +29,7 @@ mod batch;
 mod chunk;
 mod client;
 mod code;
+mod copy;
 mod decode;
 mod encode;
 mod fields;
@@ -35,6 +37,7 @@ mod frame;
 mod list;
 mod publish;
 mod reader;
+mod subscriber;
 mod unpack;
 
 pub use batch::{StreamBatch, StreamBody, StreamCodec, StreamMessages};
@@ -43,9 +46,11 @@ pub use chunk::{
 };
 pub use client::{StreamClient, StreamLogin};
 pub use code::{StreamCode, StreamKey, StreamMalformed};
+pub use copy::{CopyProgress, OffsetTranslation, TrackedValues, TranslatedOffset};
 pub use fields::StreamField;
 pub use frame::*;
 pub use list::{StreamItems, StreamList, StreamPairs};
 pub use publish::{StreamEntries, StreamEntry, StreamPublish, StreamPublishWriter};
 pub use reader::StreamChunkReader;
+pub use subscriber::{StreamSubscriber, SubscriberEvent};
 pub use unpack::{BATCH_BYTES_MAX, StreamUnpacker};

@@ -126,6 +126,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "mqtt",
             "openwire",
             "remoting",
+            "stream",
         ],
     ),
     ("cluster", &["store"]),
@@ -201,7 +202,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("grpc", &["remoting", "server"]),
     (
         "cli",
-        &["api", "config", "patterns", "remoting", "terminal"],
+        &[
+            "api", "config", "patterns", "remoting", "stream", "terminal",
+        ],
     ),
     (
         "rabbitmqctl",

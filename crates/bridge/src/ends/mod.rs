@@ -1,4 +1,5 @@
-//! The ends for AMQP 1.0, ActiveMQ and RocketMQ, and this broker's partitions and streams as sources.
+//! The ends for AMQP 1.0, ActiveMQ, RocketMQ and RabbitMQ's streams, and this broker's partitions and streams as
+//! sources.
 //!
 //! Except for AMQP 1.0, each source has a [bookmark](broker::bookmark). With a local target it is logged in the
 //! entry of the messages: an offset makes them arrive exactly once, and the keys of ActiveMQ's messages drop recent
@@ -13,6 +14,7 @@ mod openwire;
 mod partitions;
 mod rocketmq;
 mod stream;
+mod stream_copy;
 
 use gateway::bridges::Password;
 use gateway::dial::Endpoint;
@@ -22,12 +24,13 @@ use crate::end::LinkFault;
 pub(crate) use self::amqp10::{Amqp10Remote, Amqp10Source, Amqp10Target, ShovelAnnotations};
 pub use self::openwire::{JmsDestination, OpenwireSource, OpenwireTarget};
 pub(crate) use self::openwire::{SubscriptionTakeover, mqtt_session};
+pub(crate) use self::stream::StreamOffset;
 pub use bookmark::SourceIdentity;
 pub(crate) use bookmark::is_of_bookmark;
 pub use partitions::PartitionSource;
 pub(crate) use rocketmq::with_topic;
 pub use rocketmq::{MirrorSource, MirrorTarget, RocketmqSource, RocketmqTarget};
-pub(crate) use stream::StreamOffset;
+pub(crate) use stream_copy::{OriginalStream, StreamCopySource};
 
 /// A broker or a name server, and how to log in there.
 #[derive(Clone, Debug)]

@@ -91,6 +91,8 @@ pub(super) struct ShovelDefinition {
     pub mirrored_brokers: Option<Vec<String>>,
     /// The definition has the key `migration`, in which `troika migrate` keeps its state.
     pub is_migration: bool,
+    /// A migration reads its stream with the stream protocol, at this port of the source's host.
+    pub stream_port: Option<u16>,
     /// At the end of a mirror of ActiveMQ's topic, the source only removes its subscription.
     pub unsubscribes: bool,
 }
@@ -123,6 +125,7 @@ impl ShovelDefinition {
             adds_timestamp_header: keys.flag(timestamp_header)?,
             mirrored_brokers: mirror::brokers(&mut keys)?,
             is_migration: (keys.typed("migration", "an object", Value::as_object)?).is_some(),
+            stream_port: (keys.number("src-stream-port", 1, 65_535)?).map(|port| port as u16),
             unsubscribes: keys.flag("src-unsubscribe")?,
         };
         // They only protect the parameter from deletion.
@@ -156,6 +159,10 @@ impl ShovelDefinition {
             && self.target.local_vhosts().count() == self.target.uris.len();
         if self.is_migration && source.protocol == EndProtocol::Amqp10 {
             return Err("the source of a migration cannot be amqp10".into());
+        }
+        let reads_queue = source.protocol == EndProtocol::Amqp && source.queue.is_some();
+        if self.stream_port.is_some() && !(self.is_migration && reads_queue) {
+            return Err("'src-stream-port' is only for the migration of a stream".into());
         }
         let is_mirror = self.mirrored_brokers.is_some();
         let has_target = self.target.queue.is_some() || self.copies_jms_topic();

@@ -7,15 +7,15 @@ use broker::id::NamespaceId;
 use declarations::rocketmq::topic::declare_topic;
 use gateway::bridges::BridgeUri;
 use gateway::dial::Endpoint;
-use gateway::frontend::Context;
+use gateway::frontend::{Context, Protocol};
 
 use super::definition::{EndDefinition, EndProtocol, vhost_of};
 use super::plan::ShovelPlan;
 use crate::calls::Calls;
 use crate::end::{EndResult, LinkFault, Source, Target};
 use crate::ends::{
-    JmsDestination, MirrorSource, MirrorTarget, OpenwireSource, OpenwireTarget, PartitionSource,
-    RemotePeer, RocketmqSource, RocketmqTarget, SourceIdentity,
+    JmsDestination, MirrorSource, MirrorTarget, OpenwireSource, OpenwireTarget, OriginalStream,
+    PartitionSource, RemotePeer, RocketmqSource, RocketmqTarget, SourceIdentity, StreamCopySource,
 };
 use crate::local::{LocalSource, LocalTarget, MigrationTarget};
 use crate::remote::AmqpStreamSource;
@@ -33,6 +33,19 @@ impl ShovelPlan {
         }
         let (end, identity) = (&self.definition.source, self.identity(cx)?);
         let (uri, name) = (end.uri(attempt), self.definition.consumer_tag.clone());
+        if let Some(port) = self.definition.stream_port {
+            let mut peer = self.peer(uri, cx)?;
+            (peer.endpoint.protocol, peer.endpoint.port) = (Protocol::Stream, port);
+            let original = OriginalStream {
+                peer,
+                vhost: vhost_of(uri).into(),
+                name: end.queue.clone().unwrap_or_default(),
+                connection_name: self.connection_name.clone(),
+            };
+            let queue = self.definition.target.queue.clone().unwrap_or_default();
+            let target = (self.target_namespace(cx)?, queue);
+            return Ok(Box::new(StreamCopySource::new(original, target, identity)));
+        }
         if self.definition.is_migration
             && AmqpStreamSource::fits(&self.definition.consumer_arguments)
         {
@@ -84,7 +97,7 @@ impl ShovelPlan {
         cx: &Context<'_>,
     ) -> EndResult<Box<dyn Target>> {
         let end = &self.definition.target;
-        if self.definition.mirrored_brokers.is_some() {
+        if self.definition.mirrored_brokers.is_some() || self.definition.stream_port.is_some() {
             return Ok(Box::new(MirrorTarget));
         }
         let uri = end.uri(attempt);
@@ -184,7 +197,9 @@ impl ShovelPlan {
             name: Arc::clone(&self.parameter.name),
         };
         // Another address of the source must not reset the bookmark of a migration, which has the count.
-        let source = match self.definition.is_migration && end.protocol == EndProtocol::Openwire {
+        let has_count =
+            end.protocol == EndProtocol::Openwire || self.definition.stream_port.is_some();
+        let source = match self.definition.is_migration && has_count {
             true => "migration".into(),
             false => names.join(" "),
         };

@@ -56,7 +56,7 @@ pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
     let drained = await_drained(options, &*source, &bar, &mut verified);
     bar.finish_and_clear();
     let (migration, measure) = drained?;
-    let report = CutoverReport::of(&*source, &migration, &measure, verified)?;
+    let report = CutoverReport::of(&*source, &migration, &measure, verified, server)?;
     match server.is_json() {
         true => print_json(&json!(report)),
         false => report.print(),

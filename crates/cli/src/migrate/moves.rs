@@ -150,6 +150,11 @@ impl QueueMove {
         !self.definition["src-consumer-args"]["x-stream-offset"].is_null()
     }
 
+    /// The port, if it reads a stream with the stream protocol.
+    pub fn stream_port(&self) -> Option<u16> {
+        self.definition["src-stream-port"].as_u64()?.try_into().ok()
+    }
+
     /// The queue or subscription that a mirror has added to the source for it.
     pub fn added(&self) -> Option<&str> {
         self.record.detail["added"].as_str()

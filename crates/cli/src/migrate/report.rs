@@ -10,7 +10,9 @@ use super::QueueSelections;
 use super::arrivals::ArrivalBalance;
 use super::check::{CountCheck, doubt, has_restarted};
 use super::moves::Migration;
+use super::rabbitmq::TakenTracking;
 use super::source::{Leftover, MigrationSource, MoveName, SourceGauge, SourceMeasure};
+use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::{count, shown_text};
 
@@ -50,6 +52,7 @@ pub(super) struct CutoverReport<'a> {
     /// What stays at the source outside those queues.
     also_left: Vec<Leftover>,
     verified: Option<u64>,
+    streams: Vec<TakenTracking>,
 }
 
 impl<'a> CutoverReport<'a> {
@@ -59,6 +62,7 @@ impl<'a> CutoverReport<'a> {
         migration: &'a Migration,
         measure: &'a SourceMeasure,
         verified: Option<u64>,
+        server: &ServerOptions,
     ) -> Result<CutoverReport<'a>, CommandFailure> {
         let queues = migration.moves.iter().map(|(queue, it)| {
             let gauge = measure.gauges.get(queue);
@@ -93,6 +97,7 @@ impl<'a> CutoverReport<'a> {
             left,
             also_left,
             verified,
+            streams: source.tracking(migration, server),
         })
     }
 
@@ -103,10 +108,12 @@ impl<'a> CutoverReport<'a> {
         let here = "moved messages were purged, deleted or lost here.";
         let unknown =
             "messages may be lost, since a queue or a shovel was deleted with its counts.";
+        let untracked = "the stored offsets and sequences of a stream cannot be taken.";
         let losses = [
             (self.queues.iter().any(|it| it.doubt.is_some())).then_some(unknown),
             (self.queues.iter().any(|it| it.is_lost_at_source)).then_some(at_source),
             (self.queues.iter().any(|it| it.lost_here > 0)).then_some(here),
+            (self.streams.iter().any(|it| it.error.is_some())).then_some(untracked),
         ];
         losses.into_iter().flatten().collect()
     }
@@ -142,6 +149,9 @@ impl<'a> CutoverReport<'a> {
         if let Some(messages) = self.verified {
             let messages = count(messages, "message");
             say!("verified: {messages} with equal ids and bodies");
+        }
+        for line in self.streams.iter().flat_map(TakenTracking::lines) {
+            say!("{line}");
         }
         say!("");
         for it in &self.left {

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::activemq::{ActivemqSource, DequeueCounters};
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove};
-use super::rabbitmq::RabbitmqSource;
+use super::rabbitmq::{RabbitmqSource, TakenTracking};
 use super::rocketmq::RocketmqMigration;
 use super::url::SourceAccess;
 use crate::ServerOptions;
@@ -84,6 +84,11 @@ pub(super) trait MigrationSource {
     /// Called next: all that stays at the source outside the queues of the measure. A count may be 0.
     fn leftovers(&self, migration: &Migration) -> Result<Vec<Leftover>, CommandFailure>;
 
+    /// Called next: the stored offsets and sequences of streams that `hand_over` will take.
+    fn tracking(&self, _: &Migration, _: &ServerOptions) -> Vec<TakenTracking> {
+        Vec::new()
+    }
+
     /// The last step of a cutover whose check has passed. The shovels are paused, and are deleted afterwards.
     fn hand_over(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
         Ok(())
@@ -128,6 +133,8 @@ impl fmt::Display for MoveName {
 pub(super) struct SurveyRequest<'a> {
     /// `--from`: where the server reaches the source's messages.
     pub from: Option<&'a str>,
+    /// `--stream-from`.
+    pub stream_port: Option<u16>,
     /// `--mirror`. A product that cannot do it refuses.
     pub is_mirror: bool,
     /// The migration of an earlier `start` with this source.

@@ -23,6 +23,7 @@ use crate::ServerOptions;
 use crate::definitions::{check_refused, print_import};
 use crate::failure::CommandFailure;
 use crate::output::{count, print_json, shown, shown_text};
+use crate::remote::usage;
 
 /// How long the command waits for the links to connect.
 const CONNECT_MAX: Duration = Duration::from_secs(60);
@@ -38,6 +39,9 @@ pub struct StartOptions {
     /// Where the server reaches the source's messages, such as `amqp://old:5672` [default: the URL's host]
     #[arg(long, value_name = "URI")]
     from: Option<String>,
+    /// RabbitMQ's port of the stream protocol, or 0 to copy streams over AMQP [default: the one that it lists]
+    #[arg(long, value_name = "PORT")]
+    stream_from: Option<u16>,
     /// Move only the queues whose name matches this regular expression
     #[arg(long, value_name = "PATTERN")]
     only: Option<String>,
@@ -76,6 +80,9 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
         access.url.clone(),
         QueueSelection::new(options.only.as_deref())?,
     );
+    if options.stream_from.is_some() && !url.scheme.starts_with("http") {
+        return Err(usage("--stream-from is only for RabbitMQ".to_owned()));
+    }
     let source = source::open(access)?;
     let bridges = moves::bridges(server)?;
     let earlier = Migration::among(bridges.clone());
@@ -100,6 +107,7 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
     let own = server.ask(&question::status())?.result;
     let survey = source.survey(&SurveyRequest {
         from: options.from.as_deref(),
+        stream_port: options.stream_from,
         is_mirror: options.mirror,
         earlier: earlier.as_ref(),
         bridges: &bridges,
@@ -355,7 +363,7 @@ fn await_links(
             let lines = moves.iter();
             let lines = lines.map(|(name, it)| format!("{name}: {}", it.state_with_reason()));
             let headline = "the migration has begun, but these queues do not move yet; the server \
-                            retries, and `start` can be repeated with --from";
+                            retries, and `start` can be repeated with --from or --stream-from";
             return refuse_if_any(headline, &Vec::from_iter(lines));
         }
         sleep(POLL / 5);

@@ -124,6 +124,7 @@ fn every_program_on_disk_is_run() {
         "amqp10.QpidTopics".into(),
         "amqp10.Steps".into(),
         "amqp10_upgrade".into(),
+        "stream_migration".into(),
         "mqtt_steps".into(),
         "mqtt_wire".into(),
         "mqtt.Hivemq".into(),

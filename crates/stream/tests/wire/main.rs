@@ -1,6 +1,7 @@
 //! Tests of the codec and the client: examples, seeded properties, and the corpora of the fuzz targets.
 
 mod batches;
+mod copies;
 mod frames;
 #[path = "../../../../fuzz/replay.rs"]
 mod replay;

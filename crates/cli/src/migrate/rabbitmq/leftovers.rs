@@ -29,9 +29,13 @@ pub(super) fn read(
         ));
     }
     for (name, it) in api.queues()? {
-        if it.is_stream() && migration.moves.contains_key(&name) {
-            let rest =
-                format!(" in stream {name}, which is copied without the offsets of its readers");
+        if let Some(copy) = migration.moves.get(&name).filter(|_| it.is_stream()) {
+            let rest = match copy.stream_port() {
+                Some(_) => format!(" and stored offsets in stream {name}, which is copied"),
+                None => {
+                    format!(" in stream {name}, which is copied without the offsets of its readers")
+                }
+            };
             found.push(Leftover::new(
                 "stream",
                 it.messages.unwrap_or(0),

@@ -1,7 +1,8 @@
 //! RabbitMQ as the source of a migration: its definitions are imported, and each queue is moved into its namesake.
 //!
 //! - `management`: the HTTP API. `plan`: what is imported, moved and left. `place`: the AMQP port.
-//! - `streams`: they are copied, not emptied. `twins`: the queues that a mirror adds.
+//! - `streams`: they are copied, not emptied. `tracking`: their stored offsets, which are read at the `stream_port`.
+//! - `twins`: the queues that a mirror adds.
 //! - `losses`: what the counters say about messages that no consumer has got. `leftovers`: what stays.
 //! - `limits`: what would remove the messages that are moved back. `mqtt`: its sessions.
 
@@ -12,7 +13,9 @@ mod management;
 mod mqtt;
 mod place;
 mod plan;
+mod stream_port;
 mod streams;
+mod tracking;
 mod twins;
 
 use std::collections::BTreeSet;
@@ -42,6 +45,7 @@ use management::{SampledQueue, SampledQueues, SourceManagement, SourceOverview};
 use place::AmqpPlace;
 use plan::SourceRights;
 use streams::StreamCopies;
+pub(super) use tracking::TakenTracking;
 use twins::CopiedBindings;
 
 /// RabbitMQ samples its counters every 5 s, and publishes a sample up to 5 s later.
@@ -160,6 +164,13 @@ impl MigrationSource for RabbitmqSource {
         let (user, login) = (&self.api.access.url.user, self.api.access.exposed_login()?);
         let rights = SourceRights::of(&definitions, user);
         let used_streams = streams::used_here(&queues, request)?;
+        let is_copied = |name: &&MoveName| {
+            queues[*name].is_stream() && rights.permit("read", &name.vhost, &name.name)
+        };
+        let probed = queues.keys().find(is_copied);
+        let stream_port =
+            probed.map(|it| streams::port(&self.api, (&overview, &place), it, request));
+        let stream_port = stream_port.transpose()?;
         let bindings = (request.is_mirror).then(|| CopiedBindings::read(&self.api));
         let bindings = bindings.transpose()?;
         let run = self.api.run();
@@ -191,6 +202,10 @@ impl MigrationSource for RabbitmqSource {
                     detail: twins::detail(queue, &twin),
                 };
             }
+            if let (Ok(shovel), true) = (&mut surveyed.shovel, queue.is_stream()) {
+                let found = stream_port.as_ref().and_then(|it| it.as_ref().ok().copied());
+                streams::set_port(shovel, found, request.earlier.and_then(|it| it.moves.get(name)));
+            }
             (name.clone(), surveyed)
         });
         let moves = moves.collect();
@@ -199,10 +214,12 @@ impl MigrationSource for RabbitmqSource {
         let has_mqtt = has_sessions || listeners.any(|it| it.protocol.contains("mqtt"));
         let dots = has_sessions.then(|| dots_remark(request.server, true));
         let dots = dots.transpose()?.flatten();
+        let streams = stream_port.as_ref().map(streams::remark);
         let remarks = [NOT_CARRIED_OVER]
             .into_iter()
             .chain(has_mqtt.then_some(super::mqtt::NOT_CARRIED_OVER))
             .chain(dots.as_deref())
+            .chain(streams.as_deref())
             .chain(request.is_mirror.then_some(twins::NOT_COPIED));
         Ok(SourceSurvey {
             product: format!("RabbitMQ {}", overview.rabbitmq_version),
@@ -229,7 +246,7 @@ impl MigrationSource for RabbitmqSource {
     fn measure(
         &self,
         migration: &Migration,
-        _: &ServerOptions,
+        server: &ServerOptions,
     ) -> Result<SourceMeasure, CommandFailure> {
         let queues = self.api.queues()?;
         let exchanges = self.api.exchanges()?;
@@ -250,9 +267,7 @@ impl MigrationSource for RabbitmqSource {
             let mut gauge = gauge(queue, run);
             gauge.delivered = gauge.delivered.filter(|_| counts_deliveries);
             if let Some(it) = migration.moves.get(name).filter(|_| queue.is_stream()) {
-                gauge.backlog = gauge
-                    .backlog
-                    .map(|length| self.copies.backlog(name, it, length));
+                gauge = self.copies.measure((name, it), gauge, server);
             }
             (name.clone(), gauge)
         });
@@ -268,7 +283,7 @@ impl MigrationSource for RabbitmqSource {
 
     fn check(&self, it: &QueueMove, gauge: Option<&SourceGauge>) -> CountCheck {
         if it.is_copy() {
-            return streams::check(it, gauge);
+            return self.copies.check(it, gauge);
         }
         let losses = gauge.and_then(|now| losses::losses(it.moved, it.record.baseline, now));
         CountCheck::of(it.moved, it.record.baseline, gauge).with_losses(losses)
@@ -286,8 +301,20 @@ impl MigrationSource for RabbitmqSource {
         STATISTICS_LAG_S
     }
 
+    fn tracking(&self, migration: &Migration, server: &ServerOptions) -> Vec<TakenTracking> {
+        self.copies.plan(&self.api, migration, server)
+    }
+
+    fn abandon(&self, migration: &Migration, server: &ServerOptions) -> Result<(), CommandFailure> {
+        streams::abandon(migration, server)
+    }
+
     /// A publisher that is merely quiet would strand its next message.
-    fn hand_over(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
+    fn hand_over(
+        &self,
+        migration: &Migration,
+        server: &ServerOptions,
+    ) -> Result<(), CommandFailure> {
         let connections: Vec<Value> = self.api.get("connections?columns=type,client_properties")?;
         let clients = connections.iter().filter(|it| {
             let name = it["client_properties"]["connection_name"].as_str();
@@ -299,7 +326,7 @@ impl MigrationSource for RabbitmqSource {
                 "warning: the source still has {clients}; what they publish from now on stays there"
             ));
         }
-        Ok(())
+        self.copies.hand_over(&self.api, migration, server)
     }
 }
 

@@ -36,6 +36,16 @@ impl AmqpPlace {
         )
     }
 
+    pub fn has_tls(&self) -> bool {
+        self.scheme == "amqps"
+    }
+
+    pub fn port(&self) -> u16 {
+        let written = self.host_and_port.rsplit_once(':');
+        let written = written.and_then(|(_, port)| port.parse().ok());
+        written.unwrap_or(if self.has_tls() { 5671 } else { 5672 })
+    }
+
     /// The port, if the host is the machine of the server.
     pub fn local_port(&self) -> Option<u16> {
         let mut hosts = ["localhost", "127.0.0.1", "[::1]"].into_iter();

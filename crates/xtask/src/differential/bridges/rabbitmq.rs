@@ -18,6 +18,17 @@ const SUBJECTS: &[(&str, &str, &[&str])] = &[
         "amqp_migration",
         &["rabbitmq_shovel", "rabbitmq_consistent_hash_exchange"],
     ),
+    // The second finds the stored offsets in the chunks.
+    (
+        "streams, listed",
+        "stream_migration",
+        &["rabbitmq_stream", "rabbitmq_stream_management"],
+    ),
+    (
+        "streams, unlisted",
+        "stream_migration",
+        &["rabbitmq_stream"],
+    ),
     ("dialling", "bridge_dialling", &[]),
     (
         "federation",
@@ -57,6 +68,7 @@ pub fn run(only: &str, troika: &Path) -> Result<(), String> {
                 format!("rabbitmq={}", dir.display()),
                 format!("rabbitmq_amqp={}", original.ports.amqp()),
                 format!("rabbitmq_management={}", original.ports.management()),
+                format!("rabbitmq_stream={}", original.ports.stream()),
                 format!("only={part}"),
             ],
             ports: ServerPorts::free(),

@@ -379,7 +379,7 @@ impl Source for MirrorSource {
     }
 }
 
-/// The other end of a [`MirrorSource`], which gets no message.
+/// The other end of a source that stores its messages itself, such as [`MirrorSource`]. It gets no message.
 pub struct MirrorTarget;
 
 impl LinkEnd for MirrorTarget {
