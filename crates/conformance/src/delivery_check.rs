@@ -1,7 +1,8 @@
 //! Checks the records that the load programs of the kill rounds and of a cluster have written.
 //!
 //! Each role appends lines to its own file, without a buffer in the program. Ids increase by one
-//! per publisher and are never sent twice, so every duplicate comes from the server.
+//! per publisher. They are sent twice only where the server must recognize that, so every duplicate
+//! comes from the server.
 //!
 //! | line | role | meaning |
 //! |---|---|---|

@@ -31,6 +31,8 @@ pub enum BrokerLoad {
     QueueOptions,
     /// Two queues of STOMP clients, one with transactions.
     Stomp,
+    /// A named publisher of the stream protocol, and a consumer that stores its offset.
+    Stream,
     /// XA transactions that send, acknowledge, or do both, and are mostly prepared.
     Xa,
     /// RocketMQ's POP with and without order; some messages expire.
@@ -100,6 +102,7 @@ impl BrokerLoad {
             ],
             BrokerLoad::QueueOptions => &[(Java, "neverlose.QueueOptions", "amqp-5")],
             BrokerLoad::Stomp => &[(Python, "stomp_load", "")],
+            BrokerLoad::Stream => &[(Python, "stream_load", "")],
             BrokerLoad::Xa => &[(Java, "neverlose.Xa", "openwire-5.18")],
             BrokerLoad::Pop => &[(Java, "rocketmq5.PopLoad", "rocketmq-grpc")],
         }
@@ -140,6 +143,7 @@ impl BrokerLoad {
                 Some("stream.consumed"),
             ),
             BrokerLoad::Stomp => (&["stomp.published", "stomptx.published"], None),
+            BrokerLoad::Stream => (&["stream.published"], Some("stream.consumed")),
             BrokerLoad::Xa => (&["xa.published"], None),
             BrokerLoad::Pop => (&["pop.published", "popfifo.published"], None),
         };
@@ -238,6 +242,7 @@ impl BrokerLoad {
                 queue("stomp", DeliveryOrder::AsSent)?,
                 transactions("stomptx")?,
             ],
+            BrokerLoad::Stream => vec![partitions("stream")?],
             BrokerLoad::Pop => vec![
                 queue("pop", DeliveryOrder::Any)?,
                 queue("popfifo", DeliveryOrder::FirstAsSent)?,

@@ -12,8 +12,8 @@
 //! After a line on its input, a program ends its publishers and prints `READY`; after a second line it ends.
 //!
 //! An application would repeat what was not confirmed, and the broker could not know the copy. These programs go on
-//! with the next id instead, so every duplicate is the broker's. Only JMS `failover:` and MQTT's QoS 2 resend, which
-//! the broker must recognize.
+//! with the next id instead, so every duplicate is the broker's. Only JMS `failover:`, MQTT's QoS 2 and the named
+//! publishers of streams resend, which the broker must recognize.
 
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
@@ -55,6 +55,8 @@ enum FlowKind {
     Queue,
     Transactions,
     Partitions,
+    /// The same in a stream.
+    Stream,
     /// The same at a master with a slave. Its consumer may go back, and may read what only a lost master had.
     Replicated,
     /// A second consumer of the same topic, with locks.
@@ -76,6 +78,7 @@ impl FlowKind {
             FlowKind::Queue
             | FlowKind::Transactions
             | FlowKind::Partitions
+            | FlowKind::Stream
             | FlowKind::Replicated
             | FlowKind::Branches
             | FlowKind::Jobs => &["published", "consumed"],
@@ -168,6 +171,12 @@ pub const PIKA: LoadClient = LoadClient {
     flows: &[("pika", FlowKind::Queue)],
 };
 
+const STREAM: LoadClient = LoadClient {
+    program: "stream_load",
+    flows: &[("stream", FlowKind::Stream)],
+    ..PIKA
+};
+
 /// What only ActiveMQ has.
 pub const ACTIVEMQ_CLIENTS: &[LoadClient] = &[
     LoadClient {
@@ -185,9 +194,9 @@ pub const ACTIVEMQ_CLIENTS: &[LoadClient] = &[
     },
 ];
 
-pub const ALL_CLIENTS: &[LoadClient] = &[ROCKETMQ, JMS, AMQP, PIKA, GO, AMQP10, MQTT];
+pub const ALL_CLIENTS: &[LoadClient] = &[ROCKETMQ, JMS, AMQP, PIKA, GO, AMQP10, MQTT, STREAM];
 
-/// AMQP 1.0 and MQTT need machine version 4.
+/// AMQP 1.0, MQTT and streams need machine version 4.
 pub const CLIENTS_OF_ALL_VERSIONS: &[LoadClient] = &[ROCKETMQ, JMS, AMQP, PIKA, GO];
 
 /// With the flows whose end waits for the broker's checks and the client's time-outs: half a minute or more.
@@ -207,6 +216,7 @@ pub const LONG_CLIENTS: &[LoadClient] = &[
     GO,
     AMQP10,
     MQTT,
+    STREAM,
 ];
 
 impl LoadClient {
@@ -449,7 +459,7 @@ impl ClusterLoad {
             FlowKind::Transactions => {
                 delivery_check::transactions(flow, &published, &read("consumed")?, order)
             }
-            FlowKind::Partitions => {
+            FlowKind::Partitions | FlowKind::Stream => {
                 delivery_check::partitions(flow, &published, &read("consumed")?, &read("drained")?)
             }
             FlowKind::Replicated => delivery_check::sends(flow, &published, &read("drained")?),

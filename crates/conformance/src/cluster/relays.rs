@@ -17,7 +17,7 @@ fn are_all_relayed(cluster: &TestCluster) -> Result<(), String> {
     let listed = cluster.at_leader(&["list", "connections", "--json"])?;
     let rows: Vec<Value> = serde_json::from_str(&listed).map_err(|error| error.to_string())?;
     let leader = cluster.nodes[cluster.leader()?].name.as_str();
-    for protocol in ["AMQP", "AMQP 1.0", "MQTT", "OpenWire", "RocketMQ"] {
+    for protocol in ["AMQP", "AMQP 1.0", "MQTT", "OpenWire", "RocketMQ", "Stream"] {
         let is_relayed = |row: &Value| {
             row["protocol"] == protocol && row["node"].is_string() && row["node"] != leader
         };

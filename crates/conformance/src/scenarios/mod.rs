@@ -547,6 +547,12 @@ fn by_subject() -> Vec<Case> {
             &[],
         ),
         (
+            "never_lose streams forgetful",
+            CaseKind::NeverLose(BrokerLoad::Stream),
+            ServerSetup::Forgetful,
+            &[],
+        ),
+        (
             "never_lose XA forgetful",
             CaseKind::NeverLose(BrokerLoad::Xa),
             ServerSetup::Forgetful,
