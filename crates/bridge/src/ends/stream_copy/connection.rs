@@ -3,7 +3,7 @@
 use broker::id::{Millis, SessionId};
 use stream::{OffsetSpec, StreamFrame, StreamLogin, StreamSubscriber, SubscriberEvent};
 
-use super::entries::CopiedEntries;
+use super::entries::StreamCopyQueue;
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
 use crate::ends::{RemotePeer, lost_at};
@@ -86,7 +86,7 @@ impl CopyConnection {
         self.subscriber.receive(bytes);
     }
 
-    pub fn poll(&mut self, entries: &mut CopiedEntries) -> EndResult<CopyInput> {
+    pub fn poll(&mut self, entries: &mut StreamCopyQueue) -> EndResult<CopyInput> {
         match self.subscriber.poll().map_err(LinkFault)? {
             None => return Ok(CopyInput::None),
             Some(SubscriberEvent::Elsewhere(host, port)) => {

@@ -18,9 +18,9 @@ enum CopiedEntry {
 
 /// Each entry has the offsets that are left of it.
 #[derive(Default)]
-pub(super) struct CopiedEntries(VecDeque<(Range<u64>, CopiedEntry)>);
+pub(super) struct StreamCopyQueue(VecDeque<(Range<u64>, CopiedEntry)>);
 
-impl CopiedEntries {
+impl StreamCopyQueue {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

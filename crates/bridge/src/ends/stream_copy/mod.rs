@@ -27,7 +27,7 @@ use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome,
 use crate::end_context::EndContext;
 pub(crate) use connection::OriginalStream;
 use connection::{CopyConnection, CopyInput};
-use entries::CopiedEntries;
+use entries::StreamCopyQueue;
 use storing::{APPEND, CopiedStream};
 
 /// The work for one group, in bytes.
@@ -53,7 +53,7 @@ pub(crate) struct StreamCopySource {
     progress: CopyProgress,
     connection: Option<CopyConnection>,
     is_redirected: bool,
-    entries: CopiedEntries,
+    entries: StreamCopyQueue,
     /// The answers that the group needs, and the changes of the progress that are not durable.
     awaited: usize,
     unlogged: usize,
@@ -82,7 +82,7 @@ impl StreamCopySource {
             progress: CopyProgress::default(),
             connection: None,
             is_redirected: false,
-            entries: CopiedEntries::default(),
+            entries: StreamCopyQueue::default(),
             awaited: 0,
             unlogged: 0,
             alarm: None,
