@@ -85,9 +85,8 @@ impl FileWindow {
         {
             return Ok(bytes.to_vec());
         }
-        let mut bytes = vec![0; count];
-        let read = self.file.read_at(&mut bytes, offset);
-        bytes.truncate(read.map_err(StoreError::io(&self.name, "read"))?);
+        let read = self.file.read_new(count, offset);
+        let bytes = read.map_err(StoreError::io(&self.name, "read"))?;
         self.read_bytes += bytes.len() as u64;
         Ok(bytes)
     }

@@ -151,6 +151,10 @@ impl DiskFile for LockedFile {
         self.file.read_at(buf, offset)
     }
 
+    fn read_new(&self, count: usize, offset: u64) -> io::Result<Vec<u8>> {
+        self.file.read_new(count, offset)
+    }
+
     fn write_vectored_at(&self, bufs: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
         self.file.write_vectored_at(bufs, offset)
     }
