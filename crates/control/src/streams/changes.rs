@@ -12,7 +12,7 @@ use broker::command_batch::Command;
 use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::streams::StreamTracking;
 use broker::topology::{Action, NamespaceAccess, TopologyChange, TopologyScope, covers_pattern};
-use declarations::rabbitmq::super_stream::{self, SUPER_STREAM, StreamCreationError};
+use declarations::rabbitmq::super_stream::{self, StreamCreationError};
 use declarations::resource::Resource;
 use gateway::guard::StoredRights;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
@@ -21,7 +21,6 @@ use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::execute::execute;
 use crate::lists;
-use crate::rabbitmq::arguments;
 
 /// Clients can use no longer name.
 const NAME_BYTES_MAX: usize = 256;
@@ -113,19 +112,12 @@ fn add(
         .collect())
 }
 
-/// An exchange without the argument of a super stream stays: a wrong name must not delete the streams bound to it.
 fn delete(
     handle: &ControlHandle,
     scope: TopologyScope<'_>,
     StreamChange { vhost, name, .. }: &StreamChange,
 ) -> Result<(), ControlError> {
     let missing = || ControlError::missing(ObjectKind::Other, "super stream", name);
-    let exchange = scope.address(name).ok_or_else(missing)?;
-    if !arguments::to_shown_json(&exchange.spec.arguments).contains_key(SUPER_STREAM) {
-        let text =
-            format!("exchange \"{name}\" is no super stream: it lacks the argument {SUPER_STREAM}");
-        return Err(ControlError::Refused(text));
-    }
     let changes = super_stream::super_stream_deletion(scope, name);
     let changes = changes.map_err(|error| ControlError::Refused(error.text(vhost)))?;
     let changes = changes.ok_or_else(missing)?;

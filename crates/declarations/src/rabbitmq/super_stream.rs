@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use amqp::{Table, TableRef};
 use broker::topology::{
-    Binding, BindingTarget, BindingTargetName, Queue, QueueSpec, QueueType, TopologyChange,
-    TopologyScope, UnusedCondition,
+    Address, Binding, BindingTarget, BindingTargetName, Queue, QueueSpec, QueueType, Router,
+    TopologyChange, TopologyScope, UnusedCondition,
 };
 
 use super::error::{self, AmqpError};
@@ -18,7 +18,7 @@ use super::{equivalence, queue_type};
 use crate::predeclared::is_reserved_name;
 
 /// The argument of a super stream's exchange.
-pub const SUPER_STREAM: &str = "x-super-stream";
+const SUPER_STREAM: &str = "x-super-stream";
 pub const PARTITION_ORDER: &str = "x-stream-partition-order";
 
 const INITIAL_OFFSET: &str = "stream-initial-offset";
@@ -167,12 +167,39 @@ pub fn super_stream_deletion(
     let Some(exchange) = exchange::deletion(names, name, UnusedCondition::NotRequired)? else {
         return Ok(None);
     };
+    // RabbitMQ takes any exchange, so that a wrong name deletes the streams that are bound to it.
+    if !names
+        .address(name)
+        .is_some_and(|it| is_super_stream(names, it))
+    {
+        return Err(AmqpError::precondition(format!(
+            "{} is no super stream, which is direct and bound only to streams with {PARTITION_ORDER}",
+            error::exchange(name)
+        )));
+    }
     let streams = partitions(names, name).unwrap_or_default().into_iter();
     let streams = BTreeSet::from_iter(streams.map(|queue| Arc::clone(&queue.spec.name)));
     let deletions = streams
         .into_iter()
         .map(|name| TopologyChange::DeleteQueue { name });
     Ok(Some([exchange].into_iter().chain(deletions).collect()))
+}
+
+/// AMQP clients may leave out the exchange's argument, so it is needed only when no partition is left.
+fn is_super_stream(names: TopologyScope<'_>, exchange: &Address) -> bool {
+    let topology = names.topology();
+    let is_partition = |binding: &Arc<Binding>| {
+        let BindingTarget::Queue(id) = binding.spec.target else {
+            return false;
+        };
+        let queue = topology.queue_by_id(id);
+        queue.is_some_and(|it| it.spec.queue_type == QueueType::Stream)
+            && order_of(binding).is_some()
+    };
+    let arguments = TableRef::parse(&exchange.spec.arguments).unwrap_or_default();
+    exchange.spec.router == Router::Direct
+        && (topology.binding_count_from(exchange) > 0 || arguments.find(SUPER_STREAM).is_some())
+        && topology.bindings_from(exchange).all(is_partition)
 }
 
 /// The streams that are bound to an exchange, in their order. Those without one come last. `None`: no such exchange.
