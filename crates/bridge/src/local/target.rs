@@ -183,6 +183,7 @@ fn new_envelope<'a>(
         expires: old.expires,
         message_group: old.message_group,
         parts: old.parts,
+        filter_value: old.filter_value,
         body: old.body.clone(),
         ..Envelope::new(old.language, exchange, key, now)
     })

@@ -11,7 +11,7 @@ use amqp10::{Amqp10Malformed, Map, Message};
 use broker::event::Records;
 use broker::id::Millis;
 use broker::record::Record;
-use broker::streams::{ChunkDelivery, PackedMessages};
+use broker::streams::{ChunkDelivery, FILTER_VALUE, PackedMessages};
 
 use super::annotations::write_sized;
 use super::delivery::{Amqp10Delivery, write};
@@ -51,6 +51,15 @@ pub(crate) fn scan_vouched<'a>(record: &Record<'a>) -> Result<Message<'a>, Amqp1
         message.delivery_annotations = Map::default();
     }
     scanned
+}
+
+/// The filter value that came beside a message, unless one of these sections has its own. Other readers get it as
+/// [`FILTER_VALUE`], so that it survives a bridge.
+pub(crate) fn added_filter_value<'a>(record: &Record<'a>, own: &[Map<'_>]) -> Option<&'a str> {
+    let value = record.envelope.filter_value?;
+    own.iter()
+        .all(|map| map.get(FILTER_VALUE).is_none())
+        .then_some(value)
 }
 
 /// The body range of a packed message: as in [`crate::language`], or all of it if it is not AMQP 1.0.

@@ -7,10 +7,12 @@ use amqp10::{Amqp10Encoder, Amqp10MessageHead, Message, Value, descriptor};
 use broker::command_batch::AnnotatedOutcome;
 use broker::id::Position;
 use broker::record::Record;
+use broker::streams::FILTER_VALUE;
 use openwire::DestinationKind;
 
 use super::address::{ReplyAddress, TOPICS, jms_kind_number};
 use super::annotations::{DeliveryHead, annotations_in};
+use super::chunks::added_filter_value;
 use super::received::InvalidAmqp10Message;
 use crate::convert::{self, ReplyDestination, amqp_to_amqp10, to_amqp10};
 use crate::language::StoredLanguage;
@@ -83,6 +85,9 @@ pub(super) fn write_before_body<'r>(
             } else {
                 map.entry(key, value);
             }
+        }
+        if let Some(value) = added_filter_value(record, &[message.message_annotations]) {
+            head.add(FILTER_VALUE, Value::String(value), map);
         }
     });
     ConvertedBody::Encoded(message.rest.into())

@@ -21,6 +21,7 @@ use amqp::error::SHORT_STRING_MAX;
 use amqp::{AmqpValueRef, BasicProperties, TableRef};
 use amqp10::{BodyKind, Items, Message, Value};
 use broker::record::Record;
+use broker::streams::FILTER_VALUE;
 
 use super::from_amqp::{LONG_CORRELATION_ID, LONG_MESSAGE_ID};
 use super::to_amqp::{self, AmqpMessage, DEPTH_MAX, DROPPED, HEADERS_BYTES_MAX};
@@ -29,7 +30,7 @@ use super::{PortableMessage, ReplyDestination, from_amqp10};
 use crate::amqp10::annotations::{
     BASIC_TYPE, CC, JMS_TYPE, annotations_in, is_vouched_annotation, write_sized,
 };
-use crate::amqp10::chunks::scan_vouched;
+use crate::amqp10::chunks::{added_filter_value, scan_vouched};
 use crate::amqp10::ids::{urn, uuid_text};
 use crate::language::StoredLanguage;
 
@@ -49,6 +50,10 @@ pub(crate) fn write<'r>(record: &Record<'r>) -> Option<AmqpMessage<'r>> {
                 .into_iter()
                 .for_each(|name| headers.add(name, value)),
         }
+    }
+    let own = [message.message_annotations, message.application_properties];
+    if let Some(value) = added_filter_value(record, &own) {
+        headers.add(FILTER_VALUE, Value::String(value));
     }
     let message_id = headers.id(LONG_MESSAGE_ID, fields.message_id);
     let correlation_id = headers.id(LONG_CORRELATION_ID, fields.correlation_id);
@@ -109,7 +114,7 @@ pub(crate) fn write<'r>(record: &Record<'r>) -> Option<AmqpMessage<'r>> {
 /// The common form, with the annotations and UUIDs that AMQP 0-9-1 gets of other messages.
 pub(crate) fn common_form<'r>(record: &Record<'r>) -> PortableMessage<'r> {
     let Ok(message) = scan_vouched(record) else {
-        return super::bare_bytes(record);
+        return from_amqp10::of_raw(record);
     };
     let mut portable = from_amqp10::of_scanned(&message, record);
     for (id, text) in [

@@ -20,6 +20,7 @@ use std::borrow::Cow;
 use amqp10::{BodyKind, Items, Map, Message, Value};
 use broker::id::Millis;
 use broker::record::Record;
+use broker::streams::FILTER_VALUE;
 
 use super::from_amqp::{KEYS, plain_body, text_or_bytes};
 use super::to_amqp::SERIALIZED;
@@ -27,7 +28,7 @@ use super::to_openwire::DROPPED;
 use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination};
 use crate::amqp10::address::{jms_kind, reply_destination};
 use crate::amqp10::annotations::{JMS_REPLY_TO, JMS_TYPE, JOB_NOTE, jms_type};
-use crate::amqp10::chunks::scan_vouched;
+use crate::amqp10::chunks::{added_filter_value, scan_vouched};
 use crate::amqp10::ids::{jms_text, uuid_text};
 use crate::openwire::job_properties::{CRON, DELAY, JOB_ID, PERIOD, REPEAT};
 
@@ -40,8 +41,19 @@ const DEPTH_MAX: usize = 16;
 pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     match scan_vouched(record) {
         Ok(message) => of_scanned(&message, record),
-        Err(_) => super::bare_bytes(record),
+        Err(_) => of_raw(record),
     }
+}
+
+pub(super) fn of_raw<'a>(record: &Record<'a>) -> PortableMessage<'a> {
+    let mut portable = super::bare_bytes(record);
+    add_filter_value(record.envelope.filter_value, &mut portable);
+    portable
+}
+
+fn add_filter_value<'a>(value: Option<&'a str>, portable: &mut PortableMessage<'a>) {
+    let property = value.map(|it| (FILTER_VALUE.into(), PortableValue::Text(it.into())));
+    portable.properties.extend(property);
 }
 
 pub(super) fn of_scanned<'a>(message: &Message<'a>, record: &Record<'a>) -> PortableMessage<'a> {
@@ -93,6 +105,8 @@ pub(super) fn of_scanned<'a>(message: &Message<'a>, record: &Record<'a>) -> Port
             .properties
             .push((JOB_ID.into(), PortableValue::Text(job.into())));
     }
+    let own = [message.message_annotations, message.application_properties];
+    add_filter_value(added_filter_value(record, &own), &mut portable);
     portable
 }
 

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 
 use amqp10::{Amqp10Encoder, Properties, Symbol, Timestamp, Value, descriptor};
+use broker::streams::FILTER_VALUE;
 
 use super::from_amqp::KEYS;
 use super::from_mqtt::MQTT_QOS;
@@ -26,6 +27,10 @@ pub(crate) fn write<'r>(
 ) -> ConvertedBody<'r> {
     let (kind, body) = body(std::mem::take(&mut portable.body));
     let to = head.destination();
+    let filter_value = head.envelope.filter_value;
+    if filter_value.is_some() {
+        portable.properties.retain(|(name, _)| name != FILTER_VALUE);
+    }
     if let Some(qos) = portable.mqtt_qos.filter(|_| to.is_some()) {
         (portable.properties).push((MQTT_QOS.into(), PortableValue::Int(qos.into())));
     }
@@ -52,6 +57,9 @@ pub(crate) fn write<'r>(
         }
         if let Some(reply) = &reply {
             head.add(JMS_REPLY_TO, jms_kind_number(reply.kind), map);
+        }
+        if let Some(value) = filter_value {
+            head.add(FILTER_VALUE, Value::String(value), map);
         }
         if dropped > 0 {
             head.add(DROPPED, Value::Long(dropped as i64), map);

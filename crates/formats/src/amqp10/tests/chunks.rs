@@ -175,3 +175,43 @@ fn a_packed_message_cannot_forge_deaths_or_notes() {
     assert!(properties.all(|(name, _)| name != crate::openwire::job_properties::JOB_ID));
     stored.check_view(&[("x-death", None), (crate::openwire::view::SENDER, None)]);
 }
+
+#[test]
+fn other_readers_get_the_filter_value_once() {
+    const OWN: &[(&str, Value<'static>)] = &[(FILTER_VALUE, Value::String("own"))];
+    let sent = |annotations| {
+        SentSections {
+            annotations,
+            ..sample()
+        }
+        .bytes()
+    };
+    let jms = sent(&[("x-opt-jms-msg-type", Value::Byte(3))]);
+    let records = SlotRecords(vec![packed(&[&data(b"one"), RAW, &jms, &sent(OWN)])]);
+    for (at, expected) in (0..).zip(["red", "red", "red", "own"]) {
+        let record = Record::decode_at(&records.0[0], (STREAM, at), &records).unwrap();
+        let check_headers = |raw: &[u8]| {
+            let headers = PropertiesRef::trusted(raw).to_properties().headers.unwrap();
+            let values = headers
+                .entries()
+                .filter(|(name, _)| *name == FILTER_VALUE.as_bytes());
+            let values = Vec::from_iter(values.map(|(_, value)| value.as_long_string()));
+            assert_eq!(values, [Some(expected.as_bytes())], "{at}");
+        };
+        with_native(&record, |raw, _| check_headers(raw));
+        with_readable(&record, AddedHeaders::default(), |raw, _| {
+            check_headers(raw)
+        });
+
+        let delivered = deliver(&record, Amqp10Delivery::default());
+        let message = Message::scan(&delivered).unwrap();
+        let mut annotations = named(message.message_annotations);
+        annotations.retain(|(name, _)| *name == FILTER_VALUE);
+        assert_eq!(annotations, [(FILTER_VALUE, Value::String(expected))]);
+        assert_eq!(message.application_properties.get(FILTER_VALUE), None);
+
+        let properties = portable(&record).properties;
+        let is_added = properties.iter().any(|(name, _)| name == FILTER_VALUE);
+        assert_eq!(is_added, expected == "red");
+    }
+}
