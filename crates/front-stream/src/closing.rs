@@ -110,6 +110,7 @@ impl StreamConnection {
             .room
             .release(std::mem::take(&mut self.reserved_bytes));
         (self.pending, self.unfinished, self.heartbeat_due) = (None, None, None);
+        self.probe_due = None;
 
         // Its unconfirmed messages keep their room until they are stored.
         let token = (!self.unconfirmed.is_empty()).then(|| StreamToken::End.into());

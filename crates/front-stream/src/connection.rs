@@ -17,6 +17,7 @@ use stream::{StreamCode, StreamFrame, StreamKey, StreamResponse};
 use crate::confirms::UnconfirmedRuns;
 use crate::handshake::StreamTerms;
 use crate::input::{StreamInput, StreamWait};
+use crate::limits::PROBE_MS;
 use crate::publishers::DeclaredPublisher;
 use crate::publishing::UnfinishedFrame;
 use crate::shared::StreamScope;
@@ -57,6 +58,7 @@ pub(crate) struct StreamConnection {
     /// Whether something was sent since the last heartbeat was due.
     pub has_sent: bool,
     pub heartbeat_due: Option<Millis>,
+    pub probe_due: Option<Millis>,
     timer: Option<Millis>,
 }
 
@@ -122,6 +124,7 @@ impl StreamConnection {
             last_input: scope.clock(),
             has_sent: false,
             heartbeat_due: None,
+            probe_due: None,
             timer: None,
         };
         connection.set_timer(scope);
@@ -282,10 +285,28 @@ impl StreamConnection {
         })
     }
 
+    fn needs_probes(&self) -> bool {
+        self.wait == Some(StreamWait::Alarm)
+            && self
+                .subscriptions
+                .values()
+                .any(|it| it.membership.is_some())
+    }
+
+    /// The end of a socket that is not read waits behind its data, so only a write finds it. A group must not wait for
+    /// the next heartbeat, which may never come.
+    pub fn probe_later(&mut self, scope: &mut StreamScope<'_, '_>) {
+        if self.needs_probes() {
+            self.probe_due = Some(scope.clock().plus(PROBE_MS));
+            self.set_timer(scope);
+        }
+    }
+
     pub fn set_timer(&mut self, scope: &mut StreamScope<'_, '_>) {
         let limits = [
             self.handshake_limit(scope),
             self.heartbeat_due,
+            self.probe_due,
             self.update_limit(),
         ];
         let at = limits.into_iter().flatten().min();
@@ -303,6 +324,10 @@ impl StreamConnection {
                 "a single active consumer has not answered its update in time",
                 scope,
             );
+        }
+        if self.probe_due.take_if(|at| *at <= now).is_some() && self.needs_probes() {
+            self.send(&StreamFrame::Heartbeat, scope);
+            self.probe_later(scope);
         }
         if is_due(self.heartbeat_due) {
             let period_ms = u64::from(self.terms.heartbeat_s) * 1000;

@@ -26,6 +26,8 @@ pub(crate) const STEPS_PER_TICK_MAX: usize = 1024;
 
 /// The time for the answer to a ConsumerUpdate.
 pub(crate) const UPDATE_ANSWER_MS: u64 = 60_000;
+/// The time between the heartbeats to a member of a group that an alarm holds back.
+pub(crate) const PROBE_MS: u64 = 1000;
 /// The time in which a client can read a Close and answer it.
 pub(crate) const CLOSE_ANSWER_MS: u64 = 10_000;
 /// Characters of a client's names that are logged.

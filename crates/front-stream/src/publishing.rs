@@ -119,6 +119,7 @@ impl StreamConnection {
         });
         self.wait = self.reserve(bytes.max(1), scope);
         if self.wait.is_some() {
+            self.probe_later(scope);
             return Ok(());
         }
         match self.publishers.get(&publisher) {

@@ -72,6 +72,8 @@ pub enum Exclusivity {
     /// Only one of the consumers with this option is served; the others wait, by priority, then in
     /// order of arrival. While one is attached, consumers without this option receive nothing.
     SingleActive(TakeOver),
+    /// Reads a stream even while another consumer is its single active one.
+    Independent,
 }
 
 /// When a new consumer replaces the active one.

@@ -147,7 +147,9 @@ impl ConsumerList {
         match newcomer.options.exclusivity {
             _ if newcomer.browses() => false,
             Exclusivity::Exclusive => self.receivers() > 0,
-            Exclusivity::Shared | Exclusivity::SingleActive(_) => self.exclusive > 0,
+            Exclusivity::Shared | Exclusivity::Independent | Exclusivity::SingleActive(_) => {
+                self.exclusive > 0
+            }
         }
     }
 

@@ -155,6 +155,7 @@ impl Consumer {
     pub fn replaces_active(&self, active: &Consumer) -> bool {
         match self.options.exclusivity {
             Exclusivity::Shared
+            | Exclusivity::Independent
             | Exclusivity::Exclusive
             | Exclusivity::SingleActive(TakeOver::Never | TakeOver::WhenSettled) => false,
             Exclusivity::SingleActive(TakeOver::FromLowerPriority) => {
@@ -217,17 +218,20 @@ impl Dispatch {
                 name: name.into(),
             });
         };
-        if known.is_single_active() {
+        let is_independent = known.is_stream() && options.exclusivity == Exclusivity::Independent;
+        if known.is_single_active() && !is_independent {
             options.exclusivity = match options.exclusivity {
-                Exclusivity::Shared => Exclusivity::SingleActive(match known.return_rules() {
-                    None => TakeOver::Never,
-                    Some(_) => TakeOver::WhenSettled,
-                }),
+                Exclusivity::Shared | Exclusivity::Independent => {
+                    Exclusivity::SingleActive(match known.return_rules() {
+                        None => TakeOver::Never,
+                        Some(_) => TakeOver::WhenSettled,
+                    })
+                }
                 Exclusivity::SingleActive(take_over) => Exclusivity::SingleActive(take_over),
                 Exclusivity::Exclusive => return Err(Refusal::ExclusiveUse { name: name.into() }),
             };
         }
-        if known.is_stream() {
+        if known.is_stream() && !is_independent {
             // Only the stream decides whether consumers read side by side.
             options.exclusivity = match known.is_single_active() {
                 true => Exclusivity::SingleActive(TakeOver::Never),

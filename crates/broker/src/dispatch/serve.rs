@@ -332,7 +332,7 @@ pub(super) fn is_served(
 pub(super) fn has_turn(queue: &QueueDispatch, id: ConsumerId, consumer: &Consumer) -> bool {
     match (queue.consumers.active(), consumer.options.exclusivity) {
         _ if consumer.browses() => true,
-        (None, _) => true,
+        (None, _) | (_, Exclusivity::Independent) => true,
         (Some(active), Exclusivity::SingleActive(_)) => {
             active == id && !queue.consumers.has_successor()
         }

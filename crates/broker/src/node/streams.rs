@@ -69,7 +69,7 @@ impl Node {
         let bounds = self.stream_bounds(stream).ok_or_else(no_queue)?;
         let options = ConsumerOptions {
             ack_mode: AckMode::Auto,
-            exclusivity: Exclusivity::Shared,
+            exclusivity: Exclusivity::Independent,
             priority: 0,
             filter: None,
             credit: Credit::Set(subscription.credit),
