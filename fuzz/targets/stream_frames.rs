@@ -1,7 +1,9 @@
 //! Decodes the frames of the stream protocol. Each must be incomplete without its last byte, and survive being written
-//! again. A client reads them, too.
+//! again. A client reads them, too, and a copy reads the stored offsets in their chunks.
 
-use stream::{StreamBody, StreamChunkReader, StreamClient, StreamFrame, StreamLogin};
+use stream::{
+    StreamBody, StreamChunkReader, StreamClient, StreamFrame, StreamLogin, TrackedValues,
+};
 
 pub fn run(data: &[u8]) {
     let mut client = StreamClient::connect(&StreamLogin::GUEST);
@@ -30,6 +32,15 @@ pub fn run(data: &[u8]) {
             assert_eq!(chunk.bodies().count(), usize::from(chunk.entries));
             let bodies = chunk.is_intact().then(|| chunk.bodies().collect());
             assert_eq!(read_in_pieces(input), bodies.map(|bodies| (bodies, size)));
+
+            let trailer =
+                &input[chunk.data.as_ptr_range().end.addr() - input.as_ptr().addr()..size];
+            let mut values = TrackedValues::default();
+            let result = values.add(&chunk, trailer);
+            // An entry has at least ten bytes, and a chunk that comes again changes nothing.
+            assert!(values.offsets.len() + values.sequences.len() <= size / 10);
+            let mut again = values.clone();
+            assert_eq!((again.add(&chunk, trailer), again), (result, values));
         }
         input = &input[size..];
     }

@@ -295,3 +295,33 @@ fn the_chunks_of_a_subscription_begin_small() {
         "deliver 0 @64 m64 … m191 (128); deliver 0 @192 m192 … m447 (256); deliver 0 @448 m448 … m499 (52)"
     );
 }
+
+#[test]
+fn every_kind_of_refused_entry_drops_a_publisher_with_a_name() {
+    let long_filter = format!("{}/a", "f".repeat(256));
+    for bad in [
+        "a*1001",
+        "none[a*1001]",
+        "gzip[a*1001]",
+        "none+1[a]",
+        "gzip+1[a]",
+        &long_filter,
+    ] {
+        let world = &mut harness_with(StreamSettings {
+            message_bytes_max: 1000,
+            ..StreamSettings::default()
+        });
+        let mut peer = StreamPeer::open(world);
+        peer.say(world, "create s; publisher 0 s p");
+        assert_eq!(
+            peer.say(world, &format!("publish 0 1={bad}; publish 0 2=b")),
+            "error 0: 1=0x11; error 0: 2=0x06; lost s 0x06",
+            "{bad}"
+        );
+        peer.say(world, "publisher 0 s p; publish 0 1=a 2=b");
+        assert_eq!(
+            peer.say(world, "subscribe 0 s first 1"),
+            "subscribe ok; deliver 0 @0 a b"
+        );
+    }
+}

@@ -104,6 +104,7 @@ fn no_changed_byte_causes_a_panic() {
         for byte in [0, 1, 2, 0x80, 0xff] {
             let mut bytes = original();
             bytes[at] = byte;
+            crate::stream_frames::run(&bytes);
             if let Ok((_, translation)) = read(&bytes, progress) {
                 assert_eq!(translation.translate(u64::MAX).offset, None);
             }
