@@ -260,10 +260,7 @@ fn csv_cell(text: &str) -> String {
 /// With lines around all cells. The first row is the header.
 fn pretty(rows: &[Vec<String>]) -> Vec<String> {
     let columns = rows.first().map_or(0, Vec::len);
-    let width = |column: usize| {
-        let cells = rows.iter().map(|row| table::width(&row[column]));
-        cells.max().unwrap_or(0)
-    };
+    let width = |column: usize| table::column_width(rows.iter().map(|row| &row[column]));
     let widths: Vec<usize> = (0..columns).map(width).collect();
     let rule = |left: &str, cross: &str, right: &str| {
         let parts: Vec<_> = widths.iter().map(|width| "─".repeat(width + 2)).collect();
@@ -276,7 +273,10 @@ fn pretty(rows: &[Vec<String>]) -> Vec<String> {
         }
         let cells = row.iter().zip(&widths);
         let cells: Vec<_> = cells
-            .map(|(cell, width)| format!(" {cell}{} ", " ".repeat(width - table::width(cell))))
+            .map(|(cell, width)| {
+                let padding = " ".repeat(width.saturating_sub(table::width(cell)));
+                format!(" {cell}{padding} ")
+            })
             .collect();
         lines.push(format!("│{}│", cells.join("│")));
     }

@@ -4,6 +4,9 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::say::{printable, say};
 
+/// A wider cell does not widen its column. It shifts the rest of its own row.
+const COLUMN_WIDTH_MAX: usize = 120;
+
 pub fn row(cells: &[&str]) -> Vec<String> {
     cells.iter().map(|cell| (*cell).to_owned()).collect()
 }
@@ -11,6 +14,15 @@ pub fn row(cells: &[&str]) -> Vec<String> {
 /// The columns that a text takes in a terminal.
 pub fn width(text: &str) -> usize {
     text.width()
+}
+
+/// The width to which the cells of a column are padded. Very long cells exceed it.
+pub fn column_width<'a>(cells: impl Iterator<Item = &'a String>) -> usize {
+    let widths = cells.map(|cell| cell.width());
+    widths
+        .filter(|it| *it <= COLUMN_WIDTH_MAX)
+        .max()
+        .unwrap_or(0)
 }
 
 /// Prints a table below other output, after an empty line.
@@ -32,10 +44,7 @@ pub fn table(rows: &[Vec<String>]) {
 fn lines(rows: &[Vec<String>]) -> Vec<String> {
     let shown = |row: &Vec<String>| row.iter().map(|cell| printable(cell, &[])).collect();
     let rows: Vec<Vec<String>> = rows.iter().map(shown).collect();
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        cells.map(|cell| cell.width()).max().unwrap_or(0)
-    };
+    let width = |column: usize| column_width(rows.iter().filter_map(|row| row.get(column)));
     let widths: Vec<usize> = (0..rows[0].len()).map(width).collect();
     let numeric: Vec<bool> = (0..rows[0].len())
         .map(|column| rows[1..].iter().all(|row| is_number(row.get(column))))
@@ -44,7 +53,7 @@ fn lines(rows: &[Vec<String>]) -> Vec<String> {
         let Some(width) = widths.get(column) else {
             return cell.clone();
         };
-        let padding = " ".repeat(width - cell.width());
+        let padding = " ".repeat(width.saturating_sub(cell.width()));
         match numeric[column] {
             true => padding + cell,
             false => format!("{cell}{padding}"),
@@ -96,5 +105,16 @@ mod tests {
         ] {
             assert_eq!(is_number(Some(&cell.to_owned())), expected, "{cell}");
         }
+    }
+
+    #[test]
+    fn a_very_long_cell_widens_no_other_row() {
+        let long = "x".repeat(4_000);
+        let rows = [row(&["topic", "qos"]), row(&[&long, "1"]), row(&["a", "0"])];
+        let long_line = format!("{long}    1");
+        assert_eq!(
+            lines(&rows),
+            ["topic  qos", long_line.as_str(), "a        0"]
+        );
     }
 }
