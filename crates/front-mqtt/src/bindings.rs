@@ -1,13 +1,16 @@
-//! Finds the connection whose subscription a binding is. The topology cannot say that of a removed binding.
+//! Finds the connection or the shared queue that a binding serves. The topology cannot say that of a removed binding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::id::{BindingId, SessionId};
+use broker::id::{BindingId, QueueId, SessionId};
 
 #[derive(Default)]
 pub(crate) struct WatchedBindings {
     by_id: BTreeMap<BindingId, SessionId>,
     by_session: BTreeSet<(SessionId, BindingId)>,
+    /// The bindings that fill the queues of shared subscriptions.
+    shares: BTreeMap<BindingId, QueueId>,
+    by_share: BTreeMap<QueueId, BindingId>,
 }
 
 impl WatchedBindings {
@@ -27,6 +30,24 @@ impl WatchedBindings {
         while let Some(&(_, id)) = self.by_session.range(own.clone()).next() {
             self.by_session.remove(&(session, id));
             self.by_id.remove(&id);
+        }
+    }
+
+    pub fn watch_share(&mut self, id: BindingId, queue: QueueId) {
+        self.forget_share(queue);
+        self.shares.insert(id, queue);
+        self.by_share.insert(queue, id);
+    }
+
+    pub fn remove_share(&mut self, id: BindingId) -> Option<QueueId> {
+        let queue = self.shares.remove(&id)?;
+        self.by_share.remove(&queue);
+        Some(queue)
+    }
+
+    pub fn forget_share(&mut self, queue: QueueId) {
+        if let Some(id) = self.by_share.remove(&queue) {
+            self.shares.remove(&id);
         }
     }
 }

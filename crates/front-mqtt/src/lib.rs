@@ -225,10 +225,16 @@ impl Frontend for MqttFrontend {
                 shared.groups.unbound(*id);
                 if let Some(session) = shared.bindings.remove(*id) {
                     self.with(session, cx, |connection, _| connection.binding_removed());
+                } else if let Some(queue) = shared.bindings.remove_share(*id) {
+                    let members = (queue, SessionId(0))..=(queue, SessionId(u64::MAX));
+                    let members =
+                        Vec::from_iter(shared.share_consumers.range(members).map(|it| it.1));
+                    self.close_all(members, &subscribe::subscription_deleted(), cx);
                 }
             }
             TopologyFact::QueueRemoved { id } => {
                 shared.groups.queue_removed(*id);
+                shared.bindings.forget_share(*id);
                 shared.parked.remove(id);
                 MqttScope { cx, shared }.session_ended(*id);
             }

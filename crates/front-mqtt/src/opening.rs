@@ -342,13 +342,13 @@ impl MqttConnection {
         } else if queue.spec.options.idle_ms != idle_ms_of(self.terms.expiry_s) {
             changes.push(expiry_change(&queue.spec, self.terms.expiry_s));
         }
-        // An operator may have deleted the queue of a shared subscription.
+        // An operator may have deleted the queue of a shared subscription, or its binding.
         for place in self
             .filters
             .iter()
             .filter_map(|it| it.permitted_place(scope.shared.mapping))
         {
-            if scope.cx.names.queue(&place.queue).is_none() {
+            if place.binding(scope).is_none() {
                 changes.extend(place.declarations(&scope.shared.exchange));
             }
         }

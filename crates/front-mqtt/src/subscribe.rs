@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker::command_batch::Command;
-use broker::id::NamespaceId;
+use broker::id::{BindingId, NamespaceId};
 use broker::refusal::Refusal;
 use broker::retained::{RetainedCommand, RetainedCopy};
 use broker::topology::{BindingTarget, BindingTargetName, QueueSpec, TopologyChange};
@@ -71,6 +71,17 @@ impl SharedPlace {
             bind(exchange, &self.queue, &self.key, &Arc::default()),
         ]
     }
+
+    /// `None` if the queue or its binding is missing.
+    pub fn binding(&self, scope: &MqttScope<'_, '_>) -> Option<BindingId> {
+        let exchange = scope.cx.names.address(&scope.shared.exchange)?;
+        let target = BindingTarget::Queue(scope.cx.names.queue(&self.queue)?.id);
+        let binding = scope
+            .cx
+            .topology
+            .binding_with_key(exchange.id, target, &self.key);
+        binding.map(|it| it.id)
+    }
 }
 
 fn bind(
@@ -110,7 +121,7 @@ fn key_of(filter: &str, place: Option<&SharedPlace>, mapping: TopicMapping) -> A
     key.into()
 }
 
-fn subscription_deleted() -> MqttFault {
+pub(crate) fn subscription_deleted() -> MqttFault {
     MqttFault::new(
         MqttReason::ADMINISTRATIVE_ACTION,
         "the binding of a subscription is deleted",
@@ -438,6 +449,8 @@ impl MqttConnection {
         let text = "the queue of a shared subscription is deleted";
         let queue = scope.cx.names.queue(&place.queue);
         let queue = queue.ok_or(MqttFault::new(MqttReason::ADMINISTRATIVE_ACTION, text))?;
+        let binding = place.binding(scope).ok_or_else(subscription_deleted)?;
+        scope.shared.bindings.watch_share(binding, queue.id);
         let terms = Some(Box::new(ShareTerms {
             key: place.key,
             options: subscription.stored.options,

@@ -1,6 +1,6 @@
 //! Shared subscriptions.
 
-use broker::topology::TopologyChange;
+use broker::topology::{BindingTargetName, TopologyChange};
 use mqtt::{MqttAck, MqttConnect, MqttPacket, MqttProperty, MqttReason, MqttVersion};
 use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, properties};
 
@@ -112,4 +112,29 @@ fn all_subscriptions_share_the_receive_maximum() {
         assert_eq!(peer.puback(node, id), format!("publish a=x q1 #{}", id + 1));
     }
     assert_eq!(peer.puback(node, 6), "");
+}
+
+#[test]
+fn members_are_disconnected_when_the_binding_is_deleted_and_restore_it() {
+    let node = &mut harness();
+    let unbind = || TopologyChange::Unbind {
+        source: "amq.topic".into(),
+        target: BindingTargetName::Queue(QUEUE.into()),
+        key: "a.*".into(),
+        arguments: Default::default(),
+    };
+    let mut one = MqttPeer::subscriber(node, lasting("a"), FILTER, 0);
+    let mut other = MqttPeer::subscriber(node, clean("b"), FILTER, 0);
+    let mut apart = MqttPeer::subscriber(node, clean("c"), "$share/h/a/+", 0);
+    node.change(unbind());
+    assert_eq!(one.read(node), "disconnect 0x98; closed");
+    assert_eq!(other.read(node), "disconnect 0x98; closed");
+    assert_eq!(apart.read(node), "");
+    for _ in 0..2 {
+        let mut one = MqttPeer::connect(node, lasting("a")).0;
+        assert_eq!(one.publish(node, "a/b", "x", 0), "publish a/b=x");
+        node.change(unbind());
+        assert_eq!(one.read(node), "disconnect 0x98; closed");
+        restart(node);
+    }
 }
