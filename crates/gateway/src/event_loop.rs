@@ -130,6 +130,12 @@ pub trait ConnectionBuffers: Connections {
     fn measure_unsent(&mut self, _session: SessionId) -> Option<usize> {
         None
     }
+
+    /// Tries soon to write to a socket that has not become writable, to see whether its peer has taken bytes.
+    fn offer_output(&mut self, _session: SessionId) {}
+
+    /// Writes a warning of the budget to the operator's log.
+    fn warn_of_output(&mut self, _line: &str) {}
 }
 
 /// Creates the [`Access`] for one state of the topology.

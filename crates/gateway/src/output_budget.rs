@@ -15,8 +15,11 @@
 //! for [`STALL_MS`], and they have taken nothing for as long. Output that is not rationed, such as large answers, can
 //! make the total grow on. At twice the bound beyond that, connections that take nothing are closed at once.
 //!
+//! A client that does not read cannot be told from others while it is in line. So the line is not served only from its
+//! front: see [`turn_orders`].
+//!
 //! Caveats: the deliveries of one turn can exceed the bound. A client that reads slowly keeps its part, and delays
-//! the large messages of others. A client that does not read cannot be told from others while it is in line.
+//! the large messages of others.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,6 +31,15 @@ use broker::id::{Millis, SessionId};
 pub const FREE_OUTPUT_BYTES: usize = FIRST_RATION_BYTES as usize;
 pub const WINDOW_BYTES: usize = 256 << 10;
 pub const STALL_MS: u64 = 30_000;
+/// A full socket becomes writable only when a third of its buffer is free, which takes a slow reader minutes. So it is
+/// offered its output this often.
+const OFFER_MS: u64 = 1_000;
+/// TCP shows the progress of a slow reader in large steps. One that has taken bytes after such a pause gets more time.
+const SLOW_PAUSE_MS: u64 = 5_000;
+const SLOW_STALL_MS: u64 = 4 * STALL_MS;
+/// The log tells of connections that have waited this long, and then pauses.
+const WARNED_WAIT_MS: u64 = 10_000;
+const WARNING_PAUSE_MS: u64 = 60_000;
 /// The bound of a server without a memory limit.
 const BYTES_MAX_DEFAULT: usize = 256 << 20;
 /// During rationing, all output is measured this often: while some wait, and else.
@@ -55,6 +67,8 @@ pub struct OutputBudget {
     holders: BTreeMap<SessionId, OutputHolder>,
     line: BTreeMap<SessionId, OutputWaiter>,
     tickets: u64,
+    /// Which of the [`turn_orders`] gets the next free memory.
+    turn: usize,
     /// The last check has left connections in line that lack only the memory. No other may overtake them.
     is_contended: bool,
     /// As the broker knows them.
@@ -63,6 +77,8 @@ pub struct OutputBudget {
     /// Set while the bound is reached: the total above which connections are closed at once.
     ceiling_bytes: Option<usize>,
     checked: Millis,
+    next_offer: Millis,
+    next_warning: Millis,
     /// The broker has worked since its requests were taken.
     pub(crate) expects_requests: bool,
 }
@@ -73,11 +89,27 @@ struct OutputHolder {
     held_bytes: usize,
     /// The first check since its bytes last fell.
     still_since: Option<Millis>,
+    /// See [`SLOW_PAUSE_MS`].
+    is_slow_reader: bool,
 }
 
 impl OutputHolder {
     fn bytes(&self) -> usize {
         self.unsent_bytes + self.held_bytes
+    }
+
+    fn still_ms(&self, now: Millis) -> u64 {
+        self.still_since
+            .map_or(0, |since| now.0.saturating_sub(since.0))
+    }
+
+    fn is_stalled(&self, now: Millis) -> bool {
+        self.still_ms(now)
+            >= if self.is_slow_reader {
+                SLOW_STALL_MS
+            } else {
+                STALL_MS
+            }
     }
 }
 
@@ -96,6 +128,26 @@ impl OutputWaiter {
     }
 }
 
+/// The ticket, the session and the awaited bytes of a connection that lacks only the memory.
+type Contender = (u64, SessionId, usize);
+
+/// Three orders of the line, each with its first at the end. They take turns:
+/// - the oldest, so that none waits for ever;
+/// - the newest, which is not delayed by those ahead of it;
+/// - the one whose message the fewest await, which is not delayed by the subscribers of another topic. The size stands
+///   for the message.
+fn turn_orders(mut line: Vec<Contender>) -> [Vec<Contender>; 3] {
+    line.sort_unstable();
+    let mut counts = BTreeMap::<usize, usize>::new();
+    for (_, _, bytes) in &line {
+        *counts.entry(*bytes).or_default() += 1;
+    }
+    let oldest = Vec::from_iter(line.iter().rev().copied());
+    let mut rarest = oldest.clone();
+    rarest.sort_by_key(|(_, _, bytes)| Reverse(counts[bytes]));
+    [oldest, line, rarest]
+}
+
 /// The new ration of a session.
 pub(crate) type RationGrant = (SessionId, u64);
 
@@ -108,11 +160,14 @@ impl Default for OutputBudget {
             holders: BTreeMap::new(),
             line: BTreeMap::new(),
             tickets: 0,
+            turn: 0,
             is_contended: false,
             level: OutputLevel::Low,
             rationing: None,
             ceiling_bytes: None,
             checked: Millis(0),
+            next_offer: Millis(0),
+            next_warning: Millis(0),
             expects_requests: false,
         }
     }
@@ -152,6 +207,7 @@ impl OutputBudget {
         let before = holder.bytes();
         change(holder);
         if holder.bytes() < before {
+            holder.is_slow_reader |= holder.still_ms(self.checked) >= SLOW_PAUSE_MS;
             holder.still_since = None;
         }
         self.bytes = self.bytes - before + holder.bytes();
@@ -318,6 +374,31 @@ impl OutputBudget {
         self.checked.plus(pause_ms + counted / 128)
     }
 
+    /// The sessions whose sockets must be offered their output, even if they seem full.
+    pub(crate) fn take_offers(&mut self, now: Millis) -> Vec<SessionId> {
+        if now < self.next_offer {
+            return Vec::new();
+        }
+        self.next_offer = now.plus(OFFER_MS);
+        self.holders.keys().copied().collect()
+    }
+
+    /// A line for the log, if connections have waited long for the memory of others.
+    pub(crate) fn take_warning(&mut self, now: Millis) -> Option<String> {
+        let waits_long = |it: &OutputWaiter| now >= it.since.plus(WARNED_WAIT_MS);
+        if now < self.next_warning || !self.is_full() || !self.line.values().any(waits_long) {
+            return None;
+        }
+        self.next_warning = now.plus(WARNING_PAUSE_MS);
+        Some(format!(
+            "large messages wait for {} connections: {} others have not taken {} bytes of output, and the bound is {}",
+            self.line.len(),
+            self.holders.len(),
+            self.total(),
+            self.bytes_max
+        ))
+    }
+
     /// The sessions that a check must measure.
     pub(crate) fn sessions(&self) -> Vec<SessionId> {
         let others = self.line.keys().filter(|it| !self.holders.contains_key(it));
@@ -356,24 +437,31 @@ impl OutputBudget {
         }
         let mut closed = Vec::new();
         if let Some(ceiling_bytes) = self.ceiling_bytes {
-            closed = self.take_stalled(1, ceiling_bytes, now);
+            closed = self.take_stalled(ceiling_bytes, |it| (it.still_ms(now) > 0).then_some(0));
         }
         if overdue_bytes > 0 && self.total() >= self.bytes_max {
             let wanted_bytes = self.bytes_max.saturating_sub(overdue_bytes);
-            closed.extend(self.take_stalled(STALL_MS, wanted_bytes, now));
+            let rank = |it: &OutputHolder| it.is_stalled(now).then(|| it.still_ms(now));
+            closed.extend(self.take_stalled(wanted_bytes, rank));
         }
         (closed, self.serve_line(unsent))
     }
 
-    /// Forgets the largest holders that have taken nothing for `ms`, until the total is `wanted_bytes`.
-    fn take_stalled(&mut self, ms: u64, wanted_bytes: usize, now: Millis) -> Vec<SessionId> {
+    /// Forgets holders that have a rank, until the total is `wanted_bytes`: the highest first, then the largest.
+    fn take_stalled(
+        &mut self,
+        wanted_bytes: usize,
+        rank: impl Fn(&OutputHolder) -> Option<u64>,
+    ) -> Vec<SessionId> {
         if self.total() <= wanted_bytes {
             return Vec::new();
         }
-        let stalled = self.holders.iter().filter(|(_, it)| {
-            it.bytes() > FREE_OUTPUT_BYTES && it.still_since.is_some_and(|at| now >= at.plus(ms))
-        });
-        let mut stalled = Vec::from_iter(stalled.map(|(id, it)| (Reverse(it.bytes()), *id)));
+        let large = self
+            .holders
+            .iter()
+            .filter(|(_, it)| it.bytes() > FREE_OUTPUT_BYTES);
+        let ranked = large.filter_map(|(id, it)| Some((Reverse((rank(it)?, it.bytes())), *id)));
+        let mut stalled = Vec::from_iter(ranked);
         stalled.sort_unstable();
         let mut taken = Vec::new();
         for (_, session) in stalled {
@@ -387,26 +475,34 @@ impl OutputBudget {
 
     fn serve_line(&mut self, unsent: &BTreeMap<SessionId, usize>) -> Vec<RationGrant> {
         let waiting = self.line.iter().filter(|(_, it)| it.awaited_bytes > 0);
-        let mut line = Vec::from_iter(waiting.map(|(id, it)| (it.ticket, *id, it.awaited_bytes)));
-        line.sort_unstable();
-        let (mut grants, mut expected_bytes) = (Vec::new(), self.total());
-        self.is_contended = false;
-        for (_, session, awaited) in line {
+        let (mut grants, mut contenders) = (Vec::new(), Vec::new());
+        for (&session, waiter) in waiting {
             let output = self.output_of(session, unsent[&session]);
             let room = self.window_bytes().saturating_sub(output);
-            if awaited > room {
-                if output > FREE_OUTPUT_BYTES {
-                    continue;
-                }
-                if expected_bytes >= self.bytes_max {
-                    self.is_contended = true;
-                    continue;
-                }
-                expected_bytes += awaited;
+            if waiter.awaited_bytes <= room {
+                grants.push((session, room as u64));
+            } else if output <= FREE_OUTPUT_BYTES {
+                contenders.push((waiter.ticket, session, waiter.awaited_bytes));
             }
-            self.line.remove(&session);
-            grants.push((session, room.max(awaited) as u64));
         }
+        for (session, _) in &grants {
+            self.line.remove(session);
+        }
+        let (mut left, mut expected_bytes) = (contenders.len(), self.total());
+        if expected_bytes < self.bytes_max {
+            let mut orders = turn_orders(contenders);
+            while expected_bytes < self.bytes_max
+                && let Some((_, session, awaited)) = orders[self.turn].pop()
+            {
+                // Another order may have served it.
+                if self.line.remove(&session).is_some() {
+                    self.turn = (self.turn + 1) % orders.len();
+                    (left, expected_bytes) = (left - 1, expected_bytes + awaited);
+                    grants.push((session, awaited as u64));
+                }
+            }
+        }
+        self.is_contended = left > 0;
         grants
     }
 }
@@ -459,5 +555,69 @@ mod tests {
         budget.take_change();
         assert_eq!(budget.check(&unsent, Millis(0)).0, []);
         assert_eq!(budget.check(&unsent, Millis(10)).0, [SessionId(9)]);
+    }
+
+    fn enqueue(
+        budget: &mut OutputBudget,
+        unsent: &mut BTreeMap<SessionId, usize>,
+        number: u64,
+        bytes: usize,
+    ) {
+        let request = RationRequest {
+            session: SessionId(number),
+            awaited_bytes: bytes as u64,
+        };
+        assert_eq!(budget.answer(request, Some(0), Millis(0)), None);
+        unsent.insert(request.session, 0);
+    }
+
+    #[test]
+    fn the_longest_stalled_is_closed_first_and_a_slow_reader_last() {
+        let (mut budget, mut unsent) = full_budget();
+        unsent.extend([(SessionId(0), 3 * MB), (SessionId(1), 3 * MB)]);
+        budget.check(&unsent, Millis(0));
+        unsent.insert(SessionId(1), 3 * MB - 1);
+        budget.check(&unsent, Millis(1_000));
+        unsent.insert(SessionId(0), 3 * MB - 1);
+        budget.check(&unsent, Millis(20_000));
+        enqueue(&mut budget, &mut unsent, 9, 8 * MB);
+        let closed = budget.check(&unsent, Millis(20_000 + 2 * STALL_MS)).0;
+        assert_eq!(closed, [2, 3, 1].map(SessionId));
+    }
+
+    #[test]
+    fn the_wait_does_not_grow_with_the_number_of_stalled_connections() {
+        // Ahead of the reader with different messages; ahead and behind with the same.
+        for (step_bytes, behind) in [(1, 0), (0, 200)] {
+            let (mut budget, mut unsent) = full_budget();
+            for number in 10..=210 + behind {
+                let bytes = match number {
+                    210 => 3 * MB,
+                    _ => 2 * MB + step_bytes * number as usize,
+                };
+                enqueue(&mut budget, &mut unsent, number, bytes);
+            }
+            budget.check(&unsent, Millis(0));
+            let grants = budget.check(&unsent, Millis(STALL_MS)).1;
+            assert!(
+                grants.len() <= 4 && grants[0].0 == SessionId(10),
+                "{grants:?}"
+            );
+            assert!(
+                grants.contains(&(SessionId(210), 3 * MB as u64)),
+                "{grants:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn offers_and_warnings_are_paced() {
+        let (mut budget, mut unsent) = full_budget();
+        let offers = [0, OFFER_MS - 1, OFFER_MS].map(|ms| budget.take_offers(Millis(ms)).len());
+        assert_eq!(offers, [4, 0, 4]);
+        enqueue(&mut budget, &mut unsent, 9, MB);
+        let warnings =
+            [9_000, 10_000, 69_000, 70_000].map(|ms| budget.take_warning(Millis(ms)).is_some());
+        assert_eq!(warnings, [false, true, false, true]);
     }
 }

@@ -762,6 +762,16 @@ impl ConnectionBuffers for ConnectionTable {
         Some(self.unsent(session))
     }
 
+    fn offer_output(&mut self, session: SessionId) {
+        if let Some(slot) = self.find(session) {
+            self.presume_writable(slot);
+        }
+    }
+
+    fn warn_of_output(&mut self, line: &str) {
+        tracing::warn!("{line}");
+    }
+
     fn take_resumed(&mut self) -> Vec<SessionId> {
         std::mem::take(&mut self.resumed)
     }

@@ -53,6 +53,12 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 connections.set_end_reason(session, STALL_REASON);
                 connections.close(session, CloseMode::Now);
             }
+            for session in connections.output_budget_mut()?.take_offers(now) {
+                connections.offer_output(session);
+            }
+            if let Some(line) = connections.output_budget_mut()?.take_warning(now) {
+                connections.warn_of_output(&line);
+            }
         }
         for request in self.engine.rationed_node()?.take_ration_requests() {
             let unsent = connections.measure_unsent(request.session);

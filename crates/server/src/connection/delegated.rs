@@ -118,6 +118,14 @@ impl Connection {
         }
     }
 
+    /// If a thread has the socket, it tries a write, even if the socket was full.
+    pub(crate) fn order_write(&self, slot: ConnectionSlot, threads: &mut IoThreads) {
+        if let Some(delegation) = &self.delegation {
+            delegation.shared.buffers().must_try_write = true;
+            threads.continue_with(slot, &delegation.shared);
+        }
+    }
+
     /// Notes what the thread has done. `true`: a flush must follow.
     pub(crate) fn note_io_report(&mut self) -> bool {
         let Some(delegation) = self.delegation.as_deref_mut() else {

@@ -184,6 +184,35 @@ mod tests {
         assert_eq!(sent_bytes, MANY_BYTES as u64);
     }
 
+    /// The client reads too little to make the socket writable.
+    #[test]
+    fn an_offer_shows_that_a_slow_client_has_taken_bytes() {
+        use gateway::event_loop::ConnectionBuffers;
+
+        for is_delegated in [true, false] {
+            let mut it = DelegatingTable::new();
+            if !is_delegated {
+                it.table.recall(it.slot);
+            }
+            it.send(&vec![7; MANY_BYTES]);
+            let limit = Instant::now() + DEADLINE;
+            let mut unsent = MANY_BYTES;
+            for _ in 0..4 {
+                let before = unsent;
+                while unsent == before {
+                    assert!(Instant::now() < limit, "{unsent} bytes");
+                    if it.received.len() < 1 << 20 {
+                        let _ = (&it.client).take(4_096).read_to_end(&mut it.received);
+                    }
+                    it.table.offer_output(it.session);
+                    it.table.flush(&mut CommandBatch::default());
+                    std::thread::sleep(Duration::from_millis(1));
+                    unsent = it.table.measure_unsent(it.session).unwrap();
+                }
+            }
+        }
+    }
+
     #[test]
     fn a_recall_keeps_the_order_of_all_buffers() {
         let mut it = DelegatingTable::new();

@@ -66,6 +66,17 @@ impl ConnectionTable {
         self.post_io_orders();
     }
 
+    /// The next flush tries a write, even if the socket was full.
+    pub(super) fn presume_writable(&mut self, slot: ConnectionSlot) {
+        if let Some(connection) = self.slots[slot.0 as usize].connection.as_mut() {
+            connection.became_writable();
+            if let Some(threads) = &mut self.io_threads {
+                connection.order_write(slot, threads);
+            }
+            self.mark_dirty(slot);
+        }
+    }
+
     /// `None`: no lease is needed.
     pub fn set_lease_end(&mut self, end: Option<Duration>) {
         self.lease_end = end;

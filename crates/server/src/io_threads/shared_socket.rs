@@ -33,6 +33,8 @@ pub(crate) struct SocketBuffers {
     pub awaits_progress: bool,
     /// The thread has output and no lease, and waits for an order.
     pub lacks_lease: bool,
+    /// The thread must write, even if the socket has not become writable.
+    pub must_try_write: bool,
     /// A write has failed.
     pub is_broken: bool,
 }

@@ -80,6 +80,10 @@ impl ThreadStream {
         self.writable |= event.is_writable() || event.is_write_closed() || event.is_error();
     }
 
+    pub fn presume_writable(&mut self) {
+        self.writable = true;
+    }
+
     pub fn is_readable(&self) -> bool {
         self.readable && !self.is_ended
     }

@@ -134,7 +134,12 @@ impl IoWorker {
     }
 
     fn write(&mut self, slot: ConnectionSlot, shared: &SharedSocket, stream: &mut ThreadStream) {
-        stream.refill(&mut shared.buffers().output);
+        let mut buffers = shared.buffers();
+        stream.refill(&mut buffers.output);
+        if std::mem::take(&mut buffers.must_try_write) {
+            stream.presume_writable();
+        }
+        drop(buffers);
         if !stream.can_write() {
             return;
         }
