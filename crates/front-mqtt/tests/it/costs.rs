@@ -97,7 +97,10 @@ fn subscribers_that_do_not_read_are_closed_and_delay_no_small_message() {
         seen.starts_with("publish late=yy") && !seen.contains("closed"),
         "{seen}"
     );
-    assert!(unsent(node, &peers) < 2 * MB);
+    // Nobody waits for the memory of the last two.
+    let closed = peers.iter().filter(|it| node.closing(it.session).is_some());
+    assert_eq!(closed.count(), 4);
+    assert!(unsent(node, &peers) < 3 * MB);
 }
 
 #[test]
