@@ -18,7 +18,7 @@ const NAMES_MAX: usize = 65_536;
 
 pub fn run() -> CostViolations {
     let server = TestedServer::start("");
-    let mut load = StreamLoad {
+    let mut load = StreamCostLoad {
         server: &server,
         violations: CostViolations::new(),
     };
@@ -35,7 +35,7 @@ pub fn run() -> CostViolations {
     load.violations
 }
 
-struct StreamLoad<'l> {
+struct StreamCostLoad<'l> {
     server: &'l TestedServer,
     violations: CostViolations,
 }
@@ -52,7 +52,7 @@ fn batch((count, bytes): (usize, usize), buffer: &mut Vec<u8>) -> StreamBody<'_>
     StreamBody::Batch(StreamBatch::pack(StreamCodec::Gzip, messages, buffer))
 }
 
-impl StreamLoad<'_> {
+impl StreamCostLoad<'_> {
     fn connect(&self, count: usize) -> Vec<StreamActor> {
         Vec::from_iter((0..count).map(|_| StreamActor::open(self.server, OPERATOR, MAIN_VHOST)))
     }
