@@ -8,7 +8,7 @@ use broker::properties::Value;
 use broker::record::Envelope;
 use broker::streams::{AppendedEntry, AppendedMessages, FILTER_VALUE, StreamAppend};
 use formats::amqp10::received::ReceivedAmqp10;
-use formats::language::StoredLanguage;
+use formats::language::UNCHECKED_AMQP10;
 
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
@@ -34,7 +34,7 @@ impl CopiedStream {
         cx.cx.names = cx.cx.topology.scope(self.namespace);
         let address = cx.cx.names.address("");
         let address = address.ok_or_else(|| LinkFault::new("the vhost was deleted"))?;
-        let (language, now) = (StoredLanguage::Amqp10.id(), cx.cx.now);
+        let (language, now) = (UNCHECKED_AMQP10, cx.cx.now);
         let envelope = |exchange, key| Envelope {
             namespace: self.namespace,
             persistent: true,
