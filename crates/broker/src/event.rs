@@ -454,6 +454,11 @@ pub trait Records {
         0..message.len() as u32
     }
 
+    /// Whether a record has a compressed body, which its conversion inflates.
+    fn may_inflate(&self, _record: &[u8]) -> bool {
+        false
+    }
+
     /// The message of a job as its receivers get it; `None` if that is the stored one.
     fn copy_of_job(
         &self,

@@ -147,6 +147,10 @@ impl Records for StoredRecords {
         formats::amqp10::chunks::body_of(message)
     }
 
+    fn may_inflate(&self, record: &[u8]) -> bool {
+        Record::decode(record).is_ok_and(|record| formats::convert::may_inflate(&record))
+    }
+
     fn copy_of_job(
         &self,
         record: &Record<'_>,

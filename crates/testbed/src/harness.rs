@@ -837,6 +837,10 @@ impl Records for HarnessLog {
         formats::amqp10::chunks::body_of(message)
     }
 
+    fn may_inflate(&self, record: &[u8]) -> bool {
+        Record::decode(record).is_ok_and(|record| formats::convert::may_inflate(&record))
+    }
+
     fn copy_of_job(
         &self,
         record: &Record<'_>,

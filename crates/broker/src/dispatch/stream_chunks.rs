@@ -244,7 +244,12 @@ impl DeliveryStep<'_> {
             if !is_wanted && scan.others + span.messages > OTHERS_MAX {
                 break;
             }
-            if !scan.add(span, message, record, bytes_max) {
+            // The size of an inflated body is not known here.
+            let is_alone = span.entry.packed().is_none() && self.records.may_inflate(record);
+            if is_alone && !scan.parts.is_empty() {
+                break;
+            }
+            if !scan.add(span, message, record, bytes_max) || is_alone {
                 break;
             }
             scan.others = match is_wanted {

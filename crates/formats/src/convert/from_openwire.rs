@@ -151,6 +151,10 @@ fn properties<'a>(message: &CanonicalMessageRef<'a>) -> Members<'a> {
         .collect()
 }
 
+pub(super) fn may_inflate(record: &Record<'_>) -> bool {
+    CanonicalMessageRef::parse(record.native).is_ok_and(|message| message.compressed)
+}
+
 fn body<'a>(message: &CanonicalMessageRef<'a>, properties: &mut Members<'a>) -> PortableBody<'a> {
     let plain = match message.plain_content(INFLATED_BYTES_MAX) {
         Ok(None) => return PortableBody::None,

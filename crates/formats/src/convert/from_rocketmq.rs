@@ -100,6 +100,12 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     portable
 }
 
+pub(super) fn may_inflate(record: &Record<'_>) -> bool {
+    let compression =
+        Stored::decode(record.native).map(|(it, _)| sys_flag::compression(it.sys_flag));
+    matches!(compression, Ok(Compression::Zlib))
+}
+
 fn body<'a>(
     stored: &Stored<'a>,
     properties: &mut Vec<(Cow<'a, str>, PortableValue<'a>)>,

@@ -114,6 +114,18 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     }
 }
 
+/// Whether the body of a record is compressed, so that its common form can be far larger.
+pub fn may_inflate(record: &Record<'_>) -> bool {
+    match StoredLanguage::of(record) {
+        StoredLanguage::Openwire => from_openwire::may_inflate(record),
+        StoredLanguage::Rocketmq => from_rocketmq::may_inflate(record),
+        StoredLanguage::Amqp
+        | StoredLanguage::Amqp10
+        | StoredLanguage::Mqtt
+        | StoredLanguage::Note => false,
+    }
+}
+
 /// A record whose format is unknown or unreadable.
 fn bare_bytes<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     PortableMessage {

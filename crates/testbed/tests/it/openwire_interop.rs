@@ -170,3 +170,26 @@ fn jms_clients_use_a_stream_like_a_topic() {
     let browsed: Vec<_> = browsed.iter().filter(|line| line.contains(' ')).collect();
     assert_eq!(browsed.len(), 5, "{browsed:?}");
 }
+
+#[test]
+fn a_compressed_message_is_alone_in_its_chunk() {
+    use testbed::stream_client::{StreamPeer, frontends};
+
+    let mut both = frontends();
+    both.extend(testbed::openwire_client::frontends());
+    let world = &mut testbed::harness::GatewayHarness::new(both);
+    world.run();
+    let mut reader = StreamPeer::open(world);
+    assert_eq!(reader.say(world, "create s"), "create ok");
+    let mut jms = OpenwireTestClient::open(world, "ID:1");
+    for compressed in [false, false, true, true, false, false] {
+        let message = Message {
+            compressed,
+            ..jms.text(queue("s"), "text")
+        };
+        jms.request(world, OpenwireCommand::Message(message));
+    }
+    let answers = reader.say(world, "subscribe 0 s first 10");
+    let starts = Vec::from_iter(answers.split(' ').filter(|word| word.starts_with('@')));
+    assert_eq!(starts, ["@0", "@2", "@3", "@4"], "{answers}");
+}
