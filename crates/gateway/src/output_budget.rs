@@ -45,8 +45,9 @@ const BYTES_MAX_DEFAULT: usize = 256 << 20;
 /// During rationing, all output is measured this often: while some wait, and else.
 const BUSY_CHECK_MS: u64 = 10;
 const IDLE_CHECK_MS: u64 = 250;
-/// A connection whose answer was refused stays in line for this long after it has last asked.
-const REFUSAL_MS: u64 = 20_000;
+/// A connection whose answer was refused stays in line for this long after it has last asked. That outlasts any
+/// stall, because a refused pop is not repeated before its lease ends.
+const REFUSAL_MS: u64 = SLOW_STALL_MS + STALL_MS;
 
 /// The rows of the module's table.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -330,7 +331,8 @@ impl OutputBudget {
         }
         self.set_unsent(session, unsent_bytes + bytes);
         if let Some(waiter) = self.line.get_mut(&session) {
-            waiter.refused = None;
+            // A smaller answer may be for another queue of the connection.
+            waiter.refused = waiter.refused.filter(|(refused, _)| bytes < *refused);
         }
         true
     }
@@ -545,6 +547,20 @@ mod tests {
             budget.check(&unsent, late.plus(STALL_MS)),
             (vec![SessionId(1)], vec![(session, awaited_bytes)])
         );
+    }
+
+    #[test]
+    fn a_refused_answer_stays_in_line_beside_smaller_ones() {
+        let (mut budget, mut unsent) = full_budget();
+        let session = SessionId(9);
+        assert!(!budget.admits((session, 0), MB, Millis(0)));
+        unsent.insert(session, 0);
+        assert_eq!(budget.check(&unsent, Millis(0)).0, []);
+        assert!(budget.admits((session, 0), 100, Millis(1)));
+        assert_eq!(budget.check(&unsent, Millis(STALL_MS - 1)).0, []);
+        assert_eq!(budget.check(&unsent, Millis(STALL_MS)).0, [SessionId(0)]);
+        assert!(budget.admits((session, 0), MB, Millis(STALL_MS)));
+        assert_eq!(budget.line[&session].bytes(), 0);
     }
 
     #[test]

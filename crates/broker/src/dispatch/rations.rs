@@ -40,7 +40,19 @@ pub(super) struct DeliveryRations {
 struct SessionRation {
     bytes: u64,
     awaited_bytes: u64,
+    /// The awaited message that the last grant was for. Smaller ones that overtake it must not cost it its turn.
+    promised_bytes: Option<u64>,
     is_requesting: bool,
+}
+
+impl SessionRation {
+    /// Returns whether a message has waited.
+    fn grant(&mut self, bytes: u64) -> bool {
+        let awaited = std::mem::take(&mut self.awaited_bytes);
+        self.bytes = bytes;
+        self.promised_bytes = (1..=bytes).contains(&awaited).then_some(awaited);
+        awaited > 0
+    }
 }
 
 impl DeliveryRations {
@@ -59,12 +71,15 @@ impl DeliveryRations {
         let ration = self.sessions.entry(session).or_insert(SessionRation {
             bytes: FIRST_RATION_BYTES,
             awaited_bytes: 0,
+            promised_bytes: None,
             is_requesting: false,
         });
         if !std::mem::replace(&mut ration.is_requesting, true) {
             self.requesting.push(session);
         }
-        let fits = bytes <= ration.bytes || rationing.may_overdraw && ration.bytes > 0;
+        let is_promised = ration.promised_bytes.take_if(|it| *it == bytes).is_some();
+        let fits =
+            is_promised || bytes <= ration.bytes || rationing.may_overdraw && ration.bytes > 0;
         match fits {
             true => ration.bytes = ration.bytes.saturating_sub(bytes),
             false => ration.awaited_bytes = ration.awaited_bytes.max(bytes),
@@ -94,6 +109,7 @@ impl Dispatch {
             self.rations.rationing = rationing;
             for ration in self.rations.sessions.values_mut() {
                 ration.bytes = ration.bytes.min(bytes_max);
+                ration.promised_bytes = None;
             }
             return;
         }
@@ -118,11 +134,9 @@ impl Dispatch {
 
     /// Replaces the ration of a session that has made a request.
     pub fn grant_ration(&mut self, session: SessionId, bytes: u64, shard_state: &ShardState) {
-        if let Some(ration) = self.rations.sessions.get_mut(&session) {
-            ration.bytes = bytes;
-            if std::mem::take(&mut ration.awaited_bytes) > 0 {
-                self.serve_again(session, shard_state);
-            }
+        let ration = self.rations.sessions.get_mut(&session);
+        if ration.is_some_and(|ration| ration.grant(bytes)) {
+            self.serve_again(session, shard_state);
         }
     }
 
@@ -135,5 +149,27 @@ impl Dispatch {
             self.mark_dirty(queue, shard_state);
         }
         self.list_consumers(session, shard_state);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_messages_do_not_spend_the_grant_for_a_large_one() {
+        let (session, large) = (SessionId(1), 1 << 20);
+        let mut rations = DeliveryRations {
+            rationing: Some(Rationing {
+                bytes_max: FIRST_RATION_BYTES,
+                may_overdraw: false,
+            }),
+            ..DeliveryRations::default()
+        };
+        assert!(!rations.take(session, large));
+        assert!(rations.sessions.get_mut(&session).unwrap().grant(large));
+        assert!(rations.take(session, 100));
+        assert!(rations.take(session, large));
+        assert!(!rations.take(session, large));
     }
 }
