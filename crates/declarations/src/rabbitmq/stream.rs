@@ -19,7 +19,6 @@ const FILTER_SIZE: &str = "x-stream-filter-size-bytes";
 const OFFSET: &str = "x-stream-offset";
 const FILTER: &str = "x-stream-filter";
 const MATCH_UNFILTERED: &str = "x-stream-match-unfiltered";
-/// The header by which publishers name the filter value of a message.
 
 const SEGMENT_SIZE_MAX: i64 = 3_000_000_000;
 const FILTER_SIZES: RangeInclusive<i64> = 16..=255;
