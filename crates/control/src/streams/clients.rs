@@ -257,7 +257,7 @@ fn list<Row: Clone + Serialize>(
     let mut rows = select(scope, found);
     rows.retain(|row| request.matches(&names(row)));
     emit_page(request, &rows, emit, |slice| {
-        Ok(slice.iter().map(|row| Row::clone(row)).collect())
+        Ok(slice.iter().copied().cloned().collect())
     })
 }
 
