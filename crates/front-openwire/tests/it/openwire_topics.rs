@@ -283,7 +283,7 @@ fn a_marked_message_is_delivered_during_a_rolling_upgrade() {
     let mut received = client.request(&mut world, OpenwireCommand::Message(message));
     received.sort();
     assert_eq!(received, ["Dispatch 1 topic://t.a live", "Response 4"]);
-    assert_eq!(recovered(&mut world, "t.a", None), [""; 0]);
+    assert_eq!(recovered(&mut world, "t.a", None), ["t.a"]);
 }
 
 /// For a topic consumer that stops reading, the broker keeps its window and the newest 1000
