@@ -7,10 +7,10 @@ use std::process::{Child, Command, Stdio};
 
 use crate::ports;
 
-/// The limit for the private memory of an idle server, with any build. A debug build took 2.7 MB. The
-/// program itself is left out, because unoptimized code is several times larger.
+/// The limit for the private memory of an idle server, with any build. The program itself is left out,
+/// also its relocated constants, because unoptimized code is several times larger.
 #[cfg(target_os = "linux")]
-const PRIVATE_BYTES_MAX: u64 = 6_000_000;
+const PRIVATE_BYTES_MAX: u64 = 3_000_000;
 /// A segment of the server's fixture that is only replayed, and a byte of its first entry.
 const SEGMENT: &str = "log/0000000003.log";
 const FIRST_ENTRY: usize = 4096;
@@ -45,16 +45,17 @@ impl IdleTestServer {
 
     #[cfg(target_os = "linux")]
     fn private_bytes(&self) -> u64 {
-        let statm = fs::read_to_string(format!("/proc/{}/statm", self.0.id())).unwrap();
-        let counts: Vec<u64> = statm
-            .split(' ')
-            .map_while(|count| count.parse().ok())
-            .collect();
-        let (resident, shared) = (counts[1], counts[2]);
-        let pages = resident - shared;
-        let page_bytes = Command::new("getconf").arg("PAGESIZE").output().unwrap();
-        let page_bytes = String::from_utf8(page_bytes.stdout).unwrap();
-        pages * page_bytes.trim().parse::<u64>().unwrap()
+        let maps = fs::read_to_string(format!("/proc/{}/smaps", self.0.id())).unwrap();
+        let (mut is_writable, mut kilobytes) = (false, 0);
+        for line in maps.lines() {
+            match line.split_whitespace().collect::<Vec<_>>()[..] {
+                ["Anonymous:", size, _] if is_writable => kilobytes += size.parse::<u64>().unwrap(),
+                [range, rights, ..] if !range.ends_with(':') => is_writable = rights.contains('w'),
+                _ => {}
+            }
+        }
+        assert!(kilobytes > 0, "{maps}");
+        kilobytes * 1024
     }
 }
 
