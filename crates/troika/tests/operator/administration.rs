@@ -294,7 +294,7 @@ fn commands_have_what_the_api_has() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let (server, _) = start(dir);
-    let heartbeat = shown(dir, "list settings --name heartbeat");
+    let heartbeat = shown(dir, "list settings --name amqp.heartbeat");
     assert_eq!(
         heartbeat,
         json!([{ "key": "amqp.heartbeat", "value": 60, "source": "default", "place": null }])
