@@ -34,9 +34,23 @@ export default defineConfig({
     target: 'es2022',
     cssCodeSplit: false,
     modulePreload: false,
-    // The server embeds these names, and browsers ask it whether a file has changed.
     rollupOptions: {
-      output: { entryFileNames: 'console.js', assetFileNames: 'console[extname]' },
+      preserveEntrySignatures: false,
+      output: {
+        // Browsers ask the server whether these have changed.
+        entryFileNames: 'console.js',
+        assetFileNames: 'console[extname]',
+        // They keep these for ever.
+        chunkFileNames: 'chunks/[name]-[hash].js',
+        codeSplitting: {
+          groups: [
+            // The first load is one script.
+            { name: 'console', tags: ['$initial'], priority: 1 },
+            // One request for the small parts that several pages share.
+            { name: 'shared', minShareCount: 3 },
+          ],
+        },
+      },
     },
   },
 });

@@ -1,62 +1,20 @@
 <!-- The frame: menu, search, and the page that the address names. -->
 <script lang="ts">
-  import { type Component, onMount } from 'svelte';
+  import { onMount } from 'svelte';
 
   import { RequestError } from './lib/api';
   import { NAVIGATION } from './lib/navigation';
   import { notices } from './lib/notices.svelte';
+  import { pageAt } from './lib/pages';
   import { route, to } from './lib/route.svelte';
   import { logOut, resume, session } from './lib/session.svelte';
   import { language, t } from './lib/words.svelte';
-  import Access from './pages/Access.svelte';
-  import Bridge from './pages/Bridge.svelte';
-  import Bridges from './pages/Bridges.svelte';
-  import Cluster from './pages/Cluster.svelte';
-  import Connection from './pages/Connection.svelte';
-  import Connections from './pages/Connections.svelte';
-  import DeadLetters from './pages/DeadLetters.svelte';
-  import Destinations from './pages/Destinations.svelte';
-  import Exchange from './pages/Exchange.svelte';
-  import Group from './pages/Group.svelte';
   import Login from './pages/Login.svelte';
-  import Messages from './pages/Messages.svelte';
-  import Mqtt from './pages/Mqtt.svelte';
-  import Overview from './pages/Overview.svelte';
-  import Policies from './pages/Policies.svelte';
-  import Queue from './pages/Queue.svelte';
-  import Settings from './pages/Settings.svelte';
-  import Start from './pages/Start.svelte';
-  import Topic from './pages/Topic.svelte';
-  import User from './pages/User.svelte';
-  import Vhost from './pages/Vhost.svelte';
   import Failure from './parts/Failure.svelte';
   import Icon from './parts/Icon.svelte';
+  import OnDemand from './parts/OnDemand.svelte';
   import Preferences from './parts/Preferences.svelte';
   import Search from './parts/Search.svelte';
-
-  /** The first part of the address, with the names of the others. */
-  const PAGES: Record<string, [Component<any>, ...string[]]> = {
-    '': [Overview],
-    queues: [Destinations],
-    'queues/': [Queue, 'vhost', 'name'],
-    'exchanges/': [Exchange, 'vhost', 'name'],
-    'topics/': [Topic, 'vhost', 'name'],
-    'groups/': [Group, 'vhost', 'name'],
-    messages: [Messages],
-    'dead-letters': [DeadLetters],
-    connections: [Connections],
-    'connections/': [Connection, 'name'],
-    mqtt: [Mqtt],
-    users: [Access],
-    'users/': [User, 'name'],
-    'vhosts/': [Vhost, 'name'],
-    policies: [Policies],
-    bridges: [Bridges],
-    'bridges/': [Bridge, 'vhost', 'kind', 'name'],
-    cluster: [Cluster],
-    start: [Start],
-    settings: [Settings],
-  };
 
   /** Pages of RabbitMQ's console that are parts of others here. */
   const MOVED: Record<string, string> = {
@@ -70,16 +28,7 @@
   };
 
   const first = $derived(route.path[0] ?? '');
-  const page = $derived.by(() => {
-    const [, ...rest] = route.path;
-    const place = rest.length > 0 ? `${first}/` : first;
-    // `#/constructor` is no page, though every object has it.
-    const found = Object.hasOwn(PAGES, place) ? PAGES[place] : undefined;
-    if (!found) return undefined;
-    const [component, ...names] = found;
-    if (names.length !== rest.length) return undefined;
-    return { component, props: Object.fromEntries(names.map((name, at) => [name, rest[at]])) };
-  });
+  const page = $derived(pageAt(route.path));
 
   $effect(() => {
     const moved = route.path.length === 1 && Object.hasOwn(MOVED, first) ? MOVED[first] : undefined;
@@ -165,7 +114,10 @@
     <main id="content" tabindex="-1">
       {#key route.path.join('\n')}
         {#if page}
-          <page.component {...page.props} />
+          {const { load, props } = page}
+          <OnDemand {load}>
+            {#snippet children(Page)}<Page {...props} />{/snippet}
+          </OnDemand>
         {:else}
           <p class="empty">{t('page.unknown')}</p>
         {/if}

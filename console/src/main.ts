@@ -3,6 +3,7 @@ import { mount } from 'svelte';
 import App from './App.svelte';
 import './console.css';
 import { keepPrintable } from './lib/printable';
+import { loadLanguage } from './lib/words.svelte';
 
 keepPrintable();
-mount(App, { target: document.getElementById('console')! });
+void loadLanguage().then(() => mount(App, { target: document.getElementById('console')! }));

@@ -1,32 +1,42 @@
 // The words of the page in the language of the user.
 
 import { en } from '../words/en';
-import { zh } from '../words/zh';
 import { remember, remembered } from './preferences';
 
-const catalogues = { en, zh };
-
-export type Language = keyof typeof catalogues;
+export type Language = 'en' | 'zh';
 export type Word = keyof typeof en;
+type Catalogue = Record<Word, string | readonly [string, string]>;
 
 export const LANGUAGES: Record<Language, string> = { en: 'English', zh: '简体中文' };
 
-function preferred(): Language {
-  const chosen = remembered('language') ?? navigator.language;
-  return chosen.startsWith('zh') ? 'zh' : 'en';
-}
-
-let current = $state<Language>(preferred());
-document.documentElement.lang = current;
+let current = $state<Language>('en');
+let catalogue = $state.raw<Catalogue>(en);
+/** The last choice, while its catalogue is on its way. */
+let wanted: Language = 'en';
 
 export function language(): Language {
   return current;
 }
 
-export function setLanguage(next: Language): void {
+async function use(next: Language): Promise<void> {
+  wanted = next;
+  const words = next === 'zh' ? (await import('../words/zh')).zh : en;
+  if (wanted !== next) return;
+  catalogue = words;
   current = next;
-  remember('language', next);
   document.documentElement.lang = next;
+}
+
+/** Loads the language of the last visit or of the browser. Without its catalogue, the page is English. */
+export function loadLanguage(): Promise<void> {
+  const chosen = remembered('language') ?? navigator.language;
+  return use(chosen.startsWith('zh') ? 'zh' : 'en').catch(() => {});
+}
+
+export function setLanguage(next: Language): void {
+  remember('language', next);
+  // After an upgrade, only a new page knows the name of the catalogue.
+  use(next).catch(() => location.reload());
 }
 
 type Values = Record<string, string | number>;
@@ -41,7 +51,7 @@ export function fill(text: string, values: Values): string {
 
 /** The text of a word. English words with a `count` have two forms, for one and for many. */
 export function t(word: Word, values: Values = {}): string {
-  const entry: string | readonly [string, string] = catalogues[current][word];
+  const entry = catalogue[word];
   return fill(typeof entry === 'string' ? entry : entry[values.count === 1 ? 0 : 1], values);
 }
 

@@ -80,6 +80,9 @@ export const en = {
 
   // Errors
   'error.unreachable': 'The server is not responding. This page retries every few seconds.',
+  'error.chunk':
+    'This part of the console could not be loaded. The server was upgraded, or is not responding.',
+  reload: 'Reload',
   'error.session_ended': 'Your session has ended. Log in again.',
   'error.wrong_login': 'Wrong user name or password.',
   'error.not_permitted': 'You do not have permission to do this.',

@@ -82,6 +82,8 @@ export const zh: Record<keyof typeof en, string> = {
 
   // Errors
   'error.unreachable': '服务器没有响应，页面会每隔几秒重试。',
+  'error.chunk': '无法加载控制台的这一部分。服务器已升级，或者没有响应。',
+  reload: '重新加载',
   'error.session_ended': '会话已结束，请重新登录。',
   'error.wrong_login': '用户名或密码错误。',
   'error.not_permitted': '您没有执行此操作的权限。',

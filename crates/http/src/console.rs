@@ -33,6 +33,10 @@ const HEADERS: [(HeaderName, &str); 6] = [
     (REFERRER_POLICY, "no-referrer"),
 ];
 
+/// The names of the files in this folder contain a hash of their content.
+const CHUNKS: &str = "/chunks/";
+const CACHED_FOR_EVER: &str = "max-age=31536000, immutable";
+
 /// Path and content of each file.
 pub type EmbeddedFiles = &'static [(&'static str, &'static [u8])];
 
@@ -60,6 +64,7 @@ pub(super) fn media_type(path: &str) -> &'static str {
 struct ConsoleFile {
     media_type: &'static str,
     content: &'static [u8],
+    is_immutable: bool,
     /// Made for the first request.
     packed: OnceLock<PackedFile>,
 }
@@ -75,6 +80,7 @@ impl ConsoleFile {
         ConsoleFile {
             media_type: media_type(path),
             content,
+            is_immutable: path.starts_with(CHUNKS),
             packed: OnceLock::new(),
         }
     }
@@ -98,7 +104,12 @@ impl ConsoleFile {
             tag: &packed.tag,
             gzip: packed.gzip.clone(),
         };
-        content.respond(request, || Bytes::from_static(self.content))
+        let mut response = content.respond(request, || Bytes::from_static(self.content));
+        if self.is_immutable {
+            let cached = HeaderValue::from_static(CACHED_FOR_EVER);
+            response.headers_mut().insert(CACHE_CONTROL, cached);
+        }
+        response
     }
 }
 
@@ -150,5 +161,17 @@ mod tests {
         assert_eq!(first.status(), StatusCode::OK);
         request.insert(IF_NONE_MATCH, first.headers()[ETAG].clone());
         assert_eq!(file.respond(&request).status(), StatusCode::NOT_MODIFIED);
+    }
+
+    #[test]
+    fn only_a_file_with_a_hash_in_its_name_is_cached_for_ever() {
+        for (path, cached) in [
+            ("/console.js", "no-cache"),
+            ("/chunks/Queue-B3kx9.js", CACHED_FOR_EVER),
+        ] {
+            let response = ConsoleFile::new(path, b"start()").respond(&HeaderMap::new());
+            assert_eq!(response.headers()[CACHE_CONTROL], cached);
+            assert_eq!(response.headers()[CONTENT_SECURITY_POLICY], CONTENT_POLICY);
+        }
     }
 }

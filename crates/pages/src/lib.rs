@@ -1,22 +1,9 @@
 //! The files of the console and the guides, inside the binary. `troika` passes them to the HTTP API, so
 //! that an edit of one compiles only these two crates.
 
-macro_rules! console_file {
-    ($name:literal) => {
-        include_bytes!(concat!("../../../console/dist/", $name))
-    };
-}
-
 /// Path and content of each file of the console. They are built from `console/` and committed, so that
 /// the server needs no Node.js to be built.
-pub static CONSOLE: &[(&str, &[u8])] = &[
-    ("/", console_file!("index.html")),
-    ("/console.js", console_file!("console.js")),
-    ("/console.css", console_file!("console.css")),
-    ("/icon.svg", console_file!("icon.svg")),
-    // The snippets, which only their page loads.
-    ("/console.txt", console_file!("console.txt")),
-];
+pub static CONSOLE: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console.rs"));
 
 /// Path below `/docs/` and content of each file of the guides, which `build.rs` renders from `docs/` and
 /// compresses with gzip.
@@ -31,20 +18,54 @@ mod tests {
 
     use super::*;
 
+    /// What a browser loads before it shows the overview. It loads the other files on demand.
+    const FIRST_LOAD: [&str; 4] = ["/", "/console.js", "/console.css", "/icon.svg"];
+
+    fn console_file(path: &str) -> &'static str {
+        let found = CONSOLE.iter().find(|(own, _)| *own == path);
+        std::str::from_utf8(found.unwrap_or_else(|| panic!("no file {path}")).1).unwrap()
+    }
+
+    fn compressed_bytes(path: &str) -> usize {
+        let mut encoder = GzEncoder::new(console_file(path).as_bytes(), Compression::best());
+        encoder.read_to_end(&mut Vec::new()).unwrap()
+    }
+
+    fn files_on_demand() -> impl Iterator<Item = &'static str> {
+        let paths = CONSOLE.iter().map(|(path, _)| *path);
+        paths.filter(|path| !FIRST_LOAD.contains(path))
+    }
+
     #[test]
     fn the_first_load_is_small() {
-        let mut gzip = Vec::new();
-        for (_, content) in CONSOLE.iter().filter(|(path, _)| *path != "/console.txt") {
-            let mut encoder = GzEncoder::new(*content, Compression::best());
-            encoder.read_to_end(&mut gzip).unwrap();
+        let bytes: usize = FIRST_LOAD.map(compressed_bytes).iter().sum();
+        assert!(bytes < 110_000, "{bytes} compressed bytes");
+    }
+
+    #[test]
+    fn the_files_on_demand_are_small() {
+        let bytes: usize = files_on_demand().map(compressed_bytes).sum();
+        assert!(bytes < 160_000, "{bytes} compressed bytes");
+        for path in files_on_demand() {
+            let bytes = compressed_bytes(path);
+            assert!(bytes < 30_000, "{path} has {bytes} compressed bytes");
         }
-        assert!(gzip.len() < 150_000, "{} compressed bytes", gzip.len());
+    }
+
+    /// A merge can leave the chunk of an older build.
+    #[test]
+    fn each_chunk_is_loaded_by_a_script() {
+        for path in files_on_demand() {
+            let name = path.rsplit('/').next().unwrap();
+            let mut all = CONSOLE.iter().map(|(other, _)| console_file(other));
+            assert!(all.any(|text| text.contains(name)), "nothing loads {path}");
+        }
     }
 
     /// The policy of the page forbids scripts and styles within it.
     #[test]
     fn the_page_contains_no_script() {
-        let page = std::str::from_utf8(CONSOLE[0].1).unwrap();
+        let page = console_file("/");
         assert!(page.contains("src=\"./console.js\""), "{page}");
         for wrong in ["<style", "style=", "onload=", "<script>"] {
             assert!(!page.contains(wrong), "{wrong} in {page}");

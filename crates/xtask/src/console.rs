@@ -1,7 +1,7 @@
 //! Checks the sources of the console, and that the committed files are built from them.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use conformance::toolchain::download;
@@ -17,14 +17,19 @@ pub fn check() -> Result<(), String> {
     let out = built.display().to_string();
     npm(&["run", "build", "--", "--emptyOutDir", "--outDir", &out])?;
     let committed = root().join("console").join("dist");
-    let files = fs::read_dir(&built).map_err(|error| format!("{out}: {error}"))?;
-    for file in files.filter_map(Result::ok) {
-        let name = file.file_name();
-        if fs::read(file.path()).ok() != fs::read(committed.join(&name)).ok() {
-            let name = name.display();
-            return Err(format!(
-                "console/dist/{name} is not built from the sources; type: cd console && npm run build"
-            ));
+    for folder in ["", "chunks"] {
+        for side in [&built, &committed] {
+            let listed = fs::read_dir(side.join(folder));
+            let files = listed.map_err(|error| format!("{}: {error}", side.display()))?;
+            for file in files.filter_map(Result::ok) {
+                let name = Path::new(folder).join(file.file_name());
+                if fs::read(built.join(&name)).ok() != fs::read(committed.join(&name)).ok() {
+                    let name = name.display();
+                    return Err(format!(
+                        "console/dist/{name} is not built from the sources; type: cd console && npm run build"
+                    ));
+                }
+            }
         }
     }
     Ok(())

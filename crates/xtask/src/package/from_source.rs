@@ -14,8 +14,8 @@ use crate::{root, target};
 
 /// Paths of the console and the guides, and a text in each.
 const PAGES: [(&str, &str); 4] = [
-    ("/", "src=\"/console.js\""),
-    ("/console.js", "/api/"),
+    ("/", "src=\"./console.js\""),
+    ("/console.js", "/troika/session"),
     ("/docs/index.html", "start.html"),
     ("/docs/start.html", "troika"),
 ];
