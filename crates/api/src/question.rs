@@ -10,7 +10,7 @@ use crate::answer::{
     ConnectionRow, ConsumerRow, DeadLetterRow, DeadLetterTotal, Diagnosis, ExchangeRow,
     Explanation, FreedTable, GroupRow, LogLine, LogPosition, MessageRow, OpenedTap, PolicyPreview,
     QueueRow, RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow, ShownGroup,
-    ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
+    ShownQueue, ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
 };
 use crate::client::ControlClientError;
 use crate::message_hash::{HashRequest, MessageHashes};
@@ -158,6 +158,14 @@ pub fn status() -> Question<NoRow, ServerStatus> {
 
 pub fn diagnose() -> Question<NoRow, Diagnosis> {
     Question::new(ControlRequest::Diagnose)
+}
+
+pub fn show_queue(vhost: String, name: String) -> Question<NoRow, ShownQueue> {
+    Question::new(ControlRequest::Show {
+        object: ShownObject::Queue,
+        vhost,
+        name,
+    })
 }
 
 pub fn show_topic(vhost: String, name: String) -> Question<NoRow, ShownTopic> {

@@ -14,11 +14,13 @@ use serde_json::{Value, json};
 use terminal::say::say;
 
 use super::ServerOptions;
+use super::consent::ConsentOption;
 use super::dead_letters::{PaceOptions, Transfer};
+use super::done::named;
 use super::explain::header;
 use super::list::{ListFilter, list_objects};
 use super::messages::{PeekOptions, SelectionOptions, peek, purge};
-use super::output::{OutputFormat, print_json};
+use super::output::{OutputFormat, count, print_json};
 use super::show::{ShowOptions, show};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
@@ -52,6 +54,8 @@ pub enum QueueVerb {
         #[arg(long)]
         if_empty: bool,
         #[command(flatten)]
+        consent: ConsentOption,
+        #[command(flatten)]
         place: VhostOption,
         #[command(flatten)]
         server: ServerOptions,
@@ -63,6 +67,8 @@ pub enum QueueVerb {
         name: String,
         #[command(flatten)]
         selection: SelectionOptions,
+        #[command(flatten)]
+        consent: ConsentOption,
         #[command(flatten)]
         place: VhostOption,
         #[command(flatten)]
@@ -164,6 +170,8 @@ pub enum TopicVerb {
         #[arg(long)]
         if_unused: bool,
         #[command(flatten)]
+        consent: ConsentOption,
+        #[command(flatten)]
         place: VhostOption,
         #[command(flatten)]
         server: ServerOptions,
@@ -211,9 +219,11 @@ pub fn change_queue(verb: QueueVerb) -> Result<(), CommandFailure> {
             name,
             if_unused,
             if_empty,
+            consent,
             place: VhostOption { vhost },
             server,
         } => {
+            consent.require_for_queue(&server, "Delete", &vhost, &name)?;
             let deletion = ChangeRequest::DeleteQueue {
                 vhost,
                 name,
@@ -226,9 +236,10 @@ pub fn change_queue(verb: QueueVerb) -> Result<(), CommandFailure> {
         QueueVerb::Purge {
             name,
             selection,
+            consent,
             place,
             server,
-        } => purge(name, &selection, place, &server),
+        } => purge(name, &selection, &consent, place, &server),
         QueueVerb::Move {
             from,
             to,
@@ -311,9 +322,16 @@ pub fn change_topic(verb: TopicVerb) -> Result<(), CommandFailure> {
         TopicVerb::Delete {
             name,
             if_unused,
+            consent,
             place: VhostOption { vhost },
             server,
         } => {
+            consent.require(&server, || {
+                let shown = server.ask(&question::show_topic(vhost.clone(), name.clone()))?;
+                let messages = count(shown.result.topic.messages.unwrap_or(0), "message");
+                let topic = named("topic", &name, &vhost);
+                Ok(format!("Delete {topic}, which has {messages}?"))
+            })?;
             server.change(ChangeRequest::DeleteTopic {
                 vhost,
                 name,

@@ -14,6 +14,7 @@ use terminal::say::{complain, printable, say};
 use terminal::table::{row, table};
 
 use super::ServerOptions;
+use super::consent::ConsentOption;
 use super::messages::{PeekOptions, SelectionOptions, at, delete, peek};
 use super::output::{OutputFormat, WatchOption, argument, count, print_json, shown_text};
 use super::vhost::VhostOption;
@@ -66,6 +67,8 @@ pub enum DeadLettersVerb {
         server: ServerOptions,
         #[command(flatten)]
         selection: SelectionOptions,
+        #[command(flatten)]
+        consent: ConsentOption,
     },
 }
 
@@ -114,7 +117,9 @@ pub fn dead_letters(verb: DeadLettersVerb) -> Result<(), CommandFailure> {
             place: VhostOption { vhost },
             server,
             selection,
+            consent,
         } => {
+            consent.require_for_queue(&server, "Remove dead letters from", &vhost, &queue)?;
             let mut messages = selection.messages(vhost, queue);
             messages.selection.dead_letters = true;
             delete(messages, &server)

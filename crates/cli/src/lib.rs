@@ -11,9 +11,11 @@ mod bridge;
 mod changed;
 pub mod changes;
 pub mod cluster;
+pub mod consent;
 pub mod dead_letters;
 pub mod definitions;
 mod diagnosis;
+mod done;
 pub mod explain;
 pub mod failure;
 mod group;
@@ -33,6 +35,7 @@ mod permission;
 mod policy;
 mod rates;
 mod remote;
+pub mod running_demo;
 mod scheduled;
 pub mod send;
 mod show;
@@ -49,6 +52,7 @@ mod vhost;
 
 use std::cell::OnceCell;
 use std::env;
+use std::io::{IsTerminal, stdout};
 use std::path::{Path, PathBuf};
 
 use api::answer::ChangeOutcome;
@@ -58,6 +62,7 @@ use api::missing::ObjectKind;
 use api::question::{self, Question, TypedAnswer};
 use api::request::{ChangeRequest, ControlRequest};
 use clap::Args;
+use config::DataDir;
 use serde_json::Value;
 use terminal::say::{complain, printable, say};
 
@@ -135,9 +140,10 @@ impl ServerOptions {
         if let Some(data_dir) = &self.data_dir {
             return Ok(data_dir.clone());
         }
-        Ok(crate::local_config::server_config(self.config.as_deref())?
-            .data_dir
-            .0)
+        let configured = crate::local_config::server_config(self.config.as_deref())?.data_dir;
+        let is_unused = self.config.is_none() && configured == DataDir::default();
+        let demo = (is_unused && !configured.0.exists()).then(running_demo::demo_node);
+        Ok(demo.flatten().unwrap_or(configured.0))
     }
 
     /// A local server that is named is no remote one.
@@ -227,18 +233,25 @@ impl ServerOptions {
         Ok(self.remote.get_or_init(|| server))
     }
 
-    /// Changes something. Only scripts get an answer.
+    /// Changes something, and says so.
     fn change(&self, change: ChangeRequest) -> Result<(), CommandFailure> {
-        let object = ChangedObject::of(&change);
+        let (object, sentence) = (ChangedObject::of(&change), done::sentence(&change));
         let result = self.result_of(change)?;
+        if let Some(sentence) = sentence.filter(|_| !self.is_json()) {
+            say!("{sentence}");
+        }
         self.print_change(object, result)
     }
 
     /// Changes messages and prints how many. `done` is a verb in the past tense.
     fn change_messages(&self, done: &str, change: ChangeRequest) -> Result<(), CommandFailure> {
-        let object = ChangedObject::of(&change);
+        let (object, sentence) = (ChangedObject::of(&change), done::sentence(&change));
         let result = self.result_of(change)?;
         if !self.is_json() {
+            // Scripts read the number from the only line.
+            if let Some(sentence) = sentence.filter(|_| stdout().is_terminal()) {
+                say!("{sentence}");
+            }
             say!("{done} messages: {}", result.messages.unwrap_or(0));
         }
         self.print_change(object, result)

@@ -11,6 +11,7 @@ use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueP
 use terminal::say::{complain, printable, say};
 
 use super::ServerOptions;
+use super::consent::ConsentOption;
 use super::output::{OutputFormat, WatchOption, count, shown, shown_body, shown_text};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
@@ -163,11 +164,18 @@ pub fn print_messages(messages: &[MessageRow], print: impl Fn(&MessageRow)) {
 pub fn purge(
     name: String,
     selection: &SelectionOptions,
+    consent: &ConsentOption,
     place: VhostOption,
     server: &ServerOptions,
 ) -> Result<(), CommandFailure> {
     let VhostOption { vhost } = place;
-    match selection.selection() == MessageSelection::default() {
+    let is_whole = selection.selection() == MessageSelection::default();
+    let action = match is_whole {
+        true => "Purge",
+        false => "Remove the matching messages from",
+    };
+    consent.require_for_queue(server, action, &vhost, &name)?;
+    match is_whole {
         true => server.change_messages("removed", ChangeRequest::PurgeQueue { vhost, name }),
         false => delete(selection.messages(vhost, name), server),
     }

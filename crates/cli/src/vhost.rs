@@ -4,6 +4,8 @@ use api::request::{ChangeRequest, VhostChange};
 use clap::{Args, Subcommand};
 
 use super::ServerOptions;
+use super::consent::ConsentOption;
+use super::done::named;
 use super::list::{ListFilter, list_objects};
 use crate::failure::CommandFailure;
 
@@ -15,6 +17,8 @@ pub enum VhostVerb {
     /// Delete a virtual host with its queues and messages, and close its connections
     Delete {
         name: String,
+        #[command(flatten)]
+        consent: ConsentOption,
         #[command(flatten)]
         server: ServerOptions,
     },
@@ -77,7 +81,15 @@ pub fn change_vhost(verb: VhostVerb) -> Result<(), CommandFailure> {
                 default_queue_type,
             }))?;
         }
-        VhostVerb::Delete { name, server } => {
+        VhostVerb::Delete {
+            name,
+            consent,
+            server,
+        } => {
+            let vhost = named("virtual host", &name, "/");
+            consent.require(&server, || {
+                Ok(format!("Delete {vhost} with all its queues and messages?"))
+            })?;
             server.change(ChangeRequest::DeleteVhost { name })?;
         }
         VhostVerb::List(filter) => return list_objects("vhosts", &filter),

@@ -12,6 +12,7 @@ mod container;
 mod detach;
 #[cfg(test)]
 mod documents;
+mod help;
 mod import;
 mod inspect;
 mod memory;
@@ -23,9 +24,10 @@ mod rocketmq;
 mod running;
 mod serve;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use cli::failure::CommandFailure;
 use rabbitmqctl::RabbitmqTool;
@@ -168,13 +170,24 @@ fn main() -> ExitCode {
     let words = activemq::with_usual_words(words);
     let words = serve::with_implied_command(words);
     let words = cli::with_options_last(words);
-    match run(Cli::parse_from(words)) {
+    match parse(words).and_then(run) {
         Ok(exit_code) => exit_code,
         Err(CommandFailure { text, exit_code }) => {
             complain(format_args!("{text}"));
             ExitCode::from(exit_code)
         }
     }
+}
+
+/// Prints help and wrong usage itself, and then exits.
+fn parse(words: Vec<OsString>) -> Result<Cli, CommandFailure> {
+    if let Some(text) = help::hint(&words) {
+        return Err(CommandFailure { text, exit_code: 2 });
+    }
+    let mut command = help::with_groups(Cli::command());
+    let matches = command.try_get_matches_from_mut(words);
+    let parsed = Cli::from_arg_matches_mut(&mut matches.unwrap_or_else(|error| error.exit()));
+    Ok(parsed.unwrap_or_else(|error| error.format(&mut command).exit()))
 }
 
 /// `cargo run --release` builds and starts a server, so that one command is enough for a first try.

@@ -6,7 +6,7 @@ use std::{env, fs};
 
 use clap::{Command, CommandFactory};
 
-use crate::Cli;
+use crate::{Cli, help};
 
 const HEAD: &str = "# Commands
 
@@ -45,7 +45,7 @@ fn describe(command: &Command, name: &str, page: &mut String) {
 #[test]
 fn the_reference_has_the_help_of_every_command() {
     let mut page = HEAD.to_owned();
-    describe(&Cli::command(), "troika", &mut page);
+    describe(&help::with_groups(Cli::command()), "troika", &mut page);
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/commands.md");
     if env::var_os("TROIKA_RENEW").is_some() {
         fs::write(&path, &page).unwrap();

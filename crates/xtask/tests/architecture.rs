@@ -223,6 +223,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "troika",
         &[
+            "amqp",
             "api",
             "bench",
             "bridge",

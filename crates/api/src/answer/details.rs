@@ -8,7 +8,7 @@ use super::{
 };
 use crate::rabbitmq::{MessageStats, QueueTotals, RateDetails};
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ShownQueue {
     pub queue: QueueRow,

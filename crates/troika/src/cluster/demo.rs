@@ -14,11 +14,13 @@ use std::{env, thread};
 use api::answer::ServerStatus;
 use api::cluster::{ClusterRole, ClusterStatus};
 use clap::Args;
+use cli::running_demo::DEMO_DIRECTORY_PREFIX;
 use config::{ListenerName, ListenersConfig};
 use terminal::say::say;
 use terminal::table::table_below;
 
-use super::demo_node::{DIRECTORY_PREFIX, DemoNode, PORT_SHIFTS, SECRET_FILE};
+use super::demo_node::{DemoNode, PORT_SHIFTS, SECRET_FILE};
+use super::demo_traffic::{DemoTraffic, QUEUE};
 
 const NODES: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -29,6 +31,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(2);
 const KEYS: &str = "Enter kills the leader, s shows the status, q quits";
 
 /// Start three nodes on this machine, and watch them survive the loss of their leader
+///
+/// A client sends numbered messages through them, and counts those that arrive.
 ///
 /// Their data is in a temporary directory, which is removed at the end. Each line of standard input is a command:
 /// an empty one or `k` kills the leader, `s` shows the status, `q` or the end of the input quits.
@@ -55,6 +59,9 @@ struct Demo {
     /// All nodes vote, are connected and keep up.
     is_complete: bool,
     was_complete: bool,
+    traffic: DemoTraffic,
+    /// The messages that were confirmed before the last kill, until all of them have had their turn.
+    awaited: Option<u64>,
 }
 
 pub(super) fn run(options: &DemoOptions) -> Result<(), String> {
@@ -71,8 +78,12 @@ pub(super) fn run(options: &DemoOptions) -> Result<(), String> {
         )
     };
     let directory = DemoDirectory::create().map_err(failed)?;
+    let nodes = choose_ports(&directory.0, options.bind)?;
+    let addresses = nodes.iter().map(|it| (it.address, it.ports.amqp).into());
     let mut demo = Demo {
-        nodes: choose_ports(&directory.0, options.bind)?,
+        traffic: DemoTraffic::start(addresses.collect()),
+        awaited: None,
+        nodes,
         leader: None,
         killed: None,
         restart_at: None,
@@ -91,13 +102,15 @@ pub(super) fn run(options: &DemoOptions) -> Result<(), String> {
         directory.0.display()
     );
     print_addresses(&demo.nodes);
-    demo.follow(&read_lines())
+    demo.follow(&read_lines())?;
+    demo.print_counts();
+    Ok(())
 }
 
 impl DemoDirectory {
     /// With the secret in it. Only this user can read it.
     fn create() -> io::Result<DemoDirectory> {
-        let name = format!("{DIRECTORY_PREFIX}{:08x}", getrandom::u32()?);
+        let name = format!("{DEMO_DIRECTORY_PREFIX}{:08x}", getrandom::u32()?);
         let path = std::path::absolute(env::temp_dir().join(name))?;
         DirBuilder::new().mode(0o700).create(&path)?;
         let directory = DemoDirectory(path);
@@ -147,6 +160,7 @@ fn print_addresses(nodes: &[DemoNode]) {
     say!(
         "RocketMQ clients since 5.1 try one name server per request: repeat a start or send that fails"
     );
+    say!("a client of the demo sends and receives messages in the queue \"{QUEUE}\"");
     say!("");
 }
 
@@ -189,10 +203,7 @@ impl Demo {
             };
             match lines.recv_timeout(interval).as_deref().map(str::trim) {
                 Ok("" | "k") => self.kill_leader(),
-                Ok("s") => match &self.status {
-                    Some(status) => cli::cluster::print_cluster(status),
-                    None => say!("no node leads"),
-                },
+                Ok("s") => self.print_status(),
                 Ok("q") | Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 Ok(_) => say!("{KEYS}"),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -212,6 +223,10 @@ impl Demo {
         if std::mem::replace(&mut self.leader, leader) != leader {
             self.print_leader();
         }
+        let counts = self.traffic.counts();
+        if self.leader.is_some() && self.awaited.take_if(|it| *it < counts.arrived).is_some() {
+            say!("messages flow again: {counts}");
+        }
         let members = status.iter().flat_map(|status| &status.members);
         let voters = members
             .filter(|member| member.is_voter && member.is_connected && member.lag_reason.is_none());
@@ -222,6 +237,18 @@ impl Demo {
             self.was_complete = true;
         }
         (self.status, self.is_complete) = (status, is_complete);
+    }
+
+    fn print_status(&self) {
+        match &self.status {
+            Some(status) => cli::cluster::print_cluster(status),
+            None => say!("no node leads"),
+        }
+        self.print_counts();
+    }
+
+    fn print_counts(&self) {
+        say!("messages: {}", self.traffic.counts());
     }
 
     fn print_leader(&mut self) {
@@ -246,7 +273,12 @@ impl Demo {
         if let Some(index) = self.leader.take() {
             let node = &mut self.nodes[index];
             node.kill();
-            say!("killed node {} with SIGKILL", node.number);
+            let counts = self.traffic.counts();
+            say!(
+                "killed node {} with SIGKILL; messages: {counts}",
+                node.number
+            );
+            self.awaited = Some(counts.confirmed);
             (self.killed, self.is_complete) = (Some(Instant::now()), false);
         }
     }

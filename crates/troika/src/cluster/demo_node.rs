@@ -17,12 +17,11 @@ use api::answer::ServerStatus;
 use api::client::ControlClient;
 use api::question;
 use clap::Args;
+use cli::running_demo::DEMO_DIRECTORY_PREFIX;
 use config::{CLUSTER_PORT, ListenersConfig, OptionalPort};
 
 use crate::serve::{self, ServeOptions};
 
-/// Only a directory with such a name is removed.
-pub(super) const DIRECTORY_PREFIX: &str = "troika-demo-";
 pub(super) const SECRET_FILE: &str = "cluster-secret";
 /// Between the RocketMQ brokers of one machine, as in RocketMQ's guides.
 const REMOTING_DISTANCE: u16 = 20;
@@ -198,9 +197,10 @@ impl Drop for DemoNode {
 /// Runs in the process of a node.
 pub(super) fn serve(options: &DemoNodeOptions) -> Result<(), String> {
     static REMOVING: Mutex<()> = Mutex::new(());
+    // No other directory may be removed.
     let directory = options.config.parent().filter(|directory| {
         let name = directory.file_name().and_then(|name| name.to_str());
-        name.is_some_and(|name| name.starts_with(DIRECTORY_PREFIX))
+        name.is_some_and(|name| name.starts_with(DEMO_DIRECTORY_PREFIX))
     });
     let directory = directory
         .ok_or("this command is only for `troika cluster demo`")?

@@ -19,7 +19,7 @@ use clap::Args;
 use config::ServerConfig;
 use engine::offline::OfflineDataDir;
 use engine::{EngineError, offline};
-use terminal::say::{print, say};
+use terminal::say::say;
 
 /// Check the data directory of a stopped server
 #[derive(Args)]
@@ -189,10 +189,5 @@ pub fn confirm() -> Result<bool, String> {
     if !std::io::stdin().is_terminal() {
         return Err("cannot ask for confirmation without a terminal: use --yes".into());
     }
-    print(format_args!("Continue? [y/N] "));
-    let mut answer = String::new();
-    std::io::stdin()
-        .read_line(&mut answer)
-        .map_err(|error| format!("cannot ask: {error}"))?;
-    Ok(["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
+    cli::consent::agrees("Continue?")
 }

@@ -184,7 +184,7 @@ fn facts(demo: &RunningDemo) -> Vec<(&'static str, bool)> {
         ("apply-config", says("cluster apply-config", &named)),
         (
             "status",
-            status["cluster"]["leader"] == json!(demo.name(leader)) && status["queues"] == 1,
+            status["cluster"]["leader"] == json!(demo.name(leader)) && status["queues"] == 2,
         ),
         (
             "diagnosis",
@@ -204,7 +204,7 @@ fn facts(demo: &RunningDemo) -> Vec<(&'static str, bool)> {
         ),
         (
             "leader's metrics",
-            of_leader.contains("\nrabbitmq_queues 1\n") && of_leader.contains("_is_leader 1\n"),
+            of_leader.contains("\nrabbitmq_queues 2\n") && of_leader.contains("_is_leader 1\n"),
         ),
         (
             "own metrics",
@@ -222,6 +222,10 @@ fn the_demo_survives_its_leader_and_followers_name_the_new_one() {
     demo.says("all three nodes are up");
     demo.lead("queue declare orders");
     demo.lead("send queue://orders --body kept");
+    demo.until("the demo's client sends nothing", || {
+        let shown = demo.json(demo.roles().0, "queue show demo --json");
+        (shown["queue"]["ready"].as_u64() > Some(10)).then_some(())
+    });
 
     demo.process
         .stdin
@@ -229,14 +233,27 @@ fn the_demo_survives_its_leader_and_followers_name_the_new_one() {
         .unwrap()
         .write_all(b"k\n")
         .unwrap();
-    for text in [
-        "killed node",
-        "after the kill",
-        "starting node",
-        "all three nodes are up",
-    ] {
-        demo.says(text);
+    demo.says("killed node");
+    demo.says("after the kill");
+    let mut lines = ["flow again", "starting node", "all three nodes are up"].map(|it| (it, None));
+    while lines.iter().any(|(_, line)| line.is_none()) {
+        let line = demo.says("");
+        if let Some((_, found)) = lines.iter_mut().find(|(text, _)| line.contains(text)) {
+            *found = Some(line);
+        }
     }
+    let counts = lines[0].1.as_ref().unwrap();
+    assert!(counts.contains("; 0 missing"), "{counts}");
+
+    // Without a server of its own, a command finds the demo.
+    let elsewhere = tempfile::tempdir().unwrap();
+    demo.until("the demo is not found", || {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
+        command.args(["list", "queues"]).current_dir(&elsewhere);
+        let output = command.env("TMPDIR", temporary.path()).output().unwrap();
+        let queues = String::from_utf8(output.stdout).unwrap();
+        queues.contains("orders").then_some(())
+    });
     assert!(demo.lead("queue peek orders").contains("kept"));
     let polling = Polling::start();
     while let Some((wrong, _)) = facts(&demo).into_iter().find(|(_, holds)| !holds) {

@@ -1,7 +1,7 @@
-//! Passwords that are typed on a terminal.
+//! Passwords and answers that are typed on a terminal.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -10,6 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
 
+use crate::control::{done, json};
 use crate::server::OperatorServer;
 use crate::waiting::Polling;
 
@@ -37,10 +38,8 @@ impl TestTerminal {
         modes.contains(LocalModes::ECHO)
     }
 
-    /// Starts a command and waits until it asks for a password.
-    fn start(&self, dir: &Path, words: &[&str]) -> Child {
-        assert!(self.has_echo());
-        let asked = Command::new(env!("CARGO_BIN_EXE_troika"))
+    fn run(&self, dir: &Path, words: &[&str]) -> Child {
+        Command::new(env!("CARGO_BIN_EXE_troika"))
             .current_dir(dir)
             .args(words)
             .env("TROIKA__DATA_DIR", "data")
@@ -48,7 +47,13 @@ impl TestTerminal {
             .stdout(Stdio::null())
             .stderr(self.terminal.try_clone().unwrap())
             .spawn()
-            .unwrap();
+            .unwrap()
+    }
+
+    /// Starts a command and waits until it asks for a password.
+    fn start(&self, dir: &Path, words: &[&str]) -> Child {
+        assert!(self.has_echo());
+        let asked = self.run(dir, words);
         let polling = Polling::start();
         while self.has_echo() {
             assert!(polling.pause(), "the password would be seen");
@@ -78,6 +83,52 @@ fn a_known_password_is_asked_for_once() {
     let mut asked = terminal.start(dir, &["rabbitmqctl", "authenticate_user", "guest"]);
     terminal.keyboard.write_all(b"guest\n").unwrap();
     assert!(ended(&mut asked).is_some_and(|status| status.success()));
+    server.process.end();
+}
+
+#[test]
+fn only_a_person_is_asked_before_messages_are_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    let declared = done(dir, "queue declare orders");
+    assert_eq!(declared, "declared the queue \"orders\"\n");
+    done(dir, "send queue://orders --body kept");
+    done(dir, "topic declare news");
+    done(dir, "vhost add shop");
+    // Returns the exit code, and the question.
+    let typed = |words: &str, answer: &str| {
+        let mut terminal = TestTerminal::open();
+        let mut asked = terminal.run(dir, &Vec::from_iter(words.split(' ')));
+        let mut question = Vec::new();
+        while !answer.is_empty() && !question.ends_with(b"[y/N] ") {
+            let mut byte = [0];
+            terminal.keyboard.read_exact(&mut byte).unwrap();
+            question.extend(byte);
+        }
+        terminal.keyboard.write_all(answer.as_bytes()).unwrap();
+        let code = ended(&mut asked).and_then(|status| status.code());
+        (code, String::from_utf8(question).unwrap())
+    };
+    let question = "Purge the queue \"orders\", which has 1 message and 0 consumers? [y/N] ";
+    assert_eq!(
+        typed("queue purge orders", "\n"),
+        (Some(1), question.into())
+    );
+    for words in [
+        "queue delete orders",
+        "dead-letters purge orders",
+        "topic delete news",
+        "vhost delete shop",
+    ] {
+        assert_eq!(typed(words, "no\n").0, Some(1), "{words}");
+    }
+    assert_eq!(json(dir, "queue show orders")["queue"]["ready"], 1);
+    assert_eq!(typed("queue purge orders", "y\n").0, Some(0));
+    assert_eq!(json(dir, "queue show orders")["queue"]["ready"], 0);
+    assert_eq!(typed("topic delete news --yes", "").0, Some(0));
+    assert_eq!(done(dir, "queue delete orders"), "deleted messages: 0\n");
     server.process.end();
 }
 

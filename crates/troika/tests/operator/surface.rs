@@ -219,7 +219,7 @@ impl SurfaceProbe {
                 continue;
             }
             let mut words = line.split([' ', ',', '[']).filter(|word| !word.is_empty());
-            if section == "Commands:" && !line.starts_with("   ") {
+            if section.to_lowercase().ends_with("commands:") && !line.starts_with("   ") {
                 let name = words.next().unwrap();
                 let command = format!("{command}{name} ");
                 lines.insert(command.trim_end().to_owned());
