@@ -20,5 +20,8 @@ pub mod openwire;
 pub mod partition;
 mod property_index;
 pub mod rocketmq;
+#[cfg(test)]
+mod samples;
 pub mod selector;
+pub mod trace_context;
 pub mod view;

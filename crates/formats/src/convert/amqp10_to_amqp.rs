@@ -3,7 +3,7 @@
 //! | AMQP 1.0 | AMQP 0-9-1 |
 //! |---|---|
 //! | annotations `x-…`; `x-cc`; `x-basic-type` | headers `x-…`; `CC`; type |
-//! | application properties | other headers |
+//! | application properties; a trace context among the annotations | other headers |
 //! | durable, priority, ttl, creation-time | delivery-mode, priority, expiration, timestamp |
 //! | group-id | app-id |
 //! | reply-to `/queues/Q`, or a JMS destination | reply-to as for the common form; other addresses stay |
@@ -33,6 +33,7 @@ use crate::amqp10::annotations::{
 use crate::amqp10::chunks::{added_filter_value, scan_vouched};
 use crate::amqp10::ids::{urn, uuid_text};
 use crate::language::StoredLanguage;
+use crate::trace_context::carrying;
 
 /// The type of a message whose body is AMQP 1.0 sections.
 pub(super) const ENCODED_TYPE: &[u8] = b"amqp-1.0";
@@ -41,6 +42,11 @@ pub(super) const ENCODED_TYPE: &[u8] = b"amqp-1.0";
 pub(crate) fn write<'r>(record: &Record<'r>) -> Option<AmqpMessage<'r>> {
     let message = Message::scan(record.native).ok()?;
     let (fields, mut headers, mut kind) = (&message.properties, HeadersWriter::default(), None);
+    let context = carrying::of_scanned(&message, record);
+    for (name, text) in context.iter().flat_map(carrying::fields) {
+        headers.add(name, Value::String(text));
+    }
+    let is_written = |name| context.is_some_and(|it| carrying::has_field(&it, name));
     for (name, value) in message.message_annotations {
         match name.as_str() {
             Some(JMS_TYPE) => return None,
@@ -97,6 +103,7 @@ pub(crate) fn write<'r>(record: &Record<'r>) -> Option<AmqpMessage<'r>> {
     for (name, value) in message.application_properties {
         match name.as_str() {
             Some(name) if VouchedName::is_claim_in(StoredLanguage::Amqp, name) => {}
+            Some(name) if is_written(name) => {}
             Some(name) => headers.add(name, value),
             None => headers.dropped += 1,
         }

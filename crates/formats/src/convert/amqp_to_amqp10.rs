@@ -23,6 +23,7 @@ use crate::amqp10::annotations::{
 };
 use crate::amqp10::delivery::ConvertedBody;
 use crate::amqp10::ids::TypedId;
+use crate::trace_context::carrying;
 
 /// Where a header goes.
 #[derive(Clone, Copy)]
@@ -110,6 +111,7 @@ pub(crate) fn write<'r>(
                 }
                 for (place, value) in headers() {
                     if let HeaderPlace::Property(name) = place {
+                        let value = carrying::header_as_text(name, value);
                         write_value(value, 0, map.value(Value::String(name)));
                     }
                 }

@@ -11,9 +11,10 @@
 //! | reply-to, in either dialect | queue, topic or address |
 //! | durable, priority, ttl | from the envelope |
 //! | application properties | properties; `KEYS` is the keys |
+//! | a trace context among the annotations | properties |
 //!
-//! Lost: annotations, the footer, `to`, `reply-to-group-id` and descriptors. Unsigned integers become the next wider
-//! signed type, UUIDs and the largest ulongs texts, and decimals bytes.
+//! Lost: other annotations, the footer, `to`, `reply-to-group-id` and descriptors. Unsigned integers become the next
+//! wider signed type, UUIDs and the largest ulongs texts, and decimals bytes.
 
 use std::borrow::Cow;
 
@@ -31,6 +32,7 @@ use crate::amqp10::annotations::{JMS_REPLY_TO, JMS_TYPE, JOB_NOTE, jms_type};
 use crate::amqp10::chunks::{added_filter_value, scan_vouched};
 use crate::amqp10::ids::{jms_text, uuid_text};
 use crate::openwire::job_properties::{CRON, DELAY, JOB_ID, PERIOD, REPEAT};
+use crate::trace_context::carrying;
 
 /// The values of a body, or of all properties. One byte can encode a value that takes 56 in memory.
 pub const VALUES_MAX: usize = 65_536;
@@ -100,6 +102,9 @@ pub(super) fn of_scanned<'a>(message: &Message<'a>, record: &Record<'a>) -> Port
         entries.filter(|(name, _)| !name.as_str().is_some_and(is_scheduling)),
         &mut portable,
     );
+    if let Some(context) = carrying::of_scanned(message, record) {
+        carrying::replace(&context, &mut portable.properties);
+    }
     if let Some(job) = job {
         portable
             .properties

@@ -25,6 +25,7 @@ use super::to_openwire::DROPPED;
 use super::{PortableBody, PortableMessage, PortableValue};
 use crate::amqp10::ids::{JMS_BINARY, jms_text};
 use crate::mqtt::stored::StoredMqtt;
+use crate::trace_context::carrying;
 
 /// ActiveMQ's property with the QoS.
 pub const MQTT_QOS: &str = "ActiveMQ.MQTT.QoS";
@@ -92,6 +93,7 @@ pub(crate) fn with_amqp(record: &Record<'_>, look: impl FnOnce(&AmqpMessage<'_>)
     };
     let mut portable = of_stored(&message, record);
     portable.reply_to = None;
+    carrying::put_first(&mut portable.properties);
     let reply_key = message.reply_key();
     let mut headers = Vec::from_iter(reply_key.iter().map(|key| (REPLY_TO_TOPIC, key.as_bytes())));
     // Data that looks like the text form of binary data keeps its own text form.

@@ -9,6 +9,7 @@
 //! | `CORRELATION_ID` | correlation id |
 //! | born timestamp | timestamp |
 //! | `TAGS` and the sender's own properties | properties, as texts |
+//! | `TRACE_CONTEXT` | also the property `traceparent`, if there is none |
 //! | `flag`, if not 0 | property `ROCKETMQ_FLAG` |
 //! | reconsume times, if not 0 | property `RECONSUME_TIMES` |
 //!
@@ -29,6 +30,7 @@ use remoting::message::sys_flag::{self, Compression};
 use remoting::message::{self, RemotingRecord as Stored};
 
 use super::{PortableBody, PortableMessage, PortableValue};
+use crate::trace_context::carrying;
 
 /// Maximum inflated size of a compressed body: eight times the size that a sender may send.
 pub const INFLATED_BYTES_MAX: usize = 32 << 20;
@@ -96,6 +98,7 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     if properties.len() >= COMPARED_MAX {
         keep_last_of_each(&mut properties);
     }
+    carrying::add_of_rocketmq(&mut properties);
     portable.properties = properties;
     portable
 }

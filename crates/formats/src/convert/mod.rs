@@ -27,6 +27,7 @@ use broker::id::Millis;
 use broker::record::Record;
 
 use crate::language::StoredLanguage;
+use crate::trace_context::carrying;
 
 /// A protocol-independent message. Writers drop what their protocol cannot represent, in a fixed
 /// order, and add a marker.
@@ -52,7 +53,7 @@ pub struct PortableMessage<'a> {
     pub keys: Option<Cow<'a, str>>,
     pub content_type: Option<Cow<'a, str>>,
     pub content_encoding: Option<Cow<'a, str>>,
-    /// In the order of the original.
+    /// In the order of the original, but a trace context comes first.
     pub properties: Vec<(Cow<'a, str>, PortableValue<'a>)>,
 }
 
@@ -104,14 +105,16 @@ pub const JMS_PRIORITY_DEFAULT: u8 = 4;
 
 /// Converts a record of any protocol.
 pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
-    match StoredLanguage::of(record) {
+    let mut portable = match StoredLanguage::of(record) {
         StoredLanguage::Amqp => from_amqp::portable(record),
         StoredLanguage::Openwire => from_openwire::portable(record),
         StoredLanguage::Rocketmq => from_rocketmq::portable(record),
         StoredLanguage::Amqp10 => from_amqp10::portable(record),
         StoredLanguage::Mqtt => from_mqtt::portable(record),
         StoredLanguage::Note => bare_bytes(record),
-    }
+    };
+    carrying::put_first(&mut portable.properties);
+    portable
 }
 
 /// Whether the body of a record is compressed, so that its common form can be far larger.

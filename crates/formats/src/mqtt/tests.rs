@@ -1,25 +1,21 @@
-use amqp::{AmqpValue, BasicProperties, PropertiesRef, Table, TableRef};
+use amqp::{AmqpValue, BasicProperties, Table, TableRef};
 use amqp10::{Message, Value as Amqp10Value};
-use broker::id::{Index, MessageRef, Millis, ShardId};
+use broker::id::Millis;
 use broker::properties::Value;
-use broker::record::{Envelope, Record};
+use broker::record::Envelope;
 use mqtt::MqttProperty::{self, *};
-use mqtt::{MqttDecoder, MqttPacket, MqttProperties, MqttPublish, MqttVersion, Qos};
-use openwire::DestinationKind;
+use mqtt::{MqttDecoder, MqttPacket, MqttPublish, MqttVersion, Qos};
 
 use super::delivery::{MqttDelivery, MqttDeliveryHead};
-use super::stored::{ReceivedMqtt, StoredMqtt};
-use super::topics::TopicMapping::{self, DotsSeparate, Swap};
-use crate::amqp::rendering::{AddedHeaders, has_long_key, with_native, with_readable};
+use super::stored::StoredMqtt;
+use super::topics::TopicMapping::{DotsSeparate, Swap};
+use crate::amqp::rendering::{has_long_key, with_native};
 use crate::amqp10::address::TOPICS;
-use crate::amqp10::delivery::Amqp10Delivery;
-use crate::amqp10::received::ReceivedAmqp10;
 use crate::convert::from_amqp10::VALUES_MAX;
-use crate::convert::to_rocketmq::RocketmqLocation;
 use crate::convert::*;
 use crate::language::StoredLanguage;
+use crate::samples::{NOW, RecordSample};
 
-const NOW: Millis = Millis(1_000);
 const HEAD: MqttDeliveryHead<'static> = MqttDeliveryHead {
     version: MqttVersion::V5,
     qos: Qos::AtLeastOnce,
@@ -30,125 +26,7 @@ const HEAD: MqttDeliveryHead<'static> = MqttDeliveryHead {
     now: NOW,
 };
 
-fn name() -> MessageRef {
-    MessageRef::new(ShardId::LOG, Index(9), 0)
-}
-
-/// An encoded record. Each `through_…` gives what a client of that protocol stores if it sends what it received.
-struct MqttSample(Vec<u8>);
-
-impl MqttSample {
-    fn new(envelope: &Envelope<'_>, native: &[&[u8]]) -> MqttSample {
-        let mut bytes = Vec::new();
-        envelope.encode(&mut bytes);
-        bytes.extend(native.concat());
-        MqttSample(bytes)
-    }
-
-    fn published(topic: &str, properties: &[MqttProperty<'_>]) -> MqttSample {
-        Self::published_to((Swap, TOPICS), topic, properties)
-    }
-
-    fn published_to(
-        (mapping, exchange): (TopicMapping, &str),
-        topic: &str,
-        all: &[MqttProperty<'_>],
-    ) -> MqttSample {
-        let (mut buffer, mut scratch) = (Vec::new(), Vec::new());
-        let publish = MqttPublish {
-            qos: Qos::ExactlyOnce,
-            retain: true,
-            properties: MqttProperties::write(all.iter().copied(), &mut buffer),
-            ..MqttPublish::new(topic, b"body")
-        };
-        let received = ReceivedMqtt::new(&publish, "me", mapping, exchange, &mut scratch);
-        let key = mapping.binding_key(topic);
-        MqttSample::new(&received.envelope(exchange, &key, NOW), &received.native())
-    }
-
-    fn of_amqp(properties: &[u8], body: &[u8]) -> MqttSample {
-        let envelope = Envelope {
-            persistent: PropertiesRef::parse(properties).unwrap().delivery_mode() == Some(2),
-            body: properties.len() as u32..(properties.len() + body.len()) as u32,
-            ..Envelope::new(StoredLanguage::Amqp.id(), TOPICS, "a.b", NOW)
-        };
-        MqttSample::new(&envelope, &[properties, body])
-    }
-
-    fn of_openwire(portable: &PortableMessage<'_>) -> MqttSample {
-        let mut envelope = Envelope::new(StoredLanguage::Openwire.id(), TOPICS, "a.b", NOW);
-        let (message, mut native) = (
-            to_openwire::message(portable, &envelope, name()),
-            Vec::new(),
-        );
-        let body = openwire::encode_canonical(&message, &mut native).unwrap();
-        envelope.persistent = portable.persistent;
-        envelope.body = body.start as u32..body.end as u32;
-        MqttSample::new(&envelope, &[&native])
-    }
-
-    fn record(&self) -> Record<'_> {
-        Record::decode(&self.0).unwrap()
-    }
-
-    fn through_amqp(&self) -> MqttSample {
-        let mut stored = None;
-        with_native(&self.record(), |raw, body| {
-            stored = Some(Self::of_amqp(raw, body))
-        });
-        stored.unwrap()
-    }
-
-    fn through_stomp(&self) -> MqttSample {
-        let mut stored = None;
-        with_readable(&self.record(), AddedHeaders::default(), |raw, body| {
-            stored = Some(Self::of_amqp(raw, body))
-        });
-        stored.unwrap()
-    }
-
-    fn through_openwire(&self) -> MqttSample {
-        Self::of_openwire(&portable(&self.record()))
-    }
-
-    fn through_amqp10_link(&self, jms_source: Option<(DestinationKind, &str)>) -> MqttSample {
-        let delivery = Amqp10Delivery {
-            jms_source,
-            ..Amqp10Delivery::default()
-        };
-        let mut bytes = Vec::new();
-        let rest = crate::amqp10::delivery::write(&self.record(), &delivery, &mut bytes);
-        bytes.extend_from_slice(&rest);
-        let received = ReceivedAmqp10::parse(&bytes).unwrap();
-        MqttSample::new(&received.envelope(TOPICS, "a.b", NOW), &received.native())
-    }
-
-    fn through_amqp10(&self) -> MqttSample {
-        self.through_amqp10_link(None)
-    }
-
-    fn through_qpid_jms(&self) -> MqttSample {
-        self.through_amqp10_link(Some((DestinationKind::Topic, "a.b")))
-    }
-
-    fn through_rocketmq(&self) -> MqttSample {
-        let (record, mut native) = (self.record(), Vec::new());
-        let host = "127.0.0.1:10911".parse().unwrap();
-        let location = RocketmqLocation {
-            topic: "T",
-            queue_id: 0,
-            queue_offset: 0,
-            message: name(),
-            host,
-            own_host: host,
-        };
-        to_rocketmq::write(&portable(&record), &record.envelope, &location, &mut native);
-        MqttSample::new(
-            &Envelope::new(StoredLanguage::Rocketmq.id(), "T", "a.b", NOW),
-            &[&native],
-        )
-    }
-
+impl RecordSample {
     fn basic(&self) -> BasicProperties<'_> {
         let record = self.record();
         BasicProperties::decode(&record.native[..record.envelope.body.start as usize]).unwrap()
@@ -198,7 +76,7 @@ fn topics_become_keys_and_back() {
 
 #[test]
 fn the_stored_bytes_stay_the_same() {
-    let sample = MqttSample::published(
+    let sample = RecordSample::published(
         "a/b",
         &[
             TopicAlias(1),
@@ -214,7 +92,7 @@ fn the_stored_bytes_stay_the_same() {
     );
     assert_eq!(record.envelope.expires, Some(Millis(3_000)));
     assert!(record.envelope.persistent);
-    let sample = MqttSample::published_to((DotsSeparate, "x"), "a", &[ResponseTopic("r")]);
+    let sample = RecordSample::published_to((DotsSeparate, "x"), "a", &[ResponseTopic("r")]);
     assert_eq!(
         sample.record().native,
         b"\x1E\0\x02me\0\x01a\0\x01x\x08\0\x01rbody"
@@ -229,7 +107,7 @@ fn a_delivery_has_the_properties_of_its_version() {
         User("a", "2"),
         User("b", "3"),
     ];
-    let sample = MqttSample::published("a.x/b", &[&own[..], &[MessageExpiry(10)]].concat());
+    let sample = RecordSample::published("a.x/b", &[&own[..], &[MessageExpiry(10)]].concat());
     let delivery = sample.delivery();
     assert_eq!(
         (delivery.qos, delivery.retain, delivery.client_id),
@@ -262,7 +140,7 @@ fn a_delivery_has_the_properties_of_its_version() {
 
 #[test]
 fn the_topic_follows_a_new_key() {
-    let sample = MqttSample::published_to((DotsSeparate, TOPICS), "v1.0/x", &[]);
+    let sample = RecordSample::published_to((DotsSeparate, TOPICS), "v1.0/x", &[]);
     for (address, key, topic) in [
         (TOPICS, "v1.0.x", "v1.0/x"),
         (TOPICS, "dead.x", "dead/x"),
@@ -281,12 +159,12 @@ fn the_topic_follows_a_new_key() {
 #[test]
 fn response_topic_and_correlation_data_survive_every_protocol() {
     let ways = [
-        MqttSample::through_amqp,
-        MqttSample::through_amqp10,
-        MqttSample::through_qpid_jms,
-        MqttSample::through_openwire,
-        MqttSample::through_stomp,
-        MqttSample::through_rocketmq,
+        RecordSample::through_amqp,
+        RecordSample::through_amqp10,
+        RecordSample::through_qpid_jms,
+        RecordSample::through_openwire,
+        RecordSample::through_stomp,
+        RecordSample::through_rocketmq,
     ];
     let all_data: [&[u8]; 8] = [
         b"r-1",
@@ -300,7 +178,7 @@ fn response_topic_and_correlation_data_survive_every_protocol() {
     ];
     for topic in ["re/v1.0/x", &"r/".repeat(200)] {
         for data in all_data {
-            let request = MqttSample::published(
+            let request = RecordSample::published(
                 "a/b",
                 &[ResponseTopic(topic), CorrelationData(data), User("k", "v")],
             );
@@ -324,7 +202,7 @@ fn response_topic_and_correlation_data_survive_every_protocol() {
 
 #[test]
 fn the_response_topic_has_the_mapping_and_the_exchange_of_its_server() {
-    let sample = MqttSample::published_to((DotsSeparate, "x"), "a", &[ResponseTopic("v1.0/r")]);
+    let sample = RecordSample::published_to((DotsSeparate, "x"), "a", &[ResponseTopic("v1.0/r")]);
     let (address, key) = ("x".into(), "v1.0.r".into());
     assert_eq!(
         portable(&sample.record()).reply_to,
@@ -353,7 +231,7 @@ fn amqp_consumers_get_the_fields_and_headers_of_rabbitmq() {
         User("x-reply-to-topic", "other"),
         User("x-death", "forged"),
     ];
-    let copy = MqttSample::published("a/b", &properties).through_amqp();
+    let copy = RecordSample::published("a/b", &properties).through_amqp();
     let headers = Table::new()
         .with("x-reply-to-topic", "re.x")
         .with("x-correlation-id", AmqpValue::LongString(vec![0xFF]))
@@ -372,7 +250,10 @@ fn amqp_consumers_get_the_fields_and_headers_of_rabbitmq() {
 #[test]
 fn a_long_key_reaches_the_consumers_of_every_protocol() {
     let topic = "é/".repeat(1365);
-    let (sample, key) = (MqttSample::published(&topic, &[]), Swap.binding_key(&topic));
+    let (sample, key) = (
+        RecordSample::published(&topic, &[]),
+        Swap.binding_key(&topic),
+    );
     let headers = sample.through_amqp().basic().headers.unwrap().to_table();
     assert_eq!(headers, Table::new().with("x-routing-key", &*key));
     with_native(&sample.record(), |raw, _| {
@@ -401,7 +282,7 @@ fn a_long_key_reaches_the_consumers_of_every_protocol() {
 
 #[test]
 fn only_jms_clients_see_the_qos() {
-    let sample = MqttSample::published("a/b", &[User("ActiveMQ.MQTT.QoS", "0")]);
+    let sample = RecordSample::published("a/b", &[User("ActiveMQ.MQTT.QoS", "0")]);
     for copy in [sample.through_openwire(), sample.through_qpid_jms()] {
         let message = portable(&copy.record());
         assert_eq!(message.body, PortableBody::Bytes(b"body".into()));
@@ -419,7 +300,7 @@ fn only_jms_clients_see_the_qos() {
 
 #[test]
 fn a_jms_message_becomes_json_and_user_properties() {
-    let sample = MqttSample::of_openwire(&PortableMessage {
+    let sample = RecordSample::of_openwire(&PortableMessage {
         body: PortableBody::Map(vec![("a".into(), PortableValue::Int(1))]),
         reply_to: Some(ReplyDestination::Queue("replies".into())),
         group: Some("g".into()),
@@ -467,7 +348,7 @@ fn only_a_valid_topic_becomes_a_response_topic() {
             reply_to: Some(reply_to.as_bytes()),
             ..BasicProperties::default()
         };
-        MqttSample::of_amqp(&properties.to_bytes().unwrap(), b"").check_properties(&[expected]);
+        RecordSample::of_amqp(&properties.to_bytes().unwrap(), b"").check_properties(&[expected]);
     }
 }
 
@@ -480,7 +361,7 @@ fn selectors_see_user_properties_and_fields() {
         CorrelationData(b"c"),
         ResponseTopic("r/x"),
     ];
-    let sample = MqttSample::published("a/b", &properties);
+    let sample = RecordSample::published("a/b", &properties);
     let mut looked = 0;
     crate::view::with_properties(&sample.record(), &mut |view| {
         for (name, value) in [
@@ -502,7 +383,7 @@ fn selectors_see_user_properties_and_fields() {
 
 #[test]
 fn a_conversion_reads_a_limited_number_of_user_properties() {
-    let sample = MqttSample::published("a", &vec![User("k", ""); VALUES_MAX + 3]);
+    let sample = RecordSample::published("a", &vec![User("k", ""); VALUES_MAX + 3]);
     let expected = [
         ("k".into(), PortableValue::Text("".into())),
         ("TROIKA_DROPPED".into(), PortableValue::Int(3)),
@@ -516,7 +397,7 @@ fn an_unreadable_record_becomes_its_bare_bytes() {
         body: 2..3,
         ..Envelope::new(StoredLanguage::Mqtt.id(), TOPICS, "a.b", NOW)
     };
-    let sample = MqttSample::new(&envelope, &[b"\0\0x"]);
+    let sample = RecordSample::new(&envelope, &[b"\0\0x"]);
     assert_eq!(StoredMqtt::of(&sample.record()), None);
     assert_eq!(sample.written(&HEAD, &mut Vec::new()).payload, b"x");
     assert_eq!(sample.through_amqp().record().body(), b"x");

@@ -18,6 +18,8 @@ mod frontends;
 mod replay;
 #[path = "../../../../fuzz/targets/selector.rs"]
 mod selector;
+#[path = "../../../../fuzz/targets/trace_context.rs"]
+mod trace_context;
 
 #[test]
 fn frontend_amqp_corpus() {
@@ -53,6 +55,11 @@ fn frontend_rocketmq_corpus() {
 #[test]
 fn frontend_stomp_corpus() {
     replay::replay("frontend_stomp", frontend_stomp::run);
+}
+
+#[test]
+fn trace_context_corpus() {
+    replay::replay("trace_context", trace_context::run);
 }
 
 #[test]
