@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use toml::Table;
 
-use super::keys::{KEYS, is_set};
+use super::keys::{all_keys, is_set};
 use super::{ConfigOrigin, ServerConfig, key_of_variable, renamed};
 
 /// A key of the configuration in use.
@@ -28,7 +28,7 @@ impl ServerConfig {
                 origin: self.origin(key),
             }
         };
-        KEYS.into_iter().map(setting).collect()
+        all_keys().map(setting).collect()
     }
 
     /// All keys, also those that a cluster does not store.
@@ -41,6 +41,8 @@ impl ServerConfig {
         for name in &self.listeners.turned_off {
             values["listeners"][name.as_str()] = json!(false);
         }
+        let chain = self.logins.chain();
+        values["logins"]["backends"] = chain.iter().map(ToString::to_string).collect();
         values["access"]["password_min_length"] = json!(self.access.password_min_length);
         values["access"]["password_pattern"] = json!(self.access.password_pattern);
         values["activemq"]["force_persistent"] = json!(self.activemq.force_persistent);
@@ -82,7 +84,7 @@ pub(super) fn written_keys(text: &str) -> Vec<&'static str> {
     let mut table: Table = toml::from_str(text).unwrap_or_default();
     // Only an invalid file gives an error.
     let _ = renamed::rename(&mut table, &ConfigOrigin::Flag);
-    KEYS.into_iter().filter(|key| is_set(&table, key)).collect()
+    all_keys().filter(|key| is_set(&table, key)).collect()
 }
 
 #[cfg(test)]
@@ -131,7 +133,7 @@ mod tests {
             ..ServerConfig::default()
         };
         let values = config.values();
-        for key in KEYS {
+        for key in all_keys() {
             let pointer = format!("/{}", key.replace('.', "/"));
             assert!(values.pointer(&pointer).is_some(), "{key}");
         }

@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use toml::{Table, Value};
 
 use super::activemq::TABLE_KEYS;
-use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig, StreamConfig};
+use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig, StreamConfig, logins};
 
-/// All keys, dotted, except those of `users` and `vhosts`.
+/// The keys, dotted, except those of `users`, `vhosts` and `logins`.
 pub(super) const KEYS: [&str; 240] = [
     "data_dir",
     "standby",
@@ -276,6 +276,12 @@ const VHOST_KEYS: [&str; 7] = [
     "default_queue_type",
 ];
 
+/// [`KEYS`], and those of `logins`.
+pub(super) fn all_keys() -> impl Iterator<Item = &'static str> + Clone {
+    let of_logins = logins::keys().map(|(key, _)| key);
+    KEYS.iter().copied().chain(of_logins)
+}
+
 /// The keys of a section that can occur several times.
 fn entry_keys(section: &str) -> Option<&'static [&'static str]> {
     match section {
@@ -350,7 +356,7 @@ fn no_section(section: &str, origin: &ConfigOrigin) -> ConfigError {
 }
 
 fn is_section(name: &str) -> bool {
-    let mut rests = KEYS.iter().filter_map(|key| key.strip_prefix(name));
+    let mut rests = all_keys().filter_map(|key| key.strip_prefix(name));
     rests.any(|rest| rest.starts_with('.'))
 }
 
@@ -366,7 +372,7 @@ pub(super) fn is_set(table: &Table, key: &str) -> bool {
 }
 
 fn check_key(key: &str, origin: &ConfigOrigin) -> Result<(), ConfigError> {
-    if KEYS.contains(&key) {
+    if all_keys().any(|known| known == key) {
         Ok(())
     } else {
         Err(unknown_key(key, origin))
@@ -376,7 +382,7 @@ fn check_key(key: &str, origin: &ConfigOrigin) -> Result<(), ConfigError> {
 fn unknown_key(key: &str, origin: &ConfigOrigin) -> ConfigError {
     // The most likely mistake is a key without its section.
     let in_section = format!(".{key}");
-    if let Some(whole) = KEYS.into_iter().find(|known| known.ends_with(&in_section)) {
+    if let Some(whole) = all_keys().find(|known| known.ends_with(&in_section)) {
         let suggestion = Some(whole.into());
         return ConfigError::UnknownKey {
             key: key.into(),
@@ -384,12 +390,10 @@ fn unknown_key(key: &str, origin: &ConfigOrigin) -> ConfigError {
             suggestion,
         };
     }
-    let sections = KEYS
-        .iter()
+    let sections = all_keys()
         .filter_map(|key| key.split_once('.'))
         .map(|(section, _)| section);
-    let known = KEYS
-        .into_iter()
+    let known = all_keys()
         .chain(sections)
         .chain(TABLE_KEYS.iter().copied())
         .chain(LISTENER_TABLES)
@@ -413,7 +417,7 @@ fn unknown(
 
 /// The type of a key's value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum ConfigValueKind {
+pub(crate) enum ConfigValueKind {
     Number,
     Port,
     PortOrFalse,
@@ -428,12 +432,18 @@ enum ConfigValueKind {
     Origins,
     Files,
     Words,
+    /// A table, or a list of tables. Its type checks the keys inside.
+    #[allow(dead_code)]
+    Tables,
     /// Any text, such as names and paths.
     Text,
 }
 
 impl ConfigValueKind {
     fn of(key: &str) -> ConfigValueKind {
+        if let Some((_, kind)) = logins::keys().find(|(known, _)| *known == key) {
+            return kind;
+        }
         match ListenerName::of_key(key) {
             Some(name) if name.spec().is_optional || name.spec().may_be_off => {
                 return ConfigValueKind::PortOrFalse;
@@ -571,6 +581,8 @@ impl ConfigValueKind {
             {
                 None
             }
+            (ConfigValueKind::Tables, Value::Table(_) | Value::Array(_)) => None,
+            (ConfigValueKind::Tables, _) => Some("a table, or a list of tables"),
             (ConfigValueKind::Text, _) => Some("a text in quotes"),
             (ConfigValueKind::Address, _) => Some("an IP address in quotes"),
             (ConfigValueKind::Addresses, _) => Some("an address or a host name in quotes, or a list of them"),
@@ -597,8 +609,7 @@ pub(super) fn mismatch(key: &str, value: &Value) -> Option<&'static str> {
 
 /// Whether a table has a key that only our files have, and RabbitMQ's do not.
 pub(super) fn has_ours(table: &Table) -> bool {
-    let mut keys = KEYS
-        .into_iter()
+    let mut keys = all_keys()
         .chain(LISTENER_TABLES)
         .chain(["users", "vhosts", "activemq"]);
     let is_theirs = |key: &str| {
@@ -610,13 +621,18 @@ pub(super) fn has_ours(table: &Table) -> bool {
     keys.any(|key| !is_theirs(key) && is_set(table, key))
 }
 
+/// Whether no message may show the value of this key.
+pub(super) fn is_secret(key: &str) -> bool {
+    key.ends_with("password") || key.ends_with("secret")
+}
+
 /// Refuses a value of the wrong type. The message must not contain type names of TOML or Rust.
 fn check_value(key: &str, value: &Value, origin: &ConfigOrigin) -> Result<(), ConfigError> {
     let Some(wanted) = mismatch(key, value) else {
         return Ok(());
     };
     let found = match value {
-        _ if key.ends_with("password") => value.type_str().to_owned(),
+        _ if is_secret(key) => value.type_str().to_owned(),
         Value::String(text) => format!("{text:?}"),
         Value::Integer(number) => number.to_string(),
         Value::Float(number) => number.to_string(),
@@ -647,6 +663,7 @@ pub(super) fn plain_value(key: &str, text: &str) -> Value {
         | ConfigValueKind::Files
         | ConfigValueKind::Words
         | ConfigValueKind::Mechanisms
+        | ConfigValueKind::Tables
         | ConfigValueKind::Text => None,
     };
     value.unwrap_or_else(|| Value::String(text.into()))

@@ -25,6 +25,7 @@ mod keys;
 mod limits;
 mod list;
 mod listeners;
+pub mod logins;
 mod mistake;
 mod mqtt;
 pub mod networks;
@@ -138,6 +139,7 @@ pub struct ServerConfig {
     pub tls: TlsConfig,
     pub http: HttpConfig,
     pub access: AccessConfig,
+    pub logins: logins::LoginsConfig,
     pub broker: BrokerConfig,
     pub amqp: AmqpConfig,
     pub openwire: OpenwireConfig,
@@ -533,6 +535,7 @@ impl ServerConfig {
         trust_sources.has_activemq = foreign.activemq_file.is_some();
         trust_sources.has_rocketmq = launch.is_some() || foreign.rocketmq_file.is_some();
         let has_bind = keys::is_set(&table, "listeners.bind");
+        let open_defaults = logins::OpenDefaults::of(&table);
         let named_ports = ListenerName::named_in(&table);
         activemq::network_connectors::check_keys(&table)?;
         let turned_off = ListenersConfig::take_turned_off(&mut table);
@@ -548,6 +551,7 @@ impl ServerConfig {
         config.foreign = foreign;
         config.trust_sources = trust_sources;
         config.rabbitmq.file = conf;
+        open_defaults.close(&mut config);
         if let Some(data) = &image {
             let notices = data.loss.iter().chain(&data.unused);
             config.warnings.extend(notices.cloned());
@@ -637,6 +641,7 @@ impl ServerConfig {
         self.users.iter().try_for_each(UserConfig::check)?;
         if let Some(user) = self.users.iter().find(|user| !user.has_credentials())
             && !self.tls.has_client_ca()
+            && !self.logins.gives_stored_rights()
         {
             return wrong(format!(
                 "user \"{}\" needs a password, password_hash or secret_key, or a TLS certificate: \
@@ -674,6 +679,7 @@ impl ServerConfig {
                 "user \"{both}\" is in access.loopback_users and in access.remote_users"
             ));
         }
+        self.logins.check()?;
         self.broker.check(&self.listeners)?;
         self.openwire.check()?;
         self.jolokia.check()?;

@@ -158,11 +158,12 @@ impl ServerConfig {
             "limits.memory_percent",
             "limits.disk_free_bytes",
         ];
-        let is_changeable = |key: &str| CHANGEABLE.contains(&key);
+        let is_changeable = |key: &str| CHANGEABLE.contains(&key) || key.starts_with("logins.");
         let changed = new.file_keys.iter().filter(|key| is_changeable(key));
         let pinned = self.file_keys.iter().filter(|key| !is_changeable(key));
         ServerConfig {
             file_keys: changed.chain(pinned).copied().collect(),
+            logins: new.logins.clone(),
             log: LogConfig {
                 level: new.log.level.clone(),
                 ..self.log.clone()
@@ -198,6 +199,7 @@ impl ServerConfig {
             tls,
             http,
             access,
+            logins,
             broker,
             amqp,
             openwire,
@@ -231,6 +233,7 @@ impl ServerConfig {
             ("tls", *tls == other.tls),
             ("http", *http == other.http),
             ("access", *access == other.access),
+            ("logins", *logins == other.logins),
             ("broker", *broker == other.broker),
             ("amqp", *amqp == other.amqp),
             ("openwire", *openwire == other.openwire),

@@ -172,10 +172,9 @@ impl TranslatedSettings {
         // A list of one may be written without brackets.
         let as_list = |value: &Value| value.as_array().cloned().unwrap_or(vec![value.clone()]);
         for (ours, value, _) in &self.settings {
-            let own = match ours.split_once('.') {
-                Some((section, name)) => table.get(section).and_then(|section| section.get(name)),
-                None => table.get(*ours),
-            };
+            let mut parts = ours.split('.');
+            let outer = parts.next().and_then(|name| table.get(name));
+            let own = outer.and_then(|outer| parts.try_fold(outer, |value, name| value.get(name)));
             let differs = |own: &&Value| match (own, value) {
                 (Value::Table(own), Value::Table(entries)) => own
                     .iter()
@@ -185,7 +184,8 @@ impl TranslatedSettings {
             let Some(own) = own.filter(differs) else {
                 continue;
             };
-            let is_shown = !ours.ends_with("password") && !as_list(own).iter().any(Value::is_table);
+            let is_shown =
+                !crate::keys::is_secret(ours) && !as_list(own).iter().any(Value::is_table);
             let own = is_shown.then(|| format!(" = {}", inline(own)));
             let own = own.filter(|own| own.len() <= REPEATED_BYTES_MAX);
             let own = own.unwrap_or_default();
@@ -214,29 +214,7 @@ impl TranslatedSettings {
     /// Adds to a configuration what it does not set itself.
     pub(crate) fn fill(&self, table: &mut Table) {
         for (key, value, _) in &self.settings {
-            let Some((section, name)) = key.split_once('.') else {
-                table.entry(*key).or_insert(value.clone());
-                continue;
-            };
-            // `bridges.tls` is the only section within a section.
-            let nested = name.split_once('.').map(|(inner, name)| {
-                (
-                    inner,
-                    Table::from_iter([(name.to_owned(), value.clone())]).into(),
-                )
-            });
-            let (name, value) = nested
-                .as_ref()
-                .map_or((name, value), |(inner, entry)| (inner, entry));
-            if let Value::Table(section) = table.entry(section).or_insert(Table::new().into()) {
-                let own = section.entry(name).or_insert(value.clone());
-                // An entry for one listener must not remove the restrictions of the others.
-                if let (Value::Table(own), Value::Table(entries)) = (own, value) {
-                    for (name, entry) in entries {
-                        own.entry(name).or_insert(entry.clone());
-                    }
-                }
-            }
+            fill_key(table, key, value);
         }
         for (section, entries) in [("users", &self.users), ("vhosts", &self.vhosts)] {
             if !entries.is_empty()
@@ -281,6 +259,23 @@ impl TranslatedSettings {
             }
         }
         text
+    }
+}
+
+/// Sets a dotted key, unless it has a value.
+fn fill_key(table: &mut Table, key: &str, value: &Value) {
+    if let Some((section, rest)) = key.split_once('.') {
+        if let Value::Table(section) = table.entry(section).or_insert(Table::new().into()) {
+            fill_key(section, rest, value);
+        }
+        return;
+    }
+    let own = table.entry(key).or_insert(value.clone());
+    // An entry for one listener must not remove the restrictions of the others.
+    if let (Value::Table(own), Value::Table(entries)) = (own, value) {
+        for (name, entry) in entries {
+            own.entry(name).or_insert(entry.clone());
+        }
     }
 }
 

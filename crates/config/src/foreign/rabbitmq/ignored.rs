@@ -14,8 +14,12 @@ pub(super) const OTHER_BACKEND: &str = "Troika finds nodes by classic_config, dn
 
 const REFUSED: &ReasonedKeys = &[
     (
-        "Troika checks only its own users; remove the key, and create the users",
-        "auth_backends http_dispatch.auth_backends auth_ldap auth_http auth_oauth2 auth_cache.cached_backend",
+        "Troika has the backends internal, oauth, ldap and http, and takes the rights of a step from one of them",
+        "auth_backends http_dispatch.auth_backends auth_cache.cached_backend",
+    ),
+    (
+        "Troika does not read this backend's settings",
+        "auth_ldap auth_oauth2",
     ),
     (
         "Troika has no list of single certificates; remove the key, and name their authority in ssl_options.cacertfile",
@@ -64,10 +68,6 @@ const FULFILLED: &ReasonedKeys = &[
     (
         "Troika stores new passwords as Argon2id, and reads RabbitMQ's hashes",
         "password_hashing_module",
-    ),
-    (
-        "Troika's users need no cache, so a change applies at once",
-        "auth_cache.cache_module auth_cache.cache_refusals auth_cache.cache_ttl",
     ),
     (
         "it applies only with OAuth 2, which is off",

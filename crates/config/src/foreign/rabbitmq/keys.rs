@@ -5,6 +5,7 @@ mod formation;
 mod http;
 mod limits;
 mod listeners;
+mod logins;
 mod mqtt;
 mod plugin_ports;
 mod stomp;
@@ -57,6 +58,7 @@ struct ConfTranslator<'a> {
     allows_client_tls_1_2: bool,
     /// The keys of the ports that stay closed whatever other lines say, each with a line that is the reason.
     closed_ports: BTreeMap<&'static str, &'a ConfLine>,
+    chains: logins::ConfChains,
     translation: TranslatedSettings,
 }
 
@@ -78,8 +80,10 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
         ciphers: HashMap::new(),
         allows_client_tls_1_2: false,
         closed_ports: BTreeMap::new(),
+        chains: logins::ConfChains::default(),
         translation: TranslatedSettings::default(),
     };
+    translator.read_chains();
     let allows = translator
         .values("amqp_client.ssl_options.versions.")
         .any(|it| it == "tlsv1.2");
@@ -250,9 +254,11 @@ impl<'a> ConfTranslator<'a> {
             ["anonymous_login_pass"] => self.take_anonymous_password(),
             ["amqp1_0", name] => Self::take_amqp10_plugin(name, value),
             ["auth_mechanisms", _] => self.take_mechanism(line),
-            ["auth_backends", _, ..]
-            | ["http_dispatch", "auth_backends", _]
-            | ["auth_cache", "cached_backend", ..] => Self::take_backend(line),
+            ["auth_backends", _, ..] | ["http_dispatch", "auth_backends", _] => {
+                self.take_backend(line)
+            }
+            ["auth_cache", _, ..] => self.take_cache(&key["auth_cache.".len()..], line),
+            ["auth_http", _, ..] => self.take_http_backend(&key["auth_http.".len()..], line),
             ["credential_validator", name] => self.take_password_rule(name, line),
             ["definitions", "import_backend"] => match value {
                 "local_filesystem" | "local" | "rabbit_definitions_import_local_filesystem" => {

@@ -107,9 +107,9 @@ fn what_cannot_be_kept_stops_the_start() {
         "ssl_options.verfy = verify_peer",
         "web_stomp.ssl.crl_check = true",
         "management.oauth_enabled = true",
-        "http_dispatch.auth_backends.1 = ldap",
-        "auth_backends.1.authn = ldap",
-        "auth_cache.cached_backend = http",
+        "http_dispatch.auth_backends.1 = my_own",
+        "auth_backends.1.authn = amqp",
+        "auth_backends.1 = cache\nauth_cache.cached_backend = dummy",
         "credential_validator.validation_backend = my_own",
         "default_pass = encrypted:abc",
         "amqp_client.ssl_options.versions.1 = tlsv1.3",
@@ -393,7 +393,7 @@ fn a_file_in_erlangs_syntax_means_what_a_rabbitmq_conf_would() {
         (40, 150)
     );
     for setting in [
-        "rabbit, [{auth_backends, [{rabbit_auth_backend_ldap, rabbit_auth_backend_internal}]}]",
+        "rabbit, [{auth_backends, [{rabbit_auth_backend_internal, [rabbit_auth_backend_http, my_own]}]}]",
         "rabbit, [{auth_backends, [{rabbit_auth_backend_internal, [my_own]}]}]",
         "rabbit, [{ssl_options, [{verify_fun, {fun m:f/3, []}}]}]",
         "rabbit, [{default_pass, {encrypted, <<\"abc\">>}}]",

@@ -127,7 +127,7 @@ fn each_key_is_taken_without_effect_or_refused() {
             "taken as cluster.seeds",
         ),
         ("auth_backends.1 = internal", "taken as it is"),
-        ("auth_backends.1 = ldap", "refused"),
+        ("auth_backends.1 = amqp", "refused"),
         ("management.tcp.ip = 0.0.0.0", "taken as it is"),
         (
             "management.tcp.ip = 127.0.0.1",

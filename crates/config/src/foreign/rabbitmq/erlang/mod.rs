@@ -18,7 +18,7 @@ const KEY_BYTES_MAX: usize = 255;
 const LISTED_NODES: &str = "cluster_formation.classic_config.nodes";
 
 /// The applications whose settings become lines, each with the beginning of its keys.
-const APPLICATIONS: [(&str, &str); 11] = [
+const APPLICATIONS: [(&str, &str); 13] = [
     ("rabbit", ""),
     ("rabbitmq_management", "management."),
     ("rabbitmq_prometheus", "prometheus."),
@@ -28,6 +28,8 @@ const APPLICATIONS: [(&str, &str); 11] = [
     ("rabbitmq_web_mqtt", "web_mqtt."),
     ("rabbitmq_stream", "stream."),
     ("rabbitmq_web_dispatch", "http_dispatch."),
+    ("rabbitmq_auth_backend_cache", "auth_cache."),
+    ("rabbitmq_auth_backend_http", "auth_http."),
     ("amqp_client", "amqp_client."),
     ("kernel", "kernel."),
 ];
@@ -217,6 +219,10 @@ fn flatten(key: &str, term: &ConfigTerm, found: &mut Vec<FlatSetting>) {
     let text = |text: &str| Some(text.to_owned());
     let Some(items) = term.items() else {
         return match (key, term.pair()) {
+            ("auth_cache.cached_backend", Some((login, rights))) => {
+                add(".authn", text(login));
+                add(".authz", rights.backend());
+            }
             (_, Some((name, inner))) if key != "cluster_partition_handling" => {
                 flatten(&renamed(format!("{key}.{name}")), inner, found);
             }
@@ -246,12 +252,12 @@ fn flatten(key: &str, term: &ConfigTerm, found: &mut Vec<FlatSetting>) {
                 add(name, item.scalar());
             }
         }
-        "auth_backends" => {
+        "auth_backends" | "http_dispatch.auth_backends" => {
             for (number, item) in numbered {
                 match item.pair() {
                     Some((login, rights)) => {
                         add(&format!("{number}.authn"), text(login));
-                        add(&format!("{number}.authz"), rights.scalar());
+                        add(&format!("{number}.authz"), rights.backend());
                     }
                     None => add(&number, item.scalar()),
                 }
@@ -319,6 +325,14 @@ impl ConfigTerm {
         match numbers[..] {
             [a, b, c, d] => Some(format!("{a}.{b}.{c}.{d}")),
             _ => Some(Ipv6Addr::from(<[u16; 8]>::try_from(numbers).ok()?).to_string()),
+        }
+    }
+
+    /// The name of a module, also as a list of one.
+    fn backend(&self) -> Option<String> {
+        match self.items() {
+            Some([only]) => only.scalar(),
+            Some(_) | None => self.scalar(),
         }
     }
 

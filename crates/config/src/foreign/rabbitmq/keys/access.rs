@@ -10,9 +10,6 @@ const BY_PATTERN: &str = "rabbit_credential_validator_password_regexp";
 /// RabbitMQ's default.
 const LENGTH_MIN: i64 = 5;
 
-const INTERNAL: [&str; 2] = ["internal", "rabbit_auth_backend_internal"];
-const CACHE: [&str; 2] = ["cache", "rabbit_auth_backend_cache"];
-
 impl ConfTranslator<'_> {
     pub(super) fn take_loopback_users(&mut self, user: Option<&str>, line: &ConfLine) -> KeyResult {
         match user {
@@ -20,14 +17,6 @@ impl ConfTranslator<'_> {
             None => Err("write loopback_users.NAME = true, or none".into()),
             Some(user) if is_on(&line.value)? => self.add("access.loopback_users", user, line),
             Some(user) => self.add("access.remote_users", user, line),
-        }
-    }
-
-    /// A cache has the internal backend behind it, unless a line names another one, which is refused.
-    pub(super) fn take_backend(line: &ConfLine) -> KeyResult {
-        match INTERNAL.contains(&&*line.value) || CACHE.contains(&&*line.value) {
-            true => as_it_is("Troika checks its own users"),
-            false => Ok(ignored::outcome(&line.key)),
         }
     }
 
