@@ -8,6 +8,7 @@ pub mod compared;
 pub mod compared_rocketmq;
 mod cross_protocol;
 pub mod follower;
+mod logins;
 pub mod mqtt;
 mod rocketmq_clients;
 mod short;
@@ -44,6 +45,7 @@ const GUIDES: &[&str] = &[
     "docs/bridges/networks.md",
     "docs/operate/ports.md",
     "docs/operate/access.md",
+    "docs/operate/logins.md",
     "docs/operate/tls.md",
     "docs/operate/monitor.md",
     "docs/operate/backup.md",
@@ -407,6 +409,7 @@ fn by_subject() -> Vec<Case> {
             ..case
         });
     }
+    cases.push(logins::case());
     for file in [
         "amqp_vhosts",
         "amqp_definitions",

@@ -125,6 +125,8 @@ fn every_program_on_disk_is_run() {
         "amqp10.Steps".into(),
         "amqp10_upgrade".into(),
         "stream_migration".into(),
+        "logins_clients".into(),
+        "logins_http".into(),
         "mqtt_steps".into(),
         "mqtt_wire".into(),
         "mqtt.Hivemq".into(),

@@ -1,0 +1,116 @@
+//! The contract of a backend.
+//!
+//! All its methods run on one thread that all backends share, so none may block. The caller limits their number and
+//! their time, and drops a future that is late.
+
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use config::logins::LoginTlsConfig;
+use gateway::access::{Grants, RightsQuestion};
+use rustls::ClientConfig;
+
+use crate::{Secret, Steps};
+
+pub type Answering<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendFailure>> + Send + 'a>>;
+
+pub trait LoginBackend: Send + Sync {
+    /// Checks a password, which is never empty.
+    fn authenticate<'a>(
+        &'a self,
+        attempt: &'a LoginAttempt,
+        password: &'a Secret,
+        steps: &'a Steps,
+    ) -> Answering<'a, Account>;
+
+    /// Finds the account of a name that a certificate or another backend has proved.
+    fn authorize<'a>(
+        &'a self,
+        name: &'a str,
+        attempt: &'a LoginAttempt,
+        steps: &'a Steps,
+    ) -> Answering<'a, Account>;
+
+    /// Whether a password has the form of this backend's credentials; `None` if they have no form. With `false`, the
+    /// backend is not asked. With `true`, no later one sees the password while this one is slow or down.
+    fn recognizes(&self, _password: &Secret) -> Option<bool> {
+        None
+    }
+}
+
+/// What a client has sent.
+#[derive(Clone, Debug)]
+pub struct LoginAttempt {
+    pub name: String,
+    /// `None` if a certificate has proved the name.
+    pub password: Option<Secret>,
+    pub address: IpAddr,
+    /// Only MQTT has this and the next at the time of the login.
+    pub vhost: Option<String>,
+    pub client_id: Option<String>,
+}
+
+/// A user of a backend.
+#[derive(Clone)]
+pub struct Account {
+    /// A token has its own, whatever name the client has sent.
+    pub name: String,
+    /// Also its groups, as `group:NAME`.
+    pub tags: Vec<String>,
+    pub rights: AccountRights,
+    pub expires: Option<SystemTime>,
+}
+
+#[derive(Clone)]
+pub enum AccountRights {
+    Granted(Grants),
+    OnDemand(Arc<dyn Decider>),
+}
+
+/// Answers the questions about the rights of one account.
+pub trait Decider: Send + Sync {
+    /// `tags` are those of the whole login, which may have some from another backend.
+    fn decide<'a>(
+        &'a self,
+        question: &'a RightsQuestion,
+        tags: &'a [String],
+        steps: &'a Steps,
+    ) -> Answering<'a, bool>;
+}
+
+/// The texts reach the log and the operator, and must contain no secret.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BackendFailure {
+    /// A wrong password, or an unknown name. The chain goes on.
+    Refused(String),
+    /// The credential is meant for this backend, and is not valid. The chain ends, so no other backend sees it.
+    Invalid(String),
+    /// No answer, or none that can be understood. The chain goes on.
+    Unavailable(String),
+}
+
+impl BackendFailure {
+    pub fn reason(&self) -> &str {
+        match self {
+            BackendFailure::Refused(reason)
+            | BackendFailure::Invalid(reason)
+            | BackendFailure::Unavailable(reason) => reason,
+        }
+    }
+}
+
+/// Reads the files of a backend's TLS settings. The server knows their formats.
+pub type ReadTls = fn(&LoginTlsConfig) -> Result<Arc<ClientConfig>, String>;
+
+/// What a backend gets when it is opened.
+pub struct BackendSetup {
+    pub read_tls: ReadTls,
+}
+
+impl BackendSetup {
+    pub fn tls(&self, config: &LoginTlsConfig) -> Result<Arc<ClientConfig>, String> {
+        (self.read_tls)(config)
+    }
+}

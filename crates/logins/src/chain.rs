@@ -1,0 +1,422 @@
+//! Tries the steps of a chain in turn, until one admits the client.
+//!
+//! As in RabbitMQ, a step that refuses or fails is followed by the next. A step whose backend hangs is not waited for
+//! either: the later ones are tried meanwhile, and its answer counts if they all refuse.
+
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use broker::id::Millis;
+use broker::topology::{Topology, UserSpec};
+use config::logins::{BackendKind, ChainStep};
+use gateway::access::{OutsideLogin, RightsSource, User};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use crate::asker::BackendAsker;
+use crate::health::SLOW;
+use crate::steps::printable;
+use crate::supervised::{DecidedLogin, FoundAccount, SupervisedBackend};
+use crate::{AccountRights, BackendFailure, LoginAttempt, Steps};
+
+const NAME_BYTES_MAX: usize = 1024;
+const PASSWORD_BYTES_MAX: usize = 64 << 10;
+/// Even the step of a backend that hangs gets this long, because the cache may have its answer.
+const PATIENCE_MIN: Duration = Duration::from_millis(20);
+const STOPPED: &str = "the check has ended without a result";
+
+/// The steps for one kind of client. Clones share them.
+#[derive(Clone)]
+pub struct Chain {
+    pub(crate) steps: Arc<[ChainStep]>,
+    pub(crate) backends: Arc<[Arc<SupervisedBackend>]>,
+    pub(crate) runtime: Handle,
+}
+
+pub struct ChainRequest {
+    pub attempt: LoginAttempt,
+    /// The client is on this machine.
+    pub is_local: bool,
+    /// The password came as a bearer token, which only the backend `oauth` gets.
+    pub is_token: bool,
+    /// Whether the attempt proves the stored user of its name, or why not. The caller checks stored passwords.
+    pub stored: Result<(), &'static str>,
+    pub users: Topology,
+    /// Whether a name that an outside backend proves may stand for this stored user.
+    pub lends_rights: fn(&UserSpec) -> bool,
+    pub steps: Steps,
+}
+
+pub type ChainResult = Result<ChainAdmission, ChainRefusal>;
+
+/// The caller must still check what restricts a user: whether it is disabled, and from where it may log in.
+pub struct ChainAdmission {
+    pub user: User,
+    pub step: ChainStep,
+    /// Where the rights come from, for the operator.
+    pub rights: RightsSource,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ChainRefusal {
+    /// With a part for each step. For the log, not for the client.
+    pub reason: String,
+    /// A backend has found the password wrong. Tokens cannot be guessed, so they do not count.
+    pub is_guess: bool,
+    /// A backend could not answer, so the credentials may be right.
+    pub is_unavailable: bool,
+}
+
+/// Why a step has not admitted the client.
+struct StepFailure {
+    backend: BackendKind,
+    failure: BackendFailure,
+    is_guess: bool,
+}
+
+type StepResult = Result<ChainAdmission, StepFailure>;
+
+/// What one backend knows of a name.
+enum Known {
+    Stored(Arc<UserSpec>),
+    Outside(Arc<SupervisedBackend>, FoundAccount),
+}
+
+impl Chain {
+    pub fn steps(&self) -> &[ChainStep] {
+        &self.steps
+    }
+
+    /// Whether any step needs [`ChainRequest::stored`].
+    pub fn checks_stored_passwords(&self) -> bool {
+        self.steps.iter().any(|step| !step.login.is_outside())
+    }
+
+    /// Whether a stored user who is proven gets in by the first step, so that the chain need not run.
+    pub fn begins_with_stored_users(&self) -> bool {
+        self.steps.first() == Some(&ChainStep::alone(BackendKind::Internal))
+    }
+
+    /// Returns at once. `done` runs on the thread of the backends, and must not block.
+    pub fn start(&self, request: ChainRequest, done: impl FnOnce(ChainResult) + Send + 'static) {
+        let chain = self.clone();
+        (self.runtime).spawn(async move { done(chain.log_in(request).await) });
+    }
+
+    /// For a task of any runtime.
+    pub async fn log_in(&self, request: ChainRequest) -> ChainResult {
+        let walk = self.runtime.spawn(self.clone().walk(Arc::new(request)));
+        let result = walk.await;
+        result.unwrap_or_else(|_| Err(ChainRefusal::stopped()))
+    }
+
+    /// For a thread that may block.
+    pub fn log_in_and_wait(&self, request: ChainRequest) -> ChainResult {
+        let (sender, result) = mpsc::channel();
+        self.start(request, move |result| drop(sender.send(result)));
+        let result = result.recv();
+        result.unwrap_or_else(|_| Err(ChainRefusal::stopped()))
+    }
+
+    async fn walk(self, request: Arc<ChainRequest>) -> ChainResult {
+        check_sizes(&request.attempt).map_err(ChainRefusal::because)?;
+        let is_tried = |step: &ChainStep| !request.is_token || step.login == BackendKind::Oauth;
+        let steps = Vec::from_iter(self.steps.iter().copied().filter(is_tried));
+        if steps.is_empty() {
+            return Err(ChainRefusal::because("no backend takes tokens"));
+        }
+        let (mut refusal, mut hanging) = (ChainRefusal::default(), Vec::new());
+        for (at, step) in steps.iter().copied().enumerate() {
+            let mut task = tokio::spawn(self.clone().try_step(step, Arc::clone(&request)));
+            let is_own = self.recognizes(step.login, &request.attempt) == Some(true);
+            if !is_own && at + 1 < steps.len() {
+                match self.unless_hanging(step, &mut task).await {
+                    Some(Ok(admission)) => return Ok(admission),
+                    Some(Err(failure)) if refusal.add(&failure, is_own) => return Err(refusal),
+                    Some(Err(_)) => {}
+                    None => {
+                        let note = || "hangs; the later steps are tried meanwhile".into();
+                        request.steps.of(step.login.name()).note(note);
+                        hanging.push((step, task));
+                    }
+                }
+                continue;
+            }
+            match task.await.unwrap_or_else(|_| panicked(step)) {
+                Ok(admission) => return Ok(admission),
+                Err(failure) if refusal.add(&failure, is_own) => return Err(refusal),
+                Err(_) => {}
+            }
+        }
+        for (step, task) in hanging {
+            match task.await.unwrap_or_else(|_| panicked(step)) {
+                Ok(admission) => return Ok(admission),
+                Err(failure) => _ = refusal.add(&failure, false),
+            }
+        }
+        Err(refusal)
+    }
+
+    fn backend(&self, kind: BackendKind) -> Option<&Arc<SupervisedBackend>> {
+        self.backends.iter().find(|backend| backend.kind == kind)
+    }
+
+    fn recognizes(&self, kind: BackendKind, attempt: &LoginAttempt) -> Option<bool> {
+        let password = attempt.password.as_ref()?;
+        self.backend(kind)?.backend.recognizes(password)
+    }
+
+    /// `None` as soon as a backend of the step hangs. The task goes on.
+    async fn unless_hanging(
+        &self,
+        step: ChainStep,
+        task: &mut JoinHandle<StepResult>,
+    ) -> Option<StepResult> {
+        let silence = || {
+            let backends = self.backends.iter().filter(|it| step.has(it.kind));
+            let silences = backends.map(|backend| backend.health.silence());
+            silences.max().unwrap_or_default()
+        };
+        loop {
+            let patience = SLOW.saturating_sub(silence()).max(PATIENCE_MIN);
+            match timeout(patience, &mut *task).await {
+                Ok(result) => return Some(result.unwrap_or_else(|_| panicked(step))),
+                Err(_) if silence() >= SLOW => return None,
+                Err(_) => {}
+            }
+        }
+    }
+
+    async fn try_step(self, step: ChainStep, request: Arc<ChainRequest>) -> StepResult {
+        let failed = |backend: BackendKind, is_guess| {
+            let steps = request.steps.of(backend.name());
+            move |failure: BackendFailure| {
+                steps.note(|| match &failure {
+                    BackendFailure::Unavailable(why) => format!("fails: {why}"),
+                    refusal => format!("refuses: {}", refusal.reason()),
+                });
+                StepFailure {
+                    backend,
+                    is_guess: is_guess && matches!(failure, BackendFailure::Refused(_)),
+                    failure,
+                }
+            }
+        };
+        let attempt = &request.attempt;
+        // A name that no stored user has may be that of a token, which can only be invalid.
+        let is_guess = attempt.password.is_some()
+            && match step.login.is_outside() {
+                true => self.recognizes(step.login, attempt).is_none(),
+                false => request.users.user(&attempt.name).is_some(),
+            };
+        let login = self.find(step.login, None, &request).await;
+        let login = login.map_err(failed(step.login, is_guess))?;
+        let mut rights = None;
+        if step.rights != step.login {
+            let found = self.find(step.rights, Some(login.name()), &request).await;
+            let found = found.and_then(|found| match &found {
+                Known::Stored(user) if step.login.is_outside() && !(request.lends_rights)(user) => {
+                    let reason = "a built-in user gives its rights to no outside name";
+                    Err(BackendFailure::Refused(reason.into()))
+                }
+                Known::Stored(_) | Known::Outside(..) => Ok(found),
+            });
+            rights = Some(found.map_err(failed(step.rights, false))?);
+        }
+        let admission = self.admit(step, &login, rights.as_ref(), &request);
+        let refused = |reason: &str| BackendFailure::Refused(reason.into());
+        admission
+            .map_err(refused)
+            .map_err(failed(step.login, false))
+    }
+
+    /// Asks one backend: about the attempt, or about a name that another one has `proven`.
+    async fn find(
+        &self,
+        kind: BackendKind,
+        proven: Option<&str>,
+        request: &ChainRequest,
+    ) -> Result<Known, BackendFailure> {
+        let refused = |reason: &str| BackendFailure::Refused(reason.into());
+        let (attempt, steps) = (&request.attempt, request.steps.of(kind.name()));
+        let known = match self.backend(kind) {
+            Some(_) if proven.is_none() && self.recognizes(kind, attempt) == Some(false) => {
+                return Err(refused("the password is no token"));
+            }
+            Some(backend) => {
+                let found = backend.account(attempt, proven, &steps).await?;
+                Known::Outside(Arc::clone(backend), found)
+            }
+            None => {
+                assert!(!kind.is_outside(), "the backend {kind} was not opened");
+                if proven.is_none() {
+                    request.stored.map_err(refused)?;
+                }
+                if kind == BackendKind::InternalLoopback && !request.is_local {
+                    return Err(refused("the client is not on this machine"));
+                }
+                let user = request.users.user(proven.unwrap_or(&attempt.name));
+                Known::Stored(Arc::clone(user.ok_or_else(|| refused("no such user"))?))
+            }
+        };
+        steps.note(|| match (proven, &attempt.password) {
+            (None, Some(_)) => format!("accepts the password as that of {:?}", known.name()),
+            _ => format!("knows {:?}", known.name()),
+        });
+        Ok(known)
+    }
+
+    /// The user for what the backends of a step know. `rights` is `None` if it has only one.
+    fn admit(
+        &self,
+        step: ChainStep,
+        login: &Known,
+        rights: Option<&Known>,
+        request: &ChainRequest,
+    ) -> Result<ChainAdmission, &'static str> {
+        // As in RabbitMQ, an HTTP service that only gives rights gives no tags.
+        let tagged = rights.filter(|_| step.rights != BackendKind::Http);
+        let mut tags = Vec::from_iter([login].into_iter().chain(tagged).flat_map(Known::tags));
+        let mut seen = std::collections::HashSet::new();
+        tags.retain(|tag| seen.insert(tag.clone()));
+        let expires = [login].into_iter().chain(rights).filter_map(Known::expires);
+        let expires = expires.min();
+        if expires.is_some_and(|end| end <= SystemTime::now()) {
+            return Err("the credentials have expired");
+        }
+        let giver = rights.unwrap_or(login);
+        let source = self.rights_source(giver, &tags, request);
+        let outside = |tags: &[String]| OutsideLogin {
+            backend: match step.login.is_outside() {
+                true => step.login.name().into(),
+                false => BackendKind::Internal.name().into(),
+            },
+            tags: tags.iter().map(|tag| tag.as_str().into()).collect(),
+            rights: source.clone(),
+            expires: expires.map(unix_ms),
+        };
+        let user = match (login, giver) {
+            (Known::Stored(user), Known::Stored(_)) => User::stored(user),
+            (Known::Stored(user), _) | (_, Known::Stored(user)) => {
+                tags.retain(|tag| !user.tags.iter().any(|stored| **stored == **tag));
+                User::stored_with(user, outside(&tags))
+            }
+            (Known::Outside(..), Known::Outside(..)) => {
+                User::outside(login.name(), outside(&tags))?
+            }
+        };
+        Ok(ChainAdmission {
+            user,
+            step,
+            rights: source,
+        })
+    }
+
+    fn rights_source(
+        &self,
+        giver: &Known,
+        tags: &[String],
+        request: &ChainRequest,
+    ) -> RightsSource {
+        let Known::Outside(backend, FoundAccount { account, key }) = giver else {
+            return RightsSource::Stored;
+        };
+        match &account.rights {
+            AccountRights::Granted(grants) => RightsSource::Granted(grants.clone()),
+            AccountRights::OnDemand(decider) => RightsSource::Asked(Arc::new(BackendAsker {
+                runtime: self.runtime.clone(),
+                backend: Arc::clone(backend),
+                login: Arc::new(DecidedLogin {
+                    decider: Arc::clone(decider),
+                    key: *key,
+                    tags: tags.to_vec(),
+                    address: request.attempt.address,
+                }),
+                steps: request.steps.of(backend.kind.name()),
+            })),
+        }
+    }
+}
+
+impl Known {
+    fn name(&self) -> &str {
+        match self {
+            Known::Stored(user) => &user.name,
+            Known::Outside(_, found) => &found.account.name,
+        }
+    }
+
+    fn tags(&self) -> Vec<String> {
+        match self {
+            Known::Stored(user) => user.tags.iter().map(ToString::to_string).collect(),
+            Known::Outside(_, found) => found.account.tags.clone(),
+        }
+    }
+
+    fn expires(&self) -> Option<SystemTime> {
+        match self {
+            Known::Stored(_) => None,
+            Known::Outside(_, found) => found.account.expires,
+        }
+    }
+}
+
+impl ChainRefusal {
+    pub fn because(reason: &str) -> ChainRefusal {
+        ChainRefusal {
+            reason: reason.into(),
+            ..ChainRefusal::default()
+        }
+    }
+
+    fn stopped() -> ChainRefusal {
+        ChainRefusal {
+            is_unavailable: true,
+            ..ChainRefusal::because(STOPPED)
+        }
+    }
+
+    /// Returns whether the chain ends. `is_own`: the step's backend has recognized the password.
+    fn add(&mut self, failed: &StepFailure, is_own: bool) -> bool {
+        let separator = if self.reason.is_empty() { "" } else { "; " };
+        let reason = printable(failed.failure.reason());
+        self.reason += &format!("{separator}{}: {reason}", failed.backend);
+        self.is_guess |= failed.is_guess;
+        match failed.failure {
+            BackendFailure::Refused(_) => false,
+            BackendFailure::Invalid(_) => true,
+            BackendFailure::Unavailable(_) => {
+                self.is_unavailable = true;
+                is_own
+            }
+        }
+    }
+}
+
+/// An empty password is an anonymous bind in LDAP, and may be a certificate's login to an HTTP service.
+fn check_sizes(attempt: &LoginAttempt) -> Result<(), &'static str> {
+    let details = attempt.vhost.iter().chain(&attempt.client_id);
+    if (details.chain([&attempt.name])).any(|text| text.len() > NAME_BYTES_MAX) {
+        return Err("a name is too long");
+    }
+    match attempt.password.as_ref().map(|it| it.reveal().len()) {
+        Some(0) => Err("blank password"),
+        Some(bytes) if bytes > PASSWORD_BYTES_MAX => Err("the password is too long"),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The panic is in the log.
+fn panicked(step: ChainStep) -> StepResult {
+    Err(StepFailure {
+        backend: step.login,
+        failure: BackendFailure::Unavailable(STOPPED.into()),
+        is_guess: false,
+    })
+}
+
+fn unix_ms(time: SystemTime) -> Millis {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    Millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+}

@@ -1,0 +1,38 @@
+//! Logins by outside backends: the chain, its cache and its limits, and one module for each backend.
+//!
+//! A [`LoginService`] has the chains of a node. The server checks stored passwords itself, and passes the result to
+//! [`Chain::start`] with the attempt. Reasons are in `docs/decisions/logins.md`.
+//!
+//! Invariants:
+//! - Without an outside backend there is no thread. With any number of them there is one, and a few that resolve names.
+//! - Each call of a backend has a time limit and a place in that backend's own queue. So one that hangs delays no other.
+//! - Only an answer that is understood admits a client or gives a right.
+//! - A password is a [`Secret`], which cannot be printed. The cache has only MACs of passwords as its keys.
+//!
+//! Caveat: after a reload, open connections keep asking the backend with the settings of their login.
+
+mod asker;
+mod backend;
+mod cache;
+mod chain;
+mod health;
+mod http_backend;
+pub mod net;
+mod open;
+mod secret;
+mod service;
+mod steps;
+mod supervised;
+#[cfg(test)]
+mod tests;
+pub mod web;
+
+pub use backend::{
+    Account, AccountRights, Answering, BackendFailure, BackendSetup, Decider, LoginAttempt,
+    LoginBackend, ReadTls,
+};
+pub use chain::{Chain, ChainAdmission, ChainRefusal, ChainRequest, ChainResult};
+pub use health::{BackendCondition, BackendReport};
+pub use secret::Secret;
+pub use service::{LoginService, PreparedChains};
+pub use steps::Steps;

@@ -1,0 +1,135 @@
+//! The chains of a node, and the thread on which their backends run.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
+
+use config::logins::{BackendKind, ChainStep, LoginsConfig};
+use tokio::runtime::{Builder, Handle, Runtime};
+
+use crate::health::BackendHealth;
+use crate::supervised::SupervisedBackend;
+use crate::{BackendReport, BackendSetup, Chain, LoginBackend, ReadTls, open};
+
+/// They resolve names, and end when they are idle.
+const BLOCKING_THREADS_MAX: usize = 32;
+const THREAD_IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// Shared by the front ends and the HTTP API. By default, it has only the stored users.
+#[derive(Default)]
+pub struct LoginService {
+    chains: RwLock<PreparedChains>,
+    /// Started for the first configuration that has a chain.
+    runtime: Mutex<Option<Runtime>>,
+    health: Mutex<BTreeMap<BackendKind, Arc<BackendHealth>>>,
+}
+
+/// The chains of a configuration. One that has only the stored users is `None`.
+#[derive(Default)]
+pub struct PreparedChains {
+    clients: Option<Chain>,
+    api: Option<Chain>,
+    backends: Arc<[Arc<SupervisedBackend>]>,
+}
+
+impl LoginService {
+    /// Opens the backends of a configuration, with empty caches. Reads files.
+    pub fn prepare(
+        &self,
+        config: &LoginsConfig,
+        read_tls: ReadTls,
+    ) -> Result<PreparedChains, String> {
+        let setup = BackendSetup { read_tls };
+        self.prepare_with(config, |kind| open::open(kind, config, &setup))
+    }
+
+    pub(crate) fn prepare_with(
+        &self,
+        config: &LoginsConfig,
+        open: impl Fn(BackendKind) -> Result<Arc<dyn LoginBackend>, String>,
+    ) -> Result<PreparedChains, String> {
+        let is_needed = |steps: &Vec<_>| *steps != [ChainStep::alone(BackendKind::Internal)];
+        let steps = [config.chain(), config.api_chain()].map(|it| Some(it).filter(is_needed));
+        if steps.iter().all(Option::is_none) {
+            return Ok(PreparedChains::default());
+        }
+        let runtime = self.runtime()?;
+        let _inside = runtime.enter();
+        let used = (BackendKind::OUTSIDE.into_iter()).filter(|kind| config.uses(*kind));
+        let backends = used.map(|kind| {
+            let backend = open(kind).map_err(|why| format!("[logins.{kind}]: {why}"))?;
+            SupervisedBackend::new(kind, backend, self.health_of(kind), config).map(Arc::new)
+        });
+        let backends: Arc<[_]> = backends.collect::<Result<_, _>>()?;
+        let [clients, api] = steps.map(|steps| {
+            steps.map(|steps| Chain {
+                steps: steps.into(),
+                backends: Arc::clone(&backends),
+                runtime: runtime.clone(),
+            })
+        });
+        Ok(PreparedChains {
+            clients,
+            api,
+            backends,
+        })
+    }
+
+    /// Logins that have begun end with the former chains.
+    pub fn install(&self, chains: PreparedChains) {
+        *self.chains.write().unwrap_or_else(PoisonError::into_inner) = chains;
+    }
+
+    /// For the clients of all protocols. `None`: the stored users alone.
+    pub fn chain(&self) -> Option<Chain> {
+        self.chains().clients.clone()
+    }
+
+    /// The same for the HTTP APIs and the console.
+    pub fn api_chain(&self) -> Option<Chain> {
+        self.chains().api.clone()
+    }
+
+    /// One for each outside backend in use.
+    pub fn reports(&self) -> Vec<BackendReport> {
+        let chains = self.chains();
+        let backends = chains.backends.iter();
+        backends.map(|backend| backend.health.report()).collect()
+    }
+
+    fn chains(&self) -> RwLockReadGuard<'_, PreparedChains> {
+        self.chains.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn health_of(&self, kind: BackendKind) -> Arc<BackendHealth> {
+        let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = || Arc::new(BackendHealth::new(kind));
+        Arc::clone(health.entry(kind).or_insert_with(new))
+    }
+
+    fn runtime(&self) -> Result<Handle, String> {
+        let mut runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(running) = &*runtime {
+            return Ok(running.handle().clone());
+        }
+        let started = Builder::new_multi_thread()
+            .worker_threads(1)
+            .max_blocking_threads(BLOCKING_THREADS_MAX)
+            .thread_keep_alive(THREAD_IDLE_MAX)
+            .thread_name("backends")
+            .enable_all()
+            .build();
+        let started = started.map_err(|error| format!("cannot start a thread: {error}"))?;
+        Ok(runtime.insert(started).handle().clone())
+    }
+}
+
+impl Drop for LoginService {
+    fn drop(&mut self) {
+        let runtime = self.runtime.get_mut();
+        if let Some(runtime) = runtime.unwrap_or_else(PoisonError::into_inner).take() {
+            // A thread may be waiting for the system's resolver.
+            runtime.shutdown_background();
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! A backend behind its cache, its queue and its time limit. All calls pass here.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use config::logins::{BackendKind, LoginsConfig};
+use gateway::access::{AskedRight, RightsDecision, RightsQuestion};
+use tokio::time::timeout;
+
+use crate::cache::{CacheKey, CacheKeys, CacheTable};
+use crate::health::{BackendHealth, CallOutcome};
+use crate::{Account, Answering, BackendFailure, Decider, LoginAttempt, LoginBackend, Steps};
+
+/// How long a connection keeps a permission if there is no cache. RabbitMQ's channels keep theirs, too.
+const PERMISSION_KEPT: Duration = Duration::from_secs(60);
+
+pub(crate) struct SupervisedBackend {
+    pub kind: BackendKind,
+    pub backend: Arc<dyn LoginBackend>,
+    pub health: Arc<BackendHealth>,
+    pub time_max: Duration,
+    cache: Option<BackendCache>,
+}
+
+/// Refusals have tables of their own, so that wrong passwords displace no right one.
+struct BackendCache {
+    keys: CacheKeys,
+    lifetime: Duration,
+    keeps_refusals: bool,
+    accounts: CacheTable<Account>,
+    refused_logins: CacheTable<BackendFailure>,
+    permissions: CacheTable<()>,
+    denials: CacheTable<()>,
+}
+
+/// An account as the chain has found it.
+pub(crate) struct FoundAccount {
+    pub account: Account,
+    /// Of its login. `None` without a cache.
+    pub key: Option<CacheKey>,
+}
+
+/// The login that a question is about.
+pub(crate) struct DecidedLogin {
+    pub decider: Arc<dyn Decider>,
+    pub key: Option<CacheKey>,
+    pub tags: Vec<String>,
+    pub address: IpAddr,
+}
+
+impl SupervisedBackend {
+    pub fn new(
+        kind: BackendKind,
+        backend: Arc<dyn LoginBackend>,
+        health: Arc<BackendHealth>,
+        config: &LoginsConfig,
+    ) -> Result<SupervisedBackend, String> {
+        let own_ms = config.http.timeout_ms.filter(|_| kind == BackendKind::Http);
+        let lifetime = Duration::from_millis(config.cache_ms);
+        let keys = config.caches(kind).then(CacheKeys::new).transpose()?;
+        Ok(SupervisedBackend {
+            kind,
+            backend,
+            health,
+            time_max: Duration::from_millis(own_ms.unwrap_or(config.timeout_ms)),
+            cache: keys.map(|keys| BackendCache {
+                keys,
+                lifetime,
+                keeps_refusals: config.cache_refusals,
+                accounts: CacheTable::new(lifetime),
+                refused_logins: CacheTable::new(lifetime),
+                permissions: CacheTable::new(lifetime),
+                denials: CacheTable::new(lifetime),
+            }),
+        })
+    }
+
+    /// Checks the password of an attempt, or looks up a name that is `proven` already.
+    pub async fn account(
+        &self,
+        attempt: &LoginAttempt,
+        proven: Option<&str>,
+        steps: &Steps,
+    ) -> Result<FoundAccount, BackendFailure> {
+        let password = attempt.password.as_ref();
+        // An operator's check shows what the backend says now.
+        let cache = self.cache.as_ref().filter(|_| !steps.is_recorded());
+        let key = cache.map(|cache| cache.login_key(attempt, proven));
+        if let Some(known) = cache.zip(key).and_then(|(cache, key)| cache.login(key)) {
+            self.health.count_cached();
+            return known.map(|account| FoundAccount { account, key });
+        }
+        let call = || match (proven, password) {
+            (None, Some(password)) => self.backend.authenticate(attempt, password, steps),
+            (name, _) => (self.backend).authorize(name.unwrap_or(&attempt.name), attempt, steps),
+        };
+        let bytes = password.map_or(0, |password| password.reveal().len());
+        let answer = self.call(attempt.address, bytes, call, |_| true).await;
+        if let Some((cache, key)) = cache.zip(key) {
+            cache.keep_login(key, &answer);
+        }
+        answer.map(|account| FoundAccount { account, key })
+    }
+
+    pub async fn decide(
+        &self,
+        login: &DecidedLogin,
+        question: &RightsQuestion,
+        steps: &Steps,
+    ) -> RightsDecision {
+        let decision = |is_allowed, time: Duration| match is_allowed {
+            true => RightsDecision::allow(time.as_millis() as u64),
+            false => RightsDecision::deny(time.as_millis() as u64),
+        };
+        let cached = self.cache.as_ref().zip(login.key);
+        let cached = cached.map(|(it, key)| (it, it.question_key(key, &login.tags, question)));
+        if let Some((is_allowed, left)) = cached.and_then(|(cache, key)| cache.decision(key)) {
+            self.health.count_cached();
+            return decision(is_allowed, left);
+        }
+        let call = || login.decider.decide(question, &login.tags, steps);
+        let answer = self.call(login.address, 0, call, |is_allowed| *is_allowed);
+        let is_allowed = match answer.await {
+            Ok(is_allowed) => is_allowed,
+            Err(failure) => {
+                steps.note(|| failure.reason().to_owned());
+                match failure {
+                    BackendFailure::Refused(_) | BackendFailure::Invalid(_) => false,
+                    BackendFailure::Unavailable(_) => return RightsDecision::FAILED,
+                }
+            }
+        };
+        let time = match cached {
+            Some((cache, key)) => cache.keep_decision(key, is_allowed),
+            None if is_allowed => PERMISSION_KEPT,
+            None => Duration::ZERO,
+        };
+        decision(is_allowed, time)
+    }
+
+    async fn call<'a, T>(
+        &self,
+        client: IpAddr,
+        password_bytes: usize,
+        call: impl FnOnce() -> Answering<'a, T>,
+        is_allowed: fn(&T) -> bool,
+    ) -> Result<T, BackendFailure> {
+        let Some(place) = self.health.enter(client, password_bytes) else {
+            let reason = "too many questions wait for this backend";
+            return Err(BackendFailure::Unavailable(reason.into()));
+        };
+        let in_turn = async {
+            let _turn = self.health.turns.acquire().await;
+            call().await
+        };
+        let begun = Instant::now();
+        let answer = timeout(self.time_max, in_turn).await.unwrap_or_else(|_| {
+            let reason = format!("no answer within {} ms", self.time_max.as_millis());
+            Err(BackendFailure::Unavailable(reason))
+        });
+        place.finish(match &answer {
+            Ok(value) if is_allowed(value) => CallOutcome::Allowed,
+            Ok(_) | Err(BackendFailure::Refused(_) | BackendFailure::Invalid(_)) => {
+                CallOutcome::Refused
+            }
+            // The backend may have a time limit of its own.
+            Err(BackendFailure::Unavailable(reason))
+                if begun.elapsed() >= self.time_max.min(crate::health::SLOW) =>
+            {
+                CallOutcome::Late(reason)
+            }
+            Err(BackendFailure::Unavailable(reason)) => CallOutcome::Failed(reason),
+        });
+        answer
+    }
+}
+
+impl BackendCache {
+    /// Has all that a backend can see of an attempt.
+    fn login_key(&self, attempt: &LoginAttempt, proven: Option<&str>) -> CacheKey {
+        let LoginAttempt {
+            name,
+            password,
+            address,
+            vhost,
+            client_id,
+        } = attempt;
+        self.keys.of(&[
+            Some(name.as_bytes()),
+            password.as_ref().map(|password| password.reveal()),
+            Some(address.to_string().as_bytes()),
+            vhost.as_deref().map(str::as_bytes),
+            client_id.as_deref().map(str::as_bytes),
+            proven.map(str::as_bytes),
+        ])
+    }
+
+    fn question_key(&self, login: CacheKey, tags: &[String], asked: &RightsQuestion) -> CacheKey {
+        let (kind, name, key, action) = match &asked.about {
+            AskedRight::Vhost => (0, "", "", 0),
+            AskedRight::Queue { name, action } => (1, &**name, "", *action as u8),
+            AskedRight::Exchange { name, action } => (2, &**name, "", *action as u8),
+            AskedRight::Topic {
+                exchange,
+                key,
+                action,
+            } => (3, &**exchange, &**key, *action as u8),
+        };
+        let kind = [kind, action];
+        let mut parts = vec![
+            Some(&login.0[..]),
+            Some(asked.vhost.as_bytes()),
+            asked.client_id.as_deref().map(str::as_bytes),
+            Some(&kind[..]),
+            Some(name.as_bytes()),
+            Some(key.as_bytes()),
+        ];
+        parts.extend(tags.iter().map(|tag| Some(tag.as_bytes())));
+        self.keys.of(&parts)
+    }
+
+    fn login(&self, key: CacheKey) -> Option<Result<Account, BackendFailure>> {
+        let now = Instant::now();
+        let known = self.accounts.find(key, now).map(|(it, _)| Ok(it));
+        known.or_else(|| self.refused_logins.find(key, now).map(|(it, _)| Err(it)))
+    }
+
+    fn keep_login(&self, key: CacheKey, answer: &Result<Account, BackendFailure>) {
+        match answer {
+            Ok(account) => self.accounts.insert(key, account.clone(), Instant::now()),
+            Err(BackendFailure::Unavailable(_)) => {}
+            Err(_) if !self.keeps_refusals => {}
+            Err(refusal) => (self.refused_logins).insert(key, refusal.clone(), Instant::now()),
+        }
+    }
+
+    fn decision(&self, key: CacheKey) -> Option<(bool, Duration)> {
+        let now = Instant::now();
+        let known = (self.permissions.find(key, now)).map(|((), left)| (true, left));
+        known.or_else(|| self.denials.find(key, now).map(|((), left)| (false, left)))
+    }
+
+    /// Returns how long it is valid.
+    fn keep_decision(&self, key: CacheKey, is_allowed: bool) -> Duration {
+        let table = match is_allowed {
+            true => &self.permissions,
+            false if self.keeps_refusals => &self.denials,
+            false => return Duration::ZERO,
+        };
+        table.insert(key, (), Instant::now());
+        self.lifetime
+    }
+}
