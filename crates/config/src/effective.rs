@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use toml::Table;
 
 use super::keys::{all_keys, is_set};
-use super::{ConfigOrigin, ServerConfig, key_of_variable, renamed};
+use super::{ConfigOrigin, ServerConfig, key_of_variable, renamed, secret_files};
 
 /// A key of the configuration in use.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,7 +66,10 @@ impl ServerConfig {
         }
         let mut variables = sources.environment.iter();
         let sets_key = |(name, _): &&(String, String)| {
-            key_of_variable(name).is_some_and(|it| renamed::present_name(&it).unwrap_or(&it) == key)
+            key_of_variable(name).is_some_and(|it| {
+                let meant = renamed::present_name(&it).or(secret_files::secret_of(&it));
+                meant.unwrap_or(&it) == key
+            })
         };
         if let Some((name, _)) = variables.find(sets_key) {
             return Some(ConfigOrigin::Environment(name.clone()));
@@ -84,6 +87,7 @@ pub(super) fn written_keys(text: &str) -> Vec<&'static str> {
     let mut table: Table = toml::from_str(text).unwrap_or_default();
     // Only an invalid file gives an error.
     let _ = renamed::rename(&mut table, &ConfigOrigin::Flag);
+    let _ = secret_files::read(&mut table, "");
     all_keys().filter(|key| is_set(&table, key)).collect()
 }
 

@@ -360,6 +360,10 @@ fn is_section(name: &str) -> bool {
     rests.any(|rest| rest.starts_with('.'))
 }
 
+pub(super) fn is_key(key: &str) -> bool {
+    all_keys().any(|known| known == key)
+}
+
 /// Whether a table has a value for a dotted key.
 pub(super) fn is_set(table: &Table, key: &str) -> bool {
     match key.split_once('.') {
@@ -372,7 +376,7 @@ pub(super) fn is_set(table: &Table, key: &str) -> bool {
 }
 
 fn check_key(key: &str, origin: &ConfigOrigin) -> Result<(), ConfigError> {
-    if all_keys().any(|known| known == key) {
+    if is_key(key) || crate::secret_files::secret_of(key).is_some() {
         Ok(())
     } else {
         Err(unknown_key(key, origin))

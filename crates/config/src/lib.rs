@@ -36,6 +36,7 @@ mod rabbitmq_node;
 mod renamed;
 mod replication;
 mod rocketmq;
+mod secret_files;
 mod shared;
 mod shared_store;
 mod sources;
@@ -471,6 +472,7 @@ impl ServerConfig {
         for ConfigOverride { key, value } in flags {
             set(&mut table, key, value.clone(), &ConfigOrigin::Flag)?;
         }
+        secret_files::read(&mut table, "")?;
         let conf = named_conf.or_else(|| rabbitmq_file(&table));
         let conf = conf.or_else(|| node.and_then(|_| RabbitmqNode::settings_folder()));
         let is_chosen = variables.iter().any(|(key, ..)| key == "data_dir")

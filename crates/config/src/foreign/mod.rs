@@ -16,7 +16,7 @@ mod java_options;
 mod java_tls;
 mod properties;
 pub(crate) mod rabbitmq;
-mod regular_file;
+pub(crate) mod regular_file;
 pub mod rocketmq;
 
 use std::collections::HashSet;

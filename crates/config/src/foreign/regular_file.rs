@@ -7,7 +7,7 @@ use std::path::Path;
 pub(super) const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// A pipe or a device could block the start, or never end.
-pub(super) fn read_regular(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read_regular(path: &Path) -> io::Result<Vec<u8>> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }

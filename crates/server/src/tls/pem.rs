@@ -19,10 +19,6 @@ pub(super) fn read<T: PemObject>(path: &Path, what: &str) -> Result<Vec<T>, Stri
             Ok(items)
         }
         Ok(items) if !items.is_empty() => Ok(items),
-        _ if text.contains("ENCRYPTED") && what.ends_with("key") => Err(format!(
-            "it contains no {what} that can be read, but an encrypted one; decrypt it with `openssl pkey`, or \
-             convert it with `openssl pkcs8 -topk8` and set tls.key_password"
-        )),
         Ok(_) => Err(format!("it contains no {what} in PEM format")),
         Err(_) => Err("its PEM format is damaged; copy the file again".into()),
     }

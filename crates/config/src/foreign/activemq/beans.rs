@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use super::document;
 use super::element::{CONTAINER, XmlElement};
+use super::encryptors::is_of_jasypt;
 use super::jetty::{ABSENT, is_of_console};
 use super::translator::{XmlTranslator, parts};
 use crate::foreign::KeyOutcome;
@@ -13,6 +15,7 @@ use crate::foreign::KeyOutcome;
 /// Imported files, and property files of one element.
 const FILES_MAX: usize = 32;
 const PLACEHOLDERS: &str = "a source of placeholders";
+const DECRYPTION: &str = "how ENC(…) is decrypted";
 const CONSOLE: &str = "the web console, whose port, TLS and users are reported apart";
 pub(super) const NO_CLASSES: &str = "Troika loads no Java class";
 
@@ -23,7 +26,7 @@ impl XmlTranslator<'_> {
         let (mut next, mut imports) = (0, 0);
         while let Some(document) = documents.get(next) {
             for bean in document.children.iter().filter(|it| is_configurer(it)) {
-                self.read_configurer(bean);
+                self.read_configurer(document, bean);
             }
             let mut imported = Vec::new();
             for import in document.named("import") {
@@ -60,6 +63,7 @@ impl XmlTranslator<'_> {
                     "bean" if sets_security_properties(bean) => bean.refuse(
                         "Troika calls no Java method; set these properties of security in ACTIVEMQ_OPTS",
                     ),
+                    _ if is_of_jasypt(bean) => bean.take_whole(DECRYPTION),
                     "bean" => bean.ignore(NO_CLASSES),
                     "description" | "alias" => bean.ignore("it is for Spring"),
                     "camelContext" | "commandAgent" | "jetty" => bean.omit(NO_CLASSES),
@@ -97,7 +101,7 @@ impl XmlTranslator<'_> {
             (Ok(Some(jetty)), true) => {
                 import.take(CONSOLE);
                 for bean in jetty.children.iter().filter(|it| is_configurer(it)) {
-                    self.read_configurer(bean);
+                    self.read_configurer(&jetty, bean);
                 }
                 of_jetty.push(jetty);
             }
@@ -121,7 +125,7 @@ impl XmlTranslator<'_> {
         parsed.map_err(|why| format!("{}: {why}", path.display()))
     }
 
-    fn read_configurer(&mut self, bean: &XmlElement) {
+    fn read_configurer(&mut self, document: &XmlElement, bean: &XmlElement) {
         bean.take(PLACEHOLDERS);
         bean.mark_attributes("class", &KeyOutcome::Taken(PLACEHOLDERS.into()));
         bean.ignore_attributes(
@@ -139,8 +143,15 @@ impl XmlTranslator<'_> {
                 bean.mark_attributes(name, &other_order);
             }
         }
-        bean.named("constructor-arg")
-            .for_each(|argument| argument.ignore(NO_CLASSES));
+        let mut encryptor = None;
+        for argument in bean.named("constructor-arg") {
+            if bean.written("class").contains("Encryptable") {
+                argument.take_whole(DECRYPTION);
+                encryptor = Some(Rc::new(self.encryptor(document, argument)));
+            } else {
+                argument.ignore(NO_CLASSES);
+            }
+        }
         let mut found = BTreeMap::new();
         for property in bean.inside("properties/props") {
             if let ("prop", Some(key)) = (&*property.name, self.text(property, "key", "its name")) {
@@ -162,10 +173,7 @@ impl XmlTranslator<'_> {
         if let Err(why) = files {
             bean.refuse(&why);
         }
-        // Of several configurers, the first counts.
-        for (name, value) in found {
-            self.placeholders.of_files.entry(name).or_insert(value);
-        }
+        self.placeholders.add(found, encryptor);
     }
 
     fn property_files(&self, bean: &XmlElement) -> Result<Vec<PathBuf>, String> {

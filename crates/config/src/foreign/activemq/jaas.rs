@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::element::XmlElement;
+use super::jasypt::{DEFAULT_ALGORITHM, JasyptEncryptor, PASSWORD_VARIABLE};
 use super::placeholders::check_clear;
 use super::security::{ANONYMOUS_GROUP, XmlUsers};
 use super::translator::XmlTranslator;
@@ -26,6 +27,15 @@ struct LoginModule {
 }
 
 impl LoginModule {
+    fn option(&self, name: &str) -> Option<&str> {
+        self.options.get(name).map(String::as_str)
+    }
+
+    fn is_on(&self, option: &str) -> bool {
+        self.option(option)
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    }
+
     fn is_sufficient(&self) -> bool {
         self.flag.eq_ignore_ascii_case("sufficient")
     }
@@ -57,7 +67,7 @@ impl XmlTranslator<'_> {
                 PROPERTIES_MODULE => match self.property_users(plugin, module, folder) {
                     Ok(users) => {
                         self.add_users(users);
-                        match module.options.get("reload").is_some_and(|it| it == "true") {
+                        match module.is_on("reload") {
                             true => Changed("its files are read again at SIGHUP, not at each login".into()),
                             false => Taken(USERS.into()),
                         }
@@ -144,7 +154,6 @@ impl XmlTranslator<'_> {
                 "org.apache.activemq.jaas.properties.user" => files[0] = value.clone(),
                 "org.apache.activemq.jaas.properties.group" => files[1] = value.clone(),
                 "baseDir" => folder = self.placeholders.resolve(value)?.into(),
-                // An encrypted password is refused below.
                 "debug" | "reload" | "decrypt" | "algorithm" => {}
                 _ => return Err(format!("Troika does not know its option {option}")),
             }
@@ -155,13 +164,25 @@ impl XmlTranslator<'_> {
                 .map(|read| (path.display().to_string(), read))
         });
         let ((users_file, passwords), (groups_file, groups)) = (passwords?, groups?);
+        let encryptor = module.is_on("decrypt").then(|| {
+            let password = self.placeholders.needed_variable(PASSWORD_VARIABLE)?;
+            JasyptEncryptor::new(
+                module.option("algorithm").unwrap_or(DEFAULT_ALGORITHM),
+                password,
+            )
+        });
         let mut users = XmlUsers::new();
         for (name, password) in passwords {
-            let checked = match password.is_empty() {
-                true => Err("it is empty".into()),
-                false => check_clear(&password),
+            let password = match &encryptor {
+                Some(encryptor) => self.placeholders.decrypted(&password, encryptor),
+                None => check_clear(&password).map(|()| password),
             };
-            checked.map_err(|why| format!("the password of {name} in {users_file}: {why}"))?;
+            let password = password.and_then(|it| match it.is_empty() {
+                true => Err("it is empty".into()),
+                false => Ok(it),
+            });
+            let password =
+                password.map_err(|why| format!("the password of {name} in {users_file}: {why}"))?;
             users.insert(name, (password, Vec::new()));
         }
         for (group, members) in groups {

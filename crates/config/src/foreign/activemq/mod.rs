@@ -2,7 +2,7 @@
 //!
 //! - `files`: reads them. `document`: parses one into an [`element`] tree. `properties`, `placeholders`: `${name}`.
 //! - `beans`: what is beside `<broker>`. `translator`: reads typed values, and collects our settings.
-//!   `copies`: the tables for a list of destinations.
+//!   `copies`: the tables for a list of destinations. `encryptors`, `jasypt`: values in `ENC(…)`.
 //! - `broker`, `stores`, `connectors`, `options`, `ssl_context`, `networks`, `usage`, `policies`, `interceptors`,
 //!   `plugins`, `security`, `jaas`: what is in `<broker>`. `names.txt`: the catalog of all that has no setting.
 //! - `jetty`, `console`, `jolokia`: the files of the web console.
@@ -13,7 +13,7 @@
 //! - No class, entity or URL is loaded. Other files are read only if they are regular local files.
 //! - No outcome or error has the value of a password.
 //!
-//! Caveats: namespaces are not checked, references to beans are not followed, and Spring's expressions are not
+//! Caveats: namespaces are not checked, references to beans are not followed except for Jasypt's, and Spring's expressions are not
 //! evaluated.
 
 mod beans;
@@ -23,9 +23,11 @@ mod console;
 mod copies;
 mod document;
 mod element;
+mod encryptors;
 mod files;
 mod interceptors;
 mod jaas;
+mod jasypt;
 mod jetty;
 mod jolokia;
 mod mqtt_options;

@@ -2,21 +2,33 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::rc::Rc;
 
 use super::files::{ActivemqFolders, XmlSurroundings};
+use super::jasypt::{JasyptEncryptor, encrypted_part};
 use crate::foreign::java_options::{JavaProperty, script_variable, system_properties};
 
 /// Placeholders in the name or value of a placeholder.
 const NESTING_MAX: usize = 16;
 /// The bytes that all replacements of a file may look at.
 const WORK_BYTES_MAX: usize = 8 << 20;
+/// The sum over the keys of all values in `ENC(…)`. Each takes 1,000 by default.
+const ITERATIONS_MAX: u32 = 10_000_000;
+
+/// That of a configurer, or why it cannot be used. The error counts only for a value that needs it.
+pub(super) type SharedEncryptor = Rc<Result<JasyptEncryptor, String>>;
 
 /// The first source that has a name counts: property files, Java's system properties, the environment.
 pub(super) struct Placeholders<'a> {
-    pub of_files: BTreeMap<String, String>,
+    of_files: BTreeMap<String, (String, Option<SharedEncryptor>)>,
     pub of_system: BTreeMap<String, JavaProperty>,
-    variable: &'a dyn Fn(&str) -> Option<String>,
+    /// For system properties and variables.
+    first_encryptor: Option<SharedEncryptor>,
+    scripts: [PathBuf; 2],
+    surroundings: XmlSurroundings<'a>,
     work_bytes: Cell<usize>,
+    iterations: Cell<u32>,
 }
 
 impl<'a> Placeholders<'a> {
@@ -60,8 +72,48 @@ impl<'a> Placeholders<'a> {
         Placeholders {
             of_files: BTreeMap::new(),
             of_system,
-            variable: surroundings.variable,
+            first_encryptor: None,
+            scripts,
+            surroundings,
             work_bytes: Cell::new(0),
+            iterations: Cell::new(0),
+        }
+    }
+
+    /// Adds the properties of a configurer. Of several, the first counts.
+    pub fn add(&mut self, found: BTreeMap<String, String>, encryptor: Option<SharedEncryptor>) {
+        for (name, value) in found {
+            let entry = self.of_files.entry(name);
+            entry.or_insert((value, encryptor.clone()));
+        }
+        self.first_encryptor = self.first_encryptor.take().or(encryptor);
+    }
+
+    /// A variable that an encryptor needs. As in ActiveMQ's script, an assignment there overrides the environment.
+    pub fn needed_variable(&self, name: &str) -> Result<String, String> {
+        let XmlSurroundings { read, variable } = self.surroundings;
+        let assigned = script_variable(&self.scripts, name, read, variable);
+        let value = assigned.map(|it| it.value).or_else(|| variable(name));
+        value.ok_or(format!("ENC(…) needs the environment variable {name}"))
+    }
+
+    /// A value in clear stays as it is.
+    pub fn decrypted(
+        &self,
+        value: &str,
+        encryptor: &Result<JasyptEncryptor, String>,
+    ) -> Result<String, String> {
+        let Some(encoded) = encrypted_part(value) else {
+            return Ok(value.to_owned());
+        };
+        let encryptor = encryptor.as_ref().map_err(String::clone)?;
+        let sum = self.iterations.get().saturating_add(encryptor.iterations);
+        self.iterations.set(sum);
+        match sum > ITERATIONS_MAX {
+            true => Err(format!(
+                "the values in ENC(…) need more than {ITERATIONS_MAX} iterations together"
+            )),
+            false => encryptor.decrypt(encoded),
         }
     }
 
@@ -104,7 +156,7 @@ impl<'a> Placeholders<'a> {
                 None => (&*inner, None),
             };
             let missing = || format!("no property file or environment variable defines {name}");
-            let found = self.find(name).or(default).ok_or_else(missing)?;
+            let found = self.find(name)?.or(default).ok_or_else(missing)?;
             check_clear(&found)?;
             value += before;
             value += &self.expand(&found, depth + 1)?;
@@ -113,21 +165,32 @@ impl<'a> Placeholders<'a> {
         Ok(value + rest)
     }
 
-    fn find(&self, name: &str) -> Option<String> {
-        let known = self
-            .of_files
-            .get(name)
-            .map(String::as_str)
-            .or(self.system_property(name));
-        known.map(String::from).or_else(|| (self.variable)(name))
+    fn find(&self, name: &str) -> Result<Option<String>, String> {
+        let (value, encryptor) = match self.of_files.get(name) {
+            Some((value, encryptor)) => (Some(value.clone()), encryptor),
+            None => {
+                let value = self.system_property(name).map(String::from);
+                let value = value.or_else(|| (self.surroundings.variable)(name));
+                (value, &self.first_encryptor)
+            }
+        };
+        match (value, encryptor) {
+            (Some(value), Some(encryptor)) => match self.decrypted(&value, encryptor) {
+                Ok(clear) => Ok(Some(clear)),
+                Err(why) => Err(format!("the placeholder {name}: {why}")),
+            },
+            (value, _) => Ok(value),
+        }
     }
 }
 
-/// Refuses a value that Jasypt has encrypted: its text must not become a password.
+/// Refuses a value that ActiveMQ would not decrypt either: its text must not become a password.
 pub(super) fn check_clear(value: &str) -> Result<(), String> {
-    match value.trim().starts_with("ENC(") && value.trim().ends_with(')') {
-        true => Err("Troika does not decrypt ENC(…); write the value itself".into()),
-        false => Ok(()),
+    match encrypted_part(value) {
+        Some(_) => Err("ENC(…) is decrypted only in a placeholder of an EncryptablePropertyPlaceholderConfigurer, \
+                        and in JAAS with decrypt=true or EncryptableLDAPLoginModule"
+            .into()),
+        None => Ok(()),
     }
 }
 

@@ -1,4 +1,5 @@
 mod console;
+mod encrypted;
 mod names;
 mod safeguards;
 
@@ -20,6 +21,7 @@ fn read(xml: &[u8], others: &[(&str, &str)]) -> Result<TranslatedSettings, Strin
         Ok(found.ok_or(ErrorKind::NotFound)?.1.to_vec())
     };
     let variable = |name: &str| match name {
+        "ACTIVEMQ_ENCRYPTION_PASSWORD" => Some("activemq".to_owned()),
         "FROM_SHELL" => Some("7".to_owned()),
         "ACTIVEMQ_OPTS" => Some("-Xmx1G -Xmx200m -Dfrom.java=8".to_owned()),
         _ => None,
@@ -323,7 +325,7 @@ fn what_could_weaken_security_or_availability_stops_the_start() {
         (with_plugins(&ANN.repeat(2)), "only one plugin"),
         (
             with_plugins(&ANN.replace("sesame", "ENC(sesame)")),
-            "does not decrypt",
+            "is decrypted only in a placeholder",
         ),
         (
             with_plugins(&ANN.replace("sesame", "sesame${unset}")),

@@ -3,16 +3,16 @@
 //!
 //! Caveats: of several keys, the first is used. PKCS#12 must be in DER, as `keytool` and OpenSSL write it.
 
+mod cipher;
 mod jks;
+mod pem_key;
 mod pkcs12;
 #[cfg(test)]
 mod tests;
 
 use std::path::Path;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use config::{StorePassword, TlsConfig, text_file};
+use config::{StorePassword, TlsConfig};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_cert::Certificate;
 use x509_cert::der::{Decode, Encode};
@@ -21,7 +21,7 @@ use super::pem;
 
 const DAMAGED: &str = "the key store is damaged; copy the file again";
 const WRONG_PASSWORD: &str = "the password of the key store is wrong";
-const WRONG_KEY_PASSWORD: &str = "the password of its key is wrong; see tls.key_password";
+const WRONG_KEY_PASSWORD: &str = "the password of its key is wrong; see key_password";
 const CHAIN_MAX: usize = 16;
 
 /// A certificate with those of its issuers, and its key.
@@ -66,6 +66,7 @@ fn parse(
 #[doc(hidden)]
 pub fn read_key_store(bytes: &[u8], store: Option<&str>, key: &str) -> Vec<Vec<u8>> {
     let key = Some(key);
+    drop(pem_key::decrypt(&String::from_utf8_lossy(bytes), key));
     let Some(Ok(content)) = parse(bytes, KeyStorePasswords { store, key }) else {
         return Vec::new();
     };
@@ -86,25 +87,9 @@ pub(super) fn identity(config: &TlsConfig, path: &Path) -> Option<Result<StoredI
     Some(open(path, KeyStorePasswords { store, key })?.and_then(KeyStoreContent::identity))
 }
 
-/// The key in a PEM file. It may be encrypted, in the format PKCS#8.
+/// The key in a PEM file. It may be encrypted.
 pub(super) fn pem_key(config: &TlsConfig, path: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    let text = text_file::read_pem(path).map_err(|error| error.to_string())?;
-    let encrypted = text.split_once("-----BEGIN ENCRYPTED PRIVATE KEY-----");
-    let Some(((_, rest), password)) = encrypted.zip(clear(config.key_password.as_ref())) else {
-        return Ok(pem::read(path, "private key")?.swap_remove(0));
-    };
-    let encoded = String::from_iter(
-        rest.split('-')
-            .next()
-            .unwrap_or_default()
-            .split_whitespace(),
-    );
-    let der = BASE64
-        .decode(encoded)
-        .map_err(|_| "its PEM format is damaged; copy the file again")?;
-    Ok(PrivateKeyDer::Pkcs8(
-        pkcs12::read_key(&der, password)?.into(),
-    ))
+    pem_key::read(path, clear(config.key_password.as_ref()))
 }
 
 /// The certificates in `tls.certificate`, in any format.

@@ -6,13 +6,12 @@
 use std::cell::Cell;
 use std::num::NonZeroU32;
 
-use aws_lc_rs::cipher::{self, DecryptionContext, PaddedBlockDecryptingKey, UnboundCipherKey};
 use aws_lc_rs::{digest, hmac, pbkdf2};
-use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::{BlockCipher, BlockDecryptMut, InnerIvInit, KeyInit};
+use md5::{Digest, Md5};
 use x509_cert::der::asn1::{AnyRef, ObjectIdentifier};
 use x509_cert::der::{Decode, Encode, Reader, SliceReader};
 
+use super::cipher::KeyCipher;
 use super::{
     DAMAGED, KeyStoreContent, KeyStorePasswords, WRONG_KEY_PASSWORD, WRONG_PASSWORD, utf16,
 };
@@ -30,6 +29,7 @@ const TRUSTED: &str = "2.16.840.1.113894.746875.1.1";
 const PBES2: &str = "1.2.840.113549.1.5.13";
 const PBKDF2: &str = "1.2.840.113549.1.5.12";
 const DES3_CBC: &str = "1.2.840.113549.3.7";
+const MD5_DES: &str = "1.2.840.113549.1.5.3";
 const SHA1_3DES: &str = "1.2.840.113549.1.12.1.3";
 const SHA1_RC2_40: &str = "1.2.840.113549.1.12.1.6";
 
@@ -62,7 +62,8 @@ pub(super) fn read(
             match (&*kind, passwords.key.filter(|_| content.key.is_none())) {
                 (KEY_BAG, Some(_)) => content.key = value.to_der().ok(),
                 (ENCRYPTED_KEY_BAG, Some(password)) => {
-                    content.key = Some(reader.decrypt_key(value, password)?);
+                    let key = reader.decrypt_key(value, password)?;
+                    content.key = Some(key.ok_or(WRONG_KEY_PASSWORD)?);
                 }
                 (CERTIFICATE_BAG, _) if is_trusted(bag) => {
                     content.trusted.push(certificate(value)?)
@@ -79,8 +80,8 @@ pub(super) fn read(
     Ok(content)
 }
 
-/// Decrypts a key in the format PKCS#8.
-pub(super) fn read_key(bytes: &[u8], password: &str) -> Result<Vec<u8>, String> {
+/// Decrypts a key in the format PKCS#8. `None` if the password is wrong.
+pub(super) fn read_key(bytes: &[u8], password: &str) -> Result<Option<Vec<u8>>, String> {
     let reader = Pkcs12Reader {
         iterations: Cell::new(0),
     };
@@ -110,6 +111,10 @@ fn sequence(bytes: &[u8]) -> Result<Vec<AnyRef<'_>>, String> {
     fields(AnyRef::from_der(bytes).map_err(|_| DAMAGED)?)
 }
 
+pub(super) fn is_sequence(bytes: &[u8]) -> bool {
+    sequence(bytes).is_ok()
+}
+
 fn field(value: AnyRef<'_>, at: usize) -> Result<AnyRef<'_>, String> {
     Ok(*fields(value)?.get(at).ok_or(DAMAGED)?)
 }
@@ -125,9 +130,10 @@ fn typed(value: AnyRef<'_>) -> Result<(String, AnyRef<'_>), String> {
     Ok((kind_of(value)?, field(field(value, 1)?, 0)?))
 }
 
-fn unknown(algorithm: &str) -> String {
+pub(super) fn unknown(algorithm: &str) -> String {
     format!(
-        "the key store uses the unknown algorithm {algorithm}; convert it with `keytool -importkeystore`"
+        "it uses the unknown algorithm {algorithm}; convert a key store with `keytool -importkeystore`, and a key \
+         with `openssl pkcs8 -topk8 -v2 aes256`"
     )
 }
 
@@ -147,9 +153,7 @@ impl Pkcs12Reader {
         self.iterations
             .set(self.iterations.get().saturating_add(count.get()));
         if self.iterations.get() > ITERATIONS_MAX {
-            return Err(format!(
-                "the key store needs more than {ITERATIONS_MAX} iterations"
-            ));
+            return Err(format!("it needs more than {ITERATIONS_MAX} iterations"));
         }
         Ok((field(parameters, at)?.value(), count))
     }
@@ -193,10 +197,9 @@ impl Pkcs12Reader {
         }
     }
 
-    fn decrypt_key(&self, key: AnyRef<'_>, password: &str) -> Result<Vec<u8>, String> {
+    fn decrypt_key(&self, key: AnyRef<'_>, password: &str) -> Result<Option<Vec<u8>>, String> {
         let key = self.decrypt(field(key, 0)?, field(key, 1)?.value(), password)?;
-        let key = key.filter(|key| sequence(key).is_ok());
-        Ok(key.ok_or(WRONG_KEY_PASSWORD)?)
+        Ok(key.filter(|key| is_sequence(key)))
     }
 
     /// `None` if the padding shows that the password is wrong.
@@ -207,28 +210,22 @@ impl Pkcs12Reader {
         password: &str,
     ) -> Result<Option<Vec<u8>>, String> {
         let parameters = field(algorithm, 1)?;
-        let derived = |key_bytes: usize| -> Result<_, String> {
-            let (hash, salt) = (&digest::SHA1_FOR_LEGACY_USE_ONLY, self.salt(parameters, 0)?);
-            let key = derive(hash, password, salt, FOR_KEY, key_bytes);
-            Ok((key, derive(hash, password, salt, FOR_IV, 8)))
+        let cipher = match &*kind_of(algorithm)? {
+            PBES2 => return self.decrypt_pbes2(parameters, data, password),
+            // PBES1 of RFC 8018, the default of `openssl pkcs8` before version 1.1.
+            MD5_DES => {
+                let (salt, iterations) = self.salt(parameters, 0)?;
+                let first = Md5::digest([password.as_bytes(), salt].concat());
+                let sum = (1..iterations.get()).fold(first, |sum, _| Md5::digest(sum));
+                return Ok(KeyCipher::Des.decrypt(&sum[..8], &sum[8..], data));
+            }
+            SHA1_3DES => KeyCipher::TripleDes,
+            SHA1_RC2_40 => KeyCipher::Rc2,
+            other => return Err(unknown(other)),
         };
-        match &*kind_of(algorithm)? {
-            PBES2 => self.decrypt_pbes2(parameters, data, password),
-            SHA1_3DES => {
-                let (key, iv) = derived(24)?;
-                let cipher = des::TdesEde3::new_from_slice(&key).map_err(|_| DAMAGED)?;
-                Ok(decrypt_legacy(cipher, &iv, data))
-            }
-            SHA1_RC2_40 => {
-                let (key, iv) = derived(5)?;
-                Ok(decrypt_legacy(
-                    rc2::Rc2::new_with_eff_key_len(&key, 40),
-                    &iv,
-                    data,
-                ))
-            }
-            other => Err(unknown(other)),
-        }
+        let (hash, salt) = (&digest::SHA1_FOR_LEGACY_USE_ONLY, self.salt(parameters, 0)?);
+        let key = derive(hash, password, salt, FOR_KEY, cipher.key_bytes());
+        Ok(cipher.decrypt(&key, &derive(hash, password, salt, FOR_IV, 8), data))
     }
 
     fn decrypt_pbes2(
@@ -238,10 +235,11 @@ impl Pkcs12Reader {
         password: &str,
     ) -> Result<Option<Vec<u8>>, String> {
         let (derivation, encryption) = (field(parameters, 0)?, field(parameters, 1)?);
-        let (algorithm, key_bytes) = match &*kind_of(encryption)? {
-            "2.16.840.1.101.3.4.1.2" => (Some(&cipher::AES_128), 16),
-            "2.16.840.1.101.3.4.1.42" => (Some(&cipher::AES_256), 32),
-            DES3_CBC => (None, 24),
+        let cipher = match &*kind_of(encryption)? {
+            "2.16.840.1.101.3.4.1.2" => KeyCipher::Aes128,
+            "2.16.840.1.101.3.4.1.22" => KeyCipher::Aes192,
+            "2.16.840.1.101.3.4.1.42" => KeyCipher::Aes256,
+            DES3_CBC => KeyCipher::TripleDes,
             other => return Err(unknown(other)),
         };
         if kind_of(derivation)? != PBKDF2 {
@@ -260,37 +258,10 @@ impl Pkcs12Reader {
             Some(other) => return Err(unknown(other)),
         };
         let (salt, iterations) = self.salt(settings, 0)?;
-        let mut key = vec![0; key_bytes];
+        let mut key = vec![0; cipher.key_bytes()];
         pbkdf2::derive(hash, iterations, salt, password.as_bytes(), &mut key);
-        let Some(algorithm) = algorithm else {
-            let cipher = des::TdesEde3::new_from_slice(&key).map_err(|_| DAMAGED)?;
-            return Ok(decrypt_legacy(cipher, field(encryption, 1)?.value(), data));
-        };
-        let iv: [u8; 16] = field(encryption, 1)?
-            .value()
-            .try_into()
-            .map_err(|_| DAMAGED)?;
-        let key =
-            UnboundCipherKey::new(algorithm, &key).and_then(PaddedBlockDecryptingKey::cbc_pkcs7);
-        let mut data = data.to_vec();
-        let clear = key.and_then(|key| key.decrypt(&mut data, DecryptionContext::Iv128(iv.into())));
-        Ok(clear.ok().map(|clear| clear.to_vec()))
+        Ok(cipher.decrypt(&key, field(encryption, 1)?.value(), data))
     }
-}
-
-fn decrypt_legacy<C: BlockCipher + BlockDecryptMut>(
-    cipher: C,
-    iv: &[u8],
-    data: &[u8],
-) -> Option<Vec<u8>> {
-    let decryptor = cbc::Decryptor::inner_iv_slice_init(cipher, iv).ok()?;
-    let mut data = data.to_vec();
-    Some(
-        decryptor
-            .decrypt_padded_mut::<Pkcs7>(&mut data)
-            .ok()?
-            .to_vec(),
-    )
 }
 
 /// The derivation of RFC 7292, appendix B.2.

@@ -96,3 +96,33 @@ fn a_damaged_store_gives_no_other_content() {
         }
     }
 }
+
+#[test]
+fn a_key_in_pem_is_decrypted_in_each_form_that_openssl_writes() {
+    let public_key = |key| {
+        let key = crate::tls::provider().key_provider.load_private_key(key);
+        key.unwrap().public_key().unwrap().to_vec()
+    };
+    let mut count = 0;
+    for file in std::fs::read_dir(path("../encrypted-keys")).unwrap() {
+        let file = file.unwrap().path();
+        let name = file.file_name().unwrap().to_str().unwrap();
+        let Some((kind, _)) = name.split_once('-') else {
+            continue;
+        };
+        let clear = pem_key::read(&file.with_file_name(format!("{kind}.pem")), None);
+        let key = pem_key::read(&file, Some(PASSWORD)).expect(name);
+        assert_eq!(public_key(key), public_key(clear.unwrap()), "{name}");
+        let refusal = |password| pem_key::read(&file, password).unwrap_err();
+        assert_eq!(refusal(None), pem_key::NEEDS_PASSWORD, "{name}");
+        assert_eq!(refusal(Some("other")), pem_key::WRONG_PASSWORD, "{name}");
+        count += 1;
+    }
+    assert_eq!(count, 10);
+    // Some of these give a valid padding.
+    let text = std::fs::read_to_string(path("../encrypted-keys/ec-traditional-des.pem")).unwrap();
+    for number in 0..2000 {
+        let key = pem_key::decrypt(&text, Some(&number.to_string()));
+        assert_eq!(key.unwrap().unwrap_err(), pem_key::WRONG_PASSWORD);
+    }
+}

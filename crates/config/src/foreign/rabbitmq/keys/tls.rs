@@ -208,6 +208,10 @@ impl<'a> ConfTranslator<'a> {
             ("cacertfile", _) => self.copy("bridges.tls.ca", line),
             ("certfile", _) => self.copy("bridges.tls.certificate", line),
             ("keyfile", _) => self.copy("bridges.tls.key", line),
+            ("password", value) => {
+                let password = clear_text(value.trim_matches('"'))?;
+                self.set("bridges.tls.key_password", password, line)
+            }
             ("verify", "verify_peer") => as_it_is("bridges verify their peers"),
             ("verify", _) => {
                 omitted("bridges verify their peers, except as bridges.tls.unverified allows")
