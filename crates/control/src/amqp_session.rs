@@ -21,7 +21,7 @@ pub const NAME_BYTES_MAX: usize = 255;
 /// An authenticated user for whom this process acts.
 pub struct LocalUser<'a> {
     pub handle: &'a ControlHandle,
-    pub name: &'a str,
+    pub identity: &'a gateway::access::User,
     pub vhost: &'a str,
     /// The user's connection to this process.
     pub peer: Peer,
@@ -48,7 +48,7 @@ pub enum AmqpFailure {
 impl AmqpSession {
     /// Enters the user's virtual host.
     pub fn open(user: &LocalUser<'_>) -> Result<AmqpSession, AmqpFailure> {
-        let stream = local_client::connect(user.handle, user.peer, user.name);
+        let stream = local_client::connect(user.handle, user.peer, user.identity);
         let stream = stream.and_then(|stream| {
             stream.set_read_timeout(Some(ANSWER_WAIT))?;
             stream.set_write_timeout(Some(ANSWER_WAIT))?;
@@ -56,7 +56,7 @@ impl AmqpSession {
         });
         let capabilities = Table::new().with("authentication_failure_close", true);
         let options = AmqpClientOptions {
-            user: user.name.to_owned(),
+            user: user.identity.name().to_owned(),
             password: String::new(),
             vhost: user.vhost.to_owned(),
             properties: Table::new()

@@ -14,7 +14,9 @@ pub(crate) struct AuthorRights<'t>(Option<StoredRights<'t>>);
 
 impl<'t> AuthorRights<'t> {
     pub fn of(handle: &ControlHandle, scope: TopologyScope<'t>) -> AuthorRights<'t> {
-        let rights = handle.author().map(|it| StoredRights::of(scope, &it.user));
+        let rights = handle
+            .author()
+            .map(|it| StoredRights::of_user(scope, it.user.clone()));
         AuthorRights(rights.filter(|rights| !rights.is_administrator()))
     }
 

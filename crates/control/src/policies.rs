@@ -34,7 +34,7 @@ pub(super) fn set(
     let scope = scope(&topology, vhost)?;
     let mut spec = to_spec(scope, layer, policy)?;
     if let Some(rights) = AuthorRights::of(handle, scope).restricted() {
-        let user = rights.user_name();
+        let user = &*rights.user().id_for_later();
         crate::policy_rights::check(&spec, rights)?;
         bridge::federation::check_policy_rights(&spec, user, scope)
             .map_err(ControlError::Forbidden)?;

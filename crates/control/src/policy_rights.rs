@@ -20,7 +20,7 @@ pub(crate) fn check(policy: &PolicySpec, rights: &StoredRights<'_>) -> Result<()
         return Err(ControlError::Forbidden(format!(
             "this policy sends messages elsewhere, so user \"{}\" needs the read permission for every name that \
              \"{}\" can match",
-            rights.user_name(),
+            rights.user().name(),
             policy.pattern
         )));
     }

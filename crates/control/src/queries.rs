@@ -199,6 +199,8 @@ pub struct ConnectionDetails {
     pub namespace: Option<NamespaceId>,
     /// Empty before the login.
     pub user: Box<str>,
+    /// The id of that user, once the connection has a virtual host.
+    pub owner: Option<std::sync::Arc<str>>,
     /// The client's name for itself.
     pub client: Box<str>,
     pub opened_at: Instant,
@@ -257,6 +259,7 @@ pub(crate) fn connection_at(
         peer: connection.peer,
         namespace: connection.namespace,
         user: client.map_or("", |client| client.user()).into(),
+        owner: connection.user.clone(),
         client: client.map_or("", |client| client.name()).into(),
         opened_at: connection.opened_at,
         received_bytes: connection.received_bytes,

@@ -72,7 +72,7 @@ fn row(branch: &BranchReport, topology: &Topology) -> TransactionRow {
     let queues = queues.filter_map(|id| topology.queue_by_id(*id));
     TransactionRow {
         xid: branch.name.to_string(),
-        user: branch.user.to_string(),
+        user: gateway::access::name_of_user(&branch.user).to_owned(),
         prepared_ms: branch.time.0,
         age_s: since_1970().as_secs().saturating_sub(branch.time.0 / 1000),
         sends: branch.sends,

@@ -13,7 +13,7 @@ use broker::node::{Node, NodeConfig};
 use broker::properties::Properties;
 use broker::record::Record;
 use broker::topology::{NamespaceAccess, Topology, TopologyLimits, TopologyScope};
-use gateway::access::{Access, Credentials, Denied, User, UserKind};
+use gateway::access::{Access, Credentials, Denied, User};
 use gateway::dial::{Dialler, Endpoint};
 use gateway::event_loop::{AccessControl, ConnectionBuffers, Engine, EventLoop};
 use gateway::frontend::{Alarms, CloseMode, Connections, Frontend, Peer, Protocol};
@@ -343,11 +343,7 @@ impl Access for AllowAll {
     }
 
     fn anonymous(&self, _peer: &Peer) -> Option<User> {
-        Some(User {
-            name: "guest".into(),
-            tags: Vec::new(),
-            kind: UserKind::Stored,
-        })
+        Some(User::with_id("guest"))
     }
 
     fn has_signing_users(&self) -> bool {

@@ -1,5 +1,7 @@
 //! The client of a connection: its address, its user, and what it supports.
 
+use std::sync::Arc;
+
 use amqp::{SaslMechanism, Table, TableRef};
 use broker::id::SessionId;
 use declarations::rabbitmq::error::AmqpError;
@@ -131,7 +133,12 @@ impl AmqpClientInfo {
 
     /// Empty before the login.
     pub fn user_name(&self) -> &str {
-        self.user().map_or("", |user| &user.name)
+        self.user().map_or("", User::name)
+    }
+
+    /// The key of what the user owns; empty before the login.
+    pub fn user_id(&self) -> Arc<str> {
+        self.user().map(User::id).cloned().unwrap_or_default()
     }
 
     pub fn rights(&self) -> &Rights {
@@ -149,7 +156,7 @@ impl AmqpClientInfo {
         Err(AmqpError::precondition(format!(
             "user_id property set to '{}' but authenticated user was '{}'",
             String::from_utf8_lossy(claimed),
-            user.name
+            user.name()
         )))
     }
 }

@@ -368,19 +368,19 @@ impl AmqpConnection {
         let Some(user) = self.client.user() else {
             return Ok(());
         };
-        let known = scope.cx.topology.user(&user.name);
+        let known = scope.cx.topology.user(user.id());
         let max = known.and_then(|known| known.channels_max);
         if scope
             .shared
             .user_channels
-            .enter(&user.name, max.unwrap_or(u64::MAX))
+            .enter(user.id(), max.unwrap_or(u64::MAX))
         {
             return Ok(());
         }
         Err(AmqpError::not_allowed(format!(
             "number of channels opened for user '{}' has reached the maximum allowed user limit of \
              {}",
-            user.name,
+            user.name(),
             max.unwrap_or(u64::MAX)
         )))
     }
@@ -388,7 +388,7 @@ impl AmqpConnection {
     /// `count` channels were closed.
     pub fn uncount_channels(&self, count: usize, scope: &mut AmqpScope<'_, '_>) {
         if let Some(user) = self.client.user() {
-            (0..count).for_each(|_| scope.shared.user_channels.leave(&user.name));
+            (0..count).for_each(|_| scope.shared.user_channels.leave(user.id()));
         }
     }
 

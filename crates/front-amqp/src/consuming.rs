@@ -244,11 +244,7 @@ impl AmqpConnection {
         new: &NewConsumer<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
-        let user = self
-            .client
-            .user()
-            .map(|user| user.name.clone())
-            .unwrap_or_default();
+        let user = self.client.user_id();
         let claim = scope.shared.consumers.claim(&user).ok_or_else(|| {
             let held = scope.shared.consumers.held_by(&user);
             AmqpError::not_allowed(format!("reached maximum ({held}) of consumers per user"))

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use amqp::{Method, ProtocolHeader, SaslMechanism, TableRef};
-use broker::topology::NamespaceAccess;
 use declarations::rabbitmq::error::AmqpError;
 use gateway::access::{Credentials, Denied, Login, User};
 use gateway::first_bytes::{self, DetectedProtocol};
@@ -169,7 +168,7 @@ impl AmqpConnection {
                 EntryRefusal::NoPermission => scope.cx.reached_limit(user, namespace),
                 EntryRefusal::NamespaceLimit(_) | EntryRefusal::UserLimit(_) => None,
             };
-            entry_error(limit.unwrap_or(refusal), vhost, &user.name)
+            entry_error(limit.unwrap_or(refusal), vhost, user.name())
         })?;
         self.namespace = namespace.id;
         self.vhost = Arc::clone(&namespace.spec.name);
@@ -180,15 +179,10 @@ impl AmqpConnection {
 
     /// Whether the user may still enter the virtual host.
     fn check_vhost(&self, scope: &AmqpScope<'_, '_>) -> Result<(), AmqpError> {
-        let user = self.client.user();
-        let access = user.map(|user| scope.cx.access.namespace_access(user, scope.cx.names));
-        match access {
-            Some(NamespaceAccess::Refused) | None => Err(entry_error(
-                EntryRefusal::NoPermission,
-                &self.vhost,
-                self.client.user_name(),
-            )),
-            Some(NamespaceAccess::Limited(_) | NamespaceAccess::Full) => Ok(()),
+        let (refusal, user) = (EntryRefusal::NoPermission, self.client.user_name());
+        match self.client.rights().is_admitted(scope.cx) {
+            true => Ok(()),
+            false => Err(entry_error(refusal, &self.vhost, user)),
         }
     }
 
@@ -200,9 +194,8 @@ impl AmqpConnection {
         client: String,
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        if let Some(name) = scope.cx.connections.local_user(self.session) {
-            let credentials = Credentials::Verified { name: &name };
-            return self.log_in(SaslMechanism::Plain, credentials, client, scope);
+        if let Some(result) = scope.cx.local_login(self.session, self.client.peer()) {
+            return self.answer_login(SaslMechanism::Plain, &client, result, scope);
         }
         let settings = &scope.shared.settings;
         let identity = scope.cx.connections.tls_identity(self.session);
@@ -292,7 +285,10 @@ impl AmqpConnection {
         result: Result<User, Denied>,
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        let login = result.map(|user| self.client.set_user(user, self.session, mechanism));
+        let login = result.map(|user| {
+            scope.cx.connections.set_client(self.session, &user, client);
+            self.client.set_user(user, self.session, mechanism);
+        });
         let key = match login {
             Ok(()) => "user.authentication.success",
             Err(_) => "user.authentication.failure",
@@ -304,9 +300,7 @@ impl AmqpConnection {
         );
         match login {
             Ok(()) => {
-                let connections = &mut scope.cx.connections;
-                connections.set_authenticated(self.session);
-                connections.set_client(self.session, self.client.user_name(), client);
+                scope.cx.connections.set_authenticated(self.session);
                 self.enter(AmqpConnectionPhase::Tuning);
                 self.send(0, &scope.shared.settings.offer().tune(), scope);
             }

@@ -357,8 +357,7 @@ impl Frontend for AmqpFrontend {
         }
         if let Some((name, state)) = gateway::access::locked_out(fact) {
             self.disconnect_all(cx, |connection| {
-                let user = connection.client.user_name();
-                (user == name).then(|| format!("user '{user}' is {state}"))
+                (*connection.client.user_id() == *name).then(|| format!("user '{name}' is {state}"))
             });
         }
     }

@@ -233,7 +233,7 @@ impl AmqpConnection {
             return Err(AmqpError::reserved_prefix("queue", &name));
         }
         let mut spec = declaration.client_spec(self.session, scope.cx.names)?;
-        spec.declared_by = self.client.user().map(|user| Arc::clone(&user.name));
+        spec.declared_by = self.client.user().map(|user| Arc::clone(user.id()));
         let change = TopologyChange::DeclareQueue(spec);
         let what = AmqpContinuation::DeclareQueue {
             declaration: Box::new(declaration),

@@ -13,7 +13,7 @@ pub(crate) const TABLES: &[FrontendTable<AmqpFrontend>] = &[SharedTable {
         effect: "closes the user's AMQP connections that have consumers; their exclusive queues are lost",
         free: |frontend, user, cx| {
             frontend.disconnect_all(cx, |connection| {
-                let holds = connection.client.user_name() == user
+                let holds = *connection.client.user_id() == *user
                     && connection.channels.consumer_count() > 0;
                 holds.then(|| TABLE_FREED.to_owned())
             });

@@ -355,7 +355,10 @@ fn queue_headers(queue: &Queue, topology: &Topology, node: &str) -> Table {
         shown.push(format!("{{<<\"{QUEUE_TYPE}\">>,longstr,<<\"{name}\">>}}").into());
     }
     if let Some(user) = &spec.declared_by {
-        headers = headers.with("user_who_performed_action", &**user);
+        headers = headers.with(
+            "user_who_performed_action",
+            gateway::access::name_of_user(user),
+        );
     }
     headers
         .with("durable", spec.is_declared_durable())

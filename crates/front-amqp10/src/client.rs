@@ -77,11 +77,14 @@ impl Amqp10ClientState {
     }
 
     /// Empty before the login.
-    pub fn user_name(&self) -> Arc<str> {
-        self.rights
-            .user()
-            .map(|user| Arc::clone(&user.name))
-            .unwrap_or_default()
+    pub fn user_name(&self) -> &str {
+        self.rights.user().map_or("", |user| user.name())
+    }
+
+    /// The key of what the user owns; empty before the login.
+    pub fn user_id(&self) -> Arc<str> {
+        let id = self.rights.user().map(|user| user.id());
+        id.cloned().unwrap_or_default()
     }
 
     /// The rights for a message to an exchange. ActiveMQ's authorization knows only the queues of the default one.

@@ -212,7 +212,7 @@ impl Frontend for Amqp10Frontend {
         }
         if let Some((name, state)) = locked_out(fact) {
             self.disconnect_all(cx, |client| {
-                (*client.user_name() == *name).then(|| format!("user '{name}' is {state}"))
+                (*client.user_id() == *name).then(|| format!("user '{name}' is {state}"))
             });
         }
     }

@@ -48,7 +48,7 @@ impl Amqp10Frontend {
         held: fn(&Amqp10ClientState) -> usize,
     ) -> Vec<Command> {
         self.disconnect_all(cx, |client| {
-            let holds = *client.user_name() == *user && held(client) > 0;
+            let holds = *client.user_id() == *user && held(client) > 0;
             holds.then(|| TABLE_FREED.to_owned())
         });
         Vec::new()

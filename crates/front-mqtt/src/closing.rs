@@ -185,7 +185,7 @@ impl MqttConnection {
         let queue = self.durable_queue().filter(stays);
         let orphan = OrphanedWill {
             will,
-            user: self.user_name(),
+            user: self.user_id(),
             permit,
             login: self.rights.user().cloned(),
             wait: queue.map_or(WillWait::Space, WillWait::Delay),
@@ -204,7 +204,7 @@ impl MqttConnection {
             pending.leave_groups(self.namespace, &mut scope.shared.groups);
         }
         let directory = &mut scope.shared.directory;
-        let successor = directory.leave(&self.client_key(), self.user_name(), self.session);
+        let successor = directory.leave(&self.client_key(), self.user_id(), self.session);
         let order = successor.map(|session| (session, MqttOrder::Open));
         scope.shared.orders.extend(order);
     }

@@ -127,9 +127,14 @@ impl MqttConnection {
     }
 
     /// Empty before the login.
-    pub fn user_name(&self) -> Arc<str> {
+    pub fn user_name(&self) -> &str {
+        self.rights.user().map_or("", |user| user.name())
+    }
+
+    /// The key of what the user owns; empty before the login.
+    pub fn user_id(&self) -> Arc<str> {
         let user = self.rights.user();
-        user.map(|user| Arc::clone(&user.name)).unwrap_or_default()
+        user.map(|user| Arc::clone(user.id())).unwrap_or_default()
     }
 
     /// The queue of the session, if that outlasts a crash.

@@ -89,8 +89,8 @@ impl MqttLogins {
         &mut self,
         session: SessionId,
         peer: &Peer,
-        user_name: Option<&str>,
-        password: Option<&[u8]>,
+        (user_name, password): (Option<&str>, Option<&[u8]>),
+        client_id: &str,
         cx: &mut Context<'_>,
     ) -> (MqttClaim, Login) {
         let certificate = match cx.connections.tls_identity(session) {
@@ -101,8 +101,8 @@ impl MqttLogins {
         let (user_name, password) = (user_name.unwrap_or_default(), password.unwrap_or_default());
         let (claim, name) = self.place(user_name, certificate.as_deref(), peer, cx.topology);
         let settings = &self.settings;
-        let certificate = (certificate.as_deref())
-            .filter(|name| settings.cert_login && cx.topology.user(name).is_some());
+        let certificate =
+            (certificate.as_deref()).filter(|name| settings.cert_login && cx.may_know_user(name));
         let credentials = match (certificate, &settings.default_user) {
             _ if !user_name.is_empty() || !password.is_empty() => {
                 Credentials::Password { name, password }
@@ -119,7 +119,8 @@ impl MqttLogins {
             },
             (None, None) => Credentials::Missing,
         };
-        (claim, cx.access.log_in(session, peer, credentials))
+        let login = (cx.access).log_in_device(session, peer, credentials, &claim.vhost, client_id);
+        (claim, login)
     }
 
     /// The virtual host, and the name of the user.
@@ -153,18 +154,16 @@ impl MqttLogins {
         shared: &MqttShared,
         cx: &mut Context<'_>,
     ) -> Result<(Rights, NamespaceId), MqttLoginRefusal> {
-        let may_enter =
-            |user: &User| self.settings.allow_anonymous || user.kind == UserKind::Stored;
+        let may_enter = |user: &User| self.settings.allow_anonymous || user.is_proven();
         let Some(user) = result.ok().filter(may_enter) else {
             cx.connections
                 .set_end_reason(session, "the login was refused");
             return Err(MqttLoginRefusal::BadCredentials);
         };
         let shown = |name: &str| String::from_iter(name.chars().take(NAME_SHOWN_MAX));
-        cx.connections
-            .set_client(session, &user.name, &shown(client_id));
+        cx.connections.set_client(session, &user, &shown(client_id));
         let replaced = |namespace| {
-            (shared.directory).replaced_by(&(namespace, client_id.into()), Arc::clone(&user.name))
+            (shared.directory).replaced_by(&(namespace, client_id.into()), Arc::clone(user.id()))
         };
         let namespace = self.enter_vhost(&claim, &user, session, replaced, cx);
         let namespace = namespace.map_err(|(refusal, why)| {
@@ -207,7 +206,7 @@ impl MqttLogins {
     ) -> Result<NamespaceId, (MqttLoginRefusal, &'static str)> {
         use MqttLoginRefusal::{NotAuthorized, QuotaExceeded};
         // Such a user has all rights, which ActiveMQ's clients get in one virtual host.
-        let is_unknown = user.kind == UserKind::Anonymous && cx.topology.user(&user.name).is_none();
+        let is_unknown = user.kind == UserKind::Anonymous && cx.topology.user(user.id()).is_none();
         let usual = [&*self.settings.vhost, &*self.settings.jms_vhost];
         if is_unknown && claim.is_chosen && !usual.contains(&&*claim.vhost) {
             return Err((NotAuthorized, "an anonymous client cannot choose it"));

@@ -42,8 +42,8 @@ impl MqttConnection {
                 .with("timeout", i64::from(self.terms.keep_alive_s))
                 .with("name", self.name())
                 .with("type", "network")
-                .with("user", &*user)
-                .with("user_who_performed_action", &*user)
+                .with("user", user)
+                .with("user_who_performed_action", user)
                 .with("vhost", vhost)
         });
     }
@@ -120,7 +120,7 @@ impl MqttConnection {
             .with("vhost", scope.cx.topology.namespace_name(self.namespace))
             .with("connection", self.name())
             .with("channel", 0)
-            .with("user", &*self.user_name());
+            .with("user", self.user_name());
             headers.0.extend(common.0);
             let message =
                 ObservedMessage::trace((self.namespace, key), &headers, body, scope.cx.now);

@@ -137,8 +137,8 @@ impl MqttConnection {
         let (claim, login) = logins.begin(
             self.session,
             &self.peer,
-            connect.user,
-            connect.password,
+            (connect.user, connect.password),
+            &self.client_id,
             scope.cx,
         );
         self.hello = Some(Box::new(MqttHello {
@@ -163,7 +163,7 @@ impl MqttConnection {
         let Some(claim) = self.hello.as_mut().and_then(|hello| hello.claim.take()) else {
             return Ok(());
         };
-        self.announce_login(result.as_ref().ok().map(|user| &*user.name), scope);
+        self.announce_login(result.as_ref().ok().map(|user| user.name()), scope);
         let hint = result
             .as_ref()
             .err()
@@ -179,7 +179,7 @@ impl MqttConnection {
 
         self.phase = MqttPhase::Queued;
         let directory = &mut scope.shared.directory;
-        let Some((holder, outrun)) = directory.enter(self.client_key(), self.user_name(), session)
+        let Some((holder, outrun)) = directory.enter(self.client_key(), self.user_id(), session)
         else {
             return self.open(scope);
         };
@@ -230,7 +230,7 @@ impl MqttConnection {
             if waits
                 && !shared
                     .wills
-                    .has_room(&self.user_name(), &self.client_id, stored)
+                    .has_room(&self.user_id(), &self.client_id, stored)
             {
                 let text = "the user has too many wills that wait for their delay";
                 return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text));
@@ -238,7 +238,7 @@ impl MqttConnection {
         }
         // A session without a queue has no other protection.
         let directory = &shared.directory;
-        if directory.is_held_by_other(&self.client_key(), self.user_name())
+        if directory.is_held_by_other(&self.client_key(), self.user_id())
             && !self.rights.may_keep_session(cx)
         {
             let text = "another user is connected with this client id, and this one has no right for its session";
@@ -303,7 +303,7 @@ impl MqttConnection {
         });
         let declare = (self.terms.expiry_s > 0).then(|| {
             TopologyChange::DeclareQueue(QueueSpec {
-                declared_by: Some(self.user_name()),
+                declared_by: Some(self.user_id()),
                 ..durable_session(&self.client_id, self.terms.expiry_s)
             })
         });
@@ -488,7 +488,7 @@ impl MqttConnection {
         self.send(&MqttPacket::ConnAck(answer), scope);
         let hello = self.hello.take().expect("CONNACK is not sent");
         if let Some(will) = &hello.will {
-            scope.store_will(self.session, &self.client_key(), self.user_name(), will);
+            scope.store_will(self.session, &self.client_key(), self.user_id(), will);
         }
         self.announce_connection("connection.created", scope);
         self.will = hello.will;

@@ -270,7 +270,7 @@ impl MqttConnection {
         if self.queue.is_none() && !pending.added.is_empty() {
             let pending_max = Some(u64::from(shared.settings.pending_max)).filter(|max| *max > 0);
             changes.push(TopologyChange::DeclareQueue(QueueSpec {
-                declared_by: Some(self.user_name()),
+                declared_by: Some(self.user_id()),
                 ..volatile_session(&self.client_id, self.session, pending_max)
             }));
         }

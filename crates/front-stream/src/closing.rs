@@ -96,10 +96,10 @@ impl StreamConnection {
             self.delete_publisher(id, scope);
         }
         let shared = &mut *scope.shared;
-        if let Some(sessions) = shared.users.get_mut(self.user_name()) {
+        if let Some(sessions) = shared.users.get_mut(self.user_id()) {
             sessions.remove(&self.session);
             if sessions.is_empty() {
-                shared.users.remove(self.user_name());
+                shared.users.remove(self.user_id());
             }
         }
         shared.blocked.remove(&self.session);

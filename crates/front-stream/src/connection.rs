@@ -145,7 +145,12 @@ impl StreamConnection {
 
     /// Empty before the login.
     pub fn user_name(&self) -> &str {
-        self.rights.user().map_or("", |user| &user.name)
+        self.rights.user().map_or("", |user| user.name())
+    }
+
+    /// The key of what the user owns; empty before the login.
+    pub fn user_id(&self) -> &str {
+        self.rights.user().map_or("", |user| user.id())
     }
 
     pub fn send(&mut self, frame: &StreamFrame<'_>, scope: &mut StreamScope<'_, '_>) {

@@ -231,12 +231,12 @@ impl StreamConnection {
         result: Result<User, Denied>,
         scope: &mut StreamScope<'_, '_>,
     ) {
-        self.announce_login(result.as_ref().ok().map(|user| &*user.name), scope);
+        self.announce_login(result.as_ref().ok().map(User::name), scope);
         let code = match result {
             Err(Denied { remedy: Some(_) }) => StreamCode::LOOPBACK_ONLY,
             Err(Denied { remedy: None }) => StreamCode::AUTHENTICATION_FAILURE,
             Ok(user) if !self.is_open() => return self.admit(correlation, user, scope),
-            Ok(user) if *user.name != *self.user_name() => StreamCode::CANNOT_CHANGE_USERNAME,
+            Ok(user) if **user.id() != *self.user_id() => StreamCode::CANNOT_CHANGE_USERNAME,
             Ok(_) if !self.rights.is_admitted(scope.cx) => StreamCode::VHOST_ACCESS_FAILURE,
             Ok(_) => return self.answer_sasl(correlation, StreamCode::OK, scope),
         };
@@ -248,12 +248,12 @@ impl StreamConnection {
         connections.set_authenticated(self.session);
         connections.set_client(
             self.session,
-            &user.name,
+            &user,
             &std::mem::take(&mut self.terms.client_name),
         );
         shared
             .users
-            .entry(Arc::clone(&user.name))
+            .entry(Arc::clone(user.id()))
             .or_default()
             .insert(self.session);
         let tune = StreamFrame::Tune {

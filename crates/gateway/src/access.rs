@@ -1,63 +1,23 @@
 //! Who a client is, for all front ends. The [`guard`](crate::guard) decides what it may do.
 
+mod asker;
+mod grant_pattern;
+mod grants;
+mod user;
+
 use std::sync::Arc;
 
 use broker::id::SessionId;
-use broker::topology::{TopologyFact, TopologyScope, UserSpec};
+use broker::topology::{TopologyFact, TopologyScope};
 
 use crate::frontend::Peer;
 
-pub use broker::topology::{Action, NamespaceAccess};
-
-/// The name of clients without credentials. A stored user of this name limits them.
-pub const ANONYMOUS: &str = "anonymous";
-
-/// An authenticated user.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct User {
-    pub name: Arc<str>,
-    pub tags: Vec<Box<str>>,
-    pub kind: UserKind,
-}
-
-/// Where the rights of a user come from. No name gives any.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum UserKind {
-    /// From its permissions in the topology.
-    Stored,
-    /// A client without credentials has all rights, unless a user named [`ANONYMOUS`] was created to limit it.
-    Anonymous,
-    /// A broker that this one has dialled has what the lists of its connector permit.
-    Connector,
-}
-
-impl User {
-    pub fn stored(spec: &UserSpec) -> User {
-        User {
-            name: Arc::clone(&spec.name),
-            tags: spec.tags.iter().map(|tag| Box::from(&**tag)).collect(),
-            kind: UserKind::Stored,
-        }
-    }
-
-    pub fn anonymous(tags: Vec<Box<str>>) -> User {
-        User {
-            name: ANONYMOUS.into(),
-            tags,
-            kind: UserKind::Anonymous,
-        }
-    }
-
-    /// What the user may do in a namespace.
-    pub fn access<'t>(&self, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
-        match (self.kind, names.topology().user(&self.name)) {
-            (UserKind::Anonymous, None) => NamespaceAccess::Full,
-            (UserKind::Stored, None) | (UserKind::Connector, _) => NamespaceAccess::Refused,
-            (_, Some(stored)) if stored.is_disabled => NamespaceAccess::Refused,
-            (UserKind::Stored | UserKind::Anonymous, Some(_)) => names.access(&self.name),
-        }
-    }
-}
+pub use asker::{AskedRight, RightsAnswer, RightsAsker, RightsDecision, RightsQuestion};
+pub use broker::topology::{Action, NamespaceAccess, name_of_user};
+pub use grant_pattern::GrantPattern;
+pub(crate) use grants::{CLIENT_ID_VARIABLE, VhostGrants};
+pub use grants::{GRANTS_MAX, Grant, Grants};
+pub use user::{ADMINISTRATOR, ANONYMOUS, OutsideLogin, RightsSource, User, UserKind};
 
 #[derive(Clone, Copy)]
 pub enum Credentials<'a> {
@@ -96,7 +56,7 @@ pub fn shown_topic_pattern(stored: &str) -> String {
     stored.replace(core, ours)
 }
 
-/// The user whose connections end with this fact, and what it is from then on.
+/// The [id](User::id) of the user whose connections end with this fact, and what it is from then on.
 pub fn locked_out(fact: &TopologyFact) -> Option<(&str, &'static str)> {
     if let TopologyFact::UserSet(user) = fact {
         return user.is_disabled.then_some((&user.name, "disabled"));
@@ -147,6 +107,23 @@ pub trait Access {
         Login::Finished(self.authenticate(peer, credentials))
     }
 
+    /// [`Access::log_in`] for an MQTT client. A backend may want to know its virtual host and its id.
+    fn log_in_device(
+        &self,
+        session: SessionId,
+        peer: &Peer,
+        credentials: Credentials<'_>,
+        _vhost: &str,
+        _client_id: &str,
+    ) -> Login {
+        self.log_in(session, peer, credentials)
+    }
+
+    /// Whether an outside backend may know the user that a certificate names.
+    fn has_outside_users(&self) -> bool {
+        false
+    }
+
     /// The user of a peer that sent no credentials; `None` if credentials are required. For
     /// protocols without a login. Logs nothing.
     fn anonymous(&self, peer: &Peer) -> Option<User>;
@@ -170,7 +147,18 @@ pub trait Access {
         Ok(())
     }
 
-    /// What the user may do in a namespace.
+    /// Passes a question to the backend of a connection's user. Unless the decision is returned at once, it must be
+    /// given to [`EventLoop::rights_decided`](crate::event_loop::EventLoop::rights_decided) later.
+    fn ask(
+        &self,
+        _session: SessionId,
+        _asker: &Arc<dyn RightsAsker>,
+        _question: RightsQuestion,
+    ) -> Option<RightsDecision> {
+        Some(RightsDecision::FAILED)
+    }
+
+    /// What a user with stored rights may do in a namespace.
     fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
         user.access(names)
     }

@@ -38,11 +38,11 @@ use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
 use broker::node::{Node, PublisherPace};
 use broker::topology::Topology;
 
-use crate::access::Access;
+use crate::access::{Access, RightsDecision, RightsQuestion};
 use crate::dial::DialFailure;
 use crate::frontend::{Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory};
 use crate::frontends::Frontends;
-use crate::guard::GuardedCommands;
+use crate::guard::{Decisions, GuardedCommands};
 use crate::input_shares::InputShares;
 use crate::internal_event::{InternalEvent, RecordReaders};
 use crate::output_budget::OutputBudget;
@@ -160,6 +160,7 @@ pub struct EventLoop<E, C, A> {
     pub frontends: Frontends,
     pub access: A,
     alarms: Alarms,
+    decisions: Decisions,
     shares: InputShares,
     /// Connections whose input waits for the next turn: see [`Context::is_turn_over`].
     interrupted: BTreeSet<SessionId>,
@@ -190,6 +191,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             frontends,
             access,
             alarms: Alarms::NONE,
+            decisions: Decisions::default(),
             shares: InputShares::default(),
             interrupted: BTreeSet::new(),
             continued: Vec::new(),
@@ -205,6 +207,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.commands = CommandBatch::default();
         self.internal_events.clear();
         self.alarms = Alarms::NONE;
+        self.decisions = Decisions::default();
         self.shares = InputShares::default();
         self.interrupted.clear();
         if let Some(budget) = self.connections.output_budget_mut() {
@@ -231,6 +234,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         let own = [
             self.engine.deadline(),
             self.shares.deadline(),
+            self.decisions.deadline(),
             interrupted,
             output,
         ];
@@ -275,6 +279,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         });
         self.check_output();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
+        while let Some(session) = self.decisions.take_overdue(self.now) {
+            self.try_again(session);
+        }
         for session in std::mem::take(&mut self.interrupted) {
             self.continued.push(session);
             self.offer_unread(session);
@@ -344,7 +351,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// How many new bytes of a connection this turn may take. `None`: none, until
     /// [`EventLoop::take_released`] names it.
     pub fn read_bytes_max(&mut self, session: SessionId) -> Option<usize> {
-        if self.interrupted.contains(&session) {
+        if self.interrupted.contains(&session) || self.decisions.holds(session) {
             return None;
         }
         let pace = self.engine.publisher_pace(session, self.now);
@@ -366,7 +373,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// Passes bytes of a connection to its front end. Returns how many were consumed.
     pub fn received(&mut self, session: SessionId, bytes: &[u8]) -> usize {
-        if self.interrupted.contains(&session) {
+        if self.interrupted.contains(&session) || self.decisions.holds(session) {
             return 0;
         }
         let earlier = self.commands.len();
@@ -403,11 +410,33 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.connections.keep_unread(session, unread, consumed);
     }
 
+    /// The answer to an [`Access::ask`]. The connection may be closed.
+    pub fn rights_decided(
+        &mut self,
+        session: SessionId,
+        question: &RightsQuestion,
+        decision: RightsDecision,
+    ) {
+        if (self.decisions).answered(session, question, decision, self.now) {
+            self.try_again(session);
+        }
+    }
+
+    /// A connection waits no longer for decisions. Its input follows in the next turn.
+    fn try_again(&mut self, session: SessionId) {
+        self.interrupted.insert(session);
+        self.with_frontend(session, |frontend, cx| {
+            frontend.showed_life(session, cx);
+            frontend.rights_decided(session, cx);
+        });
+    }
+
     /// A connection is closed. Must be called once for each.
     pub fn closed(&mut self, session: SessionId) {
         self.shares.closed(session);
         self.interrupted.remove(&session);
         self.with_frontend(session, |frontend, cx| frontend.closed(session, cx));
+        self.decisions.forget(session);
         if let Some(budget) = self.connections.output_budget_mut() {
             budget.forget(session);
         }
@@ -530,6 +559,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             has_room_for_job: &|user| self.engine.has_room_for_job(user),
             connections: &mut self.connections,
             access: &self.access.access(topology, self.now),
+            decisions: &self.decisions,
             entropy: &mut *self.entropy,
             next_consumer: &mut self.next_consumer,
         };

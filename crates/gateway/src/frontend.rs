@@ -17,9 +17,9 @@ use broker::id::{
 use broker::record::Record;
 use broker::topology::{Namespace, Topology, TopologyChange, TopologyFact, TopologyScope};
 
-use crate::access::{Access, Denied, NamespaceAccess, User};
+use crate::access::{Access, Credentials, Denied, User};
 use crate::dial::{DialFailure, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
-use crate::guard::{Exception, GuardedCommands};
+use crate::guard::{Decisions, Exception, GuardedCommands};
 use crate::operated::OperatedFrontend;
 use crate::output_budget::OutputBudget;
 use crate::refused_change::RefusedChange;
@@ -152,6 +152,7 @@ pub struct Context<'a> {
     pub has_room_for_job: &'a dyn Fn(&str) -> bool,
     pub connections: &'a mut dyn Connections,
     pub access: &'a dyn Access,
+    pub decisions: &'a Decisions,
     /// 64 random bits.
     pub entropy: &'a mut dyn FnMut() -> u64,
     /// Consumer ids are unique per process, across all front ends.
@@ -216,7 +217,8 @@ impl<'a> Context<'a> {
         Record::decode_at(bytes, (delivery.queue, delivery.packed_at), self.records).ok()
     }
 
-    /// Assigns a connection to its user, and to the namespace in which the user works.
+    /// Assigns a connection to its user, and to the namespace in which the user works. Must follow
+    /// [`Context::must_wait_to_enter`].
     pub fn enter_namespace(
         &mut self,
         session: SessionId,
@@ -234,8 +236,7 @@ impl<'a> Context<'a> {
         user: &User,
         namespace: &Namespace,
     ) -> Result<(), EntryRefusal> {
-        let names = self.topology.scope(namespace.id);
-        if let NamespaceAccess::Refused = self.access.namespace_access(user, names) {
+        if !self.admits(session, user, namespace) {
             return Err(EntryRefusal::NoPermission);
         }
         let max = namespace.spec.connections_max;
@@ -244,21 +245,36 @@ impl<'a> Context<'a> {
         if !self.connections.set_namespace(session, namespace.id, max) {
             return Err(EntryRefusal::NamespaceLimit(max));
         }
-        let known = self.topology.user(&user.name);
+        let known = self.topology.user(user.id());
         let max = known.and_then(|known| known.connections_max);
         let max = max.filter(|_| replaced != ReplacedConnection::OfSameUser);
         let max = max.unwrap_or(u64::MAX);
-        match self.connections.set_user(session, &user.name, max) {
+        match self.connections.set_user(session, user.id(), max) {
             true => Ok(()),
             false => Err(EntryRefusal::UserLimit(max)),
         }
     }
 
+    /// Whether a login with a certificate for this name is worth a try.
+    pub fn may_know_user(&self, name: &str) -> bool {
+        self.topology.user(name).is_some() || self.access.has_outside_users()
+    }
+
+    /// The login of a connection that the server has opened to itself; `None` for one from the network.
+    pub fn local_login(&self, session: SessionId, peer: &Peer) -> Option<Result<User, Denied>> {
+        let user = self.connections.local_user(session)?;
+        let verified = Credentials::Verified { name: user.name() };
+        Some(match user.backend() {
+            Some(_) => Ok(user.clone()),
+            None => self.access.authenticate(peer, verified),
+        })
+    }
+
     /// The limit that a connection would reach if it might enter a namespace.
     pub fn reached_limit(&self, user: &User, namespace: &Namespace) -> Option<EntryRefusal> {
-        let counts = self.connections.connection_counts(namespace.id, &user.name);
+        let counts = self.connections.connection_counts(namespace.id, user.id());
         let [in_namespace, of_user] = counts;
-        let known = self.topology.user(&user.name);
+        let known = self.topology.user(user.id());
         let namespace_max = namespace.spec.connections_max;
         let namespace_max = namespace_max.filter(|max| in_namespace >= *max);
         let user_max = known.and_then(|known| known.connections_max);
@@ -369,7 +385,7 @@ pub trait Connections {
     ) -> bool {
         true
     }
-    /// Counts a connection for a user, unless that has `connections_max` others. Returns whether it
+    /// Counts a connection for the id of a user, unless that has `connections_max` others. Returns whether it
     /// is counted. Later users of the same connection are not counted.
     fn set_user(&mut self, _session: SessionId, _user: &Arc<str>, _connections_max: u64) -> bool {
         true
@@ -379,7 +395,7 @@ pub trait Connections {
         [0, 0]
     }
     /// Sets the user and the client's own name for the operator's log. Called once.
-    fn set_client(&mut self, _session: SessionId, _user: &str, _client: &str) {}
+    fn set_client(&mut self, _session: SessionId, _user: &User, _client: &str) {}
     /// Sets why the connection ends, for the operator's log. The first reason counts.
     fn set_end_reason(&mut self, _session: SessionId, _reason: &str) {}
     /// Reports a change that the front end has refused, for the audit log.
@@ -406,7 +422,7 @@ pub trait Connections {
     }
     /// The user for whom the server has opened this connection to itself. The server has checked
     /// the credentials, so the login needs none. Always `None` for a connection from the network.
-    fn local_user(&self, _session: SessionId) -> Option<Arc<str>> {
+    fn local_user(&self, _session: SessionId) -> Option<&User> {
         None
     }
     /// Lets an unauthenticated connection buffer one frame of this size, which carries the
@@ -492,6 +508,10 @@ pub trait Frontend: OperatedFrontend {
         _cx: &mut Context<'_>,
     ) {
     }
+
+    /// The decisions that a [rehearsal](crate::guard::Rehearsal) has waited for are known. The front end tries again
+    /// what it has put aside. Its unread input is offered afterwards.
+    fn rights_decided(&mut self, _session: SessionId, _cx: &mut Context<'_>) {}
 
     /// The topology changed. Every front end gets this before the client that made the change gets
     /// its answer.

@@ -15,21 +15,21 @@ impl MessageSender<'_> {
     /// Whether the sender passes on what another broker has vouched for.
     pub fn is_trusted(self) -> bool {
         match self.0.kind {
-            UserKind::Stored => self.0.tags.iter().any(|tag| &**tag == IMPERSONATOR),
+            UserKind::Stored | UserKind::Outside => self.0.has_tag(IMPERSONATOR),
             UserKind::Anonymous => false,
             UserKind::Connector => true,
         }
     }
 
     pub fn may_claim(self, user_id: &[u8]) -> bool {
-        self.0.name.as_bytes() == user_id || self.is_trusted()
+        self.0.name().as_bytes() == user_id || self.is_trusted()
     }
 
     /// Replaces the user id that an OpenWire message claims by the sender's name. It is not refused, because programs
     /// send received messages on as they are.
     pub fn correct_user_id(self, message: &mut Message<'_>) {
         if !self.is_trusted() {
-            message.user_id = Some((&*self.0.name).into());
+            message.user_id = Some(self.0.name().into());
         }
     }
 

@@ -160,6 +160,7 @@ pub(super) fn admit(
         outage,
         topology,
         user: ApiUser {
+            identity: gateway::access::User::with_id(&*admitted.name),
             name: admitted.name,
             tags: admitted.tags,
         },

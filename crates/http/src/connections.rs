@@ -55,7 +55,11 @@ pub(super) fn totals(request: &ApiRequest) -> Result<ClientTotals, ApiError> {
 }
 
 fn may_see(request: &ApiRequest, connection: &ConnectionDetails) -> bool {
-    request.user.is_monitoring() || *connection.user == *request.user.name
+    request.user.is_monitoring() || is_own(request, connection)
+}
+
+fn is_own(request: &ApiRequest, connection: &ConnectionDetails) -> bool {
+    connection.owner.as_ref() == Some(request.user.identity.id())
 }
 
 pub(super) fn row(request: &ApiRequest, connection: &ConnectionDetails) -> RabbitConnection {
@@ -101,8 +105,7 @@ pub(super) fn close(request: &ApiRequest) -> ApiResult {
 }
 
 pub(super) fn close_all(request: &ApiRequest, connections: &[ConnectionDetails]) -> ApiResult {
-    let is_own = |one: &ConnectionDetails| *one.user == *request.user.name;
-    if !request.user.is_administrator() && !connections.iter().all(is_own) {
+    if !request.user.is_administrator() && !connections.iter().all(|it| is_own(request, it)) {
         return Err(ApiError::not_authorised(
             "User not authorised to access object",
         ));

@@ -117,7 +117,7 @@ impl Drop for OpenPage {
 }
 
 pub(super) fn stream(request: &ApiRequest) -> ApiResult<EventStream> {
-    match request.node.events.open(request.user.name.as_str().into()) {
+    match request.node.events.open(request.user.identity.id().clone()) {
         Some(page) => Ok(ApiReply::events(page)),
         None => Err(ApiError::unavailable("too many consoles are open")),
     }

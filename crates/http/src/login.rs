@@ -14,8 +14,10 @@ use axum::http::header::AUTHORIZATION;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::id::Millis;
-use broker::topology::{NamespaceAccess, Topology, UserSpec};
+use broker::topology::{Topology, TopologyScope, UserSpec};
 use config::trust::with_remedy;
+use gateway::access::User;
+use gateway::guard::StoredRights;
 use server::access::{DISABLED, verify_password};
 use server::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
 use server::password_checker::PasswordChecker;
@@ -68,9 +70,15 @@ impl Permitted {
 pub(super) struct ApiUser {
     pub name: String,
     pub tags: Vec<String>,
+    pub identity: User,
 }
 
 impl ApiUser {
+    /// What the user may do in a virtual host.
+    pub fn rights<'t>(&self, scope: TopologyScope<'t>) -> StoredRights<'t> {
+        StoredRights::of_user(scope, self.identity.clone())
+    }
+
     fn has_any_tag(&self, wanted: &[&str]) -> bool {
         self.tags.iter().any(|tag| wanted.contains(&&**tag))
     }
@@ -101,10 +109,9 @@ impl ApiUser {
     ) -> Result<(), ApiError> {
         let may_enter = || {
             let namespace = vhost.and_then(|name| topology.namespace(name));
-            let access = namespace.map(|one| topology.scope(one.id).access(&self.name));
-            match access {
-                Some(NamespaceAccess::Refused) => Err(ApiError::not_found("Not Found")),
-                _ => Ok(()),
+            match namespace.is_none_or(|one| self.rights(topology.scope(one.id)).is_admitted()) {
+                true => Ok(()),
+                false => Err(ApiError::not_found("Not Found")),
             }
         };
         let require = |has_role: bool, refusal| match has_role {
@@ -271,6 +278,7 @@ impl Logins {
         Ok(ApiUser {
             name: name.to_owned(),
             tags: user.tags.iter().map(|tag| tag.to_string()).collect(),
+            identity: User::stored(user),
         })
     }
 

@@ -91,9 +91,9 @@ impl ApiNode {
     }
 
     /// Answers requests in the name of a user.
-    pub fn control_of(&self, user: &str, peer: HttpPeer) -> ControlState {
+    pub fn control_of(&self, user: &gateway::access::User, peer: HttpPeer) -> ControlState {
         let author = ControlAuthor {
-            user: user.to_owned(),
+            user: user.clone(),
             address: peer.remote,
         };
         ControlState {

@@ -83,7 +83,8 @@ pub(super) fn list_of_user(request: &ApiRequest) -> ApiResult<RowList<RabbitQueu
     let user = request.path("user");
     let scopes = request.scopes()?.into_iter();
     let queues = scopes.flat_map(TopologyScope::queues);
-    let created = queues.filter(|queue| queue.spec.declared_by.as_deref() == Some(user));
+    let is_named = |id: &str| gateway::access::name_of_user(id) == user;
+    let created = queues.filter(|queue| queue.spec.declared_by.as_deref().is_some_and(is_named));
     let samples = RequestedSamples::of(request)?;
     let mut found = Vec::new();
     for slice in created

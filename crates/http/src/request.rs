@@ -17,7 +17,7 @@ use api::request::ChangeRequest;
 use axum::body::Bytes;
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
-use broker::topology::{NamespaceAccess, Topology, TopologyScope};
+use broker::topology::{Topology, TopologyScope};
 use control::amqp_session::LocalUser;
 use control::object_change::ObjectChange;
 use control::service::ControlState;
@@ -217,10 +217,8 @@ impl ApiRequest {
     pub fn scopes_of(&self, sees_all: bool) -> Vec<TopologyScope<'_>> {
         let namespaces = self.topology.namespaces();
         let scopes = namespaces.map(|namespace| self.topology.scope(namespace.id));
-        let is_visible = |scope: &TopologyScope<'_>| {
-            let access = scope.access(&self.user.name);
-            sees_all || !matches!(access, NamespaceAccess::Refused)
-        };
+        let is_visible =
+            |scope: &TopologyScope<'_>| sees_all || self.user.rights(*scope).is_admitted();
         scopes.filter(is_visible).collect()
     }
 
@@ -281,7 +279,7 @@ impl ApiRequest {
     /// Answers requests in the name of the user.
     pub fn control(&self) -> ControlState {
         let author = ControlAuthor {
-            user: self.user.name.clone(),
+            user: self.user.identity.clone(),
             address: self.head.peer.remote,
         };
         ControlState {
@@ -300,7 +298,7 @@ impl ApiRequest {
     pub fn local_user(&self) -> LocalUser<'_> {
         LocalUser {
             handle: &self.handle,
-            name: &self.user.name,
+            identity: &self.user.identity,
             vhost: self.path("vhost"),
             peer: Peer {
                 protocol: Protocol::Amqp,

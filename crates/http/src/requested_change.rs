@@ -28,13 +28,13 @@ pub(super) struct RequestedChange {
 impl RequestedChange {
     pub fn refused_by_api(&self, node: &ApiNode, user: &ApiUser, peer: HttpPeer, error: &ApiError) {
         if let Some(reason) = error.refusal() {
-            self.refused(node, &user.name, peer, reason);
+            self.refused(node, user, peer, reason);
         }
     }
 
     /// Must not run on a thread that serves connections. `reason` must not quote the request's body,
     /// which can have a password.
-    pub fn refused(&self, node: &ApiNode, user: &str, peer: HttpPeer, reason: String) {
+    pub fn refused(&self, node: &ApiNode, user: &ApiUser, peer: HttpPeer, reason: String) {
         let refused = AuditedAction {
             action: self.action,
             name: self.object.clone(),
@@ -42,7 +42,7 @@ impl RequestedChange {
             refused: Some(reason),
             ..AuditedAction::default()
         };
-        let handle = node.control_of(user, peer).handle;
+        let handle = node.control_of(&user.identity, peer).handle;
         operations::record_refused(&handle, refused, self.begun);
     }
 }

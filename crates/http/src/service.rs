@@ -371,7 +371,7 @@ impl Api {
             let _login = login;
             let topology = node.topology().ok()?;
             let user = node.logins.authenticate(&headers, &topology, &peer);
-            change.refused(&node, &user.ok()?.name, peer, reason);
+            change.refused(&node, &user.ok()?, peer, reason);
             Some(())
         };
         // Fails only if it panics, which is in the log.

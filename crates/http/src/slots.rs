@@ -57,7 +57,7 @@ impl FairSlots {
                 true => self.count - KEPT_FREE,
                 false => (self.count - KEPT_FREE) / 2,
             };
-            let own = users.entry((user.name.clone(), is_administrator));
+            let own = users.entry((user.identity.id().to_string(), is_administrator));
             let own = own.or_insert_with(|| UserSlots {
                 free: Arc::new(Semaphore::new(share)),
                 share,
@@ -165,6 +165,7 @@ mod tests {
         let slots = FairSlots::new(8);
         let take_all = |name: &str, tag: &str| {
             let user = ApiUser {
+                identity: gateway::access::User::with_id(name),
                 name: name.into(),
                 tags: vec![tag.into()],
             };

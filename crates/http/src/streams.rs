@@ -48,10 +48,18 @@ pub(super) fn close(request: &ApiRequest) -> ApiResult {
     connections::close_all(request, &[find_connection(request)?])
 }
 
-/// Whether the user may see a publisher or consumer. Removes what only `rabbitmqctl` shows.
-fn prepare(request: &ApiRequest, place: &mut StreamClientFields) -> bool {
-    place.connection_pid = None;
-    request.user.is_monitoring() || *place.connection_details.user == *request.user.name
+/// Tells whether the user may see a publisher or consumer, and removes what only `rabbitmqctl` shows.
+fn preparation(request: &ApiRequest) -> Result<impl Fn(&mut StreamClientFields) -> bool, ApiError> {
+    let mut own = None;
+    if !request.user.is_monitoring() {
+        let found = connections::visible(request)?.into_iter();
+        let names = found.map(|it| control::rabbitmq::objects::connection_name(&it.peer));
+        own = Some(std::collections::BTreeSet::from_iter(names));
+    }
+    Ok(move |place: &mut StreamClientFields| {
+        place.connection_pid = None;
+        (own.as_ref()).is_none_or(|own| own.contains(&place.connection_details.name))
+    })
 }
 
 /// Those of what the path names.
@@ -69,26 +77,25 @@ fn clients(request: &ApiRequest) -> Result<StreamClientRows, ApiError> {
 }
 
 pub(super) fn publishers(request: &ApiRequest) -> ApiResult<RowList<StreamPublisherRow>> {
+    let prepare = preparation(request)?;
     let mut rows = clients(request)?.publishers;
-    rows.retain_mut(|row| prepare(request, &mut row.place));
+    rows.retain_mut(|row| prepare(&mut row.place));
     list::reply_rows(request, rows)
 }
 
 pub(super) fn consumers(request: &ApiRequest) -> ApiResult<RowList<StreamConsumerRow>> {
+    let prepare = preparation(request)?;
     let mut rows = clients(request)?.consumers;
-    rows.retain_mut(|row| prepare(request, &mut row.place));
+    rows.retain_mut(|row| prepare(&mut row.place));
     list::reply_rows(request, rows)
 }
 
 pub(super) fn show(request: &ApiRequest) -> ApiResult<ShownStream> {
     let [vhost, name] = ["vhost", "queue"].map(|part| request.path(part).to_owned());
+    let prepare = preparation(request)?;
     let mut shown = request.ask(&api::streams::show_stream(vhost, name))?.result;
-    shown
-        .publishers
-        .retain_mut(|row| prepare(request, &mut row.place));
-    shown
-        .consumers
-        .retain_mut(|row| prepare(request, &mut row.place));
+    shown.publishers.retain_mut(|row| prepare(&mut row.place));
+    shown.consumers.retain_mut(|row| prepare(&mut row.place));
     list::reply_one(request, shown)
 }
 

@@ -22,7 +22,6 @@ use api::{field, fields};
 use broker::topology::Action;
 use control::service::ErrorDetail;
 use declarations::resource::Resource;
-use gateway::guard::StoredRights;
 use serde_json::{Map, Value};
 
 use super::body::{JsonBody, read};
@@ -52,7 +51,7 @@ pub(super) fn explain(
 ) -> ApiResult<Explanation> {
     request.scope().ok_or_else(ApiError::no_object)?;
     let message = body.read_with_path(request, &[(field!(ExplainRequest, vhost), "vhost")])?;
-    let is_own = |user: &String| *user == request.user.name;
+    let is_own = |user: &String| *user == *request.user.identity.id_for_later();
     if !request.user.is_administrator() && !message.user.as_ref().is_none_or(is_own) {
         return Err(ApiError::not_authorised(
             "only administrators may ask about the permissions of others",
@@ -289,7 +288,7 @@ pub(super) fn require(
     let (user, name) = (&request.user.name, resource.name());
     let refusal =
         |_| ApiError::not_authorised(&format!("access to '{name}' refused for user '{user}'"));
-    StoredRights::of(scope, user)
+    (request.user.rights(scope))
         .check(action, resource)
         .map_err(refusal)
 }

@@ -95,7 +95,7 @@ pub(super) fn put(request: &ApiRequest) -> ApiResult {
         let vhost = name.to_owned();
         request.change(ChangeRequest::Trace { vhost, is_on })?;
     }
-    if is_new {
+    if is_new && request.user.identity.has_stored_rights() {
         // As in RabbitMQ, its creator can use it at once.
         let all = || ".*".to_owned();
         request.change(ChangeRequest::SetPermission(PermissionChange {

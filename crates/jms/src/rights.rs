@@ -6,7 +6,7 @@ use declarations::activemq::error::OpenwireError;
 use declarations::activemq::exchange_name::no_exchange;
 use declarations::activemq::names::TOPICS;
 use formats::openwire::temporary::is_temporary_destination;
-use gateway::access::{Action, UserKind};
+use gateway::access::{Action, User, UserKind};
 use gateway::frontend::Context;
 use gateway::guard::{Rights, SendPermit};
 use openwire::{Destination, DestinationKind, ExceptionClass};
@@ -59,7 +59,7 @@ impl JmsRights<'_> {
     }
 
     pub fn unauthorized(&self, what: &str, place: &DestinationName) -> OpenwireError {
-        let user = self.0.user().map_or("", |user| &user.name);
+        let user = self.0.user().map_or("", User::name);
         let place = place
             .exchange()
             .map_or_else(|| place.qualified(), |_| place.name.to_string());

@@ -407,7 +407,7 @@ impl Authenticator<'_> {
 
     fn has_caused_panic(&self, peer: &Peer, user: &User) -> bool {
         let panics = &self.rules.panics;
-        panics.refuses_user(peer.remote.ip(), &user.name, self.now)
+        panics.refuses_user(peer.remote.ip(), user.id(), self.now)
     }
 
     /// Whether a password can be checked without a slow hash.
@@ -585,7 +585,7 @@ mod tests {
         rules.set_anonymous(anonymous);
         let access = rules.access(&topology, Millis(0));
         let user = access.authenticate(peer, credentials).ok()?;
-        Some(user.name.to_string())
+        Some(user.name().to_owned())
     }
 
     #[test]

@@ -76,7 +76,9 @@ impl ChangeOrigin<'_> {
                 let address = client.map(|client| client.address);
                 (protocol.name(), client.map(|client| &*client.user), address)
             }
-            ChangeOrigin::HttpApi(author) => ("HTTP", Some(&author.user), Some(author.address)),
+            ChangeOrigin::HttpApi(author) => {
+                ("HTTP", Some(author.user.name()), Some(author.address))
+            }
             ChangeOrigin::Operator => ("operator", None, None),
             ChangeOrigin::Bridge => ("bridge", None, None),
             ChangeOrigin::Broker => ("broker", None, None),

@@ -6,6 +6,7 @@
 use std::time::Instant;
 
 use broker::id::Millis;
+use gateway::access::User;
 use gateway::frontend::{CLOSED_BY_CLIENT, Peer, Protocol};
 
 use crate::throttle::SourceThrottle;
@@ -46,10 +47,10 @@ impl ClientLog {
         now: Millis,
         protocol: Protocol,
         peer: &Peer,
-        user: &str,
+        user: &User,
         client: &str,
     ) -> KnownClient {
-        let (user, client) = (truncated(user), truncated(client));
+        let (user, client) = (truncated(user.name()), truncated(client));
         let line = self.connected.next_line(now, peer);
         if let Some(suppressed) = line.map(nonzero) {
             let protocol = protocol.name();

@@ -102,7 +102,7 @@ pub struct Connection {
     /// Counts it for the limit of its listener, also while it is relayed.
     pub listener_place: Option<Arc<()>>,
     /// The user of a [`LocalClient`](crate::local_client::LocalClient). Lists omit such connections.
-    pub local_user: Option<Arc<str>>,
+    pub local_user: Option<Box<gateway::access::User>>,
     /// This server has dialled the peer.
     pub dialled: Option<Box<DialOrigin>>,
     /// See `Connections::set_duplex`.

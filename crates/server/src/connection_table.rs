@@ -13,6 +13,7 @@ use mio::net::TcpStream;
 use broker::command_batch::CommandBatch;
 use broker::id::{Millis, NamespaceId, SessionId};
 use config::LimitsConfig;
+use gateway::access::User;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{
@@ -171,9 +172,9 @@ impl ConnectionTable {
     }
 
     /// The connection is from within this process, for this user.
-    pub fn set_local_user(&mut self, session: SessionId, user: Arc<str>) {
+    pub fn set_local_user(&mut self, session: SessionId, user: User) {
         if let Some(connection) = self.of(session)
-            && connection.local_user.replace(user).is_none()
+            && connection.local_user.replace(Box::new(user)).is_none()
         {
             self.local_count += 1;
         }
@@ -606,7 +607,7 @@ impl Connections for ConnectionTable {
         ]
     }
 
-    fn set_client(&mut self, session: SessionId, user: &str, client: &str) {
+    fn set_client(&mut self, session: SessionId, user: &User, client: &str) {
         let (now, Some(protocol), Some(slot)) =
             (self.now, Protocol::of(session), self.find(session))
         else {
@@ -671,8 +672,8 @@ impl Connections for ConnectionTable {
         Some(self.advertising.address_for(&connection.peer, tls.as_ref()))
     }
 
-    fn local_user(&self, session: SessionId) -> Option<Arc<str>> {
-        self.get(session)?.local_user.clone()
+    fn local_user(&self, session: SessionId) -> Option<&User> {
+        self.get(session)?.local_user.as_deref()
     }
 
     fn expect_frame(&mut self, session: SessionId, bytes: usize) {

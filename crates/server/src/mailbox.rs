@@ -111,7 +111,7 @@ pub struct ControlHandle {
 /// The user of the HTTP API for whom a session gives commands.
 #[derive(Debug)]
 pub struct ControlAuthor {
-    pub user: String,
+    pub user: gateway::access::User,
     pub address: SocketAddr,
 }
 

@@ -65,7 +65,7 @@ impl Access for &HarnessAccess {
         };
         let is_password = matches!(credentials, Credentials::Password { .. });
         match proven {
-            Some(name) => Ok(user(name)),
+            Some(name) => Ok(User::with_id(name)),
             None if is_password => Err(Denied::default()),
             None => self.anonymous(peer).ok_or_else(Denied::default),
         }
@@ -74,9 +74,10 @@ impl Access for &HarnessAccess {
     fn anonymous(&self, peer: &Peer) -> Option<User> {
         let is_admitted =
             (self.admits_all || peer.is_loopback()) && peer.protocol != Protocol::Amqp;
-        is_admitted.then(|| User {
-            kind: UserKind::Anonymous,
-            ..user("")
+        is_admitted.then(|| {
+            let mut user = User::with_id("");
+            user.kind = UserKind::Anonymous;
+            user
         })
     }
 
@@ -85,7 +86,7 @@ impl Access for &HarnessAccess {
     }
 
     fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
-        match names.topology().user(&user.name) {
+        match names.topology().user(user.id()) {
             Some(_) => user.access(names),
             None if self.permits_everything => NamespaceAccess::Full,
             None => NamespaceAccess::Limited(&NOT_FORBIDDEN),
@@ -103,11 +104,3 @@ static NOT_FORBIDDEN: LazyLock<Permission> = LazyLock::new(|| {
     };
     Permission::new(spec, Exhaustions::default())
 });
-
-fn user(name: &str) -> User {
-    User {
-        name: name.into(),
-        tags: Vec::new(),
-        kind: UserKind::Stored,
-    }
-}

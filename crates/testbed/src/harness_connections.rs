@@ -52,11 +52,11 @@ impl HarnessConnections {
 }
 
 impl Connections for HarnessConnections {
-    fn set_client(&mut self, session: SessionId, user: &str, _client: &str) {
+    fn set_client(&mut self, session: SessionId, user: &gateway::access::User, _client: &str) {
         if let Some(connection) = self.of(session) {
             connection
                 .logged_user
-                .get_or_insert_with(|| user.to_owned());
+                .get_or_insert_with(|| user.name().to_owned());
         }
     }
 

@@ -41,6 +41,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "declarations",
             "formats",
             "openwire",
+            "patterns",
             "remoting",
         ],
     ),

@@ -1,7 +1,8 @@
 //! The number of stored jobs of each user: a [shared table](crate::shared_table).
 //!
 //! Caveats: a job counts once it is stored, so a batch or a transaction can exceed the share, and so can the series
-//! of a cron rule. Jobs without a sender, and those of deleted users, are not counted.
+//! of a cron rule. Jobs without a sender, and those of deleted users, are not counted. Those of outside users
+//! count against their own share only.
 
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use crate::command_batch::Command;
 use crate::id::{ShardId, Token};
 use crate::schedule::{ANONYMOUS_SENDER, DelayedAction, DelayedSelection};
 use crate::shard_state::HolderKey;
+use crate::topology::is_outside_user;
 use crate::user_shares::{UserShares, has_room};
 
 impl Node {
@@ -24,7 +26,8 @@ impl Node {
         let (held, max) = (self.jobs_of(user) as usize, self.visible.limits().jobs);
         // This total includes the messages that addresses hold, but needs no look at each user.
         let total_max = self.shards[ShardId::LOG].state.held_by_all() as usize;
-        has_room((held, total_max), 1, max) || self.job_shares().has_room(user, 1, max)
+        has_room((held, total_max), 1, max)
+            || !is_outside_user(user) && self.job_shares().has_room(user, 1, max)
     }
 
     pub(super) fn job_shares(&self) -> UserShares {

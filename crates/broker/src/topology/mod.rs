@@ -127,7 +127,10 @@ pub use scope::TopologyScope;
 pub use spec::*;
 pub use subqueues::SubqueueSpec;
 pub use text_limits::{ARGUMENTS_BYTES_MAX, PATTERN_BYTES_MAX, PATTERN_WORDS_MAX};
-pub use user::{SigningSecret, UserOrigin, UserSpec};
+pub use user::{
+    SigningSecret, UserOrigin, UserSpec, is_outside_user, name_of_user, outside_user_id,
+    outside_user_parts,
+};
 
 use bindings::BindingSet;
 use orphans::OrphanedBindings;

@@ -25,7 +25,7 @@ use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::{Refusal, ResourceKind};
 
 /// What a user wants to do with a resource.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Action {
     Configure,
     Write,

@@ -9,7 +9,31 @@ use super::plan::{TopologyAnswer, TopologyPlan, check_room};
 use super::spec::TopologyFact;
 use super::text_limits::check_user_texts;
 use crate::node::MACHINE_VERSION_THIRD;
-use crate::refusal::Refusal;
+use crate::refusal::{Refusal, ResourceKind};
+
+/// Begins the id of an outside user, and ends the backend in it. No name of a stored user begins with it.
+const OUTSIDE_MARK: char = '\0';
+
+/// The id under which a user that only an outside backend knows owns things. That of a stored user is its name.
+pub fn outside_user_id(backend: &str, name: &str) -> Arc<str> {
+    format!("{OUTSIDE_MARK}{backend}{OUTSIDE_MARK}{name}").into()
+}
+
+/// The backend and the name in the id of an outside user.
+#[inline]
+pub fn outside_user_parts(id: &str) -> Option<(&str, &str)> {
+    id.strip_prefix(OUTSIDE_MARK)?.split_once(OUTSIDE_MARK)
+}
+
+pub fn is_outside_user(id: &str) -> bool {
+    id.starts_with(OUTSIDE_MARK)
+}
+
+/// The name to show for the id of a user.
+#[inline]
+pub fn name_of_user(id: &str) -> &str {
+    outside_user_parts(id).map_or(id, |(_, name)| name)
+}
 
 /// The declaration of a user. Credentials are created and checked outside of this crate.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -102,6 +126,10 @@ impl Topology {
         let known = self.user(&spec.name);
         if known.is_none() {
             self.check_new_name(&spec.name)?;
+            if is_outside_user(&spec.name) {
+                let (kind, name) = (ResourceKind::User, (*spec.name).into());
+                return Err(Refusal::Reserved { kind, name });
+            }
             check_room("users", self.user_count(), self.limits().users)?;
         }
         if spec.is_disabled {

@@ -123,7 +123,21 @@ impl<'a> NamedBridge<'a> {
     /// The user, unless the request comes from an administrator or from the control socket.
     fn restricted_user(&self) -> Option<String> {
         let rights = AuthorRights::of(self.handle, self.scope);
-        rights.restricted().map(|it| it.user_name().to_owned())
+        rights.restricted().map(|it| it.user().id().to_string())
+    }
+
+    /// The user with whose stored rights a new bridge runs. An administrator who has none counts as an operator.
+    fn creator(&self) -> Result<Option<std::sync::Arc<str>>, ControlError> {
+        match self.handle.author() {
+            Some(author) if author.user.has_stored_rights() => Ok(Some(author.user.id().clone())),
+            Some(author) if self.restricted_user().is_some() => {
+                Err(ControlError::Forbidden(format!(
+                    "user \"{}\" needs the tag administrator: a bridge runs on when the rights of its login have ended",
+                    author.user.name()
+                )))
+            }
+            Some(_) | None => Ok(None),
+        }
     }
 
     /// The existing shovel that the change may mean.
@@ -190,9 +204,9 @@ impl<'a> NamedBridge<'a> {
         let kind = kind.unwrap_or(BridgeKind::Shovel);
         let planned = planned_definition(self.scope, vhost, kind, name, value.clone());
         let mut planned = planned.map_err(ControlError::Invalid)?;
-        if let Some(author) = self.handle.author() {
-            (self.check_needs(&author.user, &planned.needs)).map_err(ControlError::Invalid)?;
-            planned.parameter.creator = Some(author.user.as_str().into());
+        if let Some(creator) = self.creator()? {
+            (self.check_needs(&creator, &planned.needs)).map_err(ControlError::Invalid)?;
+            planned.parameter.creator = Some(creator);
         }
         if let Some(user) = self.restricted_user() {
             (self.check_passwords(&user, kind, value)).map_err(ControlError::Invalid)?;

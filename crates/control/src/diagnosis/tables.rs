@@ -26,14 +26,14 @@ pub(super) fn nearly_full(report: &TableReport) -> Option<RankedFinding> {
         format!("a {kind} has{how} used up its share of table {name}")
     };
     text += &format!(": {} of {} {unit} are in use", usage.used, usage.limit);
-    let held = |holder: &TableHolder| match &*holder.name {
+    let held = |holder: &TableHolder| match &*crate::tables::label(&holder.name) {
         "" => format!(", {} by no known {kind}", holder.held),
         name => format!(", {} by {kind} {name}", holder.held),
     };
     text.extend(usage.holders.iter().take(NAMED_MAX).map(held));
     let user = largest
         .filter(|_| usage.kind == HolderKind::User)
-        .map(|holder| holder.name.to_string());
+        .map(|holder| crate::tables::label(&holder.name));
     let freed = user.as_ref().filter(|_| report.can_be_freed);
     let command = freed.map(|user| format!("troika table free {name} --user {}", argument(user)));
     match &command {

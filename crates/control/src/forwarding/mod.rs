@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use api::json::to_json;
 use api::request::ControlRequest;
+use gateway::access::{ADMINISTRATOR, Grants, OutsideLogin, RightsSource, User};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use server::forwarding::{
@@ -36,15 +37,53 @@ enum ControlHead {
     /// A [`ControlRequest`] follows. The author is a user of the HTTP API, with the address of its client.
     Request {
         author: Option<(String, SocketAddr)>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        login: Option<ForwardedLogin>,
     },
     /// Asks what is wrong with queues, groups and users.
     Findings,
 }
 
+/// What an outside backend has said about an author. Grants stay on the node of the login: only an administrator
+/// sends requests that need rights from there, and can grant itself all.
+#[derive(Serialize, Deserialize)]
+struct ForwardedLogin {
+    backend: String,
+    tags: Vec<Box<str>>,
+    has_stored_rights: bool,
+}
+
+impl ForwardedLogin {
+    fn of(user: &User) -> Option<ForwardedLogin> {
+        Some(ForwardedLogin {
+            backend: user.backend()?.to_owned(),
+            tags: user.tags.to_vec(),
+            has_stored_rights: user.has_stored_rights(),
+        })
+    }
+
+    fn user(self, id: &str) -> User {
+        let is_administrator = self.tags.iter().any(|tag| **tag == *ADMINISTRATOR);
+        let rights = match (self.has_stored_rights, is_administrator) {
+            (true, _) => RightsSource::Stored,
+            (false, true) => RightsSource::Granted(Grants::everything()),
+            (false, false) => RightsSource::Granted(Grants::default()),
+        };
+        let login = OutsideLogin {
+            backend: self.backend.into(),
+            tags: self.tags,
+            rights,
+            expires: None,
+        };
+        User::resumed(id, login)
+    }
+}
+
 fn encode_request(request: &ControlRequest, author: Option<Arc<ControlAuthor>>) -> Vec<u8> {
-    let author = author.map(|author| (author.user.clone(), author.address));
+    let login = author.as_ref().and_then(|it| ForwardedLogin::of(&it.user));
+    let author = author.map(|author| (author.user.id().to_string(), author.address));
     let request = serde_json::to_vec(request).expect("plain data");
-    encode_head(&ControlHead::Request { author }, &request)
+    encode_head(&ControlHead::Request { author, login }, &request)
 }
 
 /// Emits the rows as they arrive, and returns the result.
@@ -110,9 +149,10 @@ impl ControlState {
         payload: &[u8],
     ) -> Result<(), ExchangeFailure> {
         let result = match decode_head(payload)? {
-            (ControlHead::Request { author }, request) => {
+            (ControlHead::Request { author, login }, request) => {
                 let mut state = self.clone();
-                if let Some((user, address)) = author {
+                if let Some((id, address)) = author {
+                    let user = login.map_or_else(|| User::with_id(&*id), |it| it.user(&id));
                     state.handle = state.handle.by(ControlAuthor { user, address });
                 }
                 state.send_rows(&serde_json::from_slice(request)?, exchange)?

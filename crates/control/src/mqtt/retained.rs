@@ -120,7 +120,7 @@ pub fn page(
         vhost: vhost.to_owned(),
         topic: view.topics.mapping.topic(&key),
         stored_bytes: entry.size,
-        user: entry.user.to_string(),
+        user: gateway::access::name_of_user(&entry.user).to_owned(),
         expires_ms: entry.expires.map(|at| at.0),
         expires_in_s: entry.expires.map(|at| (at.0 - now.0).div_ceil(1000)),
     });

@@ -123,7 +123,8 @@ pub fn rows(
             vhost: session.vhost.to_owned(),
             client_id: session.client_id.to_owned(),
             queue: spec.name.to_string(),
-            user: spec.declared_by.as_deref().map(str::to_owned),
+            user: (spec.declared_by.as_deref())
+                .map(|id| gateway::access::name_of_user(id).to_owned()),
             connected: client.is_some(),
             version: client.map(|client| client.version.to_owned()),
             expiry_s: match spec.durability {

@@ -63,7 +63,8 @@ pub fn queue(
         arguments: arguments::to_shown_json(&arguments),
         node: node.leader().to_owned(),
         state: "running".to_owned(),
-        user_who_performed_action: spec.declared_by.as_deref().map(str::to_owned),
+        user_who_performed_action: (spec.declared_by.as_deref())
+            .map(|id| gateway::access::name_of_user(id).to_owned()),
         internal: false,
         internal_owner: false,
         policy: applied.and_then(|applied| applied.user.as_deref().map(str::to_owned)),

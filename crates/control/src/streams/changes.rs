@@ -11,7 +11,7 @@ use api::streams::{
 use broker::command_batch::Command;
 use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::streams::StreamTracking;
-use broker::topology::{Action, NamespaceAccess, TopologyChange, TopologyScope, covers_pattern};
+use broker::topology::{Action, TopologyChange, TopologyScope};
 use declarations::rabbitmq::super_stream::{self, StreamCreationError};
 use declarations::resource::Resource;
 use gateway::guard::StoredRights;
@@ -134,9 +134,10 @@ fn check_rights(
     scope: TopologyScope<'_>,
     changes: &[TopologyChange],
 ) -> Result<(), ControlError> {
-    let Some(rights) = handle.author().map(|it| StoredRights::of(scope, &it.user)) else {
+    let Some(author) = handle.author() else {
         return Ok(());
     };
+    let rights = StoredRights::of_user(scope, author.user.clone());
     for change in changes {
         let (resource, other) = match change {
             TopologyChange::DeclareAddress(spec) => (Resource::Address(&spec.name), Action::Read),
@@ -155,9 +156,8 @@ fn check_rights(
 /// The user in whose shares the new objects count, as for a client.
 fn creator(handle: &ControlHandle, scope: TopologyScope<'_>) -> Option<Arc<str>> {
     let author = handle.author()?;
-    let has_share = matches!(scope.access(&author.user), NamespaceAccess::Limited(permission)
-        if !covers_pattern(&permission.spec.configure, ".*"));
-    has_share.then(|| (*author.user).into())
+    let rights = StoredRights::of_user(scope, author.user.clone());
+    (!rights.permits_all(Action::Configure, ".*")).then(|| Arc::clone(author.user.id()))
 }
 
 fn track(

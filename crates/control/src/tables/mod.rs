@@ -14,6 +14,7 @@ use broker::event::Event;
 use broker::id::Token;
 use broker::refusal::Refusal;
 use broker::shared_table::{HolderKind, SharedTable, TableReport, TableUsage};
+use broker::topology::outside_user_parts;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{LoopEnded, LoopQuery, LoopView, TakeTopology};
 
@@ -126,6 +127,22 @@ pub(crate) fn word_for(kind: HolderKind) -> &'static str {
     }
 }
 
+/// How operators name a holder: an outside user has its backend in front, as in `ldap/ann`.
+pub(crate) fn label(id: &str) -> String {
+    match outside_user_parts(id) {
+        Some((backend, name)) => format!("{backend}/{name}"),
+        None => id.to_owned(),
+    }
+}
+
+/// The id of the holder that an operator means.
+fn holder_id<'r>(report: &'r TableReport, named: &'r str) -> &'r str {
+    let mut ids = report.usage.holders.iter().map(|holder| &*holder.name);
+    let outside = ids.find(|id| label(id) == named);
+    let outside = outside.filter(|_| report.usage.held_by(named) == 0);
+    outside.unwrap_or(named)
+}
+
 fn row(report: &TableReport) -> SharedTableRow {
     let usage = &report.usage;
     let holders = usage
@@ -133,7 +150,7 @@ fn row(report: &TableReport) -> SharedTableRow {
         .iter()
         .take(HOLDERS_MAX)
         .map(|holder| TableHolderRow {
-            name: holder.name.to_string(),
+            name: label(&holder.name),
             held: holder.held,
             room: holder.room,
         });
@@ -144,7 +161,7 @@ fn row(report: &TableReport) -> SharedTableRow {
         used: usage.used,
         limit: usage.limit,
         counted_by: word_for(usage.kind).to_owned(),
-        holder: largest.map(|holder| holder.name.to_string()),
+        holder: largest.map(|holder| label(&holder.name)),
         held: largest.map_or(0, |holder| holder.held),
         holders: holders.collect(),
         can_be_freed: report.can_be_freed,
@@ -170,7 +187,7 @@ fn unchanged(report: &TableReport, user: &str) -> FreedTable {
     let held = report.usage.held_by(user);
     FreedTable {
         table: report.name.to_owned(),
-        user: user.to_owned(),
+        user: label(user),
         unit: report.unit.to_owned(),
         held,
         left: held,
@@ -183,7 +200,8 @@ pub(crate) fn preview(
     table: &str,
     user: &str,
 ) -> Result<FreedTable, ControlError> {
-    Ok(unchanged(&find(state, table)?, user))
+    let report = find(state, table)?;
+    Ok(unchanged(&report, holder_id(&report, user)))
 }
 
 /// Does nothing to a user without entries, so that a wrong name closes no connection.
@@ -193,6 +211,7 @@ pub(crate) fn free(
     user: &str,
 ) -> Result<FreedTable, ControlError> {
     let report = find(state, table)?;
+    let user = holder_id(&report, user);
     let before = unchanged(&report, user);
     if before.held == 0 {
         return Ok(before);

@@ -59,7 +59,8 @@ impl JmsIdentity {
                 user_name: Some(user.into()),
                 ..ConnectionInfo::default()
             });
-            (scope.shared.jms).notify(ClientNotice::Connected(conn.session, user.into(), info));
+            let user = conn.client.user_id();
+            (scope.shared.jms).notify(ClientNotice::Connected(conn.session, user, info));
         }
         JmsIdentity {
             id,
@@ -187,7 +188,7 @@ pub(super) fn use_topic(
     if !jms.permits_use(topic, rights, scope.cx) {
         return Err(not_permitted("create", &topic.name, conn));
     }
-    let added = (rights.user()).and_then(|user| jms.use_topic(topic, &user.name));
+    let added = (rights.user()).and_then(|user| jms.use_topic(topic, user.id()));
     jms.topics.count_published(&topic.name);
     drop(jms);
     if let Some(advisory) = added {

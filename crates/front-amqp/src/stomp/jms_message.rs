@@ -225,7 +225,7 @@ impl StoredJmsMessage {
             job,
         };
         if let Some(change) = retain {
-            let user = conn.client.user_name().into();
+            let user = conn.client.user_id();
             (jms.unlogged_retained)
                 .check(stored.retaining(change, &place, &user), scope.cx.topology)?;
         }
@@ -260,7 +260,7 @@ impl StoredJmsMessage {
         (has_effects && self.job.is_none()).then(|| SentToTopic {
             topic: topic.clone(),
             message: self,
-            sender: conn.client.user_name().into(),
+            sender: conn.client.user_id(),
             permit,
             is_routed,
         })

@@ -50,7 +50,7 @@ impl StompClaim {
         if settings.cert_login
             && (login, passcode) == (None, None)
             && let TlsIdentity::User(name) = connections.tls_identity(conn.session)
-            && scope.cx.topology.user(&name).is_some()
+            && scope.cx.may_know_user(&name)
         {
             return StompClaim::Certificate(name);
         }
@@ -199,10 +199,11 @@ fn enter(
     let denied = format!("Virtual host '{vhost}' access denied");
     // Such a user has all rights, which ActiveMQ's clients get in one virtual host.
     let is_unknown =
-        user.kind == UserKind::Anonymous && scope.cx.topology.user(&user.name).is_none();
+        user.kind == UserKind::Anonymous && scope.cx.topology.user(user.id()).is_none();
     if is_unknown && ![&settings.default_vhost, &settings.jms_vhost].contains(&vhost) {
         return Err(denied);
     }
+    (scope.cx.connections).set_client(conn.session, &user, &login.client_id);
     let rights = match scope.shared.jms.state().settings.authorization.clone() {
         Some(entries) => Rights::jms(user, conn.session, Some(entries)),
         None => Rights::amqp(user, conn.session),
@@ -217,8 +218,6 @@ fn enter(
     }
     let properties = properties.to_bytes();
     (conn.client).set_properties(TableRef::parse(&properties).unwrap_or_default());
-    let connections = &mut scope.cx.connections;
-    connections.set_client(conn.session, conn.client.user_name(), &login.client_id);
     let entered = conn.enter_vhost(vhost, scope);
     entered.map_err(|error| format!("{denied}: {}", error.text(vhost)))?;
     scope.cx.connections.set_authenticated(conn.session);

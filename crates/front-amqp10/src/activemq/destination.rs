@@ -105,7 +105,7 @@ impl Amqp10Scope<'_, '_> {
     ) -> Result<Token, Amqp10Error> {
         refusal.map_or(Ok(()), Err)?;
         if let TopologyChange::DeclareQueue(spec) = &mut change {
-            spec.declared_by = Some(self.client.user_name());
+            spec.declared_by = Some(self.client.user_id());
         }
         let command = self.cx.change(change);
         self.request(command)

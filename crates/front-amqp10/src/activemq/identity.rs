@@ -177,13 +177,13 @@ impl Amqp10Scope<'_, '_> {
         if std::mem::replace(&mut self.client.jms.is_announced, true) {
             return;
         }
-        let user = self.client.user_name();
+        let user = self.client.user_id();
         let info = Box::new(ConnectionInfo {
             connection_id: Some(ConnectionId {
                 value: (&*self.connection_id()).into(),
             }),
             client_id: Some((&*self.client.container_id).into()),
-            user_name: Some((&*user).into()),
+            user_name: Some(self.client.user_name().into()),
             ..ConnectionInfo::default()
         });
         self.notify_host(ClientNotice::Connected(self.client.session, user, info));
@@ -199,7 +199,7 @@ impl Amqp10Scope<'_, '_> {
     #[inline]
     pub(super) fn register_topic(&self, place: &DestinationName) {
         let user = self.client.rights.user().filter(|_| self.is_in_jms_vhost());
-        let added = user.and_then(|user| self.shared.jms.state().use_topic(place, &user.name));
+        let added = user.and_then(|user| self.shared.jms.state().use_topic(place, user.id()));
         if let Some(advisory) = added {
             self.notify_host(ClientNotice::Advised(advisory));
         }

@@ -80,7 +80,7 @@ impl LinkQueues {
             .jms
             .state()
             .consumer_shares
-            .check_wildcard_room(&scope.client.user_name(), 0, first.len())?;
+            .check_wildcard_room(&scope.client.user_id(), 0, first.len())?;
         let lasting = wanted
             .queues
             .iter()
@@ -196,7 +196,7 @@ impl QueueTurns {
     ) -> Result<(), Amqp10Error> {
         let link = self.link.expect("the link is attached");
         let permit = scope.client.rights.permit_consumer(queue, scope.cx)?;
-        let user = scope.client.user_name();
+        let user = scope.client.user_id();
         let claim = scope
             .shared
             .jms

@@ -260,7 +260,7 @@ impl JmsRoute {
                 envelope: envelope.clone(),
                 native: &routed.message.native().concat(),
             };
-            let user = scope.client.user_name();
+            let user = scope.client.user_id();
             let advisories = jms.apply_sent_policy_to_record(
                 (place, &record),
                 &user,

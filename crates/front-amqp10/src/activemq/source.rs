@@ -332,7 +332,7 @@ impl JmsSource {
             .jms
             .state()
             .consumer_shares
-            .claim_consumer(&scope.client.user_name())?;
+            .claim_consumer(&scope.client.user_id())?;
         Ok(JmsSource {
             request,
             subscription,

@@ -33,7 +33,7 @@ pub(super) fn create(
         scope.client.jms.new_number()
     );
     let place = DestinationName::new(kind, &name);
-    let (session, user) = (scope.client.session, scope.client.user_name());
+    let (session, user) = (scope.client.session, scope.client.user_id());
     let audited = match kind.is_topic() {
         true => ChangeKind::DeclareTopic,
         false => ChangeKind::DeclareQueue,
@@ -63,7 +63,7 @@ fn prepare(
     scope: &mut Amqp10Scope<'_, '_>,
 ) -> Result<Option<TopologyChange>, Amqp10Error> {
     JmsRights(&scope.client.rights).check_entries(Action::Configure, place, "create")?;
-    let (session, user) = (scope.client.session, scope.client.user_name());
+    let (session, user) = (scope.client.session, scope.client.user_id());
     let temporaries = &mut scope.shared.jms.state().temporaries;
     Ok(temporaries.prepare(session, &user, place, scope.cx)?)
 }

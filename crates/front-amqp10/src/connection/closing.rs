@@ -148,7 +148,7 @@ impl Amqp10Connection {
         }
         for mut session in std::mem::take(&mut self.sessions).into_values() {
             session.end_links(scope);
-            scope.shared.user_sessions.leave(&scope.client.user_name());
+            scope.shared.user_sessions.leave(&scope.client.user_id());
         }
         if !scope.client.vhost.is_empty() {
             scope.shared.open_connections -= 1;

@@ -230,7 +230,7 @@ impl Amqp10Connection {
         let done = work(session, scope);
         if session.phase == SessionPhase::Ended {
             self.sessions.remove(&channel);
-            scope.shared.user_sessions.leave(&scope.client.user_name());
+            scope.shared.user_sessions.leave(&scope.client.user_id());
         } else if !session.is_listed {
             session.is_listed = true;
             self.unfinished.push(channel);
@@ -279,7 +279,7 @@ impl Amqp10Connection {
 
 /// A user's limit of channels holds for sessions, too. A refused session counts until the client has ended it.
 fn count_session(scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
-    let (sessions, user) = (&mut scope.shared.user_sessions, scope.client.user_name());
+    let (sessions, user) = (&mut scope.shared.user_sessions, scope.client.user_id());
     sessions.enter(&user, u64::MAX);
     match scope
         .cx
@@ -288,7 +288,8 @@ fn count_session(scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
         .and_then(|known| known.channels_max)
     {
         Some(max) if sessions.count(&user) > max => Err(Amqp10Error::limit(format!(
-            "reached maximum ({max}) of sessions for user '{user}'"
+            "reached maximum ({max}) of sessions for user '{}'",
+            scope.client.user_name()
         ))),
         Some(_) | None => Ok(()),
     }

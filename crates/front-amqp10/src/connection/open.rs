@@ -26,11 +26,9 @@ impl Amqp10Connection {
         scope.client.frame_bytes_max = open.max_frame_size;
         scope.client.container_id = open.container_id.into();
         self.properties = report::properties_table(open.properties);
-        let user = scope.client.user_name();
-        scope
-            .cx
-            .connections
-            .set_client(scope.client.session, &user, open.container_id);
+        if let Some(user) = scope.client.rights.user() {
+            (scope.cx.connections).set_client(scope.client.session, user, open.container_id);
+        }
 
         scope
             .cx
@@ -92,7 +90,7 @@ fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<()
         ));
     };
     // Such a client has all rights, which ActiveMQ's clients get in one virtual host.
-    let is_unknown = user.kind == UserKind::Anonymous && topology.user(&user.name).is_none();
+    let is_unknown = user.kind == UserKind::Anonymous && topology.user(user.id()).is_none();
     let entered = match is_unknown && namespace.id != scope.client.namespace {
         true => Err(EntryRefusal::NoPermission),
         false => scope
@@ -100,7 +98,10 @@ fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<()
             .enter_namespace(scope.client.session, user, namespace),
     };
     entered.map_err(|refusal| {
-        let refused = format!("access to vhost '{vhost}' refused for user '{}'", user.name);
+        let refused = format!(
+            "access to vhost '{vhost}' refused for user '{}'",
+            user.name()
+        );
         match refusal {
             EntryRefusal::NoPermission => Amqp10Error::new(condition::UNAUTHORIZED_ACCESS, refused),
             EntryRefusal::NamespaceLimit(max) => Amqp10Error::limit(format!(
@@ -108,7 +109,7 @@ fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<()
             )),
             EntryRefusal::UserLimit(max) => Amqp10Error::limit(format!(
                 "connection refused for user '{}': user connection limit ({max}) is reached",
-                user.name
+                user.name()
             )),
         }
     })?;

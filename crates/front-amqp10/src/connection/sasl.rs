@@ -2,7 +2,7 @@
 
 use amqp::SaslMechanism;
 use amqp10::{SaslBody, SaslChallenge, SaslCode, SaslMechanisms, SaslOutcome, Symbols, condition};
-use gateway::access::{Credentials, Denied, Login, User, UserKind};
+use gateway::access::{Credentials, Denied, Login, User};
 use gateway::frontend::TlsIdentity;
 use gateway::guard::Rights;
 
@@ -142,7 +142,7 @@ impl Amqp10Connection {
 
 /// Whether the user could log in with AMQP 0-9-1, where ActiveMQ's authorization does not apply.
 fn may_use_amqp(user: &User) -> bool {
-    user.kind == UserKind::Stored && user.tags.iter().all(|tag| **tag != *ACTIVEMQ_ONLY_TAG)
+    user.is_proven() && !user.has_tag(ACTIVEMQ_ONLY_TAG)
 }
 
 fn is_enabled(mechanism: SaslMechanism, scope: &Amqp10Scope<'_, '_>) -> bool {

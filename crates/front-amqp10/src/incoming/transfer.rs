@@ -231,7 +231,7 @@ impl IncomingLink {
 
         let mut message = earlier.unwrap_or_else(|| UnfinishedMessage {
             receipt,
-            user: scope.client.user_name(),
+            user: scope.client.user_id(),
             transaction: None,
             payload: Vec::new(),
         });

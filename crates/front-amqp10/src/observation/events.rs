@@ -17,7 +17,7 @@ pub(crate) fn login_finished(mechanism: &str, scope: &mut Amqp10Scope<'_, '_>) {
             .with("auth_mechanism", mechanism)
             .with("connection_name", scope.connection_name())
             .with("connection_type", "network")
-            .with("name", &*scope.client.user_name())
+            .with("name", scope.client.user_name())
     });
 }
 
@@ -31,8 +31,8 @@ pub(crate) fn connection_created(scope: &mut Amqp10Scope<'_, '_>) {
             .with("container_id", &*client.container_id)
             .with("name", scope.connection_name())
             .with("type", "network")
-            .with("user", &*client.user_name())
-            .with("user_who_performed_action", &*client.user_name())
+            .with("user", client.user_name())
+            .with("user_who_performed_action", client.user_name())
             .with("vhost", &*client.vhost)
     });
 }
@@ -52,7 +52,7 @@ pub(crate) fn consumer_changed(key: &str, link: &OutgoingLink, scope: &mut Amqp1
         Table::new()
             .with("consumer_tag", &*link.identity.name)
             .with("queue", &*consumer.queue_name)
-            .with("user_who_performed_action", &*scope.client.user_name())
+            .with("user_who_performed_action", scope.client.user_name())
             .with("vhost", &*scope.client.vhost)
     });
 }

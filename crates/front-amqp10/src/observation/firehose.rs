@@ -63,7 +63,7 @@ impl Amqp10Scope<'_, '_> {
                 .with("vhost", &*self.client.vhost)
                 .with("connection", self.connection_name())
                 .with("channel", i32::from(channel))
-                .with("user", &*self.client.user_name());
+                .with("user", self.client.user_name());
             headers.0.extend(common.0);
             let place = (self.client.namespace, key);
             self.publish_observed(ObservedMessage::trace(place, &headers, body, self.cx.now));

@@ -136,7 +136,7 @@ fn declare(
     scope: &mut Amqp10Scope<'_, '_>,
 ) -> Result<Token, Amqp10Error> {
     let mut spec = declaration.client_spec(scope.client.session, scope.cx.names)?;
-    spec.declared_by = Some(scope.client.user_name());
+    spec.declared_by = Some(scope.client.user_id());
     let command = scope.cx.change(TopologyChange::DeclareQueue(spec));
     scope.request(command).inspect_err(|error| {
         scope.audit_refusal(ChangeKind::DeclareQueue, &declaration.name, error)

@@ -294,7 +294,7 @@ fn admit(attach: &Attach<'_>, scope: &Amqp10Scope<'_, '_>) -> Result<ShareClaim,
             "reached maximum ({links_max}) of links per connection"
         )));
     }
-    let (shares, user) = (&scope.shared.links, scope.client.user_name());
+    let (shares, user) = (&scope.shared.links, scope.client.user_id());
     let refusal = || {
         Amqp10Error::limit(format!(
             "reached maximum ({}) of links per user",

@@ -133,7 +133,7 @@ impl OpenwireConsumers {
     /// Records the use of a topic and announces the first one.
     #[inline]
     pub fn register_topic(&mut self, place: &DestinationName, scope: &mut OpenwireScope<'_, '_>) {
-        if let Some(user) = scope.client.user_name()
+        if let Some(user) = scope.client.user_id()
             && let Some(added) = scope.jms.use_topic(place, user)
         {
             self.advise_topic(added, scope);

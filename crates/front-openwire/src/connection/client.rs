@@ -48,8 +48,8 @@ impl OpenwireClientInfo {
         self.rights.user().is_some()
     }
 
-    pub fn user_name(&self) -> Option<&Arc<str>> {
-        self.rights.user().map(|user| &user.name)
+    pub fn user_id(&self) -> Option<&Arc<str>> {
+        self.rights.user().map(User::id)
     }
 
     pub fn info(&self) -> &ConnectionInfo {
@@ -89,7 +89,8 @@ impl OpenwireClientInfo {
             },
         };
         let begin = || cx.access.log_in(self.session, &self.peer, credentials);
-        let result = match self.login.take().map_or_else(begin, Login::Finished) {
+        let known = (self.login.take()).or_else(|| cx.local_login(self.session, &self.peer));
+        let result = match known.map_or_else(begin, Login::Finished) {
             Login::Finished(result) => result,
             Login::Pending => {
                 self.awaits_login = true;
@@ -107,8 +108,12 @@ impl OpenwireClientInfo {
 
     /// The client has logged in.
     pub fn register(&mut self, rights: Rights, info: ConnectionInfo) {
+        // A token names its user, whatever name the client has sent with it.
+        let proven = rights.user().filter(|user| user.backend().is_some());
+        let user_name = proven.map(|user| user.name().into()).or(info.user_name);
         self.rights = rights;
         self.info = ConnectionInfo {
+            user_name,
             password: None,
             ..info
         };
@@ -138,25 +143,22 @@ impl OpenwireClientInfo {
         MessageSender(self.rights.user().expect("it has logged in to send"))
     }
 
-    pub fn is_user(&self, name: &str) -> bool {
-        self.user_name().is_some_and(|user| **user == *name)
+    pub fn is_user(&self, id: &str) -> bool {
+        self.user_id().is_some_and(|user| **user == *id)
     }
 
-    /// The name of the user; empty before the login.
+    /// The id of the user; empty before the login.
     pub fn user(&self) -> Arc<str> {
-        self.user_name().cloned().unwrap_or_default()
+        self.user_id().cloned().unwrap_or_default()
     }
 
     /// The user of a client that needs no password. A TLS certificate counts if the client sends no
     /// credentials and its user exists.
     fn verified_user(&self, info: &ConnectionInfo, cx: &Context<'_>) -> Option<Arc<str>> {
-        if let Some(name) = cx.connections.local_user(self.session) {
-            return Some(name);
-        }
         let mut credentials = [&info.user_name, &info.password].into_iter().flatten();
         let has_credentials = credentials.any(|text| !text.is_empty());
         match cx.connections.tls_identity(self.session) {
-            TlsIdentity::User(name) if !has_credentials => cx.topology.user(&name).map(|_| name),
+            TlsIdentity::User(name) if !has_credentials => cx.may_know_user(&name).then_some(name),
             TlsIdentity::User(_) | TlsIdentity::Plain | TlsIdentity::Unknown => None,
         }
     }

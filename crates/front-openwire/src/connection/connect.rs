@@ -40,7 +40,7 @@ impl OpenwireConnection {
             return Ok(CommandProgress::Retry);
         };
         let entered = scope.cx.enter_own_namespace(scope.session, &user);
-        entered.map_err(|refusal| entry_error(refusal, &user.name))?;
+        entered.map_err(|refusal| entry_error(refusal, user.name()))?;
         admit_peer(&user, scope)?;
         // The client reconnected before the old connection was closed.
         if let Some(old) = scope.jms.client_ids.session(id.value.as_bytes())
@@ -48,7 +48,7 @@ impl OpenwireConnection {
         {
             // Advisories tell every client the ids of other connections.
             let owner = scope.others.get(old);
-            if owner.is_some_and(|it| !it.client.is_user(&user.name)) {
+            if owner.is_some_and(|it| !it.client.is_user(user.id())) {
                 let message = format!("Connection ID {} belongs to another user", id.value);
                 return Err(OpenwireError::new(ExceptionClass::InvalidClientId, message));
             }
@@ -70,11 +70,11 @@ impl OpenwireConnection {
             address,
         );
         let connections = &mut scope.cx.connections;
-        connections.set_client(scope.session, &user.name, &client.to_str());
+        connections.set_client(scope.session, &user, &client.to_str());
         connections.set_authenticated(scope.session);
         // An administrator of the HTTP API can change all rights, so no entry limits it.
         let is_operator = connections.local_user(scope.session).is_some()
-            && user.tags.iter().any(|tag| &**tag == "administrator");
+            && user.has_tag(gateway::access::ADMINISTRATOR);
         let entries = scope.jms.settings.authorization.clone();
         let rights = Rights::jms(user, scope.session, entries.filter(|_| !is_operator));
         scope.client.register(rights, info);

@@ -113,7 +113,7 @@ impl OpenwireConsumers {
         };
         consumer.has_missed_queue = true;
         let (id, limit) = (&consumer.id, &failure.message);
-        let user = scope.client.user_name().map_or("", |user| user);
+        let user = scope.client.rights().user().map_or("", |user| user.name());
         let line =
             format!("a consumer of user {user:?} does not get the new queue {queue:?}: {limit}");
         scope.jms.log(line);

@@ -95,8 +95,9 @@ impl OpenwireConnection {
         };
         scope.client.register_dialled(&peer.options);
         scope.wire.codec.allow_frames_of(ours.frame_bytes_max);
-        let (user, connections) = (scope.client.user(), &mut scope.cx.connections);
-        connections.set_client(scope.session, &user, &peer.name);
+        if let Some(user) = scope.client.rights().user() {
+            (scope.cx.connections).set_client(scope.session, user, &peer.name);
+        }
         self.sessions.open_default();
         scope.wire.lifecycle.enter(OpenwirePhase::Open);
         scope.send(&OpenwireCommand::BrokerInfo(greeting));
@@ -274,7 +275,7 @@ pub(crate) fn admit_peer(
     peer.options = Arc::new(options);
     let is_older = |session: &_| {
         let other = scope.others.get(*session);
-        let other = other.filter(|it| it.client.is_user(&user.name));
+        let other = other.filter(|it| it.client.is_user(user.id()));
         (other.and_then(|it| it.wire.network.as_ref())).is_some_and(|it| it.is_same_bridge(peer))
     };
     let mut sessions = scope.shared.networks.bridge_sessions().into_iter();

@@ -56,7 +56,7 @@ impl OpenwireSessions {
                 consumers.register_topic(place, scope);
             }
             consumers.advise_producer(&info, 1, scope);
-            let user = scope.client.user_name().map_or("", |user| user);
+            let user = scope.client.user_id().map_or("", |user| user);
             self.add_producer(&id, info, user);
         }
         scope.complete(base)

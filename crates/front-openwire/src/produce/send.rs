@@ -183,7 +183,7 @@ impl OpenwireSessions {
         let producer = id.producer_id.as_ref()?;
         let sequence = u64::try_from(id.producer_sequence_id).ok()?;
         let known = self.producer(producer);
-        let unknown = || Numbered::name_of(client.user_name().map_or("", |user| user), producer);
+        let unknown = || Numbered::name_of(client.user_id().map_or("", |user| user), producer);
         let name = known.map_or_else(|| unknown().into(), |known| known.name.clone());
         Some((producer_of_part(name, copy), sequence))
     }

@@ -168,7 +168,7 @@ impl OpenwireScope<'_, '_> {
     /// Requests a topology change; the current command is retried when it is applied.
     pub fn change_topology(&mut self, mut change: TopologyChange) -> CommandResult {
         if let TopologyChange::DeclareQueue(spec) = &mut change {
-            spec.declared_by = self.client.user_name().cloned();
+            spec.declared_by = self.client.user_id().cloned();
         }
         self.ask_and_wait((OpenwireToken::Retry, 0), self.cx.change(change))?;
         Ok(CommandProgress::Retry)

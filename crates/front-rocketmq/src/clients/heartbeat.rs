@@ -193,7 +193,7 @@ pub fn consumer_connections(
 
 /// No right names a producer group.
 fn sees_client(caller: &RocketmqCaller, client: &RocketmqClient, cx: &Context<'_>) -> bool {
-    let user = client.user.as_ref().map_or("", |user| &user.name);
+    let user = client.user.as_ref().map_or("", |user| user.id());
     caller.rights().may_see_clients_of(user, cx)
 }
 

@@ -164,7 +164,7 @@ impl RocketmqClients {
     /// Registers a producer.
     pub fn register_producer(&mut self, group: &str, session: SessionId, client: RocketmqClient) {
         let id = client.id.clone();
-        let user = client.user.as_ref().map(|user| user.name.clone());
+        let user = client.user.as_ref().map(|user| user.id().clone());
         let before = match self.producers.get_mut(group) {
             Some(members) => members.insert(session, client),
             None => {

@@ -109,7 +109,7 @@ impl SoftTable for RocketmqClients {
         let owner = match self.consumers.get(name) {
             Some(connected) => {
                 let user = connected.members.values().find_map(|it| it.user.as_ref());
-                user.map(|user| Arc::clone(&user.name)).unwrap_or_default()
+                user.map(|user| Arc::clone(user.id())).unwrap_or_default()
             }
             None => Arc::clone(&self.remembered.get(name)?.owner),
         };

@@ -141,8 +141,8 @@ impl RocketmqCaller {
                 .cx
                 .enter_own_namespace(self.session, user)
                 .map_err(entry_error)?;
-            scope.shared.connections.set_user(self.session, &user.name);
-            scope.shared.pending.set_user(self.session, &user.name);
+            scope.shared.connections.set_user(self.session, user.id());
+            scope.shared.pending.set_user(self.session, user.id());
             self.has_entered = true;
         }
         self.check_admission(scope)

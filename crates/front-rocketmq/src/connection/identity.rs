@@ -84,7 +84,7 @@ impl ClientIdentity {
 
     /// The name of the current user; empty if there is none.
     pub fn user_name(&self) -> Arc<str> {
-        let name = self.user().map(|user| Arc::clone(&user.name));
+        let name = self.user().map(|user| Arc::clone(user.id()));
         name.unwrap_or_default()
     }
 
@@ -150,7 +150,7 @@ impl ClientIdentity {
     pub fn is_remote_stranger(&self, cx: &Context<'_>) -> bool {
         let signer = self.user().filter(|_| self.current.signer > 0);
         let is_known =
-            |user: &User| user.kind == UserKind::Stored && cx.topology.user(&user.name).is_some();
+            |user: &User| user.kind == UserKind::Stored && cx.topology.user(user.id()).is_some();
         !self.peer.is_loopback() && !signer.is_some_and(is_known)
     }
 
@@ -159,7 +159,7 @@ impl ClientIdentity {
         if !self.is_named
             && let Some(user) = self.user()
         {
-            cx.connections.set_client(session, &user.name, client);
+            cx.connections.set_client(session, user, client);
             self.is_named = true;
         }
     }

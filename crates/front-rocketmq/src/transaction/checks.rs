@@ -123,7 +123,7 @@ impl RocketmqCoordinator {
             msg_id: Some(unique.into()),
             transaction_id: Some(unique.into()),
             offset_msg_id: Some(offset_id.into()),
-            grpc_user: grpc_user.map(|user| (&*user.name).into()),
+            grpc_user: grpc_user.map(|user| user.name().into()),
         };
         let code = RequestCode::CheckTransactionState;
         self.connections

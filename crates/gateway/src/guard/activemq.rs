@@ -51,6 +51,11 @@ impl ActivemqRights {
         }
     }
 
+    /// The user may have other tags from now on.
+    pub fn forget_decisions(&self) {
+        self.written.take();
+    }
+
     pub fn permit(&self, user: &User, action: Action, object: &JmsObject<'_>) -> bool {
         let (name, is_queue) = match *object {
             JmsObject::Queue(name) => (name, true),

@@ -79,8 +79,8 @@ impl Rights {
         }
     }
 
-    fn is_user(&self, name: &str) -> bool {
-        self.user().is_some_and(|user| *user.name == *name)
+    fn is_user(&self, id: &str) -> bool {
+        self.user().is_some_and(|user| **user.id() == *id)
     }
 
     /// Tells whether a branch is the user's own, or the user has the right for all its work. It checks each queue
@@ -108,6 +108,7 @@ impl Rights {
             return false;
         };
         let has_every_name = match cx.access.namespace_access(user, cx.names) {
+            _ if !user.has_stored_rights() => self.granted(cx, |it| it.permit_every_name(action)),
             NamespaceAccess::Refused => false,
             NamespaceAccess::Full => true,
             NamespaceAccess::Limited(permission) => {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use broker::command_batch::Command;
 use broker::id::{NamespaceId, Token};
 use broker::topology::{
-    AddressSpec, BindingTargetName, QueueSpec, Router, TopologyChange, covers_pattern,
+    AddressSpec, BindingTargetName, Pattern, QueueSpec, Router, TopologyChange, covers_pattern,
 };
 use declarations::activemq::names::{SubscriptionQueue, TOPICS};
 use declarations::activemq::object::JmsObject;
-use declarations::forbidden::Forbidden;
+use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::mqtt_queues::MqttQueue;
 use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::by_patterns;
@@ -127,13 +127,17 @@ impl Rights {
     pub(super) fn creator(&self, cx: &Context<'_>) -> Option<Arc<str>> {
         let user = self.user().filter(|_| !self.is_connector())?;
         let configures_all = match cx.access.namespace_access(user, cx.names) {
+            _ if !user.has_stored_rights() => {
+                self.granted(cx, |it| it.permit_every_name(Action::Configure))
+                    && !self.has_entries()
+            }
             NamespaceAccess::Full => !self.has_entries(),
             NamespaceAccess::Limited(permission) => {
                 covers_pattern(&permission.spec.configure, ".*") && !self.has_entries()
             }
             NamespaceAccess::Refused => false,
         };
-        (!configures_all).then(|| Arc::clone(&user.name))
+        (!configures_all).then(|| Arc::clone(user.id()))
     }
 
     pub(super) fn check_change(
@@ -265,10 +269,16 @@ impl Rights {
     }
 
     /// For an address that gets messages with keys that are not known in advance.
-    fn check_every_key(&self, address: &str, cx: &Context<'_>) -> Result<(), Forbidden> {
+    pub(super) fn check_every_key(&self, address: &str, cx: &Context<'_>) -> Result<(), Forbidden> {
         match self.user().filter(|_| self.has_topic_permissions(cx)) {
-            Some(user) => StoredRights::of_user(cx.names, user.clone()).check_every_key(address),
-            None => Ok(()),
+            Some(user) if user.has_stored_rights() => {
+                StoredRights::of_user(cx.names, user.clone()).check_every_key(address)
+            }
+            Some(_) if !self.outside_writes_every_key(address, cx) => {
+                let (address, key) = (address.into(), Pattern::MANY.into());
+                Err(self.forbidden(Action::Write, ForbiddenObject::Key { address, key }))
+            }
+            Some(_) | None => Ok(()),
         }
     }
 

@@ -40,7 +40,7 @@ impl Rights {
     }
 
     fn in_own_share(&self, extras: PublishExtras) -> PermittedExtras {
-        let user = self.user().map(|user| Arc::clone(&user.name));
+        let user = self.user().map(|user| Arc::clone(user.id()));
         PermittedExtras(PublishExtras {
             user: user.unwrap_or_default(),
             ..extras

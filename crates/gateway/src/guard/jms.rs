@@ -39,7 +39,7 @@ impl Rights {
     }
 
     #[inline]
-    fn entries(&self) -> Option<&ActivemqRights> {
+    pub(super) fn entries(&self) -> Option<&ActivemqRights> {
         match &self.rules {
             ProtocolRules::Jms(entries) => entries.as_ref(),
             ProtocolRules::Mqtt(rules) => rules.entries.as_ref(),

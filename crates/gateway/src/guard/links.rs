@@ -14,17 +14,18 @@ use declarations::predeclared::GENERATED_PREFIX;
 use declarations::resource::Resource;
 
 use super::{Exception, PermittedCommand, Rights, SendPermit, StoredRights};
-use crate::access::{Action, User, UserKind};
+use crate::access::{Action, User, name_of_user};
 use crate::bridges::LocalAccess;
 use crate::frontend::Context;
 
 impl LocalAccess {
-    /// The error is a text for the user and for operators.
+    /// `user` is an id. The error is a text for the user and for operators.
     pub fn check(&self, user: &str, topology: &Topology) -> Result<(), String> {
         let (vhost, action, name) = (&self.vhost, self.action, self.name.as_deref());
         // The same text for a virtual host that does not exist, so that it tells nothing about those of others.
         let rights = topology.namespace(vhost);
         let rights = rights.map(|it| StoredRights::of(topology.scope(it.id), user));
+        let user = name_of_user(user);
         let Some(rights) = rights.filter(StoredRights::is_admitted) else {
             return Err(format!(
                 "user \"{user}\" may not connect to vhost \"{vhost}\""
@@ -63,11 +64,7 @@ pub struct LinkRights {
 impl LinkRights {
     /// `creator` is that of the stored definition.
     pub fn new(creator: Option<&Arc<str>>) -> LinkRights {
-        let user = creator.map(|name| User {
-            name: Arc::clone(name),
-            tags: Vec::new(),
-            kind: UserKind::Stored,
-        });
+        let user = creator.cloned().map(User::with_id);
         // The sessions of a link come and go, so `permit` decides about what they own.
         let creator = user.map(|user| Rights::amqp(user, SessionId(0)));
         LinkRights { creator }

@@ -16,6 +16,7 @@
 //! - The matches on [`Command`](broker::command_batch::Command) and on
 //!   [`TopologyChange`](broker::topology::TopologyChange) are complete: a new variant needs a rule.
 //! - Whatever needs no right is a variant of [`SessionCommand`], [`Exception`] or [`Waiver`], with its reason.
+//! - A right that an outside backend has not decided yet is refused. A request waits for it in a [`Rehearsal`].
 //! - A user without restrictions costs one comparison for each proof.
 //!
 //! # Caveats
@@ -27,15 +28,18 @@ mod activemq;
 mod branches;
 mod changes;
 mod commands;
+mod decisions;
 mod exception;
 mod extras;
 mod jms;
 mod jobs;
 mod links;
 mod mqtt;
+mod outside;
 mod parts;
 mod permit;
 mod queues;
+mod rehearsal;
 mod rights;
 mod sends;
 mod stored;
@@ -45,12 +49,14 @@ mod visibility;
 pub use activemq::{AuthorizationEntry, AuthorizedPlaces};
 pub use changes::ChangePermit;
 pub use commands::{GuardedCommands, PermittedCommand, SessionCommand};
+pub use decisions::Decisions;
 pub use exception::{Exception, PermitSource, Waiver};
 pub use extras::PermittedExtras;
 pub use jobs::job_guard;
 pub use links::LinkRights;
 pub use mqtt::{MqttIdentity, MqttSessionUse};
 pub use queues::ConsumerPermit;
+pub use rehearsal::Rehearsal;
 pub use rights::{ConnectorLists, Rights};
 pub use sends::SendPermit;
 pub use stored::StoredRights;

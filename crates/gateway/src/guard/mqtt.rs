@@ -26,10 +26,8 @@ use declarations::resource::Resource;
 use super::activemq::{ActivemqRights, AuthorizationEntry};
 use super::rights::ProtocolRules;
 use super::{Rights, SendPermit};
-use crate::access::{Action, User};
+use crate::access::{Action, CLIENT_ID_VARIABLE, User};
 use crate::frontend::Context;
-
-const CLIENT_ID_VARIABLE: &str = "{client_id}";
 
 /// What the rights of an MQTT client depend on, besides its user.
 pub struct MqttIdentity {
@@ -81,6 +79,10 @@ impl MqttRules {
         permission.permits(action, key)
     }
 
+    pub fn client_key(&self) -> &str {
+        &self.identity.client_key
+    }
+
     /// With such an id, a permission for the client's own topics would look like one for a wildcard.
     pub fn has_wildcard_id(&self) -> bool {
         let key = &self.identity.client_key;
@@ -127,7 +129,7 @@ impl Rights {
     }
 
     fn has_declared(&self, queue: &Queue) -> bool {
-        self.user().map(|user| &user.name) == queue.spec.declared_by.as_ref()
+        self.user().map(User::id) == queue.spec.declared_by.as_ref()
     }
 
     /// Whether the user may create and consume the queue of its session. RabbitMQ demands that only of subscribers.
@@ -168,7 +170,7 @@ impl Rights {
     /// Whether [`Rights::may_receive_mqtt`] can refuse a message.
     #[inline]
     pub fn filters_deliveries(&self, cx: &Context<'_>) -> bool {
-        self.has_topic_permissions(cx) || self.has_entries()
+        self.filters_topics(cx) || self.has_entries()
     }
 
     /// Whether a subscriber with these binding keys may get a message with `key`, as in [`Rights::may_receive`].

@@ -44,7 +44,7 @@ impl Rights {
         let mark = RecallMark::of(due, cx.names.namespace(), topic, unique);
         let user = self
             .user()
-            .map(|user| user.name.clone())
+            .map(|user| user.id().clone())
             .unwrap_or_default();
         Ok(PermittedCommand(Command::Recall { token, mark, user }))
     }

@@ -148,7 +148,7 @@ impl Rights {
         };
         let may_decide = match &queue.spec.declared_by {
             Some(owner) => {
-                self.user().is_some_and(|user| user.name == *owner) || self.is_connector()
+                self.user().is_some_and(|user| user.id() == owner) || self.is_connector()
             }
             None => may_read(),
         };

@@ -12,20 +12,20 @@ use broker::topology::RuledOperation;
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::resource::Resource;
-use declarations::rocketmq::acl_decision::{
-    by_patterns, decide, denies_topic, is_administrator, operations_of,
-};
+use declarations::rocketmq::acl_decision::{by_patterns, decide, denies_topic, operations_of};
 use declarations::rocketmq::topic::TRACE as TRACE_TOPIC;
 use formats::openwire::temporary::is_temporary_name;
 use remoting::RequestCode;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
+use super::decisions::WantedRight;
 use super::mqtt::MqttRules;
-use crate::access::{Action, NamespaceAccess, User, UserKind};
+use crate::access::{Action, NamespaceAccess, User, UserKind, VhostGrants};
 use crate::frontend::Context;
 
 /// Decisions that are kept for a connection.
 const DECISIONS_MAX: usize = 16;
+const ACTIONS: [Action; 3] = [Action::Write, Action::Read, Action::Configure];
 
 /// Whether the lists of a network connector let a destination cross its bridge.
 pub type ConnectorLists = Arc<dyn Fn(&JmsObject<'_>) -> bool + Send + Sync>;
@@ -38,7 +38,14 @@ pub struct Rights {
     pub(super) session: SessionId,
     pub(super) rules: ProtocolRules,
     summary: Cell<AccessSummary>,
-    permitted: RefCell<VecDeque<(Action, Box<str>)>>,
+    /// For the basis of `summary`. Most connections need none.
+    matched: RefCell<Option<Box<MatchedRights>>>,
+}
+
+#[derive(Default)]
+struct MatchedRights {
+    permitted: VecDeque<(Action, Box<str>)>,
+    grants: Option<VhostGrants>,
 }
 
 pub(super) enum ProtocolRules {
@@ -88,11 +95,8 @@ impl Rights {
 
     /// The rights of the broker that the network connector `name` has dialled.
     pub fn connector(name: &str, session: SessionId, lists: ConnectorLists) -> Rights {
-        let user = User {
-            name: format!("network connector {name}").into(),
-            tags: Vec::new(),
-            kind: UserKind::Connector,
-        };
+        let name = format!("network connector {name}").into();
+        let user = User::new(name, UserKind::Connector, Box::default());
         Rights::new(Some(user), session, ProtocolRules::Connector(lists))
     }
 
@@ -107,7 +111,7 @@ impl Rights {
             session,
             rules,
             summary: Cell::default(),
-            permitted: RefCell::default(),
+            matched: RefCell::default(),
         }
     }
 
@@ -115,6 +119,20 @@ impl Rights {
     pub fn set_user(&mut self, user: Option<User>) {
         self.user = user;
         self.summary.take();
+    }
+
+    /// Replaces the user by a newer login of the same. Returns `false` for another user, and changes nothing then.
+    #[must_use]
+    pub fn renew(&mut self, user: User) -> bool {
+        let is_same = |own: &User| (own.id(), own.kind) == (user.id(), user.kind);
+        if !self.user().is_some_and(is_same) {
+            return false;
+        }
+        if let Some(entries) = self.entries() {
+            entries.forget_decisions();
+        }
+        self.set_user(Some(user));
+        true
     }
 
     /// The following checks are for a RocketMQ request with this code.
@@ -133,7 +151,7 @@ impl Rights {
 
     /// Whether the user may work in the namespace of the connection at all.
     pub fn is_admitted(&self, cx: &Context<'_>) -> bool {
-        !self.summary(cx).is_refused
+        (self.decided(WantedRight::Vhost, cx)).unwrap_or_else(|| !self.summary(cx).is_refused)
     }
 
     /// Whether the user may do everything with the objects of the connection's namespace.
@@ -145,12 +163,13 @@ impl Rights {
     /// Whether the user may operate the server. So may a client without credentials, unless a user was created to
     /// limit such clients.
     pub fn is_administrator(&self, cx: &Context<'_>) -> bool {
-        self.user()
-            .is_some_and(|user| match (user.kind, cx.topology.user(&user.name)) {
-                (UserKind::Connector, _) | (UserKind::Stored, None) => false,
-                (UserKind::Stored | UserKind::Anonymous, Some(known)) => is_administrator(known),
-                (UserKind::Anonymous, None) => true,
-            })
+        self.user().is_some_and(|user| match user.kind {
+            UserKind::Connector => false,
+            UserKind::Anonymous if cx.topology.user(user.id()).is_none() => true,
+            UserKind::Stored | UserKind::Anonymous | UserKind::Outside => {
+                user.is_administrator(cx.topology)
+            }
+        })
     }
 
     /// Checks a right for a name in the namespace of the connection.
@@ -175,8 +194,7 @@ impl Rights {
 
     /// Whether the user has any of the three rights. That is enough to learn that the object exists.
     fn may_know(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
-        let mut actions = [Action::Write, Action::Read, Action::Configure].into_iter();
-        actions.any(|action| self.permits(action, resource, cx))
+        (ACTIONS.into_iter()).any(|action| self.permits(action, resource, cx))
     }
 
     /// [`Rights::may_know`] with a reason.
@@ -217,7 +235,10 @@ impl Rights {
         cx: &Context<'_>,
     ) -> bool {
         let user = self.user().filter(|_| self.has_topic_permissions(cx));
-        let permission = user.and_then(|user| cx.names.topic_permission(&user.name, address));
+        if user.is_some_and(|user| !user.has_stored_rights()) {
+            return self.outside_permits_key(action, address, key, cx);
+        }
+        let permission = user.and_then(|user| cx.names.topic_permission(user.id(), address));
         permission.is_none_or(|permission| match self.mqtt_rules() {
             Some(rules) => rules.permits_key(permission, action, key),
             None => permission.permits(action, key),
@@ -257,9 +278,9 @@ impl Rights {
             return false;
         };
         let rule = self.summary(cx).has_rules.then(|| {
-            let rules = cx.names.access(&user.name).rules();
+            let rules = cx.names.access(user.id()).rules();
             let source = Some(*source);
-            decide(rules, &user.name, operations, resource, source, cx.names)
+            decide(rules, user.id(), operations, resource, source, cx.names)
         });
         // As in Apache 4, every client may send traces, unless an entry names their topic.
         if (action, resource) == (Action::Write, Resource::Address(TRACE_TOPIC)) {
@@ -269,7 +290,7 @@ impl Rights {
         let (action, resource) = by_patterns(action, resource);
         match rule.flatten() {
             Some(rule) => rule.allows,
-            None => self.pattern_permits(action, resource.name(), cx),
+            None => self.pattern_permits(action, resource, cx),
         }
     }
 
@@ -282,13 +303,13 @@ impl Rights {
     ) -> bool {
         let is_denied = match (self.user(), resource) {
             (Some(user), Resource::Address(name)) if self.summary(cx).has_rules => {
-                denies_topic(cx.names, &user.name, action, name)
+                denies_topic(cx.names, user.id(), action, name)
             }
             _ => false,
         };
         !is_denied
             && (action == Action::Write || !self.is_topic_of_another_connection(resource, cx))
-            && self.pattern_permits(action, resource.name(), cx)
+            && self.pattern_permits(action, resource, cx)
     }
 
     /// The name of a temporary topic has its client's host name, which a pattern can match by chance.
@@ -298,20 +319,26 @@ impl Rights {
             if is_temporary_name(name) && owner(name).is_some_and(|it| it != self.session))
     }
 
-    fn pattern_permits(&self, action: Action, name: &str, cx: &Context<'_>) -> bool {
-        let summary = self.summary(cx);
+    fn pattern_permits(&self, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+        if let Some(is_permitted) = self.decided(WantedRight::on(action, resource), cx) {
+            return is_permitted;
+        }
+        let (summary, name) = (self.summary(cx), resource.name());
         let Some(user) = self
             .user()
             .filter(|_| !summary.has_full_access && !summary.is_refused)
         else {
             return summary.has_full_access;
         };
-        let mut permitted = self.permitted.borrow_mut();
+        let mut matched = self.matched.borrow_mut();
+        let MatchedRights { permitted, grants } = &mut **matched.get_or_insert_default();
         if (permitted.iter()).any(|(known, on)| *known == action && **on == *name) {
             return true;
         }
-        let access = cx.access.namespace_access(user, cx.names);
-        let is_permitted = access.permits(action, name);
+        let is_permitted = match grants {
+            Some(grants) => grants.permit(action, name),
+            None => (cx.access.namespace_access(user, cx.names)).permits(action, name),
+        };
         if is_permitted {
             if permitted.len() == DECISIONS_MAX {
                 permitted.pop_front();
@@ -319,6 +346,13 @@ impl Rights {
             permitted.push_back((action, name.into()));
         }
         is_permitted
+    }
+
+    /// What the grants of the user say; `false` if it has none.
+    pub(super) fn granted(&self, cx: &Context<'_>, ask: impl FnOnce(&VhostGrants) -> bool) -> bool {
+        self.summary(cx);
+        let matched = self.matched.borrow();
+        (matched.as_ref().and_then(|it| it.grants.as_ref())).is_some_and(ask)
     }
 
     #[inline]
@@ -333,23 +367,43 @@ impl Rights {
 
     #[cold]
     fn summarize(&self, basis: Option<(NamespaceId, u64)>, cx: &Context<'_>) -> AccessSummary {
+        let grants = self.grants_in(cx);
         let user = self.user().filter(|user| user.kind != UserKind::Connector);
-        let access = user.map(|user| cx.access.namespace_access(user, cx.names));
-        let access = access.unwrap_or(NamespaceAccess::Refused);
-        let has_full_access = matches!(access, NamespaceAccess::Full);
-        let has_topic_permissions =
-            user.is_some_and(|user| cx.names.has_topic_permissions(&user.name));
-        let has_own_rules = self.has_entries() || self.is_connector();
-        let summary = AccessSummary {
-            basis,
-            is_unrestricted: has_full_access && !has_topic_permissions && !has_own_rules,
-            has_full_access,
-            is_refused: matches!(access, NamespaceAccess::Refused),
-            has_rules: !access.rules().is_empty(),
-            has_topic_permissions,
+        let mut summary = match (&grants, user) {
+            (Some(grants), _) => AccessSummary {
+                has_full_access: ACTIONS.into_iter().all(|it| grants.permit_every_name(it)),
+                is_refused: !grants.admit(),
+                has_topic_permissions: grants.limit_keys(),
+                ..AccessSummary::default()
+            },
+            (None, Some(user)) if user.has_stored_rights() => {
+                let access = cx.access.namespace_access(user, cx.names);
+                AccessSummary {
+                    has_full_access: matches!(access, NamespaceAccess::Full),
+                    is_refused: matches!(access, NamespaceAccess::Refused),
+                    has_rules: !access.rules().is_empty(),
+                    has_topic_permissions: cx.names.has_topic_permissions(user.id()),
+                    ..AccessSummary::default()
+                }
+            }
+            // Only the decisions of its backend permit something.
+            (None, user) => AccessSummary {
+                is_refused: true,
+                has_topic_permissions: user.is_some(),
+                ..AccessSummary::default()
+            },
         };
+        let has_own_rules = self.has_entries() || self.is_connector();
+        summary.basis = basis;
+        summary.is_unrestricted =
+            summary.has_full_access && !summary.has_topic_permissions && !has_own_rules;
         self.summary.set(summary);
-        self.permitted.borrow_mut().clear();
+        self.matched.replace(grants.map(|grants| {
+            Box::new(MatchedRights {
+                grants: Some(grants),
+                ..MatchedRights::default()
+            })
+        }));
         summary
     }
 
@@ -368,7 +422,7 @@ impl Rights {
 
     #[cold]
     pub(super) fn forbidden(&self, action: Action, object: ForbiddenObject) -> Forbidden {
-        let user = self.user().map(|user| Arc::clone(&user.name));
+        let user = self.user().map(|user| user.name().into());
         Forbidden {
             user: user.unwrap_or_default(),
             action,

@@ -1,8 +1,12 @@
 //! The rights of a user without a connection: for the HTTP API, and for what acts later in a user's name.
 //!
-//! They follow from the topology alone, so other threads and the broker itself can ask. The rules are those of
-//! [`Rights`](super::Rights) for a client of AMQP or JMS that owns nothing.
+//! They follow from the topology and the login alone, so other threads and the broker itself can ask. The rules are
+//! those of [`Rights`](super::Rights) for a client of AMQP or JMS that owns nothing.
+//!
+//! Caveat: a check blocks if the rights of the user are [asked](RightsSource::Asked). The event loop must not have
+//! such a user here.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use broker::topology::{Pattern, Queue, TopologyScope, covers_pattern};
@@ -10,51 +14,85 @@ use declarations::activemq::names::TOPICS;
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::resource::Resource;
-use declarations::rocketmq::acl_decision::{denies, is_administrator};
+use declarations::rocketmq::acl_decision::denies;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
-use crate::access::{Action, NamespaceAccess, User, UserKind};
+use super::decisions::WantedRight;
+use super::outside::has_topics;
+use crate::access::{Action, NamespaceAccess, RightsAnswer, RightsSource, User, VhostGrants};
 
 /// What a user may do in one namespace.
 pub struct StoredRights<'t> {
     user: User,
     pub(super) names: TopologyScope<'t>,
     access: NamespaceAccess<'t>,
+    grants: Option<VhostGrants>,
+    /// The backend has not answered. It is not waited for again.
+    has_failed: Cell<bool>,
 }
 
 impl<'t> StoredRights<'t> {
-    /// A user who is deleted or disabled may do nothing.
-    pub fn of(names: TopologyScope<'t>, user: &str) -> StoredRights<'t> {
-        let unknown = || User {
-            name: user.into(),
-            tags: Vec::new(),
-            kind: UserKind::Stored,
-        };
-        let known = names.topology().user(user);
-        StoredRights::of_user(names, known.map_or_else(unknown, |it| User::stored(it)))
+    /// The stored rights of an [id](User::id). A user who is deleted or disabled, or from outside, may do nothing.
+    pub fn of(names: TopologyScope<'t>, id: &str) -> StoredRights<'t> {
+        let known = names.topology().user(id);
+        let user = known.map_or_else(|| User::with_id(id), |it| User::stored(it));
+        StoredRights::of_user(names, user)
     }
 
-    pub(super) fn of_user(names: TopologyScope<'t>, user: User) -> StoredRights<'t> {
-        let access = user.access(names);
+    /// The rights of a user who is logged in, from whatever source.
+    pub fn of_user(names: TopologyScope<'t>, user: User) -> StoredRights<'t> {
+        let vhost = names.topology().namespace_name(names.namespace());
         StoredRights {
+            access: user.access(names),
+            grants: match user.rights() {
+                RightsSource::Granted(grants) => Some(grants.in_vhost(vhost, None)),
+                RightsSource::Stored | RightsSource::Asked(_) => None,
+            },
+            has_failed: Cell::new(false),
             user,
             names,
-            access,
         }
     }
 
-    pub fn user_name(&self) -> &str {
-        &self.user.name
+    pub fn user(&self) -> &User {
+        &self.user
     }
 
     /// Such a user can grant itself every right.
     pub fn is_administrator(&self) -> bool {
-        let known = self.names.topology().user(&self.user.name);
-        known.is_some_and(|it| !it.is_disabled && is_administrator(it))
+        self.user.is_administrator(self.names.topology())
     }
 
     pub fn is_admitted(&self) -> bool {
-        !matches!(self.access, NamespaceAccess::Refused)
+        let outside = self.outside(WantedRight::Vhost, VhostGrants::admit);
+        outside.unwrap_or(!matches!(self.access, NamespaceAccess::Refused))
+    }
+
+    /// What the backend or the grants say. `None` if the rights of the user are stored.
+    fn outside(
+        &self,
+        right: WantedRight<'_>,
+        granted: impl FnOnce(&VhostGrants) -> bool,
+    ) -> Option<bool> {
+        let RightsSource::Asked(asker) = self.user.rights() else {
+            return self.grants.as_ref().map(granted);
+        };
+        if self.has_failed.get() {
+            return Some(false);
+        }
+        let vhost = self.names.topology().namespace_name(self.names.namespace());
+        let decision = asker.ask_and_wait(&right.question(&vhost.into(), None));
+        self.has_failed.set(decision.answer == RightsAnswer::Failed);
+        Some(decision.answer == RightsAnswer::Allow)
+    }
+
+    /// `None` if the rights of the user are stored.
+    fn outside_permits_every_key(&self, action: Action, address: &str) -> Option<bool> {
+        if !self.user.has_stored_rights() && !has_topics(self.names, address) {
+            return Some(true);
+        }
+        let right = WantedRight::on_every_key(action, address);
+        self.outside(right, |it| it.permit_every_key(action, address))
     }
 
     /// Whether the user has entries of RocketMQ's ACL, which can depend on the address of a client.
@@ -64,13 +102,18 @@ impl<'t> StoredRights<'t> {
 
     /// An address counts as a topic of RocketMQ unless it is an exchange.
     pub fn check(&self, action: Action, resource: Resource<'_>) -> Result<(), Forbidden> {
+        let granted = |it: &VhostGrants| it.permit(action, resource.name());
+        if let Some(is_permitted) = self.outside(WantedRight::on(action, resource), granted) {
+            let is_permitted = is_permitted && self.is_admitted();
+            return self.require(is_permitted, action, || resource.into());
+        }
         let is_exchange = match resource {
             Resource::Address(name) => {
                 (self.names.address(name)).is_some_and(|it| it.spec.partitions.is_none())
             }
             Resource::Queue(_) | Resource::Group(_) => false,
         };
-        let is_denied = !is_exchange && denies(self.names, &self.user.name, action, resource);
+        let is_denied = !is_exchange && denies(self.names, self.user.id(), action, resource);
         let is_permitted = !is_denied && self.access.permits(action, resource.name());
         self.require(is_permitted, action, || resource.into())
     }
@@ -84,8 +127,15 @@ impl<'t> StoredRights<'t> {
 
     /// Checks the topic permission for a routing or binding key.
     pub fn check_key(&self, action: Action, address: &str, key: &str) -> Result<(), Forbidden> {
-        let permission = self.names.topic_permission(&self.user.name, address);
-        let is_permitted = permission.is_none_or(|it| it.permits(action, key));
+        let is_permitted = if self.user.has_stored_rights() {
+            let permission = self.names.topic_permission(self.user.id(), address);
+            permission.is_none_or(|it| it.permits(action, key))
+        } else {
+            let granted = |it: &VhostGrants| it.permit_key(action, address, key);
+            action == Action::Configure
+                || !has_topics(self.names, address)
+                || self.outside(WantedRight::Topic(action, address, key), granted) == Some(true)
+        };
         self.require(is_permitted, action, || ForbiddenObject::Key {
             address: address.into(),
             key: key.into(),
@@ -94,21 +144,30 @@ impl<'t> StoredRights<'t> {
 
     /// Whether the user may read an address, and has no topic permission for it.
     pub fn reads_every_key(&self, address: &str) -> bool {
-        let by_key = self.names.topic_permission(&self.user.name, address);
-        by_key.is_none() && self.check(Action::Read, Resource::Address(address)).is_ok()
+        let stored = || (self.names.topic_permission(self.user.id(), address)).is_none();
+        let outside = self.outside_permits_every_key(Action::Read, address);
+        outside.unwrap_or_else(stored)
+            && self.check(Action::Read, Resource::Address(address)).is_ok()
     }
 
     /// Checks that no topic permission excludes a key of messages to this address.
     pub fn check_every_key(&self, address: &str) -> Result<(), Forbidden> {
-        let limited = self.address_with_forbidden_keys(Action::Write, Some(address));
-        self.require(limited.is_none(), Action::Write, || ForbiddenObject::Key {
-            address: address.into(),
-            key: Pattern::MANY.into(),
+        let stored = || (self.address_with_forbidden_keys(Action::Write, Some(address))).is_none();
+        let outside = self.outside_permits_every_key(Action::Write, address);
+        self.require(outside.unwrap_or_else(stored), Action::Write, || {
+            ForbiddenObject::Key {
+                address: address.into(),
+                key: Pattern::MANY.into(),
+            }
         })
     }
 
-    /// Whether the user has the right for all names that a regular expression matches, now and later.
+    /// Whether the user has the right for all names that a regular expression matches, now and later. A backend
+    /// cannot be asked that.
     pub fn permits_all(&self, action: Action, pattern: &str) -> bool {
+        if let Some(grants) = &self.grants {
+            return grants.cover(action, pattern);
+        }
         let spec = match self.access {
             NamespaceAccess::Refused => return false,
             NamespaceAccess::Full => return true,
@@ -128,7 +187,7 @@ impl<'t> StoredRights<'t> {
         action: Action,
         address: Option<&str>,
     ) -> Option<&'t str> {
-        let permissions = self.names.topic_permissions_of(&self.user.name);
+        let permissions = self.names.topic_permissions_of(self.user.id());
         let mut specs = permissions.map(|permission| &permission.spec);
         let found = specs.find(|spec| {
             let keys = match action {
@@ -182,7 +241,7 @@ impl<'t> StoredRights<'t> {
         object: impl FnOnce() -> ForbiddenObject,
     ) -> Result<(), Forbidden> {
         is_permitted.then_some(()).ok_or_else(|| Forbidden {
-            user: Arc::clone(&self.user.name),
+            user: self.user.name().into(),
             action,
             object: object(),
         })

@@ -43,11 +43,11 @@ impl Rights {
         }
     }
 
-    /// Whether the user may learn of the connections of `other`. With ActiveMQ's authorization, the right for the
+    /// Whether the user may learn of the connections of the user with the id `other`. With ActiveMQ's authorization, the right for the
     /// advisory topic decides.
     pub fn may_see_clients_of(&self, other: &str, cx: &Context<'_>) -> bool {
         self.user().is_some_and(|user| {
-            *user.name == *other
+            **user.id() == *other
                 || user.tags.iter().any(|tag| OBSERVER_TAGS.contains(&&**tag))
                 || self.has_entries()
                 || self.is_unrestricted(cx)
@@ -85,6 +85,7 @@ impl Rights {
     ///
     /// A topic permission is matched against the key of a binding, so `^(?!secret)` permits `#`. Each message of a
     /// wildcard then needs the right for its own topic, unless the permission is written for that wildcard itself.
+    /// A backend that is asked has decided about the wildcard itself, as in RabbitMQ: a delivery cannot wait for it.
     pub fn may_receive(&self, keys: &[String], topic: &str, cx: &Context<'_>) -> bool {
         self.may_receive_from(TOPICS, keys.iter().map(String::as_str), topic, cx)
     }
@@ -107,12 +108,14 @@ impl Rights {
                 && may_read(key)
                 && !may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
         };
-        may_read(topic) || keys.any(|key| key == topic || is_granted_as_wildcard(key))
+        self.is_asked()
+            || may_read(topic)
+            || keys.any(|key| key == topic || is_granted_as_wildcard(key))
     }
 
     /// Whether [`Rights::may_receive`] can refuse a message.
     #[inline]
     pub fn filters_topics(&self, cx: &Context<'_>) -> bool {
-        self.has_topic_permissions(cx)
+        self.has_topic_permissions(cx) && !self.is_asked()
     }
 }

@@ -188,7 +188,7 @@ impl MessageRequest {
 
     fn key(&self, client: ClientName) -> SubscriberKey {
         SubscriberKey {
-            user: self.user.login.name.clone(),
+            user: self.user.login.identity.id().to_string(),
             client,
         }
     }

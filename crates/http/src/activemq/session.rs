@@ -107,7 +107,7 @@ impl OpenwireSession {
             local: user.peer.local,
         };
         let name = &user.login.name;
-        let stream = local_client::connect(&user.node.control.handle, peer, name)?;
+        let stream = local_client::connect(&user.node.control.handle, peer, &user.login.identity)?;
         stream.set_nonblocking(true)?;
         let options = WireFormatOptions {
             stack_trace_enabled: false,

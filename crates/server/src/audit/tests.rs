@@ -133,7 +133,7 @@ fn users_displace_no_lines_of_others_not_even_across_a_restart() {
     let (mut log, recent) = open(dir.path(), None);
     let mut write = |user: &str, name: &str| {
         let author = ControlAuthor {
-            user: user.into(),
+            user: gateway::access::User::with_id(user),
             address: "10.0.0.7:50000".parse().unwrap(),
         };
         log.write(named("purge queue", name), ChangeOrigin::HttpApi(&author));

@@ -108,7 +108,8 @@ impl Reactor {
         let Some(connection) = event_loop.connections.of(session) else {
             return false;
         };
-        let (peer, user) = (connection.peer, connection.local_user.as_deref());
+        let user = connection.local_user.as_ref().map(|user| &**user.id());
+        let peer = connection.peer;
         let Some(frontend) = FrontendKind::of_session(session) else {
             return false;
         };
@@ -205,7 +206,7 @@ impl Reactor {
 
 /// `None` for a connection that the server has dialled.
 fn client_of(connection: &Connection) -> Option<PanickingClient> {
-    let user = connection.local_user.as_deref();
+    let user = connection.local_user.as_ref().map(|user| &**user.id());
     let user = user.or(connection.user.as_deref());
     let user = user.or(connection.client.as_ref().map(|client| client.user()));
     connection.dialled.is_none().then(|| PanickingClient {

@@ -91,7 +91,7 @@ pub(super) fn declare(
     let mut spec = declaration
         .client_spec(session, names)
         .map_err(ManagementFailure::conflict)?;
-    spec.declared_by = Some(scope.client.user_name());
+    spec.declared_by = Some(scope.client.user_id());
     let command = scope.cx.change(TopologyChange::DeclareQueue(spec));
     Ok(ManagementStep::after(
         scope.request(command)?,

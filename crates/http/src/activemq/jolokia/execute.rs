@@ -47,7 +47,7 @@ pub(super) fn execute(
             begun,
         };
         let ActivemqUser { node, login, peer } = server.user;
-        change.refused(node, &login.name, *peer, failure.text().to_owned());
+        change.refused(node, login, *peer, failure.text().to_owned());
     }
     result
 }

@@ -221,7 +221,7 @@ fn remove(
         let text = format!("user \"{name}\" needs the tag \"administrator\" to remove jobs");
         return Err(JmxFailure::forbidden(text));
     }
-    let handle = user.node.control_of(&user.login.name, user.peer).handle;
+    let handle = user.node.control_of(&user.login.identity, user.peer).handle;
     jobs::remove(&handle, server.namespace, job, due)?;
     Ok(Value::Null)
 }

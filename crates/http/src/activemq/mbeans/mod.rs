@@ -297,7 +297,7 @@ impl<'r> MbeanServer<'r> {
         let handle = &user.node.control.handle;
         let topology = handle.ask(TakeTopology)?;
         let namespace = handle.ask(FindNamespace(Protocol::Openwire))?;
-        let may_enter = StoredRights::of(topology.scope(namespace), &user.login.name).is_admitted();
+        let may_enter = user.login.rights(topology.scope(namespace)).is_admitted();
         let is_admitted = user.login.is_administrator() || user.login.is_management() && may_enter;
         if !is_admitted {
             let name = &user.login.name;
@@ -330,7 +330,7 @@ impl<'r> MbeanServer<'r> {
     }
 
     pub fn rights(&self) -> (StoredRights<'_>, Option<&Arc<[AuthorizationEntry]>>) {
-        let rights = StoredRights::of(self.scope(), &self.user.login.name);
+        let rights = self.user.login.rights(self.scope());
         // As on its OpenWire connections, ActiveMQ's authorization does not apply to an administrator.
         let entries = self.broker.authorization.as_ref();
         let entries = entries.filter(|_| !rights.is_administrator());

@@ -513,7 +513,7 @@ impl OperationCall<'_> {
 
     fn ask<Done>(&self, question: &Question<NoRow, Done>) -> Result<Done, JmxFailure> {
         let user = self.server.user;
-        let control = user.node.control_of(&user.login.name, user.peer);
+        let control = user.node.control_of(&user.login.identity, user.peer);
         Ok(control.ask(question)?.result)
     }
 }

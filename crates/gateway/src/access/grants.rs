@@ -1,0 +1,189 @@
+//! Rights that come with a login: the scopes of a token, or the permissions of a directory's groups.
+
+use std::fmt;
+use std::sync::Arc;
+
+use broker::topology::Action;
+use patterns::NamePattern;
+use patterns::budget::StepBudget;
+
+use super::GrantPattern;
+
+/// The grants of one login.
+pub const GRANTS_MAX: usize = 1024;
+const VHOST_VARIABLE: &str = "{vhost}";
+pub(crate) const CLIENT_ID_VARIABLE: &str = "{client_id}";
+
+/// One right for some queues and exchanges. It also admits the user to the virtual hosts that it matches.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Grant {
+    pub vhost: GrantPattern,
+    pub action: Action,
+    pub name: GrantPattern,
+    /// The routing or binding keys of a topic exchange. `None` permits no key.
+    pub key: Option<GrantPattern>,
+}
+
+/// A user may do what any of its grants permits. Clones share them.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Grants(Arc<[Grant]>);
+
+/// The grants for one virtual host, with their variables replaced.
+pub(crate) struct VhostGrants(Vec<Grant>);
+
+impl Grants {
+    /// # Errors
+    /// There are more than [`GRANTS_MAX`].
+    pub fn new(grants: Vec<Grant>) -> Result<Grants, &'static str> {
+        match grants.len() <= GRANTS_MAX {
+            true => Ok(Grants(grants.into())),
+            false => Err("the user has more than 1024 grants"),
+        }
+    }
+
+    pub fn everything() -> Grants {
+        let all = |action| Grant {
+            vhost: GrantPattern::any(),
+            action,
+            name: GrantPattern::any(),
+            key: Some(GrantPattern::any()),
+        };
+        let actions = [Action::Configure, Action::Write, Action::Read];
+        Grants(actions.map(all).into())
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Grant> {
+        self.0.iter()
+    }
+
+    /// `client_id` is that of an MQTT client, as it appears in a key.
+    pub(crate) fn in_vhost(&self, vhost: &str, client_id: Option<&str>) -> VhostGrants {
+        let expanded = |pattern: &GrantPattern| {
+            let pattern = pattern.with_variable(VHOST_VARIABLE, vhost)?;
+            match client_id {
+                Some(id) => pattern.with_variable(CLIENT_ID_VARIABLE, id),
+                None => Some(pattern),
+            }
+        };
+        let mut budget = new_budget();
+        let mut here = |grant: &Grant| {
+            let hosts = grant.vhost.with_variable(VHOST_VARIABLE, vhost)?;
+            hosts.matches(vhost, &mut budget).then_some(())?;
+            Some(Grant {
+                vhost: hosts,
+                action: grant.action,
+                name: expanded(&grant.name)?,
+                key: grant.key.as_ref().and_then(expanded),
+            })
+        };
+        VhostGrants(self.iter().filter_map(&mut here).collect())
+    }
+}
+
+/// All patterns of one check share the steps of one stored pattern.
+fn new_budget() -> StepBudget {
+    StepBudget::new(NamePattern::STEPS_MAX)
+}
+
+impl VhostGrants {
+    pub fn admit(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    pub fn permit(&self, action: Action, name: &str) -> bool {
+        let mut budget = new_budget();
+        self.of(action).any(|it| it.name.matches(name, &mut budget))
+    }
+
+    pub fn permit_key(&self, action: Action, exchange: &str, key: &str) -> bool {
+        let mut budget = new_budget();
+        self.of(action).any(|it| {
+            it.name.matches(exchange, &mut budget)
+                && (it.key.as_ref()).is_some_and(|keys| keys.matches(key, &mut budget))
+        })
+    }
+
+    pub fn permit_every_key(&self, action: Action, exchange: &str) -> bool {
+        let mut budget = new_budget();
+        let mut open = self.of(action).filter(|it| it.has_every_key());
+        open.any(|it| it.name.matches(exchange, &mut budget))
+    }
+
+    /// Whether the user has the right for all names that a regular expression matches.
+    pub fn cover(&self, action: Action, regex: &str) -> bool {
+        self.of(action).any(|it| it.name.covers(regex))
+    }
+
+    pub fn permit_every_name(&self, action: Action) -> bool {
+        self.of(action).any(|it| it.name.is_any())
+    }
+
+    /// Whether the right for an exchange may hold for some of its keys only.
+    pub fn limit_keys(&self) -> bool {
+        [Action::Write, Action::Read].into_iter().any(|action| {
+            let is_all = |it: &Grant| it.has_every_key() && it.name.is_any();
+            !self.of(action).all(Grant::has_every_key) && !self.of(action).any(is_all)
+        })
+    }
+
+    fn of(&self, action: Action) -> impl Iterator<Item = &Grant> {
+        self.0.iter().filter(move |it| it.action == action)
+    }
+}
+
+impl Grant {
+    fn has_every_key(&self) -> bool {
+        self.key.as_ref().is_some_and(GrantPattern::is_any)
+    }
+}
+
+impl fmt::Display for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let action = format!("{:?}", self.action).to_lowercase();
+        write!(f, "{action} {} in vhost {}", self.name, self.vhost)?;
+        match &self.key {
+            _ if self.action == Action::Configure || self.has_every_key() => Ok(()),
+            Some(key) => write!(f, ", topics {key}"),
+            None => f.write_str(", no topics"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn grants(scopes: &[(Action, &str)]) -> Grants {
+        let grant = |(action, scope): &(Action, &str)| {
+            let mut parts = scope
+                .split('/')
+                .map(|it| GrantPattern::wildcard(it).unwrap());
+            Grant {
+                vhost: parts.next().unwrap(),
+                action: *action,
+                name: parts.next().unwrap(),
+                key: parts.next(),
+            }
+        };
+        Grants::new(scopes.iter().map(grant).collect()).unwrap()
+    }
+
+    #[test]
+    fn a_key_needs_one_grant_for_its_vhost_its_exchange_and_itself() {
+        let all = grants(&[
+            (Action::Write, "shop/x/{vhost}.{client_id}.*"),
+            (Action::Write, "shop/y"),
+            (Action::Write, "lab/*/*"),
+        ]);
+        let shop = all.in_vhost("shop", Some("c1"));
+        assert!(shop.admit() && shop.limit_keys());
+        assert!(shop.permit(Action::Write, "y") && !shop.permit(Action::Read, "y"));
+        assert!(shop.permit_key(Action::Write, "x", "shop.c1.a"));
+        for (exchange, key) in [("x", "shop.c2.a"), ("y", "shop.c1.a"), ("y", ""), ("z", "")] {
+            assert!(!shop.permit_key(Action::Write, exchange, key));
+        }
+        assert!(!shop.permit_every_key(Action::Write, "x"));
+        assert!(!all.in_vhost("lab", None).limit_keys());
+        assert!(!all.in_vhost("other", None).admit());
+    }
+}

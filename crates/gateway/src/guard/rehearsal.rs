@@ -1,0 +1,143 @@
+//! How a request waits for the decisions of an outside backend, although no front end blocks.
+//!
+//! Before a front end touches a request, it gives [`Rights::must_wait`] the checks that the request will make. They
+//! change nothing but to ask for each decision that is missing or has expired. If there is one, the front end leaves
+//! the request unread. The [event loop](crate::event_loop) holds the connection's input until the answers are there,
+//! calls [`Frontend::rights_decided`](crate::frontend::Frontend::rights_decided), and offers the input again. Then
+//! the request runs as that of any user, with all its checks.
+//!
+//! So a rehearsal permits nothing. If it lacks a check, the request is refused; the property of rights finds that.
+
+use broker::id::{QueueId, SessionId};
+use broker::topology::{Namespace, NamespaceAccess, TopologyChange};
+use declarations::activemq::object::JmsObject;
+use declarations::rabbitmq::names::generated;
+use declarations::resource::Resource;
+
+use super::Rights;
+use super::decisions::{Asking, WantedRight};
+use crate::access::{Action, RightsSource, User};
+use crate::frontend::Context;
+
+/// The checks of a request that is not carried out yet. Any check of [`Rehearsal::rights`] counts. The methods return
+/// whether the right is known to be permitted, so that checks which follow only then need not be asked.
+pub struct Rehearsal<'r, 'c> {
+    pub rights: &'r Rights,
+    pub cx: &'r Context<'c>,
+}
+
+impl Rights {
+    /// Whether a request with these checks must wait. Always `false`, without a call of `checks`, unless the rights
+    /// of the user are [asked](Rights::is_asked).
+    #[inline]
+    #[must_use]
+    pub fn must_wait<'c, R>(
+        &self,
+        cx: &Context<'c>,
+        checks: impl FnOnce(&Rehearsal<'_, 'c>) -> R,
+    ) -> bool {
+        self.is_asked()
+            && cx.decisions.rehearse(self.session, cx.now, || {
+                checks(&Rehearsal { rights: self, cx });
+            })
+    }
+
+    /// A random name for a new queue. The rehearsal has seen it as [`Rehearsal::generated_name`].
+    pub fn generated_name(&self, prefix: &str, cx: &mut Context<'_>) -> String {
+        let next = || cx.decisions.name_bits(self.session, Some(&mut *cx.entropy));
+        match self.is_asked().then(next).flatten() {
+            Some(bits) => name_with(prefix, bits),
+            None => generated(prefix, cx.entropy),
+        }
+    }
+}
+
+fn name_with(prefix: &str, bits: [u64; 2]) -> String {
+    let mut bits = bits.into_iter();
+    generated(prefix, &mut || bits.next().unwrap_or(0))
+}
+
+impl Rehearsal<'_, '_> {
+    pub fn needs(&self, action: Action, resource: Resource<'_>) -> bool {
+        self.rights.permits(action, resource, self.cx)
+    }
+
+    /// Any of the three rights.
+    pub fn needs_any(&self, resource: Resource<'_>) -> bool {
+        self.rights.check_any(resource, self.cx).is_ok()
+    }
+
+    /// The right for an exchange, and for a key if it is a topic exchange.
+    pub fn needs_key(&self, action: Action, exchange: &str, key: &str) -> bool {
+        self.needs(action, Resource::Address(exchange))
+            && self.rights.permits_key(action, exchange, key, self.cx)
+    }
+
+    pub fn needs_jms(&self, action: Action, object: &JmsObject<'_>) -> bool {
+        self.rights.permits_jms(action, object, self.cx)
+    }
+
+    /// The right for an existing queue, which can follow from its topics or its owner.
+    pub fn needs_queue(&self, action: Action, queue: QueueId) -> bool {
+        (self.rights.check_queue_by_id(action, queue, self.cx)).is_ok()
+    }
+
+    pub fn needs_change(&self, change: &TopologyChange) -> bool {
+        self.rights.check_change(change, self.cx).is_ok()
+    }
+
+    /// What the next [`Rights::generated_name`] returns.
+    pub fn generated_name(&self, prefix: &str) -> String {
+        let bits = self.cx.decisions.name_bits(self.rights.session, None);
+        name_with(prefix, bits.unwrap_or_default())
+    }
+
+    /// The decisions for the following checks are needed again when the connection ends.
+    pub fn keep_following(&self) {
+        self.cx.decisions.keep(self.rights.session);
+    }
+}
+
+impl Context<'_> {
+    /// [`Rights::must_wait`] for [`Context::enter_namespace`]. `client_id` is that of an MQTT client.
+    #[must_use]
+    pub fn must_wait_to_enter(
+        &mut self,
+        session: SessionId,
+        user: &User,
+        namespace: Option<&Namespace>,
+        client_id: Option<&str>,
+    ) -> bool {
+        let (RightsSource::Asked(_), Some(namespace)) = (user.rights(), namespace) else {
+            return false;
+        };
+        let place = (namespace.id, &namespace.spec.name);
+        self.decisions.open(session, place, client_id, self.entropy);
+        self.decisions.rehearse(session, self.now, || {
+            self.decisions.keep(session);
+            self.admits(session, user, namespace);
+        })
+    }
+
+    /// Whether a user may work in a namespace at all.
+    pub(crate) fn admits(&self, session: SessionId, user: &User, namespace: &Namespace) -> bool {
+        match user.rights() {
+            RightsSource::Stored => {
+                let names = self.topology.scope(namespace.id);
+                let access = self.access.namespace_access(user, names);
+                !matches!(access, NamespaceAccess::Refused)
+            }
+            RightsSource::Granted(grants) => grants.in_vhost(&namespace.spec.name, None).admit(),
+            RightsSource::Asked(asker) => {
+                let asking = Asking {
+                    session,
+                    asker,
+                    access: self.access,
+                    namespace: namespace.id,
+                    now: self.now,
+                };
+                self.decisions.permits(asking, WantedRight::Vhost)
+            }
+        }
+    }
+}
