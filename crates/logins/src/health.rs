@@ -2,11 +2,13 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
+use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use config::logins::BackendKind;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
 
 use crate::steps::printable;
 
@@ -18,6 +20,8 @@ pub(crate) const WAITING_BYTES_MAX: usize = 32 << 20;
 pub(crate) const CALL_BYTES: usize = 2048;
 /// A backend is slow if it needs this long on average, and hangs if it has been asked and has been silent for as long.
 pub(crate) const SLOW: Duration = Duration::from_secs(1);
+/// After this much silence, calls no longer wait for a turn. Their clients hold places that other logins need.
+pub(crate) const QUEUE_PATIENCE: Duration = Duration::from_secs(3);
 /// Nothing is known about a backend that has not been asked for this long.
 const CONDITION_KEPT: Duration = Duration::from_secs(600);
 /// Between two lines of the log about one backend's failures.
@@ -52,12 +56,12 @@ pub(crate) enum CallOutcome<'a> {
     Allowed,
     Refused,
     Failed(&'a str),
-    /// The backend has not answered in time.
+    /// The backend has not answered, and may still hang.
     Late(&'a str),
 }
 
 pub(crate) struct BackendHealth {
-    pub turns: Semaphore,
+    turns: Semaphore,
     state: Mutex<HealthState>,
 }
 
@@ -138,6 +142,18 @@ impl BackendHealth {
             bytes,
             begun,
         })
+    }
+
+    /// Waits until fewer than [`IN_FLIGHT_MAX`] calls are in flight. `None` if the backend hangs.
+    pub async fn turn(&self) -> Option<SemaphorePermit<'_>> {
+        let mut turn = pin!(self.turns.acquire());
+        loop {
+            match timeout(QUEUE_PATIENCE.saturating_sub(self.silence()), &mut turn).await {
+                Ok(turn) => return turn.ok(),
+                Err(_) if self.silence() >= QUEUE_PATIENCE => return None,
+                Err(_) => {}
+            }
+        }
     }
 
     pub fn count_cached(&self) {

@@ -9,7 +9,7 @@ use gateway::access::{AskedRight, RightsDecision, RightsQuestion};
 use tokio::time::timeout;
 
 use crate::cache::{CacheKey, CacheKeys, CacheTable};
-use crate::health::{BackendHealth, CallOutcome};
+use crate::health::{BackendHealth, CallOutcome, SLOW};
 use crate::{Account, Answering, BackendFailure, Decider, LoginAttempt, LoginBackend, Steps};
 
 /// How long a connection keeps a permission if there is no cache. RabbitMQ's channels keep theirs, too.
@@ -150,8 +150,11 @@ impl SupervisedBackend {
             let reason = "too many questions wait for this backend";
             return Err(BackendFailure::Unavailable(reason.into()));
         };
+        let mut had_turn = false;
         let in_turn = async {
-            let _turn = self.health.turns.acquire().await;
+            let hangs = || BackendFailure::Unavailable("it does not answer".into());
+            let _turn = self.health.turn().await.ok_or_else(hangs)?;
+            had_turn = true;
             call().await
         };
         let begun = Instant::now();
@@ -166,7 +169,7 @@ impl SupervisedBackend {
             }
             // The backend may have a time limit of its own.
             Err(BackendFailure::Unavailable(reason))
-                if begun.elapsed() >= self.time_max.min(crate::health::SLOW) =>
+                if !had_turn || begun.elapsed() >= self.time_max.min(SLOW) =>
             {
                 CallOutcome::Late(reason)
             }

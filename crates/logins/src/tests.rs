@@ -1,1 +1,382 @@
+//! The chain with planted backends, and the HTTP backend with a service on loopback.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::sync::{Arc, Mutex, mpsc};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+use broker::topology::{Topology, TopologyFact, TopologyLimits, UserSpec};
+use config::ServerConfig;
+use config::logins::{BackendKind, LoginTlsConfig, LoginsConfig};
+use gateway::access::{
+    Action, AskedRight, Grants, RightsAnswer, RightsQuestion, RightsSource, UserKind,
+};
+
+use crate::cache::{CacheKeys, CacheTable, ENTRIES_MAX};
+use crate::health::{BackendHealth, CALL_BYTES, IN_FLIGHT_MAX, WAITING_BYTES_MAX};
+use crate::http_backend::Verdict;
+use crate::*;
+
+type Seen = Arc<Mutex<Vec<String>>>;
+
+/// Knows `ann` and `guest`, whose password is its own name. As `oauth`, it takes what begins with `token`.
+struct Planted {
+    kind: BackendKind,
+    seen: Seen,
+}
+
+impl Planted {
+    fn account(&self, name: &str) -> Result<Account, BackendFailure> {
+        let account = Account {
+            name: name.into(),
+            tags: vec![format!("of-{}", self.kind)],
+            rights: AccountRights::Granted(Grants::new(Vec::new()).unwrap()),
+            expires: (name == "expired").then_some(SystemTime::UNIX_EPOCH),
+        };
+        let is_known = ["ann", "guest", "expired"].contains(&name);
+        let unknown = || BackendFailure::Refused("unknown".into());
+        is_known.then_some(account).ok_or_else(unknown)
+    }
+}
+
+impl LoginBackend for Planted {
+    fn authenticate<'a>(
+        &'a self,
+        attempt: &'a LoginAttempt,
+        password: &'a Secret,
+        _: &'a Steps,
+    ) -> Answering<'a, Account> {
+        Box::pin(async move {
+            self.seen.lock().unwrap().push(self.kind.to_string());
+            match (self.kind, password.text().unwrap()) {
+                (BackendKind::Ldap, _) if attempt.client_id.is_some() => {
+                    std::future::pending().await
+                }
+                (BackendKind::Ldap, "panic") => panic!("planted"),
+                (BackendKind::Oauth, "token") => self.account("ann"),
+                (BackendKind::Oauth, "token-down") => {
+                    Err(BackendFailure::Unavailable("down".into()))
+                }
+                (BackendKind::Oauth, _) => Err(BackendFailure::Invalid("expired".into())),
+                (kind, password) if password == kind.name() => self.account(&attempt.name),
+                _ => Err(BackendFailure::Refused("wrong".into())),
+            }
+        })
+    }
+
+    fn authorize<'a>(
+        &'a self,
+        name: &'a str,
+        _: &'a LoginAttempt,
+        _: &'a Steps,
+    ) -> Answering<'a, Account> {
+        Box::pin(async move { self.account(name) })
+    }
+
+    fn recognizes(&self, password: &Secret) -> Option<bool> {
+        (self.kind == BackendKind::Oauth).then(|| password.reveal().starts_with(b"token"))
+    }
+}
+
+fn planted(backends: &str, config: LoginsConfig) -> (LoginService, Seen) {
+    let backends = backends.split(' ').map(|it| it.parse().unwrap()).collect();
+    let (service, seen) = (LoginService::default(), Seen::default());
+    let open = |kind| {
+        let seen = Arc::clone(&seen);
+        Ok(Arc::new(Planted { kind, seen }) as Arc<dyn LoginBackend>)
+    };
+    let prepared = service.prepare_with(&LoginsConfig { backends, ..config }, open);
+    service.install(prepared.unwrap());
+    (service, seen)
+}
+
+/// The stored users `ann` and `guest` have the password `internal`. `-` stands for a certificate.
+fn request(name: &str, password: &str) -> ChainRequest {
+    let mut users = Topology::new(&[], |_| None, TopologyLimits::default());
+    for name in ["ann", "guest"] {
+        users.apply(&TopologyFact::UserSet(UserSpec::created(name)));
+    }
+    let is_proven = ["internal", "-"].contains(&password);
+    ChainRequest {
+        attempt: LoginAttempt {
+            name: name.into(),
+            password: (password != "-").then(|| Secret::new(password.as_bytes())),
+            address: [10, 0, 0, 7].into(),
+            vhost: None,
+            client_id: None,
+        },
+        is_local: false,
+        is_token: false,
+        stored: is_proven.then_some(()).ok_or("wrong password"),
+        users,
+        lends_rights: |user| &*user.name != "guest",
+        steps: Steps::off(),
+    }
+}
+
+/// To the backend `ldap`, which never answers it.
+fn hanging(name: &str, password: &str) -> ChainRequest {
+    let mut request = request(name, password);
+    request.attempt.client_id = Some("hang".into());
+    request
+}
+
+fn run(service: &LoginService, request: ChainRequest) -> ChainResult {
+    service.chain().unwrap().log_in_and_wait(request)
+}
+
+fn shown(result: ChainResult) -> String {
+    let Ok(ChainAdmission { user, step, .. }) = result else {
+        return "refused".into();
+    };
+    let kind = match user.kind == UserKind::Stored {
+        true => "stored",
+        false => "outside",
+    };
+    let words = [&step.to_string(), kind, user.name(), &user.tags.join(",")];
+    words.join(" ").trim_end().into()
+}
+
+#[test]
+fn the_first_step_that_admits_decides_and_later_ones_see_no_password() {
+    #[rustfmt::skip]
+    let rows = [
+        ("internal ldap", "ann", "internal", "internal stored ann", ""),
+        ("internal ldap http", "ann", "ldap", "ldap outside ann of-ldap", "ldap"),
+        ("ldap http", "ann", "http", "http outside ann of-http", "ldap http"),
+        ("ldap http", "ann", "internal", "refused", "ldap http"),
+        ("ldap http", "ann", "", "refused", ""),
+        ("ldap http", "expired", "ldap", "refused", "ldap http"),
+        ("ldap internal", "ann", "panic", "refused", "ldap"),
+        ("ldap+internal", "ann", "ldap", "ldap+internal stored ann of-ldap", "ldap"),
+        ("ldap+internal", "guest", "ldap", "refused", "ldap"),
+        ("internal+ldap", "ann", "internal", "internal+ldap stored ann of-ldap", ""),
+        ("internal+http", "ann", "internal", "internal+http stored ann", ""),
+        ("http+ldap", "ann", "http", "http+ldap outside ann of-http,of-ldap", "http"),
+        ("internal_loopback", "ann", "internal", "refused", ""),
+        ("ldap", "ann", "-", "ldap outside ann of-ldap", ""),
+        ("ldap", "bob", "-", "refused", ""),
+        ("oauth ldap", "", "token", "oauth outside ann of-oauth", "oauth"),
+        ("oauth ldap", "", "token-old", "refused", "oauth"),
+        ("oauth ldap", "", "token-down", "refused", "oauth"),
+        ("oauth ldap", "ann", "ldap", "ldap outside ann of-ldap", "ldap"),
+    ];
+    for (chain, name, password, expected, asked) in rows {
+        let (service, seen) = planted(chain, LoginsConfig::default());
+        let found = shown(run(&service, request(name, password)));
+        let seen = seen.lock().unwrap().join(" ");
+        assert_eq!([&*found, &seen], [expected, asked], "{chain}: {password}");
+    }
+}
+
+#[test]
+fn stored_users_alone_need_no_chain() {
+    let (service, _) = planted("internal", LoginsConfig::default());
+    assert!(service.chain().is_none() && service.reports().is_empty());
+}
+
+#[test]
+fn a_bearer_token_reaches_no_other_backend_and_is_no_guess() {
+    let (service, seen) = planted("ldap oauth", LoginsConfig::default());
+    let bearer = ChainRequest {
+        is_token: true,
+        ..request("", "token-old")
+    };
+    assert!(!run(&service, bearer).err().unwrap().is_guess);
+    assert_eq!(*seen.lock().unwrap(), ["oauth"]);
+    assert!(run(&service, request("ann", "x")).err().unwrap().is_guess);
+}
+
+/// The time limit is longer than a test may take, so a login that waits for it fails the test.
+#[test]
+fn a_backend_that_hangs_holds_few_logins_and_delays_no_other_step() {
+    let config = LoginsConfig {
+        timeout_ms: 600_000,
+        ..LoginsConfig::default()
+    };
+    let (service, seen) = planted("ldap internal http", config);
+    let (sender, results) = mpsc::channel();
+    let chain = service.chain().unwrap();
+    for password in ["ldap"; 3 * IN_FLIGHT_MAX].into_iter().chain(["internal", "http"]) {
+        let sender = sender.clone();
+        chain.start(hanging("ann", password), move |it| drop(sender.send(shown(it))));
+    }
+    let next = |_| results.recv_timeout(Duration::from_secs(120)).unwrap();
+    let mut found = Vec::from_iter((0..2 * IN_FLIGHT_MAX + 2).map(next));
+    found.retain(|it| it != "refused");
+    found.sort();
+    assert_eq!(found, ["http outside ann of-http", "internal stored ann"]);
+    let seen = seen.lock().unwrap();
+    assert_eq!(seen.iter().filter(|it| *it == "ldap").count(), IN_FLIGHT_MAX);
+    let conditions = service.reports().into_iter().map(|it| it.condition);
+    assert_eq!(
+        Vec::from_iter(conditions),
+        [BackendCondition::Down("it does not answer".into()), BackendCondition::Up]
+    );
+}
+
+#[test]
+fn one_network_gets_half_of_a_queue() {
+    let health = BackendHealth::new(BackendKind::Http);
+    let fill = |host: u8| {
+        let enter = || health.enter([10, 0, 0, host].into(), 0);
+        Vec::from_iter(std::iter::from_fn(enter))
+    };
+    let places = [fill(1), fill(2), fill(3)];
+    let half = WAITING_BYTES_MAX / CALL_BYTES / 2;
+    assert_eq!(places.each_ref().map(Vec::len), [half, half, 0]);
+    drop(places);
+    assert_eq!((health.report().waiting, fill(3).len()), (0, half));
+}
+
+#[test]
+fn the_cache_answers_only_the_same_password() {
+    for (cache_refusals, calls) in [(false, 3), (true, 2)] {
+        let config = LoginsConfig {
+            cache_ms: 600_000,
+            cache_refusals,
+            ..LoginsConfig::default()
+        };
+        let (service, seen) = planted("ldap", config);
+        let passwords = ["ldap", "other", "ldap", "other"];
+        let found = passwords.map(|it| run(&service, request("ann", it)).is_ok());
+        assert_eq!(found, [true, false, true, false]);
+        assert_eq!(seen.lock().unwrap().len(), calls);
+        assert_eq!(service.reports()[0].cached, 4 - calls as u64);
+    }
+}
+
+#[test]
+fn cached_answers_are_limited_in_number_and_time() {
+    let (keys, now) = (CacheKeys::new().unwrap(), Instant::now());
+    let key = |number: usize| keys.of(&[Some(&number.to_le_bytes())]);
+    let table = CacheTable::new(Duration::from_secs(1));
+    (0..=ENTRIES_MAX).for_each(|number| table.insert(key(number), number, now));
+    assert!(table.find(key(0), now).is_none() && table.find(key(1), now).is_some());
+    assert!(table.find(key(1), now + Duration::from_secs(1)).is_none());
+    let parts = |a: &str, b: Option<&str>| keys.of(&[Some(a.as_bytes()), b.map(str::as_bytes)]);
+    assert!(parts("ab", Some("c")) != parts("a", Some("bc")));
+    assert!(parts("a", Some("")) != parts("a", None));
+}
+
+fn without_roots(_: &LoginTlsConfig) -> Result<Arc<rustls::ClientConfig>, String> {
+    let builder = rustls::ClientConfig::builder();
+    let builder = builder.with_root_certificates(rustls::RootCertStore::empty());
+    Ok(Arc::new(builder.with_no_client_auth()))
+}
+
+/// A service that records the first line of each request, and lets `answer` write to the socket.
+fn with_service(timeout_ms: u64, answer: fn(&mut TcpStream)) -> (LoginService, Seen) {
+    let (listener, seen) = (TcpListener::bind("127.0.0.1:0").unwrap(), Seen::default());
+    let text = format!(
+        "logins.backends = 'http'\n[logins.http]\nurl = 'http://{}/a'\nmethod = 'get'\ntimeout_ms = {timeout_ms}",
+        listener.local_addr().unwrap()
+    );
+    let requests = Arc::clone(&seen);
+    thread::spawn(move || {
+        for mut socket in listener.incoming().flatten() {
+            let lines = BufReader::new(&socket).lines().map_while(Result::ok);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+            requests.lock().unwrap().extend(head.into_iter().next());
+            answer(&mut socket);
+        }
+    });
+    let config = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
+    let service = LoginService::default();
+    service.install(service.prepare(&config.logins, without_roots).unwrap());
+    (service, seen)
+}
+
+fn send(socket: &mut TcpStream, text: &str) -> bool {
+    socket.write_all(text.as_bytes()).is_ok()
+}
+
+/// The service closes each connection without saying so, which the client must get over.
+#[test]
+fn the_four_requests_have_the_parameters_of_rabbitmq() {
+    let (service, seen) = with_service(60_000, |socket| {
+        send(socket, "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nALLOW\n");
+    });
+    let admitted = run(&service, request("a&b=c", "x y+é")).unwrap();
+    let RightsSource::Asked(asker) = admitted.rights else {
+        panic!("the service is asked about each right");
+    };
+    let (name, action) = (Arc::<str>::from("q"), Action::Write);
+    let topic = AskedRight::Topic {
+        exchange: "amq.topic".into(),
+        key: "a.#".into(),
+        action,
+    };
+    for (about, client_id) in [
+        (AskedRight::Vhost, None),
+        (AskedRight::Queue { name, action }, None),
+        (topic, Some("d1".into())),
+    ] {
+        let vhost = "/".into();
+        let question = RightsQuestion { vhost, client_id, about };
+        assert_eq!(asker.ask_and_wait(&question).answer, RightsAnswer::Allow);
+    }
+    let expected = [
+        "user?username=NAME&password=x+y%2B%C3%A9",
+        "vhost?username=NAME&vhost=%2F&ip=10.0.0.7&tags=",
+        "resource?username=NAME&vhost=%2F&resource=queue&name=q&permission=write&tags=",
+        "topic?username=NAME&vhost=%2F&resource=topic&name=amq.topic&permission=write&tags=&routing_key=a.%23\
+         &variable_map.client_id=d1&variable_map.username=NAME&variable_map.vhost=%2F",
+    ];
+    let line = |it: &str| format!("GET /a/{} HTTP/1.1", it.replace("NAME", "a%26b%3Dc"));
+    assert_eq!(*seen.lock().unwrap(), expected.map(line));
+}
+
+#[test]
+fn a_service_that_misbehaves_admits_nobody() {
+    type Misbehaviour = fn(&mut TcpStream);
+    #[rustfmt::skip]
+    let services: [(u64, Misbehaviour, &str); 9] = [
+        (60_000, |it| _ = send(it, "allow"), "invalid HTTP"),
+        (60_000, |it| _ = send(it, "HTTP/1.1 200 OK\r\n\r\n<html>allow"), "neither allow nor deny"),
+        (60_000, |it| _ = send(it, "HTTP/1.1 500 X\r\n\r\nallow"), "status 500"),
+        (60_000, |it| _ = send(it, "HTTP/1.1 307 X\r\nLocation: /b\r\n\r\nallow"), "status 307"),
+        (60_000, |it| _ = send(it, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nallow"), "reading a body"),
+        (60_000, |it| _ = send(it, "HTTP/1.1 200 OK\r\nContent-Length: 1000000000\r\n\r\nallow"), "more than"),
+        (60_000, |it| {
+            send(it, "HTTP/1.1 200 OK\r\n\r\nallow");
+            while send(it, &" ".repeat(1 << 16)) {}
+        }, "more than"),
+        (60_000, |it| {
+            send(it, "HTTP/1.1 200 OK\r\nA: ");
+            while send(it, &"a".repeat(1 << 16)) {}
+        }, "too large"),
+        (200, |it| {
+            send(it, "HTTP/1.1 200 OK\r\n\r\nallow");
+            while send(it, " ") {
+                thread::sleep(Duration::from_millis(20));
+            }
+        }, "no answer within 200 ms"),
+    ];
+    for (timeout_ms, misbehaviour, expected) in services {
+        let (service, _) = with_service(timeout_ms, misbehaviour);
+        let refusal = run(&service, request("ann", "sesame")).err().unwrap();
+        assert!(refusal.reason.contains(expected), "{refusal:?}");
+        assert!(refusal.is_unavailable && !refusal.reason.contains("sesame"));
+    }
+}
+
+#[test]
+fn only_the_word_allow_allows() {
+    let allow = |tags: &[&str]| Some(Verdict::Allow(tags.iter().map(|it| it.to_string()).collect()));
+    for (body, expected) in [
+        (&b"allow"[..], allow(&[])),
+        (b"\xef\xbb\xbfAllow  Management x\r\n", allow(&["management", "x"])),
+        (b"deny", Some(Verdict::Deny(""))),
+        (b"deny not today", Some(Verdict::Deny("not today"))),
+        (b"allowed", None),
+        (b"\"allow\"", None),
+        (b"allow a\nb", None),
+        (b"allow \xff", None),
+        (b"", None),
+    ] {
+        assert_eq!(Verdict::parse(body), expected, "{body:?}");
+    }
+}

@@ -147,6 +147,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("terminal", &[]),
     ("config", &["amqp", "patterns"]),
     ("api", &["config"]),
+    ("logins", &["broker", "config", "gateway", "patterns"]),
     (
         "server",
         &[
@@ -160,6 +161,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "gateway",
             "joining",
             "links",
+            "logins",
             "store",
             "terminal",
         ],
@@ -176,6 +178,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "engine",
             "formats",
             "gateway",
+            "logins",
             "mqtt",
             "remoting",
             "server",
@@ -195,6 +198,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "engine",
             "formats",
             "gateway",
+            "logins",
             "openwire",
             "server",
             "terminal",
@@ -382,7 +386,7 @@ const SOCKETS: &[&str] = &[
     "UnixStream",
     "mio::",
 ];
-/// Asynchronous code is allowed only in the HTTP API and for gRPC: the broker is plain threads.
+/// Asynchronous code is allowed only in the HTTP API, for gRPC and for login backends: the broker is plain threads.
 const ASYNCHRONOUS: &[&str] = &["tokio", "axum", "hyper"];
 /// Protocol terms are forbidden in the core.
 const PROTOCOL_WORDS: &[&str] = &[
@@ -527,9 +531,9 @@ fn with_used(name: &'static str) -> Vec<&'static str> {
 }
 
 #[test]
-fn only_the_http_api_and_grpc_are_asynchronous() {
+fn only_the_http_api_grpc_and_login_backends_are_asynchronous() {
     for (name, _) in MAY_USE {
-        if ["http", "grpc", "xtask", "conformance"].contains(name) {
+        if ["http", "grpc", "logins", "xtask", "conformance"].contains(name) {
             continue;
         }
         check(&[name], ASYNCHRONOUS);
