@@ -144,6 +144,10 @@ impl Frontend for BridgeFrontend {
 }
 
 impl OperatedFrontend for BridgeFrontend {
+    fn bridge_of(&self, session: SessionId) -> Option<&str> {
+        self.links.owner_of(session).map(|id| &*id.bridge)
+    }
+
     fn link_reports(&self, last: Option<&LinkId>, count_max: usize) -> Vec<LinkStatus> {
         self.links.reports(last, count_max)
     }

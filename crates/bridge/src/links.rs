@@ -155,6 +155,11 @@ impl BridgeLinks {
         links.take(count_max).map(Link::status).collect()
     }
 
+    pub(crate) fn owner_of(&self, session: SessionId) -> Option<&LinkId> {
+        let (key, _) = self.shared.owners.get(&session)?;
+        Some(&self.entries.get(key)?.link.id)
+    }
+
     /// Calls the end that owns a session. `None` if there is none, or if it has failed.
     pub(crate) fn call<T>(
         &mut self,

@@ -18,6 +18,7 @@ use crate::retained::RetainedPage;
 use crate::schedule::{CronRule, JobCopy, JobOccurrence, RewrittenMessage, Schedule};
 use crate::shard_state::{Bucket, ReleaseCounts};
 use crate::streams::{ChunkDelivery, StreamBounds};
+use crate::timeline::MessageIdentity;
 use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact, UserSpec};
 
 /// An event for one session, except [`Event::Changed`], which goes to every front end.
@@ -457,6 +458,16 @@ pub trait Records {
     /// Whether a record has a compressed body, which its conversion inflates.
     fn may_inflate(&self, _record: &[u8]) -> bool {
         false
+    }
+
+    /// The id of the message's trace, if that is sampled. While such messages are recorded, it is asked of each.
+    fn sampled_trace(&self, _record: &Record<'_>) -> Option<[u8; 16]> {
+        None
+    }
+
+    /// What the [timeline](crate::timeline) of a message is found by.
+    fn identity(&self, _record: &Record<'_>) -> MessageIdentity {
+        MessageIdentity::default()
     }
 
     /// The message of a job as its receivers get it; `None` if that is the stored one.

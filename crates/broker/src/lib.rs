@@ -61,6 +61,7 @@ pub mod shard_state;
 pub mod shared_table;
 mod state_slice;
 pub mod streams;
+pub mod timeline;
 pub mod topology;
 pub mod user_shares;
 

@@ -20,6 +20,9 @@ use crate::message_group::MessageGroup;
 pub struct Language(pub u8);
 
 impl Language {
+    /// Not a message: bytes that a front end has stored for itself.
+    pub const NOTE: Language = Language(0);
+
     /// Whether it needs machine version 4. Earlier releases know the numbers up to 3.
     pub fn is_extended(self) -> bool {
         self.0 > 3

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig, StreamConfig, logins};
 
 /// The keys, dotted, except those of `users`, `vhosts` and `logins`.
-pub(super) const KEYS: [&str; 240] = [
+pub(super) const KEYS: [&str; 242] = [
     "data_dir",
     "standby",
     "io_threads",
@@ -239,6 +239,8 @@ pub(super) const KEYS: [&str; 240] = [
     "compaction.bytes_per_second",
     "scrub.bytes_per_second",
     "scrub.pause_seconds",
+    "timeline.bytes",
+    "timeline.sampled",
     "retention.hours",
     "retention.partition_bytes",
     "log.level",
@@ -494,7 +496,7 @@ impl ConfigValueKind {
             "activemq.memory_usage" | "activemq.store_usage" | "activemq.temp_usage" => {
                 ConfigValueKind::Number
             }
-            "activemq.scheduler" => ConfigValueKind::Choice,
+            "activemq.scheduler" | "timeline.sampled" => ConfigValueKind::Choice,
             "activemq.scheduler_repeat_max" => ConfigValueKind::Number,
             "rocketmq.auto_create_topics"
             | "rocketmq.auto_create_groups"
@@ -529,6 +531,7 @@ impl ConfigValueKind {
             "io_threads"
             | "tls.cert_login_san_index"
             | "tls.client_chain_depth"
+            | "timeline.bytes"
             | "http.session_minutes"
             | "http.max_body_size"
             | "access.password_min_length"

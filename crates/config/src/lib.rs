@@ -44,6 +44,7 @@ pub mod spelling;
 mod stomp;
 mod stream;
 pub mod text_file;
+mod timeline;
 mod tls;
 pub mod trust;
 mod user;
@@ -85,6 +86,7 @@ pub use shared_store::SharedStore;
 pub use sources::ConfigSources;
 pub use stomp::StompConfig;
 pub use stream::StreamConfig;
+pub use timeline::TimelineConfig;
 pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsCipher, TlsConfig, TlsVersion};
 pub use user::{PasswordConfig, PermissionConfig, SecretKey, UserConfig};
 pub use vhost::{DefaultQueueType, VhostConfig};
@@ -155,6 +157,7 @@ pub struct ServerConfig {
     pub limits: LimitsConfig,
     pub compaction: CompactionConfig,
     pub scrub: ScrubConfig,
+    pub timeline: TimelineConfig,
     pub retention: RetentionConfig,
     pub log: LogConfig,
     #[serde(skip_serializing)]

@@ -58,6 +58,7 @@ use broker::node::{Node, PublisherPace};
 use broker::properties::Properties;
 use broker::record::Record;
 use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
+use broker::timeline::{MessageIdentity, TimelineRecorder};
 use broker::topology::Topology;
 use gateway::event_loop::Engine;
 use store::{
@@ -151,6 +152,14 @@ impl Records for StoredRecords {
         Record::decode(record).is_ok_and(|record| formats::convert::may_inflate(&record))
     }
 
+    fn sampled_trace(&self, record: &Record<'_>) -> Option<[u8; 16]> {
+        formats::identity::sampled_trace(record)
+    }
+
+    fn identity(&self, record: &Record<'_>) -> MessageIdentity {
+        formats::identity::identity_of(record)
+    }
+
     fn copy_of_job(
         &self,
         record: &Record<'_>,
@@ -173,6 +182,10 @@ impl BrokerEngine {
 
     pub fn node(&self) -> &Node {
         &self.node
+    }
+
+    pub fn recorder(&mut self) -> &mut TimelineRecorder {
+        self.node.recorder_mut()
     }
 
     pub fn topology(&self) -> &Topology {
@@ -498,6 +511,10 @@ impl Engine for BrokerEngine {
 
     fn rationed_node(&mut self) -> Option<&mut Node> {
         Some(&mut self.node)
+    }
+
+    fn timeline_recorder(&mut self) -> Option<&mut TimelineRecorder> {
+        Some(self.node.recorder_mut())
     }
 
     fn set_alarm(&mut self, is_raised: bool) {

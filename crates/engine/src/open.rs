@@ -133,6 +133,7 @@ impl BrokerEngine {
             replayed,
         } = restore::started(node_config, &mut checked)?;
         node.set_retention(settings.retention);
+        node.recorder_mut().configure(settings.timelines);
         let is_witness = checked.member().is_some_and(|it| it.witnessed.is_some());
         let is_member = summary.has_members() || is_witness;
         check_membership(is_member, &checked, settings)?;

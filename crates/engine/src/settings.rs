@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use broker::node::{NodeConfig, Retention};
+use broker::timeline::TimelineSettings;
 use broker::topology::TopologyLimits;
 use cluster::ReplicaSettings;
 use store::ScrubPace;
@@ -24,6 +25,7 @@ pub struct EngineSettings {
     pub sync_pause_max: Duration,
     /// Messages of volatile queues beyond this are spilled to disk.
     pub volatile_bytes: usize,
+    pub timelines: TimelineSettings,
     /// The names of RocketMQ's broker and cluster. Only a directory of an earlier format depends on them.
     pub broker_name: String,
     pub cluster_name: String,
@@ -47,6 +49,7 @@ impl Default for EngineSettings {
             }),
             sync_pause_max: Duration::from_millis(1),
             volatile_bytes: 32 << 20,
+            timelines: TimelineSettings::default(),
             broker_name: "broker-a".into(),
             cluster_name: "DefaultCluster".into(),
             cluster: None,

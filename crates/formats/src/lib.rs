@@ -13,6 +13,7 @@
 pub mod amqp;
 pub mod amqp10;
 pub mod convert;
+pub mod identity;
 pub mod keys;
 pub mod language;
 pub mod mqtt;

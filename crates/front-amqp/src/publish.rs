@@ -233,7 +233,8 @@ impl AmqpConnection {
             holds = &[];
         }
         if scope.shared.routing.destinations.is_empty() && holds.is_empty() {
-            return;
+            let native = [message.properties, message.body];
+            return (scope.cx.commands).note_unrouted(self.session, message.envelope, &native);
         }
         if self.collected.has_accepted()
             && scope

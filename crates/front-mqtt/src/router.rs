@@ -105,7 +105,7 @@ impl MqttRouter {
             None if outcome.is_submitted => {
                 commands.publish_and_hold(session, permit, publish, holds, &native)
             }
-            None => {}
+            None => commands.note_unrouted(session, &envelope, &native),
         }
         if let Some(token) = commit {
             commands.commit(session, token);

@@ -27,6 +27,7 @@
 //!   clients, so that they cannot see or cause another order.
 
 mod output;
+mod recording;
 
 use std::collections::BTreeSet;
 
@@ -36,6 +37,7 @@ use broker::event::{Event, Records};
 use broker::exhaustion::FilterSteps;
 use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
 use broker::node::{Node, PublisherPace};
+use broker::timeline::{ClientDescription, TimelineRecorder};
 use broker::topology::Topology;
 
 use crate::access::{Access, RightsDecision, RightsQuestion};
@@ -91,6 +93,11 @@ pub trait Engine {
         None
     }
 
+    /// `None` if the engine records no timelines.
+    fn timeline_recorder(&mut self) -> Option<&mut TimelineRecorder> {
+        None
+    }
+
     /// Executes a command batch and advances the node. The caller must take the events next.
     /// Returns the number of stored messages.
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, Self::Error>;
@@ -133,6 +140,11 @@ pub trait ConnectionBuffers: Connections {
 
     /// Tries soon to write to a socket that has not become writable, to see whether its peer has taken bytes.
     fn offer_output(&mut self, _session: SessionId) {}
+
+    /// The user, the name and the addresses of a connection, for timelines.
+    fn describe(&self, _session: SessionId) -> Option<ClientDescription> {
+        None
+    }
 
     /// Writes a warning of the budget to the operator's log.
     fn warn_of_output(&mut self, _line: &str) {}
@@ -435,6 +447,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub fn closed(&mut self, session: SessionId) {
         self.shares.closed(session);
         self.interrupted.remove(&session);
+        if let Some(recorder) = self.engine.timeline_recorder() {
+            recorder.connection_closed(session);
+        }
         self.with_frontend(session, |frontend, cx| frontend.closed(session, cx));
         self.decisions.forget(session);
         if let Some(budget) = self.connections.output_budget_mut() {
@@ -478,6 +493,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.ration_deliveries();
         let batch = self.commands.take();
         let messages = self.engine.step(batch, self.now)?;
+        self.finish_recording();
         self.dispatch();
         Ok(Some(messages))
     }

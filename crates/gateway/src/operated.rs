@@ -71,6 +71,11 @@ pub trait OperatedFrontend {
         Vec::new()
     }
 
+    /// The name of the bridge for which a session works.
+    fn bridge_of(&self, _session: SessionId) -> Option<&str> {
+        None
+    }
+
     /// The operator starts or stops to trace the messages of a namespace; off at first.
     fn set_tracing(&mut self, _namespace: NamespaceId, _is_on: bool) {}
 

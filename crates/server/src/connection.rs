@@ -11,6 +11,7 @@ use std::time::Instant;
 use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
+use broker::timeline::{ClientDescription, MessageIdentity};
 use config::{LimitsConfig, ListenerName};
 use gateway::dial::Endpoint;
 use gateway::frontend::{CloseMode, Peer, TlsIdentity, UNAUTHENTICATED_BYTES_MAX};
@@ -148,6 +149,19 @@ pub enum SocketFlush {
 }
 
 impl Connection {
+    /// What timelines keep of it.
+    pub fn description(&self) -> ClientDescription {
+        let text = |of: fn(&KnownClient) -> &str| {
+            MessageIdentity::cut(self.client.as_deref().map_or("", of)).into()
+        };
+        ClientDescription {
+            protocol: self.peer.protocol.name(),
+            user: text(KnownClient::user),
+            name: text(KnownClient::name),
+            peer: Some((self.peer.remote, self.peer.local)),
+        }
+    }
+
     pub fn new(session: SessionId, peer: Peer, socket: TcpStream) -> Connection {
         Connection {
             session,

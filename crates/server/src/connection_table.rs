@@ -12,6 +12,7 @@ use mio::net::TcpStream;
 
 use broker::command_batch::CommandBatch;
 use broker::id::{Millis, NamespaceId, SessionId};
+use broker::timeline::ClientDescription;
 use config::LimitsConfig;
 use gateway::access::User;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
@@ -767,6 +768,10 @@ impl ConnectionBuffers for ConnectionTable {
         if let Some(slot) = self.find(session) {
             self.presume_writable(slot);
         }
+    }
+
+    fn describe(&self, session: SessionId) -> Option<ClientDescription> {
+        self.get(session).map(Connection::description)
     }
 
     fn warn_of_output(&mut self, line: &str) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use broker::node::Retention;
+use broker::timeline::TimelineSettings;
 use broker::topology::TopologyLimits;
 use cluster::ReplicaSettings;
 use config::{AmqpConfig, ClusterConfig, ConfiguredRole, RetentionConfig, ServerConfig};
@@ -23,6 +24,10 @@ pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
         }),
         sync_pause_max: Duration::from_micros(config.limits.sync_pause_us),
         volatile_bytes: cached.min(config.limits.volatile_bytes as u64) as usize,
+        timelines: TimelineSettings {
+            bytes_max: config.timeline.bytes,
+            records_sampled: config.timeline.sampled,
+        },
         broker_name: config.broker.name.clone(),
         cluster_name: config.broker.cluster.clone(),
         cluster: config.cluster.as_ref().map(|cluster| ReplicaSettings {

@@ -18,6 +18,7 @@ use broker::node::{Node, NodeConfig, PublisherPace};
 use broker::properties::Properties;
 use broker::record::Record;
 use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
+use broker::timeline::{MessageIdentity, TimelineRecorder};
 use broker::topology::{RoutingRules, Topology, TopologyChange, TopologyLimits};
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use gateway::dial::{DialFailure, DialFailureKind, Endpoint};
@@ -154,6 +155,10 @@ impl GatewayHarness {
             });
         }
         self.run();
+    }
+
+    pub fn recorder(&mut self) -> &mut TimelineRecorder {
+        self.event_loop.engine.node.recorder_mut()
     }
 
     pub fn now(&self) -> Millis {
@@ -757,6 +762,10 @@ impl Engine for HarnessEngine {
         Some(&mut self.node)
     }
 
+    fn timeline_recorder(&mut self) -> Option<&mut TimelineRecorder> {
+        Some(self.node.recorder_mut())
+    }
+
     fn set_alarm(&mut self, is_raised: bool) {
         self.node.set_alarm(is_raised);
     }
@@ -839,6 +848,14 @@ impl Records for HarnessLog {
 
     fn may_inflate(&self, record: &[u8]) -> bool {
         Record::decode(record).is_ok_and(|record| formats::convert::may_inflate(&record))
+    }
+
+    fn sampled_trace(&self, record: &Record<'_>) -> Option<[u8; 16]> {
+        formats::identity::sampled_trace(record)
+    }
+
+    fn identity(&self, record: &Record<'_>) -> MessageIdentity {
+        formats::identity::identity_of(record)
     }
 
     fn copy_of_job(

@@ -116,6 +116,7 @@ impl LocalTarget {
         let is_routed = self.destinations.len() > others.histories().len();
         let is_routed = is_routed || !others.holds().is_empty();
         if self.destinations.is_empty() && !is_routed {
+            (cx.cx.commands).note_unrouted(session, &record.envelope, &[native]);
             return Ok(false);
         }
         let is_staged = self.staged.is_some();

@@ -36,6 +36,8 @@ pub enum Command {
         /// If there are any, the message has a copy in the log shard.
         extras: Option<Box<AddressedExtras>>,
     },
+    /// Created by [`CommandBatch::note_unrouted`](super::CommandBatch::note_unrouted), with the record.
+    Unrouted(Box<[u8]>),
     /// In place of a publish beyond the limit of [`MessageCopies`](super::MessageCopies). It is refused.
     PublishTooLarge {
         token: Option<Token>,

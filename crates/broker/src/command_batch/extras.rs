@@ -45,6 +45,13 @@ pub struct AddressedExtras {
     pub(crate) key: Arc<str>,
 }
 
+impl AddressedExtras {
+    /// `false` if the record only stores a will, which is published later.
+    pub(crate) fn is_for_message(&self) -> bool {
+        !matches!(self.extras.will, Some(WillChange::Store(_)))
+    }
+}
+
 impl CommandBatch {
     /// Like [`CommandBatch::publish_and_hold`], but the message is logged even without a durable destination, and it is
     /// never unroutable. Only a persistent one forces a sync.

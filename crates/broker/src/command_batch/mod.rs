@@ -55,6 +55,8 @@ pub struct CommandBatch {
     expected_commands: usize,
     /// Space for the records of a large read, until the first of them is published.
     read_record_bytes: Option<usize>,
+    /// The node records [timelines](crate::timeline).
+    is_recorded: bool,
 }
 
 /// A message to store, already routed.
@@ -143,6 +145,7 @@ impl CommandBatch {
                 0 => self.expected_commands,
                 count => count.next_power_of_two().min(MessageBatch::MESSAGES_MAX),
             },
+            is_recorded: self.is_recorded,
             ..CommandBatch::default()
         };
         std::mem::replace(self, next)
@@ -169,6 +172,30 @@ impl CommandBatch {
         }
         let summary = IndexSummary::of(publish.envelope, publish.tag_hash);
         self.publish_with(session, publish, summary, None, native);
+    }
+
+    /// Whether the recorder of timelines is on, for this batch and those that follow it.
+    pub fn set_recorded(&mut self, is_recorded: bool) {
+        self.is_recorded = is_recorded;
+    }
+
+    /// A message is not published, because it has no route. Its timeline tells that, if it is chosen for one.
+    #[inline]
+    pub fn note_unrouted(&mut self, session: SessionId, envelope: &Envelope<'_>, native: &[&[u8]]) {
+        if self.is_recorded {
+            self.push_unrouted(session, envelope, native);
+        }
+    }
+
+    #[cold]
+    fn push_unrouted(&mut self, session: SessionId, envelope: &Envelope<'_>, native: &[&[u8]]) {
+        let mut record = Vec::new();
+        envelope.encode(&mut record);
+        record.reserve_exact(native.iter().map(|part| part.len()).sum());
+        native
+            .iter()
+            .for_each(|part| record.extend_from_slice(part));
+        self.push(session, Command::Unrouted(record.into()));
     }
 
     fn publish_with(

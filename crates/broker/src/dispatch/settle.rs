@@ -6,7 +6,7 @@ use super::queue::Settleable;
 use super::{Dispatch, OutstandingState, Removal, RemovalReason};
 use crate::command_batch::DeliveryOutcome;
 use crate::drops::DropReason;
-use crate::id::{Millis, Position, QueueId, SessionId};
+use crate::id::{ConsumerId, Millis, Position, QueueId, SessionId};
 use crate::record::DeathReason;
 use crate::shard_state::{EntryLookup, Fact, SettleReason, SettledRange, ShardState};
 
@@ -165,6 +165,33 @@ impl Dispatch {
                 self.remove(queue, *position, reason.clone(), shard_state);
             }
         }
+    }
+
+    pub(crate) fn can_settle(
+        &self,
+        session: SessionId,
+        queue: QueueId,
+        position: Position,
+        shard_state: &ShardState,
+    ) -> bool {
+        (self.settleable(session, queue, position, shard_state)).is_some()
+    }
+
+    /// Whether the message is delivered to this session, and not settled.
+    pub(crate) fn is_held_by(
+        &self,
+        session: SessionId,
+        queue: QueueId,
+        position: Position,
+        shard_state: &ShardState,
+    ) -> bool {
+        let found = self.settleable(session, queue, position, shard_state);
+        matches!(found, Some(Settleable::Leased { .. }))
+    }
+
+    /// Whether a consumer only looks at messages.
+    pub(crate) fn is_browser(&self, consumer: ConsumerId) -> bool {
+        (self.consumers.get(&consumer)).is_some_and(|it| it.options.ack_mode.browses())
     }
 
     pub(super) fn settleable(

@@ -180,7 +180,7 @@ impl Node {
                 QueueType::Classic | QueueType::Stream => &mut self.dead_letters.classic,
             };
             counters.count(reason);
-            self.store_republished(from, &envelope, native, targets, None);
+            self.store_republished(from, &envelope, native, targets, None, records);
         }
         Ok(is_stored)
     }

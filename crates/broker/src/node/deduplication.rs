@@ -13,6 +13,8 @@ use super::batch_context::BatchContext;
 use super::routing::RepublishTargets;
 use crate::command_batch::{BatchSlot, Destination, Destinations, MessageHead};
 use crate::deduplication_key::KeyInQueue;
+use crate::drops::DropReason;
+use crate::event::Records;
 use crate::id::{Millis, QueueId, SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
 use crate::properties::Properties;
@@ -82,6 +84,9 @@ impl Node {
         for queue in &found.duplicates {
             let shard = self.shard(*queue);
             shard.dispatch.duplicate_dropped(*queue, &shard.state);
+            if self.recorder.subject.is_some() {
+                self.note_dropped(Some(*queue), DropReason::Duplicate);
+            }
         }
     }
 
@@ -247,6 +252,7 @@ impl Node {
         native: &[u8],
         mut targets: RepublishTargets,
         stored: Option<(SessionId, Token)>,
+        records: &dyn Records,
     ) {
         let RepublishTargets {
             destinations,
@@ -260,7 +266,12 @@ impl Node {
             shard.expect_keys(&found.within(shard.id));
         }
         let tag_hash = (self.tag_hash)(envelope.key);
+        let first = PerShard::new(|shard| self.republisher.batch(shard).heads.len());
         self.republisher
             .store(source, envelope, native, tag_hash, &targets, stored);
+        if self.recorder.is_on() {
+            let envelope = envelope.clone();
+            self.record_republished(&Record { envelope, native }, first, records);
+        }
     }
 }

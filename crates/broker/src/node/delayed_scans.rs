@@ -361,6 +361,11 @@ impl Node {
         if let Some(record) = record
             && self.examine(scan, &record, now, records)
         {
+            if self.recorder.is_on() {
+                self.record_about(message, None, None);
+                self.note_dropped(None, DropReason::Purged);
+                self.recorder.end_subject();
+            }
             if let Some(schedule) = schedule {
                 self.delayed_scans.index.remove(place, schedule.job);
             }

@@ -37,6 +37,9 @@ impl Node {
         rest: &mut IntoIter<(SessionId, Command)>,
         context: &mut BatchContext<'_>,
     ) {
+        if self.recorder.is_on() {
+            self.record_refusal((session, &command), rest.as_slice(), &refusal, context);
+        }
         if let Command::Publish { token, copies, .. } = command {
             self.drop_copies(copies, context);
             if let Some(token) = token {

@@ -33,14 +33,21 @@ impl Node {
             Publish { token, copies, producer, if_deleted, extras } => {
                 let has_extras = extras.is_some();
                 let publish = DecidedPublish { session, token, copies, producer, if_deleted, has_extras };
+                let is_recorded = self.recorder.is_on()
+                    && extras.as_ref().is_none_or(|it| it.is_for_message())
+                    && self.record_publish(session, copies, cx);
                 match extras {
                     None => self.publish(publish, cx),
                     Some(extras) => self.publish_with_extras(publish, *extras, cx),
+                }
+                if is_recorded {
+                    self.record_routed(copies, cx);
                 }
                 if !self.retained.targets.is_empty() {
                     self.note_newer_message(copies, cx);
                 }
             }
+            Unrouted(record) => self.record_unrouted(session, &record, cx),
             PublishTooLarge { token: Some(token) } => cx.answer(session, token, Err(MessageCopies::refusal())),
             PublishTooLarge { token: None } => self.count_drops(DropReason::Refused, 1),
             BeginTooLarge => unreachable!("the transaction was refused"),
@@ -119,6 +126,9 @@ impl Node {
             Pause => self.in_all_shards(|it, _| it.pause_session(session)),
             Resume => self.in_all_shards(|it, state| it.resume_session(session, state)),
             End { token } => {
+                if self.recorder.is_on() {
+                    self.record_end(session);
+                }
                 self.paced.ended(session);
                 self.end_session(session, token);
             }

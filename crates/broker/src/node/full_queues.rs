@@ -22,6 +22,7 @@ use crate::id::{Millis, QueueId, SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
 use crate::record::{DeathReason, Envelope, Record};
 use crate::refusal::Refusal;
+use crate::timeline::TimelineId;
 use crate::topology::{DeadLetter, Overflow, QueueSpec};
 
 /// Messages that their queues refused and dead-letter.
@@ -44,6 +45,7 @@ struct RefusedMessage {
     dead_letter: DeadLetter,
     /// Shared by all queues that have refused the message.
     record: Arc<[u8]>,
+    timeline: Option<TimelineId>,
 }
 
 /// Which queues of a message refuse it.
@@ -77,6 +79,9 @@ impl Node {
 
     fn note_refusal(&mut self, queue: QueueId, now: Millis) {
         self.shard(queue).dispatch.refused(queue, now);
+        if self.recorder.subject.is_some() {
+            self.note_refused(Some(queue), &self.queue_full(queue));
+        }
     }
 
     /// Removes full queues from the destinations of a message. If there are any, answers the
@@ -242,6 +247,7 @@ impl Node {
             queue,
             dead_letter,
             record: Arc::clone(shared.get_or_insert_with(record)),
+            timeline: self.recorder.subject.as_ref().and_then(|it| it.timeline),
         })
     }
 
@@ -318,7 +324,11 @@ impl Node {
         };
         // Fails only during an alarm, or if a policy has just made the queue keep its dead letters. The queue
         // does not have this one.
+        if self.recorder.is_on() {
+            self.record_overflow(refused.timeline, refused.queue);
+        }
         let sent = self.dead_letter(origin, &refused.dead_letter, record, now, records);
+        self.recorder.end_subject();
         self.count_drops(DropReason::Refused, u64::from(sent.is_err()));
     }
 }

@@ -22,6 +22,7 @@ impl Node {
         records: &dyn Records,
         effects: &mut Effects,
     ) {
+        self.recorder.now = now;
         self.flush_republished(now, effects);
         self.shards[ShardId::LOG].await_skipped();
         self.note_congesting(&batch);
@@ -188,6 +189,9 @@ impl Node {
         {
             context.answer(session, annotated.token, Err(refusal));
         }
+        if self.recorder.is_on() {
+            self.record_settlement(session, (queue, positions), outcome);
+        }
         let shard = self.shard(queue);
         shard
             .dispatch
@@ -201,7 +205,11 @@ impl Node {
                 self.pending_removals.extend([removal]);
                 continue;
             }
+            if self.recorder.is_on() {
+                self.record_removal(&removal);
+            }
             self.count_without_target(&removal);
+            self.recorder.end_subject();
             let shard = self.shard(queue);
             shard.dispatch.removal_decided(&removal);
             shard.dispatch.settle_now(&removal, removal.reason.reason());

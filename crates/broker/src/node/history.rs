@@ -202,6 +202,13 @@ impl Node {
         };
         let destinations = &mut targets.destinations;
         self.admit_republished(&envelope, record.native, destinations, DropReason::Refused);
-        self.store_republished(history.shard(), &envelope, record.native, targets, None);
+        self.store_republished(
+            history.shard(),
+            &envelope,
+            record.native,
+            targets,
+            None,
+            records,
+        );
     }
 }

@@ -86,7 +86,7 @@ impl Node {
             self.send_occurrence(record, schedule, now, records);
             if let Some(repeats) = schedule.repeats.after_one() {
                 let due = now.plus(schedule.period_ms);
-                self.arm(record, Schedule { repeats, ..next }, now, due);
+                self.arm(record, Schedule { repeats, ..next }, (now, due), records);
             }
             return;
         };
@@ -99,10 +99,10 @@ impl Node {
                 cron: None,
                 ..schedule
             };
-            self.arm(record, series, now, now.plus(schedule.delay_ms));
+            self.arm(record, series, (now, now.plus(schedule.delay_ms)), records);
         }
         match records.next_cron_time(rule, now) {
-            Some(due) => self.arm(record, next, now, due),
+            Some(due) => self.arm(record, next, (now, due), records),
             None => self.count_drops(DropReason::Damaged, 1),
         }
     }
@@ -112,7 +112,13 @@ impl Node {
         target.is_some()
     }
 
-    fn arm(&mut self, record: &Record<'_>, schedule: Schedule<'_>, now: Millis, due: Millis) {
+    fn arm(
+        &mut self,
+        record: &Record<'_>,
+        schedule: Schedule<'_>,
+        (now, due): (Millis, Millis),
+        records: &dyn Records,
+    ) {
         let schedule = schedule.encode();
         let envelope = Envelope {
             received: now,
@@ -121,7 +127,7 @@ impl Node {
             ..record.envelope.clone()
         };
         let timer = Destination::Timer(due).into();
-        self.store_republished(ShardId::LOG, &envelope, record.native, timer, None);
+        self.store_republished(ShardId::LOG, &envelope, record.native, timer, None, records);
     }
 
     /// An address without a matching binding drops it, like a message that is published now.
@@ -138,7 +144,7 @@ impl Node {
         copy.envelope.expires = expires.or(copy.envelope.expires);
         let targets = self.route(&copy.envelope, copy.native, records);
         let (is_routed, expires) = (!targets.is_empty(), copy.envelope.expires);
-        self.store_due(&copy.envelope, copy.native, targets);
+        self.store_due(&copy.envelope, copy.native, targets, records);
         if let Some((session, token, namespace)) = self.job_watcher
             && namespace == record.envelope.namespace
             && let Some(message) = rewritten
@@ -178,7 +184,7 @@ impl Node {
         let destinations = &mut targets.destinations;
         self.admit_republished(&envelope, native, destinations, DropReason::Refused);
         if !targets.is_empty() {
-            self.store_republished(ShardId::LOG, &envelope, native, targets, None);
+            self.store_republished(ShardId::LOG, &envelope, native, targets, None, records);
         }
     }
 }

@@ -75,6 +75,8 @@ impl Node {
         self.planned = self.visible.clone();
         self.logged = self.visible.is_replicated().then(|| self.visible.clone());
         self.shards[ShardId::LOG].begin_lead();
+        let first = self.shards[ShardId::LOG].upcoming();
+        self.recorder.begin_lead(&self.visible, first, now);
         let undecided: Vec<_> = self.shards[ShardId::LOG].state.undecided().collect();
         for transaction in undecided {
             self.republisher.fact(Fact::Decided {
@@ -116,6 +118,8 @@ impl Node {
     pub fn cease_lead(&mut self) -> LeadRemains {
         let mut log = std::mem::replace(&mut self.shards[ShardId::LOG], Shard::new(ShardId::LOG));
         std::mem::swap(&mut log.dispatch, &mut self.shards[ShardId::LOG].dispatch);
+        log.state.placements = Default::default();
+        (self.recorder).cease_lead(log.state.applied(), self.advanced);
         let topology = match self.logged.take() {
             Some(logged) => logged.replacing(&self.visible),
             None => self.visible.durable(),
@@ -131,6 +135,7 @@ impl Node {
         let mut next = Node::of(parts);
         next.page_cache = std::mem::take(&mut self.page_cache);
         next.set_retention(self.retention.retention);
+        next.recorder = std::mem::take(&mut self.recorder);
         next.disk_full = self.disk_full;
         // A copy would keep every object that changes while the node follows.
         next.planned = next.visible.emptied();

@@ -73,6 +73,7 @@ mod queues;
 mod rations;
 mod reading;
 mod recalls;
+mod recording;
 mod removal_reports;
 mod reports;
 mod republisher;
@@ -106,6 +107,7 @@ use crate::per_shard::PerShard;
 use crate::schedule::JobGuard;
 pub use crate::shard_state::Retention;
 use crate::shard_state::{Fact, SettleReason};
+use crate::timeline::TimelineRecorder;
 use crate::topology::{
     AddressSpec, ImplicitBindingRule, PartitionsSpec, QueueOptions, Route, Topology, TopologyFact,
     TopologyLimits,
@@ -229,6 +231,7 @@ pub struct Node {
     /// For a record of what was lost.
     orphaned: Vec<OrphanedMessages>,
     requested_digest: RequestedDigest,
+    recorder: TimelineRecorder,
     /// Set while a follower serves reads.
     reading: Option<Box<ReadingState>>,
 }
@@ -306,6 +309,7 @@ impl Node {
             paced: PacedSessions::default(),
             orphaned: Vec::new(),
             requested_digest: RequestedDigest::default(),
+            recorder: TimelineRecorder::default(),
             reading: None,
         }
     }
@@ -349,6 +353,9 @@ impl Node {
     fn count_drops(&mut self, reason: DropReason, messages: u64) {
         let drops = &mut self.shards[ShardId::LOG].dispatch.drops;
         drops.count(reason, messages);
+        if self.recorder.subject.is_some() && messages > 0 {
+            self.note_dropped(None, reason);
+        }
     }
 
     /// Settles a removed message in its queue.
@@ -360,6 +367,7 @@ impl Node {
     /// Applies durable log entries, fires delayed messages and delivers messages. Call it after
     /// each of the other methods. While [`Node::has_work`], call [`Node::handle`] again.
     pub fn advance(&mut self, now: Millis, records: &dyn Records, effects: &mut Effects) {
+        self.recorder.now = now;
         if self.planned.has_rules() {
             self.keep_routing_rules();
         }
@@ -387,6 +395,9 @@ impl Node {
             while let Some(source) = shard.dispatch.filters.next_exhausted() {
                 self.visible.note_exhausted_consumer(source);
             }
+        }
+        if self.recorder.is_on() {
+            self.record_events(&effects.events, records);
         }
         self.take_removals();
         self.copy_histories(now, records, effects);
@@ -433,9 +444,13 @@ impl Node {
         if !self.retained.targets.is_empty() {
             self.resume_copies(&pending.facts);
         }
+        if self.recorder.is_on() {
+            self.record_facts(pending.index, &pending.facts);
+        }
         for fact in &pending.facts {
             match fact {
                 Fact::Topology(change) => {
+                    self.record_topology(change, now);
                     self.visible.apply(change);
                     self.unshared_facts += 1;
                     if let Some(logged) = &mut self.logged
@@ -495,6 +510,9 @@ impl Node {
             self.page_cache.stored(&pending.heads);
         }
         self.shards[source].apply(pending, effects);
+        if self.recorder.is_on() {
+            self.record_stored(source);
+        }
         let state = &self.shards[ShardId::LOG].state;
         self.timer_progress.drop_removed_buckets(&buckets, state);
         self.waiting_room.drop_removed_buckets(&buckets, state);

@@ -104,6 +104,23 @@ impl Node {
         report.unwrap_or_default()
     }
 
+    /// The groups with a cursor in a partition, and whether each has consumed the message at a position.
+    pub fn consumption(
+        &self,
+        partition: PartitionId,
+        position: Position,
+    ) -> impl Iterator<Item = (ConsumerGroupId, bool)> + '_ {
+        let state = &self.shards[ShardId::LOG].state;
+        let cursors = state.cursors_after(Some((partition, ConsumerGroupId(0))));
+        let cursors = cursors.take_while(move |it| it.partition == partition);
+        cursors.map(move |it| {
+            (
+                it.group,
+                state.has_consumed((partition, it.group), position),
+            )
+        })
+    }
+
     /// Durable cursors in order, after `last`; all cursors if it is `None`.
     pub fn cursors_after(
         &self,

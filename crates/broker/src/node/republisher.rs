@@ -97,6 +97,10 @@ impl Republisher {
         heads.iter().any(|head| head.goes_to(queue))
     }
 
+    pub(super) fn batch(&self, shard: ShardId) -> &MessageBatch {
+        &self.0[shard].batch
+    }
+
     /// The size of the records for the next entry of the log.
     pub(super) fn log_bytes(&self) -> usize {
         self.0[ShardId::LOG].batch.records.len()
@@ -196,6 +200,9 @@ impl Node {
         if self.republisher.is_empty() {
             return;
         }
+        if self.recorder.is_on() {
+            self.record_flush();
+        }
         let Republisher(mut entries) = std::mem::take(&mut self.republisher);
         for shard in self.shards.values_mut() {
             let RepublishedEntry {
@@ -244,6 +251,9 @@ impl Node {
             let Some(removal) = self.pending_removals.pop() else {
                 break;
             };
+            if self.recorder.is_on() {
+                self.record_removal(&removal);
+            }
             if !self.needs_record(&removal) {
                 self.drop_without_target(&removal, now);
                 continue;
@@ -267,6 +277,7 @@ impl Node {
                 self.removal_decided(&removal, removal.reason.reason());
             }
         }
+        self.recorder.end_subject();
         self.pending_removals.needs_step = decisions == DECISIONS_MAX;
         if needs_records {
             self.load_removed_records(now, records, effects);
@@ -450,7 +461,7 @@ impl Node {
         self.removal_decided(removal, SettleReason::Moved);
         let stored = forward.token.map(|token| (session, token));
         let from = removal.queue.shard();
-        self.store_republished(from, &envelope, record.native, targets, stored);
+        self.store_republished(from, &envelope, record.native, targets, stored, records);
     }
 
     /// A message was refused, so it stays in its queue. Later ones that the session moves to the same
@@ -485,6 +496,9 @@ impl Node {
         else {
             unreachable!("dead letters are not forwarded");
         };
+        if self.recorder.is_on() {
+            self.record_kept(removal, &refusal);
+        }
         let shard = self.shard(removal.queue);
         let dispatch = &mut shard.dispatch;
         dispatch.cancel_removal(removal, *redelivered, &shard.state);

@@ -94,11 +94,15 @@ impl Node {
         };
         let checked = self.check_append(records.stream, is_new, sequence.as_ref());
         let batch = cx.writes[ShardId::LOG].batch(records.batch);
-        let heads = &mut batch.heads[records.slots];
+        let heads = &mut batch.heads[records.slots.clone()];
+        let (sender, slots) = ((session, records.stream), (records.batch, records.slots));
         if let Err(refusal) = checked {
             // They are logged if their batch has other messages, and older members must be able to read the heads.
             for head in heads {
                 (head.destinations, head.summary.is_extended) = (Destinations::none(), false);
+            }
+            if self.recorder.is_on() {
+                self.record_append(sender, slots, Some(&refusal), cx);
             }
             if let Some(token) = records.token {
                 cx.answer(session, token, Err(refusal));
@@ -110,6 +114,9 @@ impl Node {
         if is_new {
             self.enter_batch(records.batch, ShardId::LOG, cx);
             cx.log_draft().must_sync = true;
+        }
+        if self.recorder.is_on() {
+            self.record_append(sender, slots, None, cx);
         }
         if let Some(sequence) = sequence {
             self.log_bookmarks(sequence, cx);

@@ -313,6 +313,7 @@ impl Node {
             && self.can_republish()
         {
             let (due, timer_position) = (*due, *timer_position);
+            self.recorder.end_subject();
             let Some(bytes) = records.record(due.message()) else {
                 return self.load_due_records(before, now, records, effects);
             };
@@ -325,6 +326,9 @@ impl Node {
             }
             self.timer_progress.fired += 1;
             self.republisher.fact(timer_position.fired(record.as_ref()));
+            if self.recorder.is_on() {
+                self.record_due(due.message());
+            }
             let Some(record) = record else {
                 self.count_drops(DropReason::Damaged, 1);
                 continue;
@@ -343,6 +347,7 @@ impl Node {
                 None => self.route_due(&record, now, records),
             }
         }
+        self.recorder.end_subject();
     }
 
     /// Routes a message that is due.
@@ -356,7 +361,7 @@ impl Node {
         if targets.is_empty() && !targets.found.is_duplicate() {
             self.count_drops(DropReason::DelayedUnroutable, 1);
         }
-        self.store_due(&envelope, record.native, targets);
+        self.store_due(&envelope, record.native, targets, records);
     }
 
     /// Stores a message that is due in its targets, or lets it wait for room in them.
@@ -365,12 +370,13 @@ impl Node {
         envelope: &Envelope<'_>,
         native: &[u8],
         mut targets: RepublishTargets,
+        records: &dyn Records,
     ) {
         let destinations = &mut targets.destinations;
         self.await_room(envelope.body.end - envelope.body.start, destinations);
         self.admit_republished(envelope, native, destinations, DropReason::Refused);
         if !targets.is_empty() {
-            self.store_republished(ShardId::LOG, envelope, native, targets, None);
+            self.store_republished(ShardId::LOG, envelope, native, targets, None, records);
         }
     }
 

@@ -149,6 +149,9 @@ impl Node {
         body_size: u32,
         now: Millis,
     ) {
+        if self.recorder.is_on() {
+            self.record_undelivered(removal);
+        }
         let version = self.topology_version();
         let dispatch = &mut self.shards[removal.queue.shard()].dispatch;
         self.undelivered.refused += usize::from(dispatch.is_undelivered(removal));

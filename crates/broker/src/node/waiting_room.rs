@@ -237,10 +237,14 @@ impl Node {
                 return unfinished;
             };
             self.leave_line(queue, first..first.next());
+            if self.recorder.is_on() {
+                self.record_about(message, None, None);
+            }
             match Record::decode(bytes) {
                 Ok(record) => self.store_waiting(queue, record, now, records),
                 Err(_) => self.count_drops(DropReason::Damaged, 1),
             }
+            self.recorder.end_subject();
             unfinished = LineCheck::Done;
         }
     }
@@ -292,7 +296,7 @@ impl Node {
             let shard = self.shard(queue);
             let (body_size, index) = (envelope.body.end - envelope.body.start, shard.upcoming());
             shard.dispatch.expect(queue, body_size, index, &shard.state);
-            self.store_republished(ShardId::LOG, &envelope, native, targets, None);
+            self.store_republished(ShardId::LOG, &envelope, native, targets, None, records);
         }
     }
 

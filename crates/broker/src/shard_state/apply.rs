@@ -162,6 +162,9 @@ impl ShardState {
         head: &MessageHead,
         applied: &mut AppliedChanges,
     ) {
+        if !self.placements.expected.is_empty() {
+            self.note_placement(index, slot, head);
+        }
         self.store_keys(head, time);
         let summary = head.summary;
         for destination in head.destinations.as_slice() {

@@ -16,6 +16,15 @@ pub(crate) fn lease_keys_of(partition: PartitionId) -> RangeInclusive<LeaseKey> 
 }
 
 impl ShardState {
+    /// Whether a group is done with a message, by its cursor or by the end of its lease.
+    pub(crate) fn has_consumed(&self, key: LeaseKey, position: Position) -> bool {
+        let is_acknowledged = |leases: &PartitionLeases| {
+            position < leases.next() && leases.first_in(position..position.next()).is_none()
+        };
+        self.cursors.get(&key).is_some_and(|at| position < *at)
+            || self.leases.get(&key).is_some_and(is_acknowledged)
+    }
+
     pub fn leases(&self) -> impl Iterator<Item = (LeaseKey, &PartitionLeases)> {
         self.leases.iter().map(|(key, leases)| (*key, leases))
     }

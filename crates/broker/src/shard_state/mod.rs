@@ -24,6 +24,7 @@ mod ledger;
 mod live_messages;
 mod options;
 mod pages;
+mod placements;
 mod producers;
 mod queue;
 mod queue_bookmarks;
@@ -54,6 +55,7 @@ pub(crate) use pages::MessageSpan;
 pub use pages::{
     EntryLookup, IndexMeasurement, IndexPages, MessagePosition, PAGE_ENTRIES, entries_from,
 };
+pub(crate) use placements::Placement;
 pub use queue::QueueState;
 pub(crate) use queue_bookmarks::QueueBookmarkTable;
 pub use rebuild::{PageRebuild, RebuildReport};
@@ -82,6 +84,7 @@ use branches::StoredBranches;
 use held::HeldMessages;
 use key_windows::KeyWindows;
 use ledger::LedgerTable;
+use placements::Placements;
 use producers::ProducerSequences;
 
 pub struct ShardState {
@@ -116,6 +119,7 @@ pub struct ShardState {
     freed: Vec<PageSlot>,
     /// The owner and first position of each page in the page file.
     spilled: BTreeMap<PageSlot, (PageOwner, Position)>,
+    pub(crate) placements: Placements,
     /// Queues with messages that may expire.
     expiring: BTreeSet<QueueId>,
     /// Not part of the encoded state: the topology has it.
@@ -166,6 +170,7 @@ impl ShardState {
             time: Millis(0),
             freed: Vec::new(),
             spilled: BTreeMap::new(),
+            placements: Placements::default(),
             expiring: BTreeSet::new(),
             streams: BTreeSet::new(),
             last_extended: Index(0),

@@ -117,8 +117,15 @@ impl Delivery {
     /// An id for clients that detect duplicates by it. It differs among the messages of a packed record, and names
     /// a stored record only for the first one.
     pub fn name(&self) -> MessageRef {
-        let place = u64::from(self.packed_at) << (63 - PackedPlace::BITS);
-        MessageRef::from_u64(self.message.as_u64() ^ place).unwrap_or(self.message)
+        self.message.name_at(self.packed_at)
+    }
+}
+
+impl MessageRef {
+    /// The [name](Delivery::name) of the message at this place of the record.
+    pub(crate) fn name_at(self, at: u16) -> MessageRef {
+        let place = u64::from(at) << (63 - PackedPlace::BITS);
+        MessageRef::from_u64(self.as_u64() ^ place).unwrap_or(self)
     }
 }
 

@@ -135,6 +135,7 @@ stored_options! {
         62 => options.dead_letter_strategy,
         64 => options.ack_timeout_ms,
         94 => options.subqueues,
+        99 => options.timeline,
     }
     BindingSpec {
         2 => filter,

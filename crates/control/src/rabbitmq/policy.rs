@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::stored_policy::StoredPolicy;
 
-use super::policy_keys::{DEDUPLICATION, KEYS, UPSTREAM_PATTERN};
+use super::policy_keys::{DEDUPLICATION, KEYS, TIMELINE, UPSTREAM_PATTERN};
 use super::terms::{JsonTerm, Pairs};
 
 /// A policy as `rabbitmqctl`, the HTTP API and definitions have it.
@@ -203,6 +203,7 @@ impl PolicyDefinition {
             alternate: text("alternate-exchange").map(Arc::from),
             subqueues: number("shards-per-node")
                 .map(|count| sharded_queues(count, text("routing-key").unwrap_or_default())),
+            timeline: self.definition.get(TIMELINE) == Some(&Value::Bool(true)),
         })
     }
 

@@ -62,6 +62,7 @@ impl Key {
 const SEGMENT_BYTES_MAX: u64 = 3_000_000_000;
 /// A key of the plugin for message de-duplication.
 pub(super) const DEDUPLICATION: &str = "x-message-deduplication";
+pub(super) const TIMELINE: &str = "timeline";
 pub(super) const UPSTREAM_PATTERN: &str = "federation-upstream-pattern";
 
 /// Sorted by name.
@@ -253,6 +254,7 @@ pub(super) static KEYS: &[Key] = &[
         .for_operators()
         .not_for(&[CLASSIC, STREAM])
         .without_effect(ONE_COPY_PER_NODE),
+    key(TIMELINE, Value::is_boolean, "timeline value").for_operators(),
     key(
         DEDUPLICATION,
         Value::is_boolean,

@@ -109,6 +109,8 @@ impl<'a> RoutedTransfer<'a> {
                 self.others.holds(),
                 &native,
             );
+        } else {
+            (scope.cx.commands).note_unrouted(scope.client.session, self.envelope, &native);
         }
         match (self.has_route, token) {
             (false, _) => TransferVerdict::Released,

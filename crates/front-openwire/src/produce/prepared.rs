@@ -141,12 +141,13 @@ impl PreparedMessage {
         let destinations = routing.destinations.len();
         let is_dropped = destinations == 0 && route.others.holds().is_empty();
         let extras = self.extras(scope.client, scope.jms, scope.cx);
+        let envelope = self.envelope((address, key), scope.cx);
         if is_dropped && extras.is_none() {
+            (scope.cx.commands).note_unrouted(scope.session, &envelope, &[&self.record]);
             scope.count(|it| it.dropped += 1);
             self.apply_policy_to_sent(place, false, consumers, scope);
             return false;
         }
-        let envelope = self.envelope((address, key), scope.cx);
         let tag_hash = match route.partitioned.is_empty() {
             true => 0,
             false => partition::tag_hash(key),

@@ -5,6 +5,7 @@ use broker::command_batch::{
 };
 use broker::drops::DropReason;
 use broker::id::{ConsumerId, SessionId, Token};
+use broker::record::Envelope;
 use broker::streams::{AppendedEntry, StreamAppend};
 use broker::topology::Hold;
 
@@ -135,6 +136,12 @@ impl<'a> GuardedCommands<'a> {
     ) {
         permit.assert_covers(publish.envelope);
         self.0.publish_and_hold(session, publish, holds, native);
+    }
+
+    /// It stores nothing, so it needs no permit. Call it after the rights are checked.
+    #[inline]
+    pub fn note_unrouted(&mut self, session: SessionId, envelope: &Envelope<'_>, native: &[&[u8]]) {
+        self.0.note_unrouted(session, envelope, native);
     }
 
     /// Each command of a transaction has its own proof.

@@ -171,6 +171,7 @@ impl Rights {
             // They have proofs of their own, or are only for operators and exceptions.
             Command::Publish { .. }
             | Command::PublishTooLarge { .. }
+            | Command::Unrouted(_)
             | Command::Begin
             | Command::BeginTooLarge
             | Command::Commit { .. }

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use broker::id::SessionId;
+use gateway::dial::is_bridge_session;
 use gateway::first_bytes;
 use gateway::frontend::{CloseMode, Peer};
 
@@ -333,6 +334,10 @@ impl Reactor {
         }
         if connection.stage.is_open() {
             self.containment.closed(connection);
+            if !is_bridge_session(session) {
+                let recorder = self.event_loop.engine.recorder();
+                recorder.describe_client(session, || connection.description());
+            }
             self.event_loop.closed(session);
         }
     }

@@ -346,7 +346,7 @@ impl Node {
         if !targets.is_empty() {
             let (last, incoming) = &mut self.retained.targets.of(job).incoming;
             (*last, *incoming) = (self.shards[job.queue.shard()].upcoming(), *incoming + 1);
-            self.store_republished(ShardId::LOG, &envelope, native, targets, None);
+            self.store_republished(ShardId::LOG, &envelope, native, targets, None, records);
         }
     }
 }

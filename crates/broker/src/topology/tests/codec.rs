@@ -126,6 +126,7 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             dead_letter_strategy: Some(DeadLetterStrategy::AtMostOnce),
             ack_timeout_ms: Some(7),
             subqueues: None,
+            timeline: false,
         },
         arguments: [7].into(),
         ..PolicySpec::new("p", PolicyLayer::Operator, "^q")
