@@ -127,3 +127,13 @@ groups:
         annotations:
           summary: "Bridge {{ $labels.bridge }} of {{ $labels.instance }} forwards no messages"
           description: "`troika bridge list` shows the reason."
+
+  - name: troika-logins
+    rules:
+      - alert: TroikaLoginBackend
+        expr: troika_login_backend_up == 0 or troika_login_backend_slow == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The login backend {{ $labels.backend }} of {{ $labels.instance }} is down or slow"
+          description: "`troika user check NAME` shows each step of a login."

@@ -31,6 +31,8 @@ const PROBLEMS = [
   'no_dead_letter_binding',
   'group_without_members',
   'group_falls_behind',
+  'login_backend_down',
+  'login_backend_slow',
   'certificate_broken',
   'certificate_expires',
   ...OF_CLUSTER,

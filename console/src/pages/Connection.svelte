@@ -88,6 +88,8 @@
         <dd class="name">{data.container_id}</dd>{/if}
       <dt>{t('user')}</dt>
       <dd>{data.user}</dd>
+      {#if data.backend}<dt>{t('connection.backend')}</dt>
+        <dd>{data.backend}</dd>{/if}
       <dt>{t('vhost')}</dt>
       <dd>{data.vhost ?? '–'}</dd>
       <dt>{t('encryption')}</dt>

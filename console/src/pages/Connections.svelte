@@ -53,7 +53,7 @@
                 {row.protocol}
                 {#if row.ssl}<Icon name="lock" label={row.ssl_protocol ?? 'TLS'} />{/if}
               </td>
-              <td class="name">{row.user}</td>
+              <td class="name">{row.user}{row.backend ? ` (${row.backend})` : ''}</td>
               <td><State state={row.state} /></td>
               <td class="number wide">{count(row.protocol.startsWith('AMQP') ? row.channels : undefined)}</td>
               <td class="number wide">{bytes(row.recv_oct_details?.rate)}/s</td>

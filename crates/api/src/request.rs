@@ -50,6 +50,8 @@ pub enum ControlRequest {
         user: String,
         password: ClearPassword,
     },
+    /// Tries a login. Returns its steps and its rights, also if it is refused.
+    CheckLogin(crate::login_check::LoginCheckRequest),
     /// Returns a row for each line of the log, and the number of the next one.
     ReadLog {
         /// Skip the lines before this number. The server remembers only the last ones.

@@ -121,6 +121,9 @@ fn advice(finding: &Finding) -> Option<String> {
         | FindingCode::MemberLags
         | FindingCode::MemberAlarm => "troika cluster status".to_owned(),
         FindingCode::BridgeFails => "troika bridge list".to_owned(),
+        FindingCode::LoginBackendDown | FindingCode::LoginBackendSlow => {
+            "troika user check NAME".to_owned()
+        }
         FindingCode::TableNearlyFull => "troika table list".to_owned(),
         FindingCode::DataOnNoVolume | FindingCode::DataUnused | FindingCode::LogDamaged => {
             return None;

@@ -67,13 +67,21 @@ fn is_about(change: &AuditRow, text: &str) -> bool {
 fn cells(change: &AuditRow) -> Vec<String> {
     vec![
         shown_text(&change.time),
-        // There is no user on the server's machine, or in its configuration.
-        shown_text(change.user.as_ref().unwrap_or(&change.way)),
+        shown_text(&author(change)),
         shown_or_dash(change.address.as_ref()),
         shown_text(&change.action),
         shown_text(&change.name),
         details(change),
     ]
+}
+
+/// There is no user on the server's machine, or in its configuration.
+fn author(change: &AuditRow) -> String {
+    let name = change.user.as_ref().unwrap_or(&change.way);
+    match &change.backend {
+        Some(backend) => format!("{name} ({backend})"),
+        None => name.clone(),
+    }
 }
 
 /// What was set, how many messages were affected, and why the change was refused.

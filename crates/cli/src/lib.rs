@@ -48,6 +48,7 @@ pub mod take_over;
 pub mod trace;
 mod transaction;
 mod user;
+mod user_check;
 mod vhost;
 
 use std::cell::OnceCell;

@@ -308,6 +308,17 @@ fn print_list(kind: &ListKind, options: &ListFilter) -> Result<(), CommandFailur
     })
 }
 
+/// Adds the backend after the user, if any row has one.
+fn with_backend(mut columns: Vec<&'static str>, rows: &[Value]) -> Vec<&'static str> {
+    let (user, backend) = (field!(ConnectionRow, user), field!(ConnectionRow, backend));
+    if let Some(at) = columns.iter().position(|column| *column == user)
+        && rows.iter().any(|row| row[backend].is_string())
+    {
+        columns.insert(at + 1, backend);
+    }
+    columns
+}
+
 /// `total` is the number of rows on all pages.
 fn print_rows(
     kind: &ListKind,
@@ -321,7 +332,7 @@ fn print_rows(
     }
     let columns: Vec<&str> = match rows.first() {
         Some(Value::Object(first)) if server.format() == OutputFormat::Wide => all_columns(first),
-        _ => columns,
+        _ => with_backend(columns, &rows),
     };
     let count = rows.len() as u64;
     let header = columns.iter().map(|column| column.replace('_', " "));

@@ -1,4 +1,4 @@
-//! `troika user`: create, change, delete and list users.
+//! `troika user`: create, change, delete, list and check users.
 
 use api::request::{ChangeRequest, ClearPassword, HashedPassword, NewPassword, UserChange};
 use clap::{Args, Subcommand};
@@ -8,6 +8,7 @@ use super::ServerOptions;
 use super::list::{ListFilter, list_objects};
 use crate::failure::CommandFailure;
 use crate::password::read_secret;
+use crate::user_check::{UserCheckOptions, check_user};
 
 /// Create, change, delete or list the users of a running server
 #[derive(Subcommand)]
@@ -70,6 +71,8 @@ pub enum UserVerb {
         #[command(flatten)]
         server: ServerOptions,
     },
+    /// Try a login: show what each backend says, and the rights
+    Check(UserCheckOptions),
     /// List users
     List(ListFilter),
 }
@@ -104,6 +107,7 @@ impl PasswordOptions {
 
 pub fn change_user(verb: UserVerb) -> Result<(), CommandFailure> {
     let (server, change) = match verb {
+        UserVerb::Check(options) => return check_user(options),
         UserVerb::List(filter) => return list_objects("users", &filter),
         UserVerb::Delete { name, server } => (server, ChangeRequest::DeleteUser { name }),
         UserVerb::Add {

@@ -5,6 +5,7 @@
 
 mod bridges;
 pub(crate) mod group_progress;
+mod logins;
 mod name_servers;
 pub(crate) mod panics;
 pub(crate) mod pauses;
@@ -144,6 +145,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     found.truncate(FINDINGS_MAX);
     let (listing, faults) = name_servers::faults(handle)?;
     found.extend(faults);
+    found.extend(logins::failing(&state.logins));
     found.extend(
         crate::tables::reports(state)?
             .iter()

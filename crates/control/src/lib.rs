@@ -57,6 +57,7 @@ mod group_offsets;
 mod groups;
 pub mod kinds;
 pub mod lists;
+mod login_check;
 pub mod messages;
 pub mod mqtt;
 pub mod object_change;

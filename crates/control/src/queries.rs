@@ -201,6 +201,8 @@ pub struct ConnectionDetails {
     pub user: Box<str>,
     /// The id of that user, once the connection has a virtual host.
     pub owner: Option<std::sync::Arc<str>>,
+    /// The outside backend that has checked the login.
+    pub backend: Option<String>,
     /// The client's name for itself.
     pub client: Box<str>,
     pub opened_at: Instant,
@@ -260,6 +262,7 @@ pub(crate) fn connection_at(
         namespace: connection.namespace,
         user: client.map_or("", |client| client.user()).into(),
         owner: connection.user.clone(),
+        backend: client.and_then(|it| it.backend()).map(str::to_owned),
         client: client.map_or("", |client| client.name()).into(),
         opened_at: connection.opened_at,
         received_bytes: connection.received_bytes,

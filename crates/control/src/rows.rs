@@ -229,6 +229,7 @@ pub(super) fn connection(
         node: connection.relayed_by.as_deref().or(own).map(str::to_owned),
         vhost: namespace.map(|namespace| namespace.spec.name.to_string()),
         user: connection.user.to_string(),
+        backend: connection.backend.clone(),
         client: connection.client.to_string(),
         state: match report.state {
             ConnectionState::Opening => "opening",

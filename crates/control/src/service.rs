@@ -17,6 +17,7 @@ use api::rabbitmq::RabbitEnvironment;
 use api::request::{AnswerLine, ControlRequest, ERROR_KINDS, FieldNames, ListedObjects};
 use api::socket;
 use config::{ImageData, ListenerName, SharedStore};
+use logins::LoginService;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -92,6 +93,7 @@ pub struct ControlState {
     pub default_parameters: Arc<DefaultParameters>,
     pub tls: Arc<ServerTls>,
     pub remote_logins: Arc<RemoteLogins>,
+    pub logins: Arc<LoginService>,
     /// The file in `tls.certificate`.
     pub certificate: Option<PathBuf>,
     pub started: Instant,
@@ -170,6 +172,7 @@ impl ControlState {
             default_parameters: Arc::default(),
             tls: Arc::clone(&context.tls),
             remote_logins: Arc::clone(&context.remote_logins),
+            logins: Arc::clone(&context.logins),
             certificate: config.tls.certificate.clone(),
             started: Instant::now(),
         }
@@ -288,8 +291,9 @@ impl ControlState {
                 name,
             } => details::details(&self.handle, *object, vhost, name),
             ControlRequest::CheckPassword { user, password } => {
-                users::check_password(&self.handle, user, password).map(|()| json!({}))
+                users::check_password(self, user, password).map(|()| json!({}))
             }
+            ControlRequest::CheckLogin(request) => result(crate::login_check::check(self, request)),
             ControlRequest::ReadLog { from } => {
                 let (lines, next) = self.log.lines_from(*from);
                 for line in lines {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api::login_check::LoginCheckRequest;
 use api::missing::ObjectKind;
 use api::request::{
     ClearPassword, NewPassword, PermissionChange, TopicPermissionChange, UserChange,
@@ -13,6 +14,7 @@ use broker::topology::{
 };
 use config::{SecretKey, password};
 use gateway::access::stored_topic_pattern;
+use logins::Steps;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
 use server::users::{TakePasswordRule, is_built_in, origin_after_change, secret_after_change};
@@ -20,8 +22,10 @@ use server::users::{TakePasswordRule, is_built_in, origin_after_change, secret_a
 use super::changes::change_in;
 use super::lists::scope;
 use crate::error::ControlError;
+use crate::login_check;
 use crate::rabbitmq::limits;
 use crate::rabbitmq::users::LOOPBACK_USER;
+use crate::service::ControlState;
 
 pub(super) fn add_user(handle: &ControlHandle, change: &UserChange) -> Result<(), ControlError> {
     let name = &change.name;
@@ -140,11 +144,20 @@ fn password_hash(password: &NewPassword) -> Result<String, ControlError> {
 }
 
 pub(super) fn check_password(
-    handle: &ControlHandle,
+    state: &ControlState,
     user: &str,
     password: &ClearPassword,
 ) -> Result<(), ControlError> {
-    let topology = handle.ask(TakeTopology)?;
+    let topology = state.handle.ask(TakeTopology)?;
+    if state.logins.chain().is_some() {
+        let request = LoginCheckRequest {
+            user: user.to_owned(),
+            password: Some(password.clone()),
+            ..LoginCheckRequest::default()
+        };
+        let admission = login_check::log_in(state, &request, &topology, &Steps::off());
+        return admission.map(drop).map_err(ControlError::Refused);
+    }
     let hash = &find_user(&topology, user)?.password_hash;
     match password::verify(password.0.as_bytes(), hash) {
         true => Ok(()),

@@ -10,20 +10,23 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::http::{Response, StatusCode};
 use broker::topology::Topology;
+use gateway::access::{Grants, OutsideLogin, RightsSource, User};
 use serde::{Deserialize, Serialize};
+use server::access::chained::stored_hash;
 use server::forwarding::Forwarding;
 use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::forwarding::ForwardTarget;
-use super::login::{ApiUser, Permitted};
+use super::login::{ApiUser, LoginTurn, Permitted};
 use super::node::ApiNode;
 use super::reply::ApiError;
 use super::request::{ApiRequest, RequestHead};
 use super::requested_change::RequestedChange;
 use super::routes::{AnsweredBy, ApiOperation};
 use super::service::{Api, BODY_BYTES_MAX};
+use super::sessions::{self, SessionProof};
 use super::warnings::RequestWarnings;
 
 /// After this time, a follower checks a session itself, where its route allows that.
@@ -49,6 +52,56 @@ pub(super) struct AdmittedUser {
     pub name: String,
     pub tags: Vec<String>,
     pub password_hash: String,
+    /// Only of a login with an outside backend.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    outside: Option<AdmittedOutside>,
+}
+
+/// The rights stay with the leader. The routes that a follower answers ask only for tags.
+#[derive(Serialize, Deserialize)]
+struct AdmittedOutside {
+    id: String,
+    backend: String,
+    has_stored_rights: bool,
+}
+
+impl AdmittedUser {
+    pub fn of(request: &ApiRequest) -> AdmittedUser {
+        let (user, identity) = (&request.user, &request.user.identity);
+        AdmittedUser {
+            name: user.name.clone(),
+            tags: user.tags.clone(),
+            password_hash: request.proof.password_hash.clone(),
+            outside: identity.backend().map(|backend| AdmittedOutside {
+                id: identity.id().to_string(),
+                backend: backend.to_owned(),
+                has_stored_rights: identity.has_stored_rights(),
+            }),
+        }
+    }
+
+    fn user(&self) -> ApiUser {
+        let identity = match &self.outside {
+            None => User::with_id(&*self.name),
+            Some(outside) => {
+                let login = OutsideLogin {
+                    backend: outside.backend.as_str().into(),
+                    tags: self.tags.iter().map(|tag| tag.as_str().into()).collect(),
+                    rights: match outside.has_stored_rights {
+                        true => RightsSource::Stored,
+                        false => RightsSource::Granted(Grants::default()),
+                    },
+                    expires: None,
+                };
+                User::resumed(&outside.id, login)
+            }
+        };
+        ApiUser {
+            name: self.name.clone(),
+            tags: self.tags.clone(),
+            identity,
+        }
+    }
 }
 
 impl Api {
@@ -118,6 +171,7 @@ pub(super) fn admit(
     mut head: RequestHead,
     change: Option<&RequestedChange>,
     check: UserCheck,
+    turn: LoginTurn,
 ) -> Result<ApiRequest, ApiError> {
     let own = &node.control.handle;
     let (handle, topology, forwarding) = match check {
@@ -132,24 +186,33 @@ pub(super) fn admit(
         }
     };
     let mut outage = None;
-    let admitted = match check {
-        UserCheck::ByLeader(user) => user,
-        _ if operation.permitted == Permitted::Anyone => AdmittedUser::default(),
-        UserCheck::Here => check_user(&node, operation, &head, &topology, change, None)?,
-        UserCheck::BySession(outage) => {
-            check_user(&node, operation, &head, &topology, change, Some(outage))?
+    let here = |outage| {
+        let user = check_user(&node, operation, &head, &topology, &turn, change, outage)?;
+        let password_hash = stored_hash(&topology, user.identity.id()).to_string();
+        Ok::<_, ApiError>((user, password_hash))
+    };
+    let (user, password_hash) = match check {
+        UserCheck::ByLeader(admitted) => (admitted.user(), admitted.password_hash),
+        _ if operation.permitted == Permitted::Anyone => {
+            (AdmittedUser::default().user(), String::new())
         }
+        UserCheck::Here => here(None)?,
+        UserCheck::BySession(outage) => here(Some(outage))?,
         UserCheck::ForTakeOver(error) => {
             if !server::affiliation::awaits_take_over(own) {
                 return Err(error);
             }
-            let user = check_user(&node, operation, &head, &topology, change, None)?;
-            if !user.tags.iter().any(|tag| tag == "administrator") {
+            let admitted = here(None)?;
+            if !admitted.0.is_administrator() {
                 return Err(error);
             }
             outage = Some(error);
-            user
+            admitted
         }
+    };
+    let proof = match user.identity.backend() {
+        Some(_) => node.sessions.outside_proof(&head),
+        None => SessionProof::by_hash(password_hash),
     };
     // No operation needs the password.
     head.headers.remove(AUTHORIZATION);
@@ -159,12 +222,9 @@ pub(super) fn admit(
         forwarding,
         outage,
         topology,
-        user: ApiUser {
-            identity: gateway::access::User::with_id(&*admitted.name),
-            name: admitted.name,
-            tags: admitted.tags,
-        },
-        password_hash: admitted.password_hash,
+        user,
+        proof,
+        chained: turn.chained,
         head,
         body: Bytes::new(),
         warnings: RequestWarnings::default(),
@@ -177,15 +237,16 @@ fn check_user(
     operation: &ApiOperation,
     head: &RequestHead,
     topology: &Topology,
+    turn: &LoginTurn,
     change: Option<&RequestedChange>,
     outage: Option<ApiError>,
-) -> Result<AdmittedUser, ApiError> {
+) -> Result<ApiUser, ApiError> {
     let logins = &node.logins;
-    let of_session = node.sessions.user(head, operation.method, logins, topology);
+    let of_session = sessions::user(node, head, operation.method, turn, topology);
     let user = match (of_session?, outage) {
         (Some(user), _) => user,
         (None, Some(outage)) => return Err(outage),
-        (None, None) => logins.authenticate(&head.headers, topology, &head.peer)?,
+        (None, None) => logins.authenticate(turn, &head.headers, topology, &head.peer)?,
     };
     let admitted = logins.admit(&user, &head.peer);
     let vhost = head.path("vhost");
@@ -193,11 +254,5 @@ fn check_user(
     if let (Some(change), Err(error)) = (change, &permitted) {
         change.refused_by_api(node, &user, head.peer, error);
     }
-    permitted?;
-    let stored = topology.user(&user.name).expect("the user has logged in");
-    Ok(AdmittedUser {
-        password_hash: stored.password_hash.to_string(),
-        name: user.name,
-        tags: user.tags,
-    })
+    permitted.map(|()| user)
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use super::body;
 use super::client_refusal::refused_change;
 use super::forwarding::RequestOrigin;
-use super::login::ApiUser;
+use super::login::{ApiUser, ChainedLogin};
 use super::node::ApiNode;
 use super::reply::ApiError;
+use super::sessions::SessionProof;
 use super::warnings::RequestWarnings;
 use api::answer::ChangeOutcome;
 use api::ignored::{quoted_key, unknown_keys};
@@ -108,8 +109,10 @@ pub(super) struct ApiRequest {
     /// As of the beginning of the request. That of a follower may be stale.
     pub topology: Topology,
     pub user: ApiUser,
-    /// The user's stored hash.
-    pub password_hash: String,
+    /// What a new session of the user would keep.
+    pub proof: SessionProof,
+    /// For an operation that anyone may ask for: what a chain says about its session or its form.
+    pub chained: Option<ChainedLogin>,
     pub head: RequestHead,
     pub body: Bytes,
     pub warnings: RequestWarnings,

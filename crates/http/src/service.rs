@@ -33,7 +33,7 @@ use super::activemq;
 use super::admission::{AdmittedUser, UserCheck, admit};
 use super::console::EmbeddedFiles;
 use super::forwarding::{self, FORWARDS_MAX, ForwardSlots, ForwardTarget, RequestOrigin};
-use super::login::{ApiUser, Permitted};
+use super::login::{ApiUser, LoginTurn, Permitted};
 use super::metrics::{self, SCRAPES_MAX};
 use super::node::ApiNode;
 use super::open_connections::{ConnectionActivity, PortConnections};
@@ -368,9 +368,8 @@ impl Api {
         let login = self.new_login(&parts.headers, &peer).await;
         let (node, headers) = (Arc::clone(&self.node), parts.headers.clone());
         let record = move || {
-            let _login = login;
             let topology = node.topology().ok()?;
-            let user = node.logins.authenticate(&headers, &topology, &peer);
+            let user = node.logins.authenticate(&login, &headers, &topology, &peer);
             change.refused(&node, &user.ok()?, peer, reason);
             Some(())
         };
@@ -407,24 +406,17 @@ impl Api {
             begun: Instant::now(),
         });
         let node = Arc::clone(&self.node);
-        let login = match is_by_user && matches!(check, UserCheck::Here | UserCheck::ForTakeOver(_))
-        {
-            true => self.new_login(&head.headers, &head.peer).await,
-            false => None,
+        let login = match (&check, head.headers.contains_key(AUTHORIZATION)) {
+            (UserCheck::ByLeader(_), _) => LoginTurn::default(),
+            (_, true) if is_by_user => self.new_login(&head.headers, &head.peer).await,
+            _ => self.session_login(&head).await,
         };
         let requested = change.clone();
-        let admit = move || {
-            let _login = login;
-            admit(node, operation, head, requested.as_ref(), check)
-        };
+        let admit = move || admit(node, operation, head, requested.as_ref(), check, login);
         let mut request = spawn_blocking(admit).await.map_err(failed)??;
         let origin = request.head.origin.as_ref();
         if origin.is_some_and(|origin| origin.target == ForwardTarget::Admission) {
-            let user = AdmittedUser {
-                name: request.user.name,
-                tags: request.user.tags,
-                password_hash: request.password_hash,
-            };
+            let user = AdmittedUser::of(&request);
             return Ok(ApiReply::json(&user).encoded());
         }
         let slot = match (operation.method, operation.permitted) {
@@ -434,6 +426,7 @@ impl Api {
             // Must not keep others from sending theirs.
             (_, Permitted::Anyone) => {
                 request.body = read(body, LOGIN_BYTES_MAX).await?;
+                request.chained = self.form_login(&request.body, &request.head.peer).await;
                 self.login_turn(&request.head.peer).await.into()
             }
             (ApiMethod::Put | ApiMethod::Post | ApiMethod::Delete, _) => {
@@ -464,20 +457,8 @@ impl Api {
         spawn_blocking(run).await.map_err(failed)
     }
 
-    /// Waits until the credentials of a request may be checked, unless they were right before. Its
-    /// thread must hold the result.
-    pub async fn new_login(
-        &self,
-        headers: &HeaderMap,
-        peer: &HttpPeer,
-    ) -> Option<[OwnedSemaphorePermit; 2]> {
-        match self.node.logins.may_be_new(headers) {
-            true => Some(self.login_turn(peer).await),
-            false => None,
-        }
-    }
-
-    async fn login_turn(&self, peer: &HttpPeer) -> [OwnedSemaphorePermit; 2] {
+    /// Waits for a place to compute a slow hash.
+    pub async fn login_turn(&self, peer: &HttpPeer) -> [OwnedSemaphorePermit; 2] {
         self.new_logins.acquire(peer.remote.ip()).await
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A session remembers its user and the stored hash of the password, never the password. Each
 //! request looks the user up again, so a new password or the end of the user ends the session.
+//! That of a login with an outside backend keeps the credentials, with which the chain is asked again each minute.
 //!
 //! A browser sends the cookie whatever page causes the request. So changes need the token of the
 //! session as well, which only a page of this server can read.
@@ -21,10 +22,12 @@ use axum::http::header::{AUTHORIZATION, COOKIE};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use broker::topology::Topology;
+use config::logins::{BackendKind, ChainStep};
 use serde::{Deserialize, Serialize};
 use server::fair_queue::displaced;
 
-use super::login::{ApiUser, Logins};
+use super::login::{ApiUser, ChainedLogin, LoginTurn};
+use super::node::ApiNode;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::{ApiRequest, HttpPeer, RequestHead};
 use super::routes::ApiMethod;
@@ -33,6 +36,8 @@ const IDLE_MAX: Duration = Duration::from_secs(3600);
 /// If there are more, the user with the most loses the one that was unused for longest.
 const SESSIONS_MAX: usize = 1024;
 const TOKEN_HEADER: &str = "x-troika-token";
+/// No stored user has it. So an older leader, which compares only hashes, takes no outside user for a stored one.
+const NO_HASH: &str = "outside";
 /// Random bytes of an id or a token.
 const SECRET_BYTES: usize = 24;
 
@@ -44,10 +49,38 @@ pub(super) struct ConsoleSessions {
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct SessionLogin {
+    /// Its id.
     user: String,
-    /// As it was at the login.
-    password_hash: String,
+    #[serde(flatten)]
+    proof: SessionProof,
     token: String,
+}
+
+/// What shows in each request that the user of a session may still log in. Must not be printed.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct SessionProof {
+    /// As it was at the login.
+    pub password_hash: String,
+    /// The header of a login with an outside backend.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    authorization: Option<String>,
+}
+
+impl SessionProof {
+    pub fn by_hash(password_hash: String) -> SessionProof {
+        SessionProof {
+            password_hash,
+            authorization: None,
+        }
+    }
+
+    /// `authorization` is the value of such a header.
+    pub fn by_header(authorization: String) -> SessionProof {
+        SessionProof {
+            password_hash: NO_HASH.into(),
+            authorization: Some(authorization),
+        }
+    }
 }
 
 struct ConsoleSession {
@@ -63,13 +96,39 @@ impl ConsoleSession {
 }
 
 impl SessionLogin {
+    pub fn authorization(&self) -> Option<&str> {
+        self.proof.authorization.as_deref()
+    }
+
+    pub fn token(&self) -> &str {
+        &self.token
+    }
+
+    /// `chained` is what the chain says about the credentials of the session.
     fn resume(
         &self,
-        logins: &Logins,
+        node: &ApiNode,
+        chained: Option<&ChainedLogin>,
         topology: &Topology,
         peer: &HttpPeer,
     ) -> Result<ApiUser, ApiError> {
-        logins.resume(&self.user, &self.password_hash, topology, peer)
+        if let Some(login) = chained {
+            let user = node.logins.enter_chained(login, topology, peer);
+            // A refusal of credentials would make the browser ask for others.
+            return user.map_err(|error| match error == ApiError::wrong_credentials() {
+                true => ApiError::session_ended(),
+                false => error,
+            });
+        }
+        let admits = |step: &ChainStep| {
+            let is_local = step.has(BackendKind::InternalLoopback);
+            !step.login.is_outside() && !step.rights.is_outside() && (peer.is_local || !is_local)
+        };
+        let chain = node.control.logins.api_chain();
+        if chain.is_some_and(|chain| !chain.steps().iter().any(admits)) {
+            return Err(ApiError::session_ended());
+        }
+        (node.logins).resume(&self.user, &self.proof.password_hash, topology, peer)
     }
 }
 
@@ -91,8 +150,8 @@ impl ConsoleSessions {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the id and the token of a new session.
-    fn open(&self, user: &str, password_hash: &str) -> Result<[String; 2], ApiError> {
+    /// Returns the id and the token of a new session. `user` is an id, too.
+    pub fn open(&self, user: &str, proof: SessionProof) -> Result<[String; 2], ApiError> {
         let [id, token] = [random_text()?, random_text()?];
         let now = Instant::now();
         let mut sessions = self.locked();
@@ -107,7 +166,7 @@ impl ConsoleSessions {
         let session = ConsoleSession {
             login: SessionLogin {
                 user: user.to_owned(),
-                password_hash: password_hash.to_owned(),
+                proof,
                 token: token.clone(),
             },
             opened: now,
@@ -117,7 +176,7 @@ impl ConsoleSessions {
         Ok([id, token])
     }
 
-    fn find(&self, head: &RequestHead) -> Option<SessionLogin> {
+    pub fn find(&self, head: &RequestHead) -> Option<SessionLogin> {
         match &head.origin {
             Some(origin) => origin.session.clone(),
             None => self.find_own(&head.headers, &head.peer),
@@ -135,30 +194,38 @@ impl ConsoleSessions {
         })
     }
 
-    /// The user of the session of a request. `None` if it has credentials, or no session.
-    pub fn user(
-        &self,
-        head: &RequestHead,
-        method: ApiMethod,
-        logins: &Logins,
-        topology: &Topology,
-    ) -> Result<Option<ApiUser>, ApiError> {
-        if head.headers.contains_key(AUTHORIZATION) {
-            return Ok(None);
-        }
-        let token = head.header(TOKEN_HEADER);
-        let Some(session) = self.find(head) else {
-            return match token {
-                // The console asks for the password itself, not the browser.
-                Some(_) => Err(ApiError::session_ended()),
-                None => Ok(None),
-            };
-        };
-        if method != ApiMethod::Get && token != Some(&session.token) {
-            return Err(ApiError::other_site());
-        }
-        session.resume(logins, topology, &head.peer).map(Some)
+    /// For a new session of the outside user whom this request has proved.
+    pub fn outside_proof(&self, head: &RequestHead) -> SessionProof {
+        let header = head.header(AUTHORIZATION.as_str()).map(str::to_owned);
+        let header = header.or_else(|| self.find(head)?.proof.authorization);
+        SessionProof::by_header(header.unwrap_or_default())
     }
+}
+
+/// The user of the session of a request. `None` if it has credentials, or no session.
+pub(super) fn user(
+    node: &ApiNode,
+    head: &RequestHead,
+    method: ApiMethod,
+    turn: &LoginTurn,
+    topology: &Topology,
+) -> Result<Option<ApiUser>, ApiError> {
+    if head.headers.contains_key(AUTHORIZATION) {
+        return Ok(None);
+    }
+    let token = head.header(TOKEN_HEADER);
+    let Some(session) = node.sessions.find(head) else {
+        return match token {
+            // The console asks for the password itself, not the browser.
+            Some(_) => Err(ApiError::session_ended()),
+            None => Ok(None),
+        };
+    };
+    if method != ApiMethod::Get && token != Some(&session.token) {
+        return Err(ApiError::other_site());
+    }
+    let user = session.resume(node, turn.chained.as_ref(), topology, &head.peer);
+    user.map(Some)
 }
 
 /// Browsers send the cookies of all ports of a host.
@@ -201,7 +268,8 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
     let session = node.sessions.find(&request.head);
     let user = session.and_then(|session| {
         let peer = &request.head.peer;
-        let user = session.resume(&node.logins, &request.topology, peer).ok()?;
+        let user = session.resume(node, request.chained.as_ref(), &request.topology, peer);
+        let user = user.ok()?;
         node.logins.admit(&user, peer).ok()?;
         Some(shown(&user, &session.token))
     });
@@ -213,7 +281,7 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
 
 pub(super) fn open(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
     let sessions = &request.node.sessions;
-    let [id, token] = sessions.open(&request.user.name, &request.password_hash)?;
+    let [id, token] = sessions.open(request.user.identity.id(), request.proof.clone())?;
     let reply = ApiReply::json(&shown(&request.user, &token));
     Ok(reply.with_cookie(&cookie(request, &id)))
 }
@@ -232,7 +300,10 @@ mod tests {
     #[test]
     fn a_session_in_use_ends_at_the_configured_age() {
         let sessions = ConsoleSessions::new(5);
-        let [id, _] = sessions.open("ann", "").ok().unwrap();
+        let [id, _] = sessions
+            .open("ann", SessionProof::by_hash(String::new()))
+            .ok()
+            .unwrap();
         let open = sessions.locked();
         let is_valid = |seconds| {
             open[&id].is_valid(
@@ -246,7 +317,12 @@ mod tests {
     #[test]
     fn a_user_ends_no_session_of_another() {
         let sessions = ConsoleSessions::new(60);
-        let open = |user| sessions.open(user, "").ok().unwrap();
+        let open = |user| {
+            sessions
+                .open(user, SessionProof::by_hash(String::new()))
+                .ok()
+                .unwrap()
+        };
         let [kept, _] = open("ann");
         let own: Vec<_> = (0..SESSIONS_MAX + 5).map(|_| open("bob")).collect();
         let left = sessions.locked();

@@ -1,8 +1,5 @@
 //! Users and their permissions.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use api::fields;
 use api::rabbitmq::{
     LoginToken, RabbitIdentity, RabbitLogin, RabbitPasswordHash, RabbitPermission,
@@ -156,20 +153,22 @@ fn identity(user: &ApiUser) -> RabbitIdentity {
     RabbitIdentity {
         name: user.name.clone(),
         tags: user.tags.iter().map(|tag| tag.to_string()).collect(),
-        is_internal_user: true,
+        is_internal_user: user.identity.backend().is_none_or(|it| it == "internal"),
+        backend: user.identity.backend().map(str::to_owned),
     }
 }
 
 /// Checks the credentials in a form, and returns them as the token for further requests.
 pub(super) fn log_in(request: &ApiRequest) -> ApiResult<RabbitLogin> {
-    let fields: BTreeMap<_, _> = form_urlencoded::parse(&request.body).collect();
-    let field = |name: &str| fields.get(name).map(|value| value.to_string());
-    let credentials = field("username").zip(field("password"));
+    let credentials = crate::login::form_credentials(&request.body);
     let (name, password) = credentials.ok_or_else(ApiError::wrong_credentials)?;
     let (node, peer) = (&request.node, &request.head.peer);
-    let user = node
-        .logins
-        .log_in(&name, &password, &request.topology, peer)?;
+    let user = match &request.chained {
+        Some(login) => node.logins.enter_chained(login, &request.topology, peer),
+        None => node
+            .logins
+            .log_in(&name, &password, &request.topology, peer),
+    }?;
     if !user.is_management() {
         return Err(ApiError::not_authorised("Not management user"));
     }

@@ -3,6 +3,7 @@
 //! As in RabbitMQ, a step that refuses or fails is followed by the next. A step whose backend hangs is not waited for
 //! either: the later ones are tried meanwhile, and its answer counts if they all refuse.
 
+use std::collections::HashSet;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -51,11 +52,10 @@ pub struct ChainRequest {
 pub type ChainResult = Result<ChainAdmission, ChainRefusal>;
 
 /// The caller must still check what restricts a user: whether it is disabled, and from where it may log in.
+#[derive(Clone)]
 pub struct ChainAdmission {
     pub user: User,
     pub step: ChainStep,
-    /// Where the rights come from, for the operator.
-    pub rights: RightsSource,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -278,7 +278,7 @@ impl Chain {
         // As in RabbitMQ, an HTTP service that only gives rights gives no tags.
         let tagged = rights.filter(|_| step.rights != BackendKind::Http);
         let mut tags = Vec::from_iter([login].into_iter().chain(tagged).flat_map(Known::tags));
-        let mut seen = std::collections::HashSet::new();
+        let mut seen = HashSet::new();
         tags.retain(|tag| seen.insert(tag.clone()));
         let expires = [login].into_iter().chain(rights).filter_map(Known::expires);
         let expires = expires.min();
@@ -286,31 +286,21 @@ impl Chain {
             return Err("the credentials have expired");
         }
         let giver = rights.unwrap_or(login);
-        let source = self.rights_source(giver, &tags, request);
-        let outside = |tags: &[String]| OutsideLogin {
+        let outside = OutsideLogin {
             backend: match step.login.is_outside() {
                 true => step.login.name().into(),
                 false => BackendKind::Internal.name().into(),
             },
             tags: tags.iter().map(|tag| tag.as_str().into()).collect(),
-            rights: source.clone(),
+            rights: self.rights_source(giver, &tags, request),
             expires: expires.map(unix_ms),
         };
         let user = match (login, giver) {
             (Known::Stored(user), Known::Stored(_)) => User::stored(user),
-            (Known::Stored(user), _) | (_, Known::Stored(user)) => {
-                tags.retain(|tag| !user.tags.iter().any(|stored| **stored == **tag));
-                User::stored_with(user, outside(&tags))
-            }
-            (Known::Outside(..), Known::Outside(..)) => {
-                User::outside(login.name(), outside(&tags))?
-            }
+            (Known::Stored(user), _) | (_, Known::Stored(user)) => User::stored_with(user, outside),
+            (Known::Outside(..), Known::Outside(..)) => User::outside(login.name(), outside)?,
         };
-        Ok(ChainAdmission {
-            user,
-            step,
-            rights: source,
-        })
+        Ok(ChainAdmission { user, step })
     }
 
     fn rights_source(

@@ -199,9 +199,14 @@ fn a_backend_that_hangs_holds_few_logins_and_delays_no_other_step() {
     let (service, seen) = planted("ldap internal http", config);
     let (sender, results) = mpsc::channel();
     let chain = service.chain().unwrap();
-    for password in ["ldap"; 3 * IN_FLIGHT_MAX].into_iter().chain(["internal", "http"]) {
+    for password in ["ldap"; 3 * IN_FLIGHT_MAX]
+        .into_iter()
+        .chain(["internal", "http"])
+    {
         let sender = sender.clone();
-        chain.start(hanging("ann", password), move |it| drop(sender.send(shown(it))));
+        chain.start(hanging("ann", password), move |it| {
+            drop(sender.send(shown(it)))
+        });
     }
     let next = |_| results.recv_timeout(Duration::from_secs(120)).unwrap();
     let mut found = Vec::from_iter((0..2 * IN_FLIGHT_MAX + 2).map(next));
@@ -209,11 +214,17 @@ fn a_backend_that_hangs_holds_few_logins_and_delays_no_other_step() {
     found.sort();
     assert_eq!(found, ["http outside ann of-http", "internal stored ann"]);
     let seen = seen.lock().unwrap();
-    assert_eq!(seen.iter().filter(|it| *it == "ldap").count(), IN_FLIGHT_MAX);
+    assert_eq!(
+        seen.iter().filter(|it| *it == "ldap").count(),
+        IN_FLIGHT_MAX
+    );
     let conditions = service.reports().into_iter().map(|it| it.condition);
     assert_eq!(
         Vec::from_iter(conditions),
-        [BackendCondition::Down("it does not answer".into()), BackendCondition::Up]
+        [
+            BackendCondition::Down("it does not answer".into()),
+            BackendCondition::Up
+        ]
     );
 }
 
@@ -297,10 +308,13 @@ fn send(socket: &mut TcpStream, text: &str) -> bool {
 #[test]
 fn the_four_requests_have_the_parameters_of_rabbitmq() {
     let (service, seen) = with_service(60_000, |socket| {
-        send(socket, "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nALLOW\n");
+        send(
+            socket,
+            "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nALLOW\n",
+        );
     });
     let admitted = run(&service, request("a&b=c", "x y+é")).unwrap();
-    let RightsSource::Asked(asker) = admitted.rights else {
+    let RightsSource::Asked(asker) = admitted.user.rights() else {
         panic!("the service is asked about each right");
     };
     let (name, action) = (Arc::<str>::from("q"), Action::Write);
@@ -315,7 +329,11 @@ fn the_four_requests_have_the_parameters_of_rabbitmq() {
         (topic, Some("d1".into())),
     ] {
         let vhost = "/".into();
-        let question = RightsQuestion { vhost, client_id, about };
+        let question = RightsQuestion {
+            vhost,
+            client_id,
+            about,
+        };
         assert_eq!(asker.ask_and_wait(&question).answer, RightsAnswer::Allow);
     }
     let expected = [
@@ -365,10 +383,17 @@ fn a_service_that_misbehaves_admits_nobody() {
 
 #[test]
 fn only_the_word_allow_allows() {
-    let allow = |tags: &[&str]| Some(Verdict::Allow(tags.iter().map(|it| it.to_string()).collect()));
+    let allow = |tags: &[&str]| {
+        Some(Verdict::Allow(
+            tags.iter().map(|it| it.to_string()).collect(),
+        ))
+    };
     for (body, expected) in [
         (&b"allow"[..], allow(&[])),
-        (b"\xef\xbb\xbfAllow  Management x\r\n", allow(&["management", "x"])),
+        (
+            b"\xef\xbb\xbfAllow  Management x\r\n",
+            allow(&["management", "x"]),
+        ),
         (b"deny", Some(Verdict::Deny(""))),
         (b"deny not today", Some(Verdict::Deny("not today"))),
         (b"allowed", None),

@@ -84,6 +84,16 @@ impl ChangeOrigin<'_> {
             ChangeOrigin::Broker => ("broker", None, None),
         }
     }
+
+    /// The outside backend of the user's login.
+    fn backend(&self) -> Option<&str> {
+        match self {
+            ChangeOrigin::Client(_, connection) => connection.client.as_ref()?.backend(),
+            ChangeOrigin::ClosedClient(_, client) => client.as_ref()?.backend.as_deref(),
+            ChangeOrigin::HttpApi(author) => author.user.backend(),
+            ChangeOrigin::Operator | ChangeOrigin::Bridge | ChangeOrigin::Broker => None,
+        }
+    }
 }
 
 /// A client whose connection is closed. The broker deletes its temporary queues afterwards.
@@ -91,6 +101,7 @@ impl ChangeOrigin<'_> {
 pub struct ClosedClient {
     session: SessionId,
     user: Box<str>,
+    backend: Option<Box<str>>,
     address: SocketAddr,
 }
 
@@ -237,6 +248,7 @@ impl AuditLog {
             self.closed.push_front(ClosedClient {
                 session: connection.session,
                 user: client.user().into(),
+                backend: client.backend().map(Box::from),
                 address: connection.peer.remote,
             });
         }
@@ -326,6 +338,7 @@ impl AuditLog {
                 at: Instant::now(),
             });
         }
+        let backend = by.backend().map(str::to_owned);
         let by = (way, user.map(str::to_owned), address);
         if let Some(text) = &mut done.refused {
             shorten(text);
@@ -333,7 +346,10 @@ impl AuditLog {
         if !done.value.is_null() && done.value.to_string().len() > VALUE_BYTES_MAX {
             done.value = "too large for this log".into();
         }
-        let mut line = line(&done, &by);
+        let mut line = AuditRow {
+            backend,
+            ..line(&done, &by)
+        };
         if let Some(member) = &mut self.member {
             (line.node, line.term) = (Some(member.node.clone()), Some(member.term));
             if member.leads && done.refused.is_none() {
@@ -388,6 +404,7 @@ fn line(done: &AuditedAction, (way, user, address): &AuditAuthor) -> AuditRow {
         time: humantime::format_rfc3339_millis(SystemTime::now()).to_string(),
         way: (*way).to_owned(),
         user: user.clone(),
+        backend: None,
         address: address.map(|address| address.to_string()),
         vhost: done.vhost.clone(),
         action: done.action.to_owned(),

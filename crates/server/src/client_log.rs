@@ -19,6 +19,8 @@ const SHOWN_MAX: usize = 128;
 /// A client that has logged in.
 pub struct KnownClient {
     user: Box<str>,
+    /// Only of a login with an outside backend.
+    backend: Option<Box<str>>,
     name: Box<str>,
     connected_at: Instant,
     end_reason: Option<Box<str>>,
@@ -50,15 +52,17 @@ impl ClientLog {
         user: &User,
         client: &str,
     ) -> KnownClient {
+        let backend = user.backend();
         let (user, client) = (truncated(user.name()), truncated(client));
         let line = self.connected.next_line(now, peer);
         if let Some(suppressed) = line.map(nonzero) {
             let protocol = protocol.name();
             let address = peer.remote;
-            tracing::info!(%address, user, client, suppressed, "{protocol} client connected");
+            tracing::info!(%address, user, backend, client, suppressed, "{protocol} client connected");
         }
         KnownClient {
             user: user.into(),
+            backend: backend.map(Box::from),
             name: client.into(),
             connected_at: Instant::now(),
             end_reason: None,
@@ -95,6 +99,10 @@ fn nonzero(suppressed: u64) -> Option<u64> {
 }
 
 impl KnownClient {
+    pub fn backend(&self) -> Option<&str> {
+        self.backend.as_deref()
+    }
+
     pub fn user(&self) -> &str {
         &self.user
     }

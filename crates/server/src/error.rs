@@ -56,6 +56,9 @@ pub enum ServerError {
     Tls(#[from] TlsFileError),
     #[error("bridges.tls: {0}")]
     BridgesTls(String),
+    /// A login backend cannot be opened. The text names its section.
+    #[error("{0}")]
+    Logins(String),
     #[error("definitions.file: cannot import {}: {reason}", path.display())]
     Definitions { path: PathBuf, reason: String },
     #[error("the shared settings in the log cannot be read: {0}")]

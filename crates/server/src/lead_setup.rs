@@ -49,7 +49,7 @@ pub(crate) fn prepare(
     let configured = configured_changes(&lead.take_topology()?, config)?;
     lead.apply_all(configured)?;
     let traced = load_definitions(config, &mut lead)?;
-    if lead.take_topology()?.user_count() == 0 {
+    if lead.take_topology()?.user_count() == 0 && !config.logins.has_outside_backend() {
         tracing::warn!("AMQP clients cannot log in: there are no users; see `troika user add`");
     }
     Ok(PreparedLead { traced })

@@ -12,6 +12,7 @@ use config::{ListenerName, ServerConfig};
 use gateway::frontend::{Protocol, StompDialect};
 use gateway::frontends::Frontends;
 use gateway::resume::ConversationTracker;
+use logins::LoginService;
 
 use crate::audit::RecentChanges;
 pub use crate::cluster_node::MeetBrokers;
@@ -90,6 +91,7 @@ pub struct ServiceContext<'a> {
     pub tls: Arc<ServerTls>,
     pub passwords: Arc<PasswordChecker>,
     pub remote_logins: Arc<RemoteLogins>,
+    pub logins: Arc<LoginService>,
     /// The limit at each of `http_ports`.
     pub http_connections_max: usize,
 }

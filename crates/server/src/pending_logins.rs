@@ -17,8 +17,11 @@ use std::time::Duration;
 
 use broker::id::SessionId;
 use config::password::HashMemory;
+use gateway::access::Login;
 use gateway::frontend::{CloseMode, Connections, Peer, Protocol};
+use logins::Secret;
 
+use crate::access::{DeviceNames, finish_login};
 use crate::connection_table::ConnectionTable;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 use crate::password_checker::PasswordChecker;
@@ -50,9 +53,11 @@ pub struct PendingLogin {
     pub session: SessionId,
     pub peer: Peer,
     pub name: Box<str>,
-    pub password: Box<[u8]>,
+    pub password: Secret,
     /// The hash that the user had when the client logged in; empty if there was none.
     pub stored_hash: Arc<str>,
+    /// For a chain of backends.
+    pub device: Option<DeviceNames>,
 }
 
 /// The event loop's end.
@@ -93,8 +98,13 @@ impl PendingLogins {
     }
 
     pub fn add(&self, login: PendingLogin) {
-        self.added.borrow_mut().push(login.session);
+        self.pause(login.session);
         self.queue.borrow_mut().push(login);
+    }
+
+    /// The client waits for the server, so no time limit runs for its login.
+    pub fn pause(&self, session: SessionId) {
+        self.added.borrow_mut().push(session);
     }
 
     /// The connection is closed.
@@ -139,7 +149,8 @@ fn check_passwords(
         let mut memory = HashMemory::default();
         let following = std::iter::from_fn(|| logins.recv_timeout(MEMORY_KEPT).ok());
         for login in std::iter::once(first).chain(following) {
-            let is_right = passwords.check_in(&mut memory, &login.password, &login.stored_hash);
+            let is_right =
+                passwords.check_in(&mut memory, login.password.reveal(), &login.stored_hash);
             let checked = CheckedLogin {
                 thread,
                 login,
@@ -173,19 +184,10 @@ impl LoopQuery for CheckedLogin {
         let event_loop = &mut *view.event_loop;
         event_loop.access.password_checked(thread);
         let (topology, now) = (event_loop.engine.topology(), event_loop.now);
-        let result = event_loop.access.finish(&login, is_right, topology, now);
         let session = login.session;
-        // The connection may have ended with its lead, and so may its front end.
-        let Some(slot) = event_loop.connections.find(session) else {
-            return;
-        };
-        event_loop.connections.resume_login(session);
-        if result.is_err() {
-            event_loop.connections.places.password_refused(slot);
+        if let Login::Finished(result) = event_loop.access.finish(login, is_right, topology, now) {
+            finish_login(event_loop, session, result);
         }
-        event_loop.with_frontend(session, |frontend, cx| {
-            frontend.login_finished(session, result, cx);
-        });
     }
 }
 
@@ -273,7 +275,8 @@ mod tests {
                 local: "10.0.0.1:5672".parse().unwrap(),
             },
             name: "ann".into(),
-            password: b"sesame".as_slice().into(),
+            password: Secret::new(b"sesame"),
+            device: None,
             stored_hash: "".into(),
         }
     }

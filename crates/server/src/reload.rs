@@ -17,6 +17,7 @@ use std::time::Duration;
 use broker::id::NamespaceId;
 use broker::topology::UserOrigin;
 use config::{PasswordRule, ServerConfig};
+use logins::LoginService;
 
 use crate::apply_changes::ApplyChanges;
 use crate::error::ServerError;
@@ -29,6 +30,7 @@ use crate::remote_logins::{NamedUsers, RemoteLogins, admit_any};
 use crate::server_log::ServerLog;
 use crate::startup_lock::check_users;
 use crate::tls::ServerTls;
+use crate::tls::client::settings_of_backend;
 use crate::tls::files::FileVersions;
 use crate::{users, vhosts};
 
@@ -44,6 +46,7 @@ struct Reloader {
     handle: ControlHandle,
     log: Arc<ServerLog>,
     remote: Arc<RemoteLogins>,
+    logins: Arc<LoginService>,
     /// The flag that SIGHUP sets.
     is_wanted: Arc<AtomicBool>,
 }
@@ -55,6 +58,7 @@ pub(crate) fn start(
     handle: ControlHandle,
     log: Arc<ServerLog>,
     remote: Arc<RemoteLogins>,
+    logins: Arc<LoginService>,
     is_wanted: Arc<AtomicBool>,
 ) -> Sender<Reload> {
     let (sender, requests) = mpsc::channel();
@@ -64,6 +68,7 @@ pub(crate) fn start(
         handle,
         log,
         remote,
+        logins,
         is_wanted,
     };
     let thread = thread::Builder::new().name("reload".into());
@@ -132,15 +137,19 @@ impl Reloader {
             let config = self.config.with_changeable(&new);
             let checks = [&new, &config].map(check);
             let refused = checks.into_iter().find_map(Result::err);
-            refused.map_or(Ok((new, config)), |error| Err(error.to_string()))
+            refused.map_or(Ok(()), |error| Err(error.to_string()))?;
+            let chains = self.logins.prepare(&config.logins, settings_of_backend)?;
+            Ok((new, config, chains))
         });
-        let (new, config) = match checked {
+        let (new, config, chains) = match checked {
             Ok(configs) => configs,
             Err(error) => {
                 tracing::error!("the configuration stays as it is: {error}");
                 return Ok(());
             }
         };
+        self.logins.install(chains);
+        crate::report::logins(&config.logins);
         if self.config.cluster.is_some() {
             return self.reload_in_cluster(new);
         }

@@ -12,6 +12,7 @@ use config::trust::Trust;
 use config::{PasswordConfig, SecretKey, ServerConfig, password};
 use serde::{Deserialize, Serialize};
 
+use crate::access::chained::guessed_name;
 use crate::users::{DEFAULT_USERS, has_default_secret, is_built_in};
 
 const LOOPBACK_ONLY: &str = "user is restricted to loopback";
@@ -90,6 +91,19 @@ impl RemoteLogins {
     pub fn check(&self, user: &UserSpec, password: Option<&[u8]>) -> Result<(), &'static str> {
         let is_name = password == Some(user.name.as_bytes());
         self.check_named(user, is_name, |named| &named.with_default_password)
+    }
+
+    /// The same for a user of an outside backend. As in RabbitMQ, `guest` is restricted by default. A directory takes a
+    /// name in any case.
+    pub(crate) fn check_outside(&self, name: &str) -> Result<(), &'static str> {
+        let named = self.named.read().unwrap_or_else(PoisonError::into_inner);
+        let name = guessed_name(name);
+        let is_named = |other: &String| guessed_name(other) == name;
+        let is_guest = &*name == "guest" && !named.remote.iter().any(is_named);
+        match is_guest || named.loopback.iter().any(is_named) {
+            true => Err(LOOPBACK_ONLY),
+            false => Ok(()),
+        }
     }
 
     /// Like [`RemoteLogins::check`], for a request with the right signature.

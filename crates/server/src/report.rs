@@ -99,6 +99,14 @@ pub(crate) fn users(topology: &Topology, remote: &RemoteLogins) {
     }
 }
 
+/// Logs the chain of backends, unless it has only the stored users.
+pub(crate) fn logins(config: &config::logins::LoginsConfig) {
+    if config.has_outside_backend() {
+        let steps = Vec::from_iter(config.chain().iter().map(ToString::to_string));
+        tracing::info!("logins are checked by: {}", steps.join(", "));
+    }
+}
+
 /// Logs the networks that need no credentials.
 pub(crate) fn anonymous(networks: &[Network]) {
     if !networks.is_empty() {

@@ -10,15 +10,17 @@ use mio::{Poll, Waker};
 
 use api::node::NodeIdentity;
 use broker::topology::Topology;
+use config::logins::BackendKind;
 use config::{ListenerName, PasswordRule, ServerConfig};
 use engine::BrokerEngine;
 use engine::clock::Clock;
 use gateway::event_loop::EventLoop;
 use gateway::frontends::Frontends;
 use gateway::internal_event::RecordReaders;
+use logins::LoginService;
 use store::{FileDisk, LockedDisk, StoreWaker};
 
-use crate::access::AccessRules;
+use crate::access::{AccessRules, OutsideBackends};
 use crate::advertising::AdvertisingRules;
 use crate::affiliation::{self, JoinPort};
 use crate::audit::{AuditLog, RecentChanges};
@@ -42,10 +44,14 @@ use crate::replication::Replication;
 use crate::server_log::ServerLog;
 use crate::startup_lock::StartupLock;
 use crate::tls::ServerTls;
+use crate::tls::client::settings_of_backend;
 use crate::{reload, report, users};
 
 /// File descriptors for the links of a cluster, for copies, and for forwarded requests.
 const CLUSTER_FILES: usize = 128 + links::FORWARDS_MAX;
+
+/// File descriptors for the connections to one login backend.
+const BACKEND_FILES: usize = 64;
 
 /// A server that listens. Clients are served while [`Server::run`] runs.
 pub struct Server {
@@ -141,10 +147,19 @@ impl Server {
         });
         let io_threads = config.io_thread_count();
         let port_files = ports.len() + ChosenPorts::descriptors(&config.listeners, &ports);
-        let own_files = port_files + cluster_files + io_threads * FILES_PER_THREAD;
+        let backend_files = BackendKind::OUTSIDE
+            .into_iter()
+            .filter(|it| config.logins.uses(*it))
+            .count()
+            * BACKEND_FILES;
+        let own_files = port_files + cluster_files + backend_files + io_threads * FILES_PER_THREAD;
         let descriptors = DescriptorBudget::claim(own_files, http_count)?;
         descriptors.report(config.limits.connections);
         let tls = ServerTls::open(&config.tls)?;
+        let logins = Arc::<LoginService>::default();
+        let chains = logins.prepare(&config.logins, settings_of_backend);
+        logins.install(chains.map_err(ServerError::Logins)?);
+        report::logins(&config.logins);
         let changes = Arc::<RecentChanges>::default();
         let audit_file = config.log.audit_file.as_deref();
         let mut audit = AuditLog::open(&config.data_dir.0, audit_file, Arc::clone(&changes))?;
@@ -241,6 +256,11 @@ impl Server {
             Arc::clone(&remote_logins),
             Some(pending),
         );
+        access.outside = Some(OutsideBackends {
+            service: Arc::clone(&logins),
+            handle: control.clone(),
+            anonymous_login_user: config.amqp.anonymous_login_user.clone(),
+        });
         access.password_rule = PasswordRule::of(&config.access);
         access.uninvited_protocols = config.uninvited_protocols();
         let mut entropy = Entropy::new()?;
@@ -268,6 +288,7 @@ impl Server {
             control.clone(),
             Arc::clone(&log),
             Arc::clone(&remote_logins),
+            Arc::clone(&logins),
             Arc::clone(&requests.reload),
         );
         let mut reactor = Reactor::new(
@@ -318,6 +339,7 @@ impl Server {
             tls,
             passwords,
             remote_logins,
+            logins,
             http_connections_max: descriptors.per_http_port,
         })?;
         if is_single {

@@ -115,6 +115,7 @@ pub(crate) fn admit_others(config: &ServerConfig) -> bool {
         || !config.listeners.opened_by_trust.is_empty()
         || (!access.trust.is_empty() && trust_would_admit(config))
         || access.activemq_anonymous
+        || config.logins.has_outside_backend()
         // Routes need no credentials.
         || config.rocketmq.name_server_only
         || (has_default_users && access.remote_users.iter().any(is_released))

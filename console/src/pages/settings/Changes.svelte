@@ -42,6 +42,7 @@
             <td class="number when"><Time at={Date.parse(change.time)} /></td>
             <td class="name">
               <span class="name">{change.user ?? t(byNobody(change))}</span>
+              {#if change.backend}({change.backend}){/if}
               <small class="name">{[change.way, change.address].filter(Boolean).join(' · ')}</small>
             </td>
             <th scope="row">

@@ -17,6 +17,9 @@ pub struct ConnectionRow {
     pub node: Option<String>,
     pub vhost: Option<String>,
     pub user: String,
+    /// The outside backend that has checked the login: `oauth`, `ldap` or `http`.
+    #[serde(default)]
+    pub backend: Option<String>,
     pub client: String,
     /// `opening`, `running`, `blocked` or `closing`.
     pub state: String,

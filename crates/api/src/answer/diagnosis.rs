@@ -134,6 +134,8 @@ pub enum FindingCode {
     MemberAlarm,
     NameServerFault,
     BridgeFails,
+    LoginBackendDown,
+    LoginBackendSlow,
     TableNearlyFull,
     DataOnNoVolume,
     DataUnused,

@@ -90,6 +90,9 @@ pub struct RabbitIdentity {
     pub name: String,
     pub tags: Vec<String>,
     pub is_internal_user: bool,
+    /// The outside backend that has checked the login: `oauth`, `ldap` or `http`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backend: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]

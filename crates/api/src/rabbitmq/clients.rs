@@ -18,6 +18,9 @@ pub struct RabbitConnection {
     /// `opening`, `running`, `blocked` or `closing`.
     pub state: String,
     pub user: String,
+    /// The outside backend that has checked the login: `oauth`, `ldap` or `http`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backend: Option<String>,
     /// `null` until the client has chosen one.
     pub vhost: Option<String>,
     pub host: String,

@@ -26,6 +26,7 @@ impl RequestPlace {
             ControlRequest::Change(change) => RequestPlace::of_change(change),
             ControlRequest::Show { .. }
             | ControlRequest::CheckPassword { .. }
+            | ControlRequest::CheckLogin(_)
             | ControlRequest::Rights { .. }
             | ControlRequest::PreviewPolicy { .. }
             | ControlRequest::PreviewPolicyDeletion { .. }

@@ -76,6 +76,7 @@ pub fn connection(
         state: state.to_owned(),
         user: connection.user.to_string(),
         vhost: vhost(connection, topology),
+        backend: connection.backend.clone(),
         host: host(peer.local),
         port: peer.local.port(),
         peer_host: host(peer.remote),

@@ -112,12 +112,11 @@ impl ActivemqSite {
         let (node, authorization) = (Arc::clone(&self.api.node), headers.get(AUTHORIZATION));
         let headers = authorization.map(|value| (AUTHORIZATION, value.clone()));
         let headers = headers.into_iter().collect();
-        let slot = self.api.new_login(&headers, &peer).await;
+        let turn = self.api.new_login(&headers, &peer).await;
         let admit = move || -> Result<ActivemqUser, ApiError> {
-            let _slot = slot;
             let login = node
                 .logins
-                .authenticate(&headers, &node.topology()?, &peer)?;
+                .authenticate(&turn, &headers, &node.topology()?, &peer)?;
             Ok(ActivemqUser { node, login, peer })
         };
         let admitted = spawn_blocking(admit).await.map_err(failed);

@@ -21,6 +21,7 @@ mod bridges;
 mod catalog;
 mod cluster;
 mod family;
+mod logins;
 mod memory;
 mod mqtt;
 mod rabbitmq;
@@ -146,9 +147,10 @@ impl Metrics {
         let login = self.api.new_login(&headers, &peer).await;
         let node = Arc::clone(&self.api.node);
         let admit = move || {
-            let _login = login;
             let topology = node.control.handle.ask(InAnyRole(TakeTopology))?;
-            let user = node.logins.authenticate(&headers, &topology, &peer)?;
+            let user = node
+                .logins
+                .authenticate(&login, &headers, &topology, &peer)?;
             user.check(Permitted::Monitoring, &topology, None)
         };
         spawn_blocking(admit).await.map_err(failed)?

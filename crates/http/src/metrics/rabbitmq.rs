@@ -42,6 +42,7 @@ pub(super) fn aggregated(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     write_totals(&totals, scrape, out)?;
     bridges::write_counts(scrape, out)?;
     super::mqtt::write_totals(scrape, out)?;
+    super::logins::write(scrape, out)?;
     streams::write_totals(scrape, out)?;
     streams::write_highest_lag(scrape, out)?;
     write_identity("aggregated", scrape, out)
@@ -126,6 +127,7 @@ pub(super) fn per_object(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     write_totals(&totals, scrape, out)?;
     bridges::write_counts(scrape, out)?;
     super::mqtt::write_totals(scrape, out)?;
+    super::logins::write(scrape, out)?;
     streams::write_totals(scrape, out)?;
     streams::write_lags(PREFIX, all, scrape, out)?;
     write_queue_info(PREFIX, all, scrape, out)?;

@@ -10,7 +10,8 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use config::{BridgesTlsConfig, StorePassword, TlsConfig};
+use config::logins::LoginTlsConfig;
+use config::{BridgesTlsConfig, StorePassword, TlsConfig, TlsVersion};
 use gateway::dial::{EndpointTls, HandshakeOptions, TlsVersionChoice};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -171,6 +172,35 @@ pub(crate) fn check_files(config: &BridgesTlsConfig) -> Result<(), ServerError> 
         files.read().map_err(ServerError::BridgesTls)?;
     }
     Ok(())
+}
+
+/// The settings with which a login backend is dialled.
+pub(crate) fn settings_of_backend(config: &LoginTlsConfig) -> Result<Arc<ClientConfig>, String> {
+    let has = |version| config.versions.contains(&version);
+    let only_version = match (has(TlsVersion::Tls12), has(TlsVersion::Tls13)) {
+        (true, false) => Some(TlsVersionChoice::Tls12),
+        (false, true) => Some(TlsVersionChoice::Tls13),
+        (true, true) | (false, false) => None,
+    };
+    let with_key = |it: &String| [it, config.key.as_ref().unwrap_or(it)].map(String::clone);
+    let files = ClientFiles {
+        ca: config.ca.clone(),
+        identity: config.certificate.as_ref().map(with_key),
+        skips_verification: !config.verify,
+        handshake: HandshakeOptions {
+            skips_name: !config.verify_name,
+            hides_name: false,
+            intermediates_max: config.chain_depth,
+            only_version,
+            cipher_suites: Vec::from_iter(config.ciphers.iter().map(|it| it.to_string().into())),
+        },
+        passwords: [
+            config.trust_store_password.clone(),
+            config.key_store_password.clone(),
+            config.key_password.clone(),
+        ],
+    };
+    files.read().map(Arc::new)
 }
 
 fn in_file(path: &str) -> impl Fn(String) -> String {

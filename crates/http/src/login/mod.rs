@@ -1,7 +1,9 @@
-//! HTTP Basic authentication against the users of the node, and the roles that RabbitMQ's user tags
+//! HTTP Basic authentication against the users of the node or a chain of backends, and the roles that RabbitMQ's user tags
 //! give.
 //!
 //! Tools send the password with every request. The [`PasswordChecker`] remembers it.
+
+mod chained;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +20,8 @@ use broker::topology::{Topology, TopologyScope, UserSpec};
 use config::trust::with_remedy;
 use gateway::access::User;
 use gateway::guard::StoredRights;
-use server::access::{DISABLED, verify_password};
+use server::access::chained::check_admitted;
+use server::access::{DISABLED, LoginRefusal, verify_password};
 use server::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
 use server::password_checker::PasswordChecker;
 use server::remote_logins::RemoteLogins;
@@ -26,6 +29,9 @@ use server::throttle::LogThrottle;
 
 use super::reply::ApiError;
 use super::request::HttpPeer;
+use chained::CheckedSessions;
+
+pub(super) use chained::{ChainedLogin, LoginTurn};
 
 /// Takes the place of a stored hash for credentials that were right.
 const HEADER: &str = "Authorization";
@@ -74,6 +80,14 @@ pub(super) struct ApiUser {
 }
 
 impl ApiUser {
+    pub fn of(identity: User) -> ApiUser {
+        ApiUser {
+            name: identity.name().to_owned(),
+            tags: identity.tags.iter().map(ToString::to_string).collect(),
+            identity,
+        }
+    }
+
     /// What the user may do in a virtual host.
     pub fn rights<'t>(&self, scope: TopologyScope<'t>) -> StoredRights<'t> {
         StoredRights::of_user(scope, self.identity.clone())
@@ -139,6 +153,7 @@ pub(super) struct Logins {
     passwords: Arc<PasswordChecker>,
     remote: Arc<RemoteLogins>,
     guesses: Mutex<LoginThrottle>,
+    checked_sessions: CheckedSessions,
     refused_log: Mutex<LogThrottle>,
     started: Instant,
     succeeded: AtomicU64,
@@ -151,6 +166,7 @@ impl Logins {
             passwords,
             remote,
             guesses: Mutex::default(),
+            checked_sessions: CheckedSessions::default(),
             refused_log: Mutex::default(),
             started: Instant::now(),
             succeeded: AtomicU64::new(0),
@@ -194,9 +210,10 @@ impl Logins {
         }
     }
 
-    /// Any user of the node.
+    /// Any user of the node, or of a backend.
     pub fn authenticate(
         &self,
+        turn: &LoginTurn,
         headers: &HeaderMap,
         topology: &Topology,
         peer: &HttpPeer,
@@ -204,6 +221,9 @@ impl Logins {
         let Some(header) = headers.get(AUTHORIZATION) else {
             return Err(ApiError::no_credentials());
         };
+        if let Some(login) = &turn.chained {
+            return self.enter_chained(login, topology, peer);
+        }
         let credentials = header.to_str().ok().and_then(basic_credentials);
         let (name, password) = credentials.ok_or_else(ApiError::wrong_credentials)?;
         let user = self.log_in(&name, &password, topology, peer);
@@ -226,7 +246,7 @@ impl Logins {
         let check = |password: &[u8], stored: &str| self.passwords.check(password, stored);
         let verified = verify_password(topology, name, password.as_bytes(), check);
         let verified = match topology.user(name) {
-            Some(user) if self.has_guessed(peer.remote, user, verified.is_ok()) => {
+            Some(user) if self.has_guessed(peer.remote, &user.name, verified.is_ok()) => {
                 Err(TOO_MANY_FAILURES)
             }
             _ => verified,
@@ -275,11 +295,41 @@ impl Logins {
                 remedy.as_deref(),
             )));
         }
-        Ok(ApiUser {
-            name: name.to_owned(),
-            tags: user.tags.iter().map(|tag| tag.to_string()).collect(),
-            identity: User::stored(user),
-        })
+        Ok(ApiUser::of(User::stored(user)))
+    }
+
+    /// The same for the answer of a chain.
+    pub fn enter_chained(
+        &self,
+        login: &ChainedLogin,
+        topology: &Topology,
+        peer: &HttpPeer,
+    ) -> Result<ApiUser, ApiError> {
+        let (admission, stored) = match login {
+            ChainedLogin::Admitted(admission, stored) => (admission, stored),
+            ChainedLogin::Failed(error) => return Err(error.clone()),
+            ChainedLogin::Refused(name, refusal) => {
+                self.log_refused(peer.remote, name, &refusal.reason);
+                return Err(match refusal.is_unavailable {
+                    true => ApiError::unavailable("a login backend does not answer"),
+                    false => ApiError::wrong_credentials(),
+                });
+            }
+        };
+        let from = Some(peer.remote.ip()).filter(|_| !peer.is_local);
+        let user = &admission.user;
+        if let Err(LoginRefusal { reason, remedy }) =
+            check_admitted(admission, stored, topology, &self.remote, from)
+        {
+            let remedy = remedy.as_deref();
+            self.log_refused(peer.remote, user.name(), &with_remedy(reason, remedy));
+            let is_for_address = check_admitted(admission, stored, topology, &self.remote, None);
+            return Err(match is_for_address.is_ok() {
+                true => ApiError::not_authorised(&with_remedy(LOCALHOST_ONLY, remedy)),
+                false => ApiError::wrong_credentials(),
+            });
+        }
+        Ok(ApiUser::of(user.clone()))
     }
 
     /// Why a port without logins, which only trust has opened, does not serve this peer. Logs it.
@@ -294,10 +344,10 @@ impl Logins {
         Some(reason)
     }
 
-    fn has_guessed(&self, remote: SocketAddr, user: &UserSpec, is_proven: bool) -> bool {
+    fn has_guessed(&self, remote: SocketAddr, name: &Arc<str>, is_proven: bool) -> bool {
         let guesses = self.guesses.lock();
         let mut guesses = guesses.unwrap_or_else(PoisonError::into_inner);
-        guesses.refuses(self.now(), remote.ip(), &user.name, is_proven)
+        guesses.refuses(self.now(), remote.ip(), name, is_proven)
     }
 
     /// Since the start.
@@ -320,6 +370,15 @@ impl Logins {
 /// would displace the passwords of all others.
 fn joined(name: &str, password: &str) -> Vec<u8> {
     format!("{name}:{password}").into_bytes()
+}
+
+/// The user and the password in the body of `/api/login`.
+pub(super) fn form_credentials(form: &[u8]) -> Option<(String, String)> {
+    let field = |wanted: &str| {
+        let fields = form_urlencoded::parse(form).filter(|(name, _)| name == wanted);
+        fields.last().map(|(_, value)| value.into_owned())
+    };
+    field("username").zip(field("password"))
 }
 
 /// The user and the password of a header.

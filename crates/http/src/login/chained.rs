@@ -1,0 +1,224 @@
+//! Logins at the HTTP APIs that a chain of backends decides.
+//!
+//! The task of a request waits for the chain before the request takes a thread or a place. So a backend that hangs
+//! holds nothing that other users need.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use axum::http::HeaderMap;
+use axum::http::header::AUTHORIZATION;
+use engine::clock::since_1970;
+use logins::{Chain, ChainAdmission, ChainRefusal, LoginAttempt, Secret};
+use server::access::chained::{self, StoredPassword, guessed_name};
+use server::login_throttle::TOO_MANY_FAILURES;
+use server::mailbox::{InAnyRole, TakeTopology};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::spawn_blocking;
+
+use super::basic_credentials;
+use crate::reply::ApiError;
+use crate::request::{HttpPeer, RequestHead};
+use crate::service::{Api, failed};
+
+/// After this time, the backend is asked about the user of a session again.
+const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Those of further sessions are asked about with each request.
+const CHECKED_SESSIONS_MAX: usize = 4096;
+
+/// What a request has waited for before a thread checks its credentials.
+#[derive(Default)]
+pub(crate) struct LoginTurn {
+    /// For a slow hash. The thread must hold them.
+    _places: Option<[OwnedSemaphorePermit; 2]>,
+    /// `None` if the stored users alone decide.
+    pub chained: Option<ChainedLogin>,
+}
+
+/// The answer of a chain.
+#[derive(Clone)]
+pub(crate) enum ChainedLogin {
+    Admitted(ChainAdmission, StoredPassword),
+    /// With the name that the client has sent.
+    Refused(String, ChainRefusal),
+    Failed(ApiError),
+}
+
+/// The last answers about the users of sessions, by the token of the session.
+#[derive(Default)]
+pub(super) struct CheckedSessions(Mutex<HashMap<String, (Instant, ChainedLogin)>>);
+
+/// What a client has sent.
+struct Presented {
+    name: String,
+    password: Secret,
+    is_token: bool,
+}
+
+impl Presented {
+    fn password(name: String, password: &str) -> Presented {
+        Presented {
+            name,
+            password: Secret::new(password.as_bytes()),
+            is_token: false,
+        }
+    }
+
+    fn of_header(header: &str) -> Option<Presented> {
+        match header.split_once(' ')? {
+            (scheme, token) if scheme.eq_ignore_ascii_case("bearer") => Some(Presented {
+                is_token: true,
+                ..Presented::password(String::new(), token.trim())
+            }),
+            _ => basic_credentials(header).map(|(name, it)| Presented::password(name, &it)),
+        }
+    }
+}
+
+impl Api {
+    /// Waits until the credentials in the headers of a request may be checked, or until a chain has checked them.
+    pub async fn new_login(&self, headers: &HeaderMap, peer: &HttpPeer) -> LoginTurn {
+        let mut turn = LoginTurn::default();
+        match self.node.control.logins.api_chain() {
+            Some(chain) => {
+                let header = headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok());
+                let presented = header.and_then(Presented::of_header);
+                turn.chained = Some(self.run_chain(&chain, presented, peer).await);
+            }
+            None if self.node.logins.may_be_new(headers) => {
+                turn._places = Some(self.login_turn(peer).await);
+            }
+            None => {}
+        }
+        turn
+    }
+
+    /// The same for the console's session of a request, unless the hash of a stored password proves its user.
+    pub async fn session_login(&self, head: &RequestHead) -> LoginTurn {
+        let mut turn = LoginTurn::default();
+        if let Some(chain) = self.node.control.logins.api_chain()
+            && let Some(session) = self.node.sessions.find(head)
+            && let Some(header) = session.authorization()
+        {
+            let checked = &self.node.logins.checked_sessions;
+            turn.chained = checked.find(session.token());
+            if turn.chained.is_none() {
+                let login = self.run_chain(&chain, Presented::of_header(header), &head.peer);
+                let login = login.await;
+                checked.keep(session.token(), &login);
+                turn.chained = Some(login);
+            }
+        }
+        turn
+    }
+
+    /// The same for a form with `username` and `password`.
+    pub async fn form_login(&self, form: &[u8], peer: &HttpPeer) -> Option<ChainedLogin> {
+        let chain = self.node.control.logins.api_chain()?;
+        let (name, password) = super::form_credentials(form)?;
+        let presented = Presented::password(name, &password);
+        Some(self.run_chain(&chain, Some(presented), peer).await)
+    }
+
+    async fn run_chain(
+        &self,
+        chain: &Chain,
+        presented: Option<Presented>,
+        peer: &HttpPeer,
+    ) -> ChainedLogin {
+        let Some(presented) = presented else {
+            return ChainedLogin::Failed(ApiError::wrong_credentials());
+        };
+        let login = self.try_chain(chain, presented, peer).await;
+        login.unwrap_or_else(ChainedLogin::Failed)
+    }
+
+    async fn try_chain(
+        &self,
+        chain: &Chain,
+        presented: Presented,
+        peer: &HttpPeer,
+    ) -> Result<ChainedLogin, ApiError> {
+        let Presented {
+            name,
+            password,
+            is_token,
+        } = presented;
+        let (logins, guessed) = (&self.node.logins, guessed_name(&name));
+        let throttled =
+            |name| ChainedLogin::Refused(name, ChainRefusal::because(TOO_MANY_FAILURES));
+        if !is_token && logins.has_guessed(peer.remote, &guessed, true) {
+            return Ok(throttled(name));
+        }
+        let handle = self.node.control.handle.clone();
+        let topology = spawn_blocking(move || handle.ask(InAnyRole(TakeTopology)));
+        let topology = topology.await.map_err(failed)??;
+        let hash = chained::stored_hash(&topology, &name);
+        let is_right = match chained::check_fast(chain, &logins.passwords, password.reveal(), &hash)
+        {
+            Some(is_right) => is_right,
+            None => {
+                let places = self.login_turn(peer).await;
+                let (passwords, password) = (Arc::clone(&logins.passwords), password.clone());
+                let check = move || {
+                    let _places = places;
+                    passwords.check(password.reveal(), &hash)
+                };
+                spawn_blocking(check).await.map_err(failed)?
+            }
+        };
+        let attempt = LoginAttempt {
+            name: name.clone(),
+            password: Some(password),
+            address: peer.remote.ip(),
+            vhost: None,
+            client_id: None,
+        };
+        let (mut request, stored) = chained::request(attempt, peer.is_local, is_right, &topology);
+        request.is_token = is_token;
+        let result = chain.log_in(request).await;
+        let is_guess = result.as_ref().is_err_and(|refusal| refusal.is_guess);
+        // A guesser's requests may all have begun before the first one has failed.
+        if !is_token && logins.has_guessed(peer.remote, &guessed, !is_guess) {
+            return Ok(throttled(name));
+        }
+        Ok(match result {
+            Ok(admission) => ChainedLogin::Admitted(admission, stored),
+            Err(refusal) => ChainedLogin::Refused(name, refusal),
+        })
+    }
+}
+
+impl CheckedSessions {
+    fn locked(&self) -> MutexGuard<'_, HashMap<String, (Instant, ChainedLogin)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn find(&self, token: &str) -> Option<ChainedLogin> {
+        let sessions = self.locked();
+        let (at, login) = sessions.get(token)?;
+        let has_expired = match login {
+            ChainedLogin::Admitted(admission, _) => {
+                let now = since_1970().as_millis() as u64;
+                admission.user.expires().is_some_and(|end| end.0 <= now)
+            }
+            ChainedLogin::Refused(..) | ChainedLogin::Failed(_) => false,
+        };
+        (at.elapsed() < SESSION_CHECK_INTERVAL && !has_expired).then(|| login.clone())
+    }
+
+    /// A refusal is kept, too: a page that goes on with an old password must not lock its account.
+    fn keep(&self, token: &str, login: &ChainedLogin) {
+        let is_decided = match login {
+            ChainedLogin::Admitted(..) => true,
+            ChainedLogin::Refused(_, refusal) => !refusal.is_unavailable,
+            ChainedLogin::Failed(_) => false,
+        };
+        let mut sessions = self.locked();
+        sessions.retain(|_, (at, _)| at.elapsed() < SESSION_CHECK_INTERVAL);
+        if is_decided && sessions.len() < CHECKED_SESSIONS_MAX {
+            sessions.insert(token.to_owned(), (Instant::now(), login.clone()));
+        }
+    }
+}
