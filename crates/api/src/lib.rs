@@ -47,3 +47,4 @@ pub mod schema;
 pub mod socket;
 pub mod streams;
 pub mod take_over;
+pub mod timeline;

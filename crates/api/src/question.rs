@@ -22,6 +22,7 @@ use crate::request::{
     BackupRequest, ChangeRequest, ClearPassword, ControlRequest, FieldNames, ListRequest,
     ListedObjects, PolicyChange, ShownObject,
 };
+use crate::timeline::{FoundTimelines, TimelinePart, TimelineRequest};
 
 /// A request that is answered by any number of `Row` and one `Done`.
 pub struct Question<Row, Done> {
@@ -253,6 +254,14 @@ pub fn hash_messages(request: HashRequest) -> Question<NoRow, MessageHashes> {
 
 pub fn find(request: FindRequest) -> Question<MessageRow, SearchExtent> {
     Question::new(ControlRequest::Find(request))
+}
+
+pub fn timelines(request: TimelineRequest) -> Question<NoRow, FoundTimelines> {
+    Question::new(ControlRequest::Timelines(request))
+}
+
+pub fn timeline_part(part: TimelinePart) -> Question<NoRow, FoundTimelines> {
+    Question::new(ControlRequest::TimelinePart(part))
 }
 
 pub fn scheduled(request: ScheduledRequest) -> Question<MessageRow, SearchExtent> {

@@ -100,6 +100,10 @@ pub enum ControlRequest {
     HashMessages(HashRequest),
     /// Returns messages that match, with their queues and topics.
     Find(FindRequest),
+    /// Returns what has happened to messages.
+    Timelines(crate::timeline::TimelineRequest),
+    /// Returns what one node knows of that.
+    TimelinePart(crate::timeline::TimelinePart),
     /// Returns messages that are not due yet, the earliest first.
     Scheduled(ScheduledRequest),
     /// Starts to copy messages while they pass. Returns the number of this tap.

@@ -16,7 +16,7 @@ use std::marker::PhantomData;
 use crate::rabbitmq::NoItems;
 use crate::{
     answer, bodies, bridge, cluster, definitions, message_request, mqtt, object_request, rabbitmq,
-    report, streams,
+    report, streams, timeline,
 };
 
 /// An object with the schema of each type, by name.
@@ -134,6 +134,9 @@ named! {
         RabbitQueueDetails, RabbitReplica, RabbitSession, RabbitShovel, RabbitTopicPermission, RabbitUser,
         RabbitUserConnection, RabbitUserLimits, RabbitVhostLimits,
         RabbitVhostParameter, RabbitVhostTotals, SecretKeyState,
+    }
+    timeline::{
+        FoundTimelines,
     }
     report::{
         ServerReport,

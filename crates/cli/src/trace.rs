@@ -7,12 +7,16 @@ use api::answer::{FoundState, MessageRow, PassageEvent, SearchExtent};
 use api::message_request::{FindRequest, FollowRequest, MessageSelection};
 use api::question;
 use api::request::ChangeRequest;
+use api::timeline::{
+    FoundTimelines, StoredMessageId, TimelineGap, TimelineGapKind, TimelineRequest, TimelineRow,
+};
 use clap::{Args, Subcommand};
 use terminal::say::{complain, say};
 
 use super::ServerOptions;
 use super::messages::{SelectionOptions, at, print_message, print_messages};
 use super::output::{OutputFormat, count, print_json, shown_or_dash, shown_text};
+use super::timeline::{gap_text, print_timeline};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
 
@@ -21,9 +25,10 @@ const READ_PAUSE: Duration = Duration::from_millis(200);
 /// Messages that are found unless `--limit` says otherwise.
 const FOUND: usize = 10;
 
-/// Find messages: where they are stored, who holds them, and why they were dead-lettered
+/// Find messages: where they are stored, who holds them, and what has happened to them
 ///
-/// Acknowledged messages cannot be found. `troika trace --follow` shows new ones as they arrive.
+/// A policy with timeline=true records the steps of messages, also of acknowledged ones.
+/// `troika trace --follow` shows new ones as they arrive.
 /// `troika explain` shows how a message would be routed.
 ///
 /// Examples:
@@ -35,12 +40,15 @@ const FOUND: usize = 10;
 pub struct TraceOptions {
     #[command(subcommand)]
     firehose: Option<FirehoseVerb>,
-    /// The id or a key of the message, or a text in its body
+    /// The id, a key or the trace id of the message, or a text in its body
     #[arg(value_name = "TEXT")]
     anywhere: Option<String>,
     /// Show messages as they are stored and delivered, until Ctrl-C
     #[arg(long)]
     follow: bool,
+    /// Show only the timelines; with --json, print these in place of the messages
+    #[arg(long, requires = "anywhere", conflicts_with = "follow")]
+    timeline: bool,
     /// Only in this virtual host [default: all]
     #[arg(long, value_name = "NAME")]
     vhost: Option<String>,
@@ -83,6 +91,7 @@ pub fn trace(options: TraceOptions) -> Result<(), CommandFailure> {
         Some(FirehoseVerb::On { place, server }) => set_firehose(place, &server, true),
         Some(FirehoseVerb::Off { place, server }) => set_firehose(place, &server, false),
         None if options.follow => follow(&options),
+        None if options.timeline => show_timelines(&options),
         None => find(&options),
     }
 }
@@ -129,9 +138,80 @@ fn find(options: &TraceOptions) -> Result<(), CommandFailure> {
             print_place(row);
             print_message(row, server.format());
         });
-        print_extent(found.rows.len(), limit, &found.result);
+        let timelines = recorded_timelines(options, &found.rows);
+        let shown = Vec::from_iter(timelines.timelines.iter().filter(|it| says_more(it)));
+        for timeline in &shown {
+            say!();
+            print_timeline(timeline);
+        }
+        if !found.rows.is_empty() || shown.is_empty() {
+            print_extent(found.rows.len(), limit, &found.result);
+        }
+        if found.rows.is_empty() {
+            print_gaps(&timelines, shown.is_empty());
+        }
     }
     Ok(())
+}
+
+impl TraceOptions {
+    fn timeline_request(&self) -> TimelineRequest {
+        let selection = self.selection();
+        TimelineRequest {
+            id: selection.anywhere.or(selection.id).or(selection.key),
+            vhost: self.vhost.clone(),
+            queue: self.queue.clone(),
+            limit: self.limit.unwrap_or(FOUND),
+            ..TimelineRequest::default()
+        }
+    }
+}
+
+/// Those of the found messages and of the id. An older server has none.
+fn recorded_timelines(options: &TraceOptions, found: &[MessageRow]) -> FoundTimelines {
+    let question = question::timelines(TimelineRequest {
+        stored: found.iter().filter_map(StoredMessageId::of).collect(),
+        ..options.timeline_request()
+    });
+    let answer = options.server.ask(&question);
+    answer.map(|answer| answer.result).unwrap_or_default()
+}
+
+/// Whether a timeline tells more than the row of its stored message.
+fn says_more(timeline: &TimelineRow) -> bool {
+    let is_unchosen = |gap: &TimelineGap| gap.gap == TimelineGapKind::NotRecorded;
+    !timeline.gaps.iter().any(is_unchosen) || !timeline.groups.is_empty()
+}
+
+fn show_timelines(options: &TraceOptions) -> Result<(), CommandFailure> {
+    let question = question::timelines(TimelineRequest {
+        searches_stored: true,
+        ..options.timeline_request()
+    });
+    let (_, result) = options.server.call(&question.request)?;
+    if options.server.is_json() {
+        print_json(&result);
+        return Ok(());
+    }
+    let found = question.read_result(result)?;
+    for timeline in &found.timelines {
+        print_timeline(timeline);
+        say!();
+    }
+    say!("{}", count(found.timelines.len() as u64, "timeline"));
+    print_gaps(&found, found.timelines.is_empty());
+    Ok(())
+}
+
+/// Why a timeline may be missing.
+fn print_gaps(found: &FoundTimelines, is_empty: bool) {
+    if is_empty {
+        for gap in &found.gaps {
+            say!("no timeline: {}", shown_text(&gap_text(gap)));
+        }
+    } else if !found.complete {
+        say!("more timelines may match; --limit shows them");
+    }
 }
 
 fn vhost(row: &MessageRow) -> String {

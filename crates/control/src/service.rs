@@ -31,7 +31,7 @@ use server::tls::ServerTls;
 
 use super::diagnosis::group_progress::GroupProgress;
 use super::diagnosis::pauses::SettlementPauses;
-use super::messages::{dead_letters, explain, follow, hashes, scheduled, show};
+use super::messages::{dead_letters, explain, follow, hashes, scheduled, show, timelines};
 use super::page::EmitRow;
 use super::rabbitmq::parameters::DefaultParameters;
 use super::{
@@ -349,6 +349,8 @@ impl ControlState {
                 result(scheduled::list(&self.handle, request, emit))
             }
             ControlRequest::Find(request) => result(show::find(&self.handle, request, emit)),
+            ControlRequest::Timelines(request) => result(timelines::find(self, request)),
+            ControlRequest::TimelinePart(part) => result(timelines::part(&self.handle, part)),
             ControlRequest::OpenTap(request) => result(follow::open(&self.handle, request)),
             ControlRequest::ReadTap {
                 tap,

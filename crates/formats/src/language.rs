@@ -34,7 +34,12 @@ macro_rules! stored_languages {
             }
 
             pub fn of(record: &Record<'_>) -> StoredLanguage {
-                match record.envelope.language.0 {
+                StoredLanguage::with_id(record.envelope.language)
+            }
+
+            #[inline]
+            pub fn with_id(language: Language) -> StoredLanguage {
+                match language.0 {
                     $($number => StoredLanguage::$name,)*
                     UNCHECKED_NUMBER => StoredLanguage::Amqp10,
                     // Never stored by a version whose data directory this one can open.

@@ -81,6 +81,7 @@ mod shovels;
 mod slots;
 mod statistics;
 mod streams;
+mod timelines;
 mod topics;
 mod troika;
 mod users;

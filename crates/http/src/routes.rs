@@ -7,7 +7,8 @@ use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, bridges, connections, definitions, destinations, events, exchanges,
     features, federation, health, limits, members, messages, mqtt, openapi, overview, parameters,
-    policies, queues, quorum, rights, sessions, shovels, streams, topics, troika, users, vhosts,
+    policies, queues, quorum, rights, sessions, shovels, streams, timelines, topics, troika, users,
+    vhosts,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -454,6 +455,8 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         post(Vhost, troika::delete, "Deletes the messages of a queue that the body selects; all only with all: true");
     "/troika/messages/{vhost}/{name}/move":
         post(Vhost, troika::move_messages, "Moves messages to another queue; 409 if some stay, as it is full");
+    "/troika/timelines":
+        get(Vhost, timelines::find, "What has happened to the messages with an id, or to a row of a queue") by Node;
     "/troika/scheduled":
         get(Administrator, troika::scheduled, "Scheduled and delayed messages, the earliest first");
     "/troika/scheduled/cancel":

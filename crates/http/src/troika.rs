@@ -132,7 +132,7 @@ pub(super) fn body_limit(request: &ApiRequest) -> Result<usize, ApiError> {
     Ok(number(request, "body_bytes", BODY_BYTES)?.min(BODIES_BYTES_MAX))
 }
 
-fn number(request: &ApiRequest, name: &str, default: usize) -> Result<usize, ApiError> {
+pub(super) fn number(request: &ApiRequest, name: &str, default: usize) -> Result<usize, ApiError> {
     let Some(text) = request.query(name) else {
         return Ok(default);
     };

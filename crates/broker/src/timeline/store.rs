@@ -98,9 +98,9 @@ impl Timeline {
         step.filter(|_| self.omitted_steps > 0).map(|step| step.at)
     }
 
-    /// Whether the message has this [name](crate::event::Delivery::name).
-    pub fn has_name(&self, name: MessageRef) -> bool {
-        self.records.iter().any(|record| record.name() == name)
+    /// The [names](crate::event::Delivery::name) of its records.
+    pub fn names(&self) -> impl Iterator<Item = MessageRef> + '_ {
+        self.records.iter().map(|record| record.name())
     }
 
     pub(super) fn push(&mut self, step: TimelineStep) {

@@ -2,6 +2,7 @@
 
 use api::cluster::ClusterCommand;
 use api::request::{ChangeRequest, ControlRequest, ListedObjects};
+use api::timeline::TimelinePart;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RequestPlace {
@@ -21,6 +22,9 @@ impl RequestPlace {
             | ControlRequest::ReadLog { .. }
             | ControlRequest::ReadAudit
             | ControlRequest::Backup(_) => RequestPlace::Node,
+            ControlRequest::Timelines(_)
+            | ControlRequest::TimelinePart(TimelinePart::Recorded { .. }) => RequestPlace::Node,
+            ControlRequest::TimelinePart(TimelinePart::Stored(_)) => RequestPlace::Leader,
             ControlRequest::Cluster(command) => RequestPlace::of_command(command),
             ControlRequest::List(list) => RequestPlace::of_list(list.what),
             ControlRequest::Change(change) => RequestPlace::of_change(change),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use api::answer::ServerStatus;
 use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus};
+use api::question::{NoRow, Question};
 use api::request::ControlRequest;
 use serde::de::DeserializeOwned;
 use server::forwarding::{ExchangeFrame, encode_head};
@@ -24,6 +25,19 @@ impl ControlState {
         let asked =
             forwarding.ask_member(&leader, ExchangeFrame::Control, &payload, STATUS_PATIENCE);
         serde_json::from_value(read_answer(asked.ok()?, &mut |_| {}).ok()?).ok()
+    }
+
+    /// The result of another member, for the same author. `None` if it does not answer in time.
+    pub(crate) fn ask_member<Done: DeserializeOwned>(
+        &self,
+        member: &str,
+        question: &Question<NoRow, Done>,
+        patience: Duration,
+    ) -> Option<Done> {
+        let payload = encode_request(&question.request, self.handle.author());
+        let forwarding = self.forwarding.as_deref()?;
+        let asked = forwarding.ask_member(member, ExchangeFrame::Control, &payload, patience);
+        (question.read_result(read_answer(asked.ok()?, &mut |_| {}).ok()?)).ok()
     }
 
     /// `None` on a single node.

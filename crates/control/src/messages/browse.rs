@@ -10,7 +10,7 @@ use broker::command_batch::{
     AckMode, Command, ConsumerOptions, Credit, Exclusivity, PartitionRead, StreamStart,
 };
 use broker::event::{Delivery, Event, ReadOutcome};
-use broker::id::{ConsumerId, PartitionId, Position, QueueId, SessionId, Token};
+use broker::id::{ConsumerId, MessageRef, PartitionId, Position, QueueId, SessionId, Token};
 use gateway::internal_event::InternalEvent;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
@@ -52,6 +52,8 @@ impl MessageStore {
 }
 
 pub(crate) struct BrowsedMessage {
+    /// See [`Delivery::name`].
+    pub name: MessageRef,
     pub position: Position,
     pub redelivered: bool,
     /// Failed attempts to process it.
@@ -63,6 +65,7 @@ pub(crate) struct BrowsedMessage {
 impl BrowsedMessage {
     fn new(delivery: &Delivery, record: Vec<u8>) -> BrowsedMessage {
         BrowsedMessage {
+            name: delivery.name(),
             position: delivery.position,
             redelivered: delivery.redelivered,
             attempts: delivery.counts.attempts,
@@ -243,7 +246,8 @@ impl PartitionBrowser {
             ReadOutcome::AtEnd | ReadOutcome::PastEnd | ReadOutcome::Empty => None,
         };
         let messages = result.messages.into_iter().zip(records);
-        let messages = messages.map(|((position, _), record)| BrowsedMessage {
+        let messages = messages.map(|((position, name), record)| BrowsedMessage {
+            name,
             position,
             redelivered: false,
             attempts: 0,

@@ -5,6 +5,7 @@
 //! - [`show`]: the messages of a queue or topic, or those that match, wherever they are.
 //! - [`scheduled`]: lists and cancels messages that are not due yet. [`jobs`]: only those of ActiveMQ's scheduler.
 //! - [`follow`]: messages while they pass. [`hashes`]: those of a partition, for a comparison.
+//! - [`timelines`]: what has happened to a message.
 //! - [`dead_letters`]: how many there are, where and why.
 //! - [`transfer`]: moves, retries and deletes messages. [`transferred`]: how many, and why others stay.
 //!   [`resend`]: the same for dead letters of RocketMQ's groups.
@@ -32,5 +33,6 @@ pub(super) mod scheduled;
 mod selection;
 pub(super) mod send;
 pub(crate) mod show;
+pub(super) mod timelines;
 pub(super) mod transfer;
 pub mod transferred;

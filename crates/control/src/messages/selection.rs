@@ -8,6 +8,7 @@ use broker::id::Position;
 use broker::properties::{Properties, Value};
 use broker::record::{DeathReason, Record};
 use formats::selector;
+use formats::trace_context::{TraceParent, context_of};
 
 use crate::error::ControlError;
 
@@ -22,6 +23,7 @@ pub(super) struct MessageFilter {
     place: Option<MessagePlace>,
     after: Option<MessagePlace>,
     reason: Option<DeathReason>,
+    trace_id: Option<[u8; 16]>,
 }
 
 /// How rows and requests name a message within its queue or topic: `@1f`, or `@3.1f` in queue 3 of a
@@ -73,6 +75,7 @@ impl MessageFilter {
             place: selection.id.as_deref().and_then(MessagePlace::parse),
             after: after.transpose()?,
             reason: selection.reason.map(death_reason),
+            trace_id: selection.anywhere.as_deref().and_then(trace_id),
         })
     }
 
@@ -132,6 +135,7 @@ impl MessageFilter {
             && is_wanted(anywhere, &|text| {
                 has_id(record, text)
                     || has_key(record, text)
+                    || self.trace_id.is_some_and(|id| has_trace(record, id))
                     || contains(record.body(), text.as_bytes())
             })
             && self
@@ -162,6 +166,19 @@ fn selects(selector: &Predicate, record: &Record<'_>) -> bool {
 
 fn has_id(record: &Record<'_>, id: &str) -> bool {
     has_text(record, "JMSMessageID", id)
+}
+
+/// The id of a trace, alone or in a `traceparent`.
+pub(super) fn trace_id(text: &str) -> Option<[u8; 16]> {
+    let is_id = text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
+    match is_id {
+        true => u128::from_str_radix(text, 16).ok().map(u128::to_be_bytes),
+        false => TraceParent::parse(text.as_bytes()).map(|parent| parent.trace_id),
+    }
+}
+
+fn has_trace(record: &Record<'_>, id: [u8; 16]) -> bool {
+    context_of(record).is_some_and(|context| context.parent.trace_id == id)
 }
 
 fn has_key(record: &Record<'_>, key: &str) -> bool {

@@ -197,7 +197,7 @@ struct NamedStore<'t> {
     name: &'t str,
 }
 
-/// Everything that has messages.
+/// Everything that has messages, and that the author may read.
 fn filled_stores<'t>(
     handle: &ControlHandle,
     topology: &'t Topology,
@@ -207,7 +207,9 @@ fn filled_stores<'t>(
     let namespaces = topology.namespaces();
     for namespace in namespaces.filter(|one| vhost.is_none_or(|vhost| *one.spec.name == *vhost)) {
         let (scope, vhost) = (topology.scope(namespace.id), &*namespace.spec.name);
-        let queues = scope.queues().map(|queue| NamedStore {
+        let rights = AuthorRights::of(handle, scope);
+        let queues = scope.queues().filter(|it| rights.check_reading(it).is_ok());
+        let queues = queues.map(|queue| NamedStore {
             store: MessageStore::Queue(queue.id),
             vhost,
 
@@ -215,6 +217,11 @@ fn filled_stores<'t>(
         });
         places.extend(queues);
         let topics = scope.addresses().filter(|address| lists::is_topic(address));
+        let topics = topics.filter(|it| {
+            rights
+                .check(Action::Read, Resource::Address(&it.spec.name))
+                .is_ok()
+        });
         places.extend(topics.flat_map(|topic| {
             let partitions = lists::partitions(topic).into_iter();
             partitions.map(|partition| NamedStore {
@@ -272,7 +279,7 @@ impl LoopQuery for FindMessageState {
 }
 
 /// Adds whether a consumer has the message, and its connection.
-fn add_state(
+pub(super) fn add_state(
     handle: &ControlHandle,
     queue: QueueId,
     position: Position,
@@ -322,7 +329,7 @@ pub(crate) fn row(
     let envelope = &record.envelope;
     let mut row = MessageRow {
         id: place.map(|place| place.to_string()),
-        protocol: protocol(record).map(|protocol| protocol.name().to_owned()),
+        protocol: protocol(StoredLanguage::of(record)).map(|protocol| protocol.name().to_owned()),
         received_ms: envelope.received.0,
         exchange: envelope.address.to_owned(),
         routing_key: envelope.key.to_owned(),
@@ -349,8 +356,8 @@ pub(crate) fn row(
     row
 }
 
-fn protocol(record: &Record<'_>) -> Option<Protocol> {
-    match StoredLanguage::of(record) {
+pub(super) fn protocol(language: StoredLanguage) -> Option<Protocol> {
+    match language {
         StoredLanguage::Amqp => Some(Protocol::Amqp),
         StoredLanguage::Openwire => Some(Protocol::Openwire),
         StoredLanguage::Rocketmq => Some(Protocol::Rocketmq),

@@ -204,8 +204,12 @@ pub fn default_binding(queue: &Queue, vhost: &str) -> RabbitBinding {
 
 /// Both addresses are part of the name.
 pub fn connection_name(peer: &Peer) -> String {
+    name_of_addresses(peer.remote, peer.local)
+}
+
+pub(crate) fn name_of_addresses(remote: SocketAddr, local: SocketAddr) -> String {
     let shown = |at: SocketAddr| SocketAddr::new(at.ip().to_canonical(), at.port());
-    format!("{} -> {}", shown(peer.remote), shown(peer.local))
+    format!("{} -> {}", shown(remote), shown(local))
 }
 
 pub fn vhost(namespace: &Namespace, tracing: bool, node: &NodeIdentity) -> RabbitVhost {

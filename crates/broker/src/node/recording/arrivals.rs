@@ -402,6 +402,10 @@ impl Node {
         };
         let late = late.unwrap_or(LateStart::NotChosen);
         let id = self.begin_timeline(choice, record, Some(late), records);
+        // An earlier lead may have recorded it under this name.
+        if let Some(original) = subject.record {
+            self.recorder.add_record(id, RecordKey(original, None));
+        }
         // A job is published twice: for its receivers, and for its next time.
         if let Some(subject) = &mut self.recorder.subject {
             subject.timeline = Some(id);

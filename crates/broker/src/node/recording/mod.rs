@@ -46,14 +46,14 @@ impl Node {
     pub fn why_unrecorded(
         &self,
         (message, record): (MessageRef, &Record<'_>),
-        store: Option<PlaceStore>,
+        store: PlaceStore,
         records: &dyn Records,
     ) -> Option<LateStart> {
         let (recorder, envelope) = (&self.recorder, &record.envelope);
         let names = self.planned.scope(envelope.namespace);
         let address = names.address(envelope.address);
         let address = address.map(|address| BindingTarget::Address(address.id));
-        let mut owners = address.into_iter().chain(store.map(PlaceStore::owner));
+        let mut owners = address.into_iter().chain([store.owner()]);
         let is_chosen = owners.any(|owner| recorder.choice.look_up(&self.planned, owner))
             || recorder.records_sampled() && records.sampled_trace(record).is_some();
         let late = || recorder.late_start(message).unwrap_or(LateStart::NotChosen);
