@@ -208,16 +208,18 @@ class Broker:
 
 
 class Troika(Broker):
-    def __init__(self, s):
+    def __init__(self, s, *more_flags, **variables):
         self.dir = tempfile.TemporaryDirectory(prefix="troika-bridge-")
         self.place = ["--data-dir", f"{self.dir.name}/data"]
         self.rabbitmqctl = [s.args["troika"], "rabbitmqctl", *self.place]
         ports = free_ports(len(PORTS))
-        flags = [word for name, port in zip(PORTS, ports, strict=True) for word in (f"--{name}-port", str(port))]
+        self.ports = dict(zip(PORTS, ports, strict=True))
+        flags = [word for name, port in self.ports.items() for word in (f"--{name}-port", str(port))]
         if "rabbitmq_stream" in s.args:
             [self.stream] = free_ports(1)
             flags += ["--stream-port", str(self.stream)]
-        super().__init__(s, [s.args["troika"], "serve", *self.place, *flags], ports[0], ports[1])
+        program = ["env", *(f"{name}={value}" for name, value in variables.items()), s.args["troika"]]
+        super().__init__(s, [*program, "serve", *self.place, *flags, *more_flags], ports[0], ports[1])
 
     def bridge(self, *words):
         """Runs `troika bridge`, and returns what it prints."""

@@ -5,7 +5,7 @@ use crate::full;
 use crate::guides;
 use crate::never_lose::BrokerLoad;
 use crate::suites::PackageSuite;
-use crate::toolchain::{ScenarioNeed, system};
+use crate::toolchain::{OTEL_AGENT, ScenarioNeed, system};
 
 /// The language of a program.
 #[derive(Clone, Copy)]
@@ -174,6 +174,9 @@ impl Case {
             ("prometheus", ScenarioNeed::Prometheus),
             ("ansible", ScenarioNeed::Ansible),
             ("mosquitto_tools", ScenarioNeed::MosquittoTools),
+            ("otel_packages", ScenarioNeed::OpenTelemetry),
+            ("otel_jars", ScenarioNeed::Jars(OTEL_AGENT)),
+            ("java_classes", ScenarioNeed::JavaClasses),
         ];
         let needed = named.iter().filter(|(_, need)| self.needs.contains(need));
         needed

@@ -23,6 +23,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("amqp_federation", OWN_SERVERS),
     ("bridge_dialling", OWN_SERVERS),
     ("logins by backends", OWN_SERVERS),
+    ("otel_traces", OWN_SERVERS),
     ("networks.Networks", OWN_SERVERS),
     ("rocketmq.Migration", OWN_SERVERS),
     ("rocketmq.SeveralBrokers", OWN_SERVERS),

@@ -25,7 +25,7 @@ use crate::case::{
 use crate::cluster;
 use crate::never_lose::BrokerLoad;
 use crate::suites::{self, PackageSuite};
-use crate::toolchain::JAKARTA;
+use crate::toolchain::{JAKARTA, OTEL_AGENT};
 use crate::toolchain::{ScenarioNeed, system};
 
 pub use short::SHORT_RUN;
@@ -425,6 +425,15 @@ fn by_subject() -> Vec<Case> {
             ..plain(ProgramLanguage::Python, file)
         });
     }
+    cases.push(Case {
+        setup: ServerSetup::Asked,
+        needs: &[
+            ScenarioNeed::OpenTelemetry,
+            ScenarioNeed::Jars(OTEL_AGENT),
+            ScenarioNeed::JavaClasses,
+        ],
+        ..plain(ProgramLanguage::Python, "otel_traces")
+    });
     cases.push(Case {
         setup: ServerSetup::Asked,
         is_long: true,

@@ -129,6 +129,8 @@ fn every_program_on_disk_is_run() {
         "logins_http".into(),
         "mqtt_steps".into(),
         "mqtt_wire".into(),
+        "otel_collector".into(),
+        "otel.Forwarder".into(),
         "mqtt.Hivemq".into(),
         "mqtt.HivemqPeer".into(),
         "mqtt.Paho".into(),

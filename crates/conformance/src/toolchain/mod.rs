@@ -30,6 +30,14 @@ const PYTHON: [&str; 9] = [
     "stomp.py==9.0.0",
 ];
 
+/// OpenTelemetry for pika, and the collector Rotel, which its makers publish as a binary.
+const OPENTELEMETRY: [&str; 4] = [
+    "opentelemetry-sdk==1.45.1",
+    "opentelemetry-exporter-otlp-proto-http==1.45.1",
+    "opentelemetry-instrumentation-pika==0.66b1",
+    "rotel==0.0.1a15",
+];
+
 /// What runs Ansible's collection for RabbitMQ.
 const ANSIBLE: [&str; 5] = [
     "ansible-core==2.19.5",
@@ -98,6 +106,8 @@ pub const GO_AMQP10: &str = "amqp10";
 pub const MQTT_CLIENTS: &str = "mqtt";
 /// Likewise for RabbitMQ's stream protocol.
 pub const STREAM_CLIENTS: &str = "stream";
+/// The set of jars with OpenTelemetry's agent.
+pub const OTEL_AGENT: &str = "otel";
 
 /// The Java packages that do not compile with the set `compile`.
 const ROCKETMQ5_SOURCES: &str = "java/src/main/java/troika/rocketmq5";
@@ -119,6 +129,8 @@ pub enum ScenarioNeed {
     PythonPackages,
     /// The Python packages of Ansible, and `ansible_collections` with that for RabbitMQ.
     Ansible,
+    /// The Python packages of OpenTelemetry, and `rotel` with a collector.
+    OpenTelemetry,
     /// The Python package that reads YAML.
     Yaml,
     /// A directory with `node_modules`.
@@ -196,7 +208,10 @@ impl ScenarioNeed {
         match self {
             ScenarioNeed::Tool(tool) => vec![tool],
             ScenarioNeed::Namespaces => vec![system::IP, system::NSENTER, system::MOUNT],
-            ScenarioNeed::PythonPackages | ScenarioNeed::Ansible | ScenarioNeed::Yaml => {
+            ScenarioNeed::PythonPackages
+            | ScenarioNeed::Ansible
+            | ScenarioNeed::OpenTelemetry
+            | ScenarioNeed::Yaml => {
                 vec![system::PYTHON]
             }
             ScenarioNeed::NodePackages => vec![system::NODE, system::NPM],
@@ -233,6 +248,7 @@ impl ScenarioNeed {
             ScenarioNeed::Namespaces => rights::check_namespaces().map(|()| PathBuf::new())?,
             ScenarioNeed::PythonPackages => python_packages("python", &PYTHON)?,
             ScenarioNeed::Ansible => ansible()?,
+            ScenarioNeed::OpenTelemetry => python_packages("otel", &OPENTELEMETRY)?,
             ScenarioNeed::Yaml => python_packages("yaml", &["pyyaml==6.0.3"])?,
             ScenarioNeed::NodePackages => node_packages("node", &ours.join("node"))?,
             ScenarioNeed::GoPrograms => go_programs(&ours.join("go"), "")?,
@@ -241,7 +257,7 @@ impl ScenarioNeed {
                 ScenarioNeed::RecentGo.prepared()?;
                 go_programs(&ours.join("go"), module)?
             }
-            ScenarioNeed::Jars(set @ (MQTT_CLIENTS | STREAM_CLIENTS)) => {
+            ScenarioNeed::Jars(set @ (MQTT_CLIENTS | STREAM_CLIENTS | OTEL_AGENT)) => {
                 jars(&ours.join(set).join("pom.xml"), set)?
             }
             ScenarioNeed::Jars(set) => jars(&ours.join("java/pom.xml"), set)?,
