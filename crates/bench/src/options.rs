@@ -313,7 +313,8 @@ impl BenchOptions {
         }
         if self.amqp.changes_clients() && amqp10 {
             return Err(
-                "streams, --priorities, --fanout and --dead-letters are not for amqp10".into(),
+                "streams, --priorities, --fanout, --sampled and --dead-letters are not for amqp10"
+                    .into(),
             );
         }
         if self.auto_ack && !amqp {
@@ -327,7 +328,7 @@ impl BenchOptions {
         }
         if self.amqp.is_special() && !amqp {
             return Err(
-                "--argument, --priorities, --fanout and --dead-letters are for amqp only".into(),
+                "--argument, --priorities, --fanout, --sampled and --dead-letters are for amqp only".into(),
             );
         }
         if self.amqp.fanout && self.mode() != BenchMode::Flow {

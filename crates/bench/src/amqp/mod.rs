@@ -129,6 +129,7 @@ impl BenchProtocolClient for BenchAmqp {
                 client: opened.client,
                 publishes: self.targets(number).into_iter().map(publish).collect(),
                 next_publish: 0,
+                sent: 0,
                 run: self.run,
                 pacer: source,
             };

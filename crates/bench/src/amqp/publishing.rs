@@ -1,7 +1,7 @@
 //! AMQP producers: send copies of one encoded publish, and match confirms by tag.
 
 use ::amqp::client::AmqpClient;
-use ::amqp::{AmqpEvent, BasicProperties, FrameMax, Method, encode};
+use ::amqp::{AmqpEvent, BasicProperties, FrameMax, Method, Table, TableRef, encode};
 
 use super::CHANNEL;
 use super::setup::{check_other, encode_close};
@@ -14,6 +14,8 @@ use crate::worker::BenchSession;
 
 const DELIVERY_MODE_TRANSIENT: u8 = 1;
 const DELIVERY_MODE_PERSISTENT: u8 = 2;
+/// A sampled message gets its own trace id, and the flag at the end.
+const TRACEPARENT: &str = "00-00000000000000000000000000000001-00f067aa0ba902b7-00";
 
 /// Where a message goes, and with which priority.
 pub struct BenchTarget {
@@ -26,6 +28,8 @@ pub struct BenchTarget {
 pub struct EncodedPublish {
     octets: Vec<u8>,
     stamp_at: usize,
+    /// One message in so many is sampled.
+    sampled: Option<u64>,
 }
 
 impl EncodedPublish {
@@ -39,12 +43,15 @@ impl EncodedPublish {
         } else {
             DELIVERY_MODE_PERSISTENT
         };
+        let headers = Table::new().with("traceparent", TRACEPARENT).to_bytes();
+        let sampled = options.amqp.sampled;
         let properties = BasicProperties {
+            headers: TableRef::parse(&headers).ok().filter(|_| sampled.is_some()),
             delivery_mode: Some(delivery_mode),
             priority: target.priority,
             ..BasicProperties::default()
         };
-        let properties = properties.to_bytes().expect("no strings in it");
+        let properties = properties.to_bytes().expect("no short strings in it");
         let publish = Method::BasicPublish {
             exchange: &target.exchange,
             routing_key: &target.key,
@@ -65,7 +72,20 @@ impl EncodedPublish {
             &body,
             frame_max,
         );
-        EncodedPublish { octets, stamp_at }
+        EncodedPublish {
+            octets,
+            stamp_at,
+            sampled,
+        }
+    }
+
+    /// Marks the message at the end of `out` as sampled.
+    fn sample(&self, trace_id: u128, out: &mut [u8]) {
+        let start = out.len() - self.octets.len();
+        let head = &self.octets[..self.stamp_at];
+        let at = memchr::memmem::rfind(head, TRACEPARENT.as_bytes()).expect("it has the header");
+        let parent = format!("00-{trace_id:032x}-00f067aa0ba902b7-01");
+        out[start + at..][..parent.len()].copy_from_slice(parent.as_bytes());
     }
 
     fn append(&self, run: RunId, due: Nanos, out: &mut Vec<u8>) {
@@ -81,6 +101,7 @@ pub struct BenchAmqpProducer {
     pub publishes: Vec<EncodedPublish>,
     /// The index of the next publish.
     pub next_publish: usize,
+    pub sent: u64,
     pub run: RunId,
     pub pacer: SendPacer,
 }
@@ -140,7 +161,14 @@ impl BenchSession for BenchAmqpProducer {
         let Some(departure) = self.pacer.next_send(now) else {
             return Ok(false);
         };
-        self.publishes[self.next_publish].append(self.run, departure.due, out);
+        let publish = &self.publishes[self.next_publish];
+        publish.append(self.run, departure.due, out);
+        self.sent += 1;
+        if (publish.sampled).is_some_and(|every| self.sent.is_multiple_of(every)) {
+            // An odd factor spreads the numbers over all bits.
+            let number = u128::from(departure.due.0) << 64 | u128::from(self.sent);
+            publish.sample(number.wrapping_mul(0x9e37_79b9_7f4a_7c15), out);
+        }
         self.next_publish = (self.next_publish + 1) % self.publishes.len();
         tally.counts.sent += 1;
         if !self.pacer.is_answered() {

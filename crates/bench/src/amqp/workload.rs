@@ -19,6 +19,9 @@ pub struct AmqpWorkload {
     /// the dead letters
     #[arg(long, value_name = "MILLIS", conflicts_with = "fanout")]
     dead_letters: Option<u32>,
+    /// AMQP: give every message a traceparent, and mark one in N as sampled
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub sampled: Option<u64>,
 }
 
 /// A queue to declare.
@@ -37,6 +40,7 @@ impl AmqpWorkload {
     pub fn changes_clients(&self) -> bool {
         self.priorities.is_some()
             || self.fanout
+            || self.sampled.is_some()
             || self.dead_letters.is_some()
             || !self.consumer_arguments().is_empty()
     }

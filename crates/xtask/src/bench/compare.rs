@@ -25,6 +25,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         | BenchSubject::Masters
         | BenchSubject::Bridges
         | BenchSubject::Threads
+        | BenchSubject::Traces
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator

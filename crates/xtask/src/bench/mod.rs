@@ -41,6 +41,7 @@ mod routing;
 mod scenarios;
 mod stream;
 mod threads;
+mod traces;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -51,7 +52,7 @@ pub use instructions::line as instructions_line;
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
-                         [operator] [instructions] [threads] [limit] [peer --address IP:PORT --pid N [--name TEXT]]
+                         [operator] [instructions] [threads] [traces] [limit] [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--troika FILE]";
 
@@ -91,6 +92,8 @@ pub enum BenchSubject {
     Bridges,
     /// The deciding thread with I/O threads and without.
     Threads,
+    /// The export of spans, on and off.
+    Traces,
     Memory,
     /// 100 million messages in a topic. It needs 40 GB of disk, and so runs only by name.
     Backlog,
@@ -104,7 +107,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 20] = [
+    const ALL: [BenchSubject; 21] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -118,6 +121,7 @@ impl BenchSubject {
         BenchSubject::Masters,
         BenchSubject::Bridges,
         BenchSubject::Threads,
+        BenchSubject::Traces,
         BenchSubject::Memory,
         BenchSubject::Backlog,
         BenchSubject::Routing,
@@ -150,6 +154,7 @@ impl BenchSubject {
             BenchSubject::Masters => "masters",
             BenchSubject::Bridges => "bridges",
             BenchSubject::Threads => "threads",
+            BenchSubject::Traces => "traces",
             BenchSubject::Memory => "memory",
             BenchSubject::Backlog => "backlog",
             BenchSubject::Routing => "routing",
@@ -310,6 +315,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Masters => masters::run(&plan)?,
             BenchSubject::Bridges => bridges::run(&plan)?,
             BenchSubject::Threads => threads::run(&plan)?,
+            BenchSubject::Traces => traces::run(&plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Backlog => backlog::run(&plan)?,
             BenchSubject::Routing => routing::run()?,
@@ -355,6 +361,7 @@ mod tests {
                 "masters",
                 "bridges",
                 "threads",
+                "traces",
                 "memory",
                 "operator",
                 "limit"

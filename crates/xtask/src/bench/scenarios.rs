@@ -52,6 +52,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         | BenchSubject::Masters
         | BenchSubject::Bridges
         | BenchSubject::Threads
+        | BenchSubject::Traces
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
@@ -277,6 +278,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Masters
         | BenchSubject::Bridges
         | BenchSubject::Threads
+        | BenchSubject::Traces
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator

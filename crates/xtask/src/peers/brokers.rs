@@ -17,6 +17,7 @@ mod rocketmq;
 pub mod rocketmq_compared;
 mod stream;
 mod threaded;
+mod traced;
 
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -223,7 +224,7 @@ pub struct RunningBroker {
     /// Of all nodes of its cluster; empty for a single broker.
     nodes: Vec<BrokerPorts>,
     /// Of Troika.
-    variables: &'static [(&'static str, &'static str)],
+    variables: Vec<(&'static str, String)>,
     /// Further flags of Troika.
     flags: Vec<String>,
 }
@@ -232,7 +233,7 @@ impl RunningBroker {
     /// A Troika that is set up by a variable of RabbitMQ's, and so speaks its dialect of STOMP.
     pub fn troika_as_rabbitmq(binary: &Path) -> Result<RunningBroker, String> {
         let mut running = RunningBroker::new(ComparedBroker::Troika, BrokerPorts::free())?;
-        running.variables = &[("RABBITMQ_DEFAULT_VHOST", "/")];
+        running.variables = vec![("RABBITMQ_DEFAULT_VHOST", "/".into())];
         running.troika(binary)?;
         Ok(running)
     }
@@ -309,7 +310,7 @@ impl RunningBroker {
             children: Vec::new(),
             dir,
             nodes: Vec::new(),
-            variables: &[],
+            variables: Vec::new(),
             flags: Vec::new(),
         })
     }
@@ -341,7 +342,7 @@ impl RunningBroker {
             command.args([flag, &port.to_string()]);
         }
         command.args(self.troika_cluster_flags()).args(&self.flags);
-        command.envs(self.variables.iter().copied());
+        command.envs(self.variables.iter().cloned());
         self.spawn(command, "troika")?;
         let text = format!(
             "#!/bin/sh\nexec '{}' rabbitmqctl --data-dir '{}' \"$@\"\n",
