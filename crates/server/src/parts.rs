@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use api::node::NodeIdentity;
+use broker::timeline::StepSink;
 use broker::topology::Topology;
 use config::{ListenerName, ServerConfig};
 use gateway::frontend::{Protocol, StompDialect};
@@ -40,7 +41,11 @@ pub struct ServerParts {
     pub serve_grpc: fn() -> GrpcTranslation,
     pub find_brokers: FindBrokers,
     pub meet_brokers: MeetBrokers,
+    pub export_spans: ExportSpans,
 }
+
+/// Starts the export of spans, if it is configured. It ends when the result is dropped.
+pub type ExportSpans = fn(&NodeIdentity) -> Option<Box<dyn StepSink>>;
 
 /// Creates the front ends of a lead.
 pub type CreateFrontends = Rc<dyn Fn(&FrontendSetup<'_>) -> Frontends>;
@@ -120,6 +125,7 @@ impl ServerParts {
             serve_grpc: || Box::new(|_| Err(std::io::ErrorKind::Unsupported.into())),
             find_brokers: |_| Default::default(),
             meet_brokers: |_| Default::default(),
+            export_spans: |_| None,
         }
     }
 }

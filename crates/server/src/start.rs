@@ -184,6 +184,12 @@ impl Server {
         let wake = Arc::new(move || drop(woken.wake()));
         let mut clock = Clock::default();
         let mut engine = open_engine(config, &parts, &disk, wake, &mut clock, &mut damage)?;
+        if let Some(sink) = (parts.export_spans)(&node) {
+            if config.timeline.bytes == 0 {
+                tracing::warn!("no message gets spans, because timeline.bytes is 0");
+            }
+            engine.recorder().export_to(sink);
+        }
         let cluster = config.cluster.as_ref().map(|cluster| {
             let around = NodeSurroundings {
                 config,

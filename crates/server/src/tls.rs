@@ -33,6 +33,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{InconsistentKeys, RootCertStore, ServerConfig};
 use x509_cert::der::Encode;
 
+pub use client::read_client_files;
 use client_verifier::ClientVerifier;
 use files::TlsFiles;
 pub use key_store::read_key_store;

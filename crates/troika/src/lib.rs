@@ -1,4 +1,4 @@
-//! Puts a whole server together: the front ends, gRPC, the control socket and the HTTP API.
+//! Puts a whole server together: the front ends, gRPC, the export of spans, the control socket and the HTTP API.
 
 mod activemq_settings;
 pub mod broker_search;
@@ -13,6 +13,7 @@ use control::service::{ControlService, ControlState};
 use http::service::{HttpService, WebPages};
 use server::error::ServerError;
 use server::parts::{ServerParts, ServiceContext};
+use server::tls::read_client_files;
 
 /// The parts of the server that `troika serve` runs.
 pub fn server_parts() -> ServerParts {
@@ -27,6 +28,12 @@ pub fn server_parts() -> ServerParts {
         serve_grpc: grpc::serve,
         find_brokers: broker_search::find_brokers,
         meet_brokers: meeting::meet_brokers,
+        export_spans: |node| {
+            spans::start(cli::local_config::environment(), &node.name, |files| {
+                let [ca, own, key] = [&files.ca, &files.certificate, &files.key];
+                read_client_files(ca.as_deref(), own.as_deref(), key.as_deref())
+            })
+        },
     }
 }
 

@@ -205,6 +205,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("grpc", &["remoting", "server"]),
+    ("spans", &["broker"]),
     (
         "cli",
         &[
@@ -254,6 +255,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "rabbitmqctl",
             "remoting",
             "server",
+            "spans",
             "stomp",
             "store",
             "terminal",
@@ -386,7 +388,7 @@ const SOCKETS: &[&str] = &[
     "UnixStream",
     "mio::",
 ];
-/// Asynchronous code is allowed only in the HTTP API, for gRPC and for login backends: the broker is plain threads.
+/// Asynchronous code is allowed only in the HTTP API, for gRPC, login backends and spans: the broker is plain threads.
 const ASYNCHRONOUS: &[&str] = &["tokio", "axum", "hyper"];
 /// Protocol terms are forbidden in the core.
 const PROTOCOL_WORDS: &[&str] = &[
@@ -533,7 +535,7 @@ fn with_used(name: &'static str) -> Vec<&'static str> {
 #[test]
 fn only_the_http_api_grpc_and_login_backends_are_asynchronous() {
     for (name, _) in MAY_USE {
-        if ["http", "grpc", "logins", "xtask", "conformance"].contains(name) {
+        if ["http", "grpc", "logins", "spans", "xtask", "conformance"].contains(name) {
             continue;
         }
         check(&[name], ASYNCHRONOUS);

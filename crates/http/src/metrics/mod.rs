@@ -28,6 +28,7 @@ mod rabbitmq;
 mod reading;
 mod rocketmq;
 mod selection;
+mod spans;
 mod streams;
 mod text;
 mod totals;

@@ -165,6 +165,21 @@ fn read_identity(certificate: &str, key: &str, stores: &TlsConfig) -> Result<Cer
     }
 }
 
+/// Reads the settings for a peer that is no bridge. Without `ca`, the public authorities are trusted.
+pub fn read_client_files(
+    ca: Option<&str>,
+    certificate: Option<&str>,
+    key: Option<&str>,
+) -> Result<ClientConfig, String> {
+    let options = EndpointTls {
+        ca_file: ca.map(Box::from),
+        certificate_file: certificate.map(Box::from),
+        key_file: key.map(Box::from),
+        ..EndpointTls::default()
+    };
+    ClientFiles::of(&options, &BridgesTlsConfig::default()).read()
+}
+
 /// Fails if the default files cannot be used. Those that a URI names are read when it is dialled.
 pub(crate) fn check_files(config: &BridgesTlsConfig) -> Result<(), ServerError> {
     if config.ca.is_some() || config.certificate.is_some() {

@@ -1,0 +1,37 @@
+//! The metrics of the export of spans. A node that exports none lacks them.
+
+use broker::timeline::ExportCounts;
+use server::mailbox::{LoopQuery, LoopView};
+
+use super::reading::Scrape;
+use super::text::MetricKind::Counter;
+use super::text::{MetricsText, ScrapeResult};
+
+const PREFIX: &str = "troika_";
+
+struct CountSpans;
+
+impl LoopQuery for CountSpans {
+    type Answer = Option<ExportCounts>;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Option<ExportCounts> {
+        view.event_loop.engine.node().recorder().export_counts()
+    }
+}
+
+pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
+    let Some(counts) = scrape.node.control.handle.ask(CountSpans)? else {
+        return Ok(());
+    };
+    let help = "Spans that the collector has accepted";
+    out.begin((PREFIX, "spans_exported_total"), Counter, help);
+    out.sample(&[], counts.exported as f64)?;
+    let help = "Spans that found the queue full, or that the collector has refused or not answered";
+    out.begin((PREFIX, "spans_dropped_total"), Counter, help);
+    out.sample(&[("reason", "queue_full")], counts.overflowed as f64)?;
+    out.sample(&[("reason", "collector")], counts.failed as f64)?;
+    let help = "Sampled messages without spans, because their connection had used up its share";
+    out.begin((PREFIX, "traced_messages_skipped_total"), Counter, help);
+    out.sample(&[], counts.not_admitted as f64)
+}
