@@ -7,6 +7,7 @@
 //! - for space, if [`ParkedFrames`] is full
 //! - for the end of an alarm, if the next frame belongs to a message
 //! - for all channels, if the client closes the connection: its earlier messages must be stored
+//! - for an outside backend to decide the rights for a method
 //!
 //! Meanwhile the server does not read the socket, so that TCP backpressure stops the client.
 
@@ -19,6 +20,7 @@ use declarations::rabbitmq::error::AmqpError;
 
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
 use crate::parked::{ParkedFrames, ParkedFull};
+use crate::rehearsal::UndecidedEvent;
 
 /// Class and method ids of basic.publish, as encoded in a frame.
 const BASIC_PUBLISH: [u8; 4] = [0, 60, 0, 40];
@@ -32,6 +34,8 @@ pub(crate) struct AmqpInput {
     answered: VecDeque<ChannelNumber>,
     /// Why the next frame of the socket was left unread.
     hold: Option<InputHold>,
+    /// All other frames wait behind it.
+    undecided: Option<Box<UndecidedEvent>>,
     /// The server does not read the socket.
     is_read_paused: bool,
 }
@@ -60,6 +64,7 @@ impl AmqpInput {
             parked: ParkedFrames::default(),
             answered: VecDeque::new(),
             hold: None,
+            undecided: None,
             is_read_paused: false,
         }
     }
@@ -78,7 +83,7 @@ impl AmqpInput {
     ) -> usize {
         let mut consumed = 0;
         self.hold = None;
-        while !connection.is_paused() && !scope.cx.is_turn_over() {
+        while !connection.is_paused() && self.undecided.is_none() && !scope.cx.is_turn_over() {
             let rest = bytes.get(consumed..).unwrap_or_default();
             let admitted = match self.frame_during_alarm(rest, connection, scope) {
                 None => rest,
@@ -113,7 +118,9 @@ impl AmqpInput {
                     event,
                 } => {
                     consumed += taken;
-                    connection.handle(event, scope);
+                    if let Some(undecided) = connection.handle_if_decided(event, scope) {
+                        self.undecided = Some(undecided);
+                    }
                 }
                 AmqpStep::NeedMore {
                     consumed: taken, ..
@@ -169,6 +176,7 @@ impl AmqpInput {
         self.apply_notices(connection);
         while !self.answered.is_empty()
             && !connection.is_paused()
+            && self.undecided.is_none()
             && let Some(channel) = self.answered.pop_front()
         {
             self.read_parked(channel, connection, scope);
@@ -178,13 +186,30 @@ impl AmqpInput {
             Some(InputHold::Space) => !self.parked.has_space(),
             Some(InputHold::Channels) => self.machine.has_suspended_channels(),
         };
-        let pauses = is_held || connection.is_blocked();
+        let pauses = is_held || connection.is_blocked() || self.undecided.is_some();
         if pauses != self.is_read_paused {
             self.is_read_paused = pauses;
             match pauses {
                 true => scope.cx.connections.pause_reading(connection.session),
                 false => scope.cx.connections.resume_reading(connection.session),
             }
+        }
+    }
+
+    /// Handles the method that has waited for an outside backend, unless it needs further decisions.
+    pub fn rights_decided(
+        &mut self,
+        connection: &mut AmqpConnection,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let Some(undecided) = self.undecided.take() else {
+            return;
+        };
+        let event = undecided.event(self.machine.frame_max());
+        if connection.event_must_wait(&event, scope) {
+            self.undecided = Some(undecided);
+        } else if connection.phase() != AmqpConnectionPhase::Closed {
+            connection.handle(event, scope);
         }
     }
 
@@ -212,13 +237,16 @@ impl AmqpInput {
             };
             let consumed = match self.machine.step_parked(admitted) {
                 AmqpStep::Event { consumed, event } => {
-                    connection.handle(event, scope);
+                    self.undecided = connection.handle_if_decided(event, scope);
                     consumed
                 }
                 AmqpStep::NeedMore { consumed, .. } => consumed,
             };
             self.parked.consume(channel, consumed);
             self.apply_notices(connection);
+            if self.undecided.is_some() {
+                return self.answered.push_front(channel);
+            }
         }
         self.refuse_behind_commit(channel, connection, scope);
         self.apply_notices(connection);
@@ -254,11 +282,15 @@ impl AmqpInput {
             match notice {
                 CodecNotice::Tuned(tuning) => self.machine.tuned(&tuning),
                 CodecNotice::Opened => self.machine.opened(),
-                CodecNotice::ChannelClosed(number) => self.machine.discard_channel(number),
+                CodecNotice::ChannelClosed(number) => {
+                    self.machine.discard_channel(number);
+                    self.undecided.take_if(|it| it.channel == number);
+                }
                 CodecNotice::ChannelWaits(number) => self.machine.suspend_channel(number),
                 CodecNotice::ChannelAnswered(number) => self.answered.push_back(number),
                 CodecNotice::CloseSent => {
                     self.machine.close_sent();
+                    self.undecided = None;
                     self.parked.clear();
                     self.answered.clear();
                 }

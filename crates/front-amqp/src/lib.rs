@@ -47,6 +47,7 @@ mod pending;
 mod publish;
 mod queue;
 mod refused_change;
+mod rehearsal;
 mod report;
 mod settings;
 mod settling;
@@ -230,6 +231,13 @@ impl Frontend for AmqpFrontend {
         self.with(session, cx, |slot, scope| match &mut slot.stomp {
             None => slot.connection.heartbeats.count_input(scope.cx.now),
             Some(stomp) => stomp.count_input(scope.cx.now),
+        });
+    }
+
+    fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, |slot, scope| match &mut slot.stomp {
+            None => slot.input.rights_decided(&mut slot.connection, scope),
+            Some(stomp) => stomp.rights_decided(&mut slot.connection, scope),
         });
     }
 

@@ -13,7 +13,7 @@ use declarations::rabbitmq::error::AmqpError;
 use declarations::rabbitmq::exchange::{BindingEnds, stripped};
 use declarations::rabbitmq::queue::QueueDeclaration;
 use declarations::rabbitmq::requester::{ChangeRequester, QueueRefusal};
-use declarations::rabbitmq::{names, queue_type, sharding};
+use declarations::rabbitmq::{queue_type, sharding};
 use declarations::resource::Resource;
 use gateway::access::Action;
 
@@ -61,7 +61,10 @@ impl AmqpConnection {
                 let mut name = sharding::declared(scope.cx.names, stripped(queue));
                 let is_ours = name.is_empty();
                 if is_ours {
-                    name = names::generated(GENERATED_PREFIX, scope.cx.entropy);
+                    name = self
+                        .client
+                        .rights()
+                        .generated_name(GENERATED_PREFIX, scope.cx);
                 }
                 let arguments = arguments.as_bytes().into();
                 let is_shared = durable && !exclusive && !auto_delete;

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use amqp10::{Attach, Role, Source, Target, TargetOrCoordinator};
 use formats::amqp10::received::ReceivedAmqp10;
+use gateway::guard::Rehearsal;
 use openwire::DestinationKind;
 
 use crate::activemq::{self, named_kind};
@@ -14,6 +15,7 @@ use crate::rabbitmq::address::RabbitmqAddress;
 use crate::rabbitmq::{self, direct_reply, management};
 use crate::scope::Amqp10Scope;
 use crate::session::Amqp10Session;
+use crate::settings::NAME_BYTES_MAX;
 
 /// Qpid JMS puts one of them before every name, because `open` announces them.
 pub(crate) const QUEUE_PREFIX: &str = "queue://";
@@ -33,6 +35,38 @@ pub(crate) fn attach(
             activemq::transactions::attach(attach, scope)
         }
         (Role::Sender, _, None) => attach_target(attach, &Target::default(), scope),
+    }
+}
+
+/// Makes the checks of [`attach`].
+pub(crate) fn rehearse(
+    attach: &Attach<'_>,
+    scope: &Amqp10Scope<'_, '_>,
+    rehearsal: &Rehearsal<'_, '_>,
+) {
+    let (address, is_dynamic, capabilities) = match (attach.role, &attach.source, &attach.target) {
+        (Role::Receiver, Some(it), _) => (it.address, it.dynamic, it.capabilities),
+        (Role::Receiver, None, _) => return activemq::rehearse_source(attach, scope, rehearsal),
+        (Role::Sender, _, Some(TargetOrCoordinator::Target(it))) => {
+            (it.address, it.dynamic, it.capabilities)
+        }
+        (Role::Sender, _, Some(TargetOrCoordinator::Coordinator(_)) | None) => return,
+    };
+    if is_dynamic {
+        rehearsal.rights.is_admitted(scope.cx);
+        return;
+    }
+    let is_object =
+        |it: &&str| !["", management::ADDRESS].contains(it) && it.len() <= NAME_BYTES_MAX;
+    let (Some(text), kind) = (address.filter(is_object), named_kind(capabilities)) else {
+        return;
+    };
+    match (attach.role, in_rabbitmq_dialect(text, || kind)) {
+        (Role::Receiver, Ok(Some(address))) => rabbitmq::source::rehearse(&address, rehearsal),
+        (Role::Receiver, Ok(None)) => activemq::rehearse_source(attach, scope, rehearsal),
+        (Role::Sender, Ok(Some(address))) => rabbitmq::target::rehearse(&address, scope, rehearsal),
+        (Role::Sender, Ok(None)) => activemq::rehearse_target(text, kind, rehearsal),
+        (_, Err(_)) => {}
     }
 }
 
@@ -109,6 +143,20 @@ fn in_rabbitmq_dialect(
 struct AnonymousRelay;
 
 impl TargetNode for AnonymousRelay {
+    fn rehearse(&self, payload: &[u8], scope: &Amqp10Scope<'_, '_>, rehearsal: &Rehearsal<'_, '_>) {
+        let Ok(parsed) = ReceivedAmqp10::parse(payload) else {
+            return;
+        };
+        let Some(to) = parsed.to().filter(|to| to.len() <= NAME_BYTES_MAX) else {
+            return;
+        };
+        match in_rabbitmq_dialect(to, || parsed.jms_destination_kind()) {
+            Ok(Some(address)) => rabbitmq::target::rehearse_relayed(&address, &parsed, scope),
+            Ok(None) => activemq::rehearse_target(to, parsed.jms_destination_kind(), rehearsal),
+            Err(_) => {}
+        }
+    }
+
     fn receive(
         &self,
         message: &ArrivedMessage<'_>,

@@ -180,6 +180,13 @@ impl Frontend for Amqp10Frontend {
         });
     }
 
+    fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, |connection, scope| {
+            connection.rights_decided();
+            connection.follow_undecided(scope);
+        });
+    }
+
     fn login_finished(
         &mut self,
         session: SessionId,

@@ -8,6 +8,7 @@ use broker::event::Delivery;
 use broker::id::{QueueId, Token};
 use broker::record::Record;
 use formats::amqp10::delivery::Amqp10Delivery;
+use gateway::guard::Rehearsal;
 use gateway::report::LinkFilterReport;
 
 use crate::activemq::queue_set::LinkQueues;
@@ -26,6 +27,9 @@ pub(crate) trait TargetNode {
         session: &mut Amqp10Session,
         scope: &mut Amqp10Scope<'_, '_>,
     ) -> Result<TransferVerdict, Amqp10Error>;
+
+    /// Makes the checks of [`TargetNode::receive`] for a message with these sections.
+    fn rehearse(&self, payload: &[u8], scope: &Amqp10Scope<'_, '_>, rehearsal: &Rehearsal<'_, '_>);
 
     /// The link ends when this queue is deleted.
     fn queue(&self) -> Option<QueueId> {

@@ -187,7 +187,12 @@ impl MqttConnection {
             will,
             user: self.user_id(),
             permit,
-            login: self.rights.user().cloned(),
+            // The decisions of a backend end with the connection, so the last ones count.
+            login: self
+                .rights
+                .user()
+                .filter(|_| !self.rights.is_asked())
+                .cloned(),
             wait: queue.map_or(WillWait::Space, WillWait::Delay),
         };
         let due = scope.clock().plus(delay_ms);

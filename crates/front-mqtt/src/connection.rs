@@ -50,6 +50,8 @@ pub(crate) struct MqttConnection {
     pub counters: ClientCounters,
     pub awaits_alarm: bool,
     pub awaits_copies: bool,
+    /// The next packet, or the opening of the session, waits for an outside backend.
+    pub awaits_rights: bool,
     pub is_socket_closed: bool,
     /// Whether the connection is in the list of those that are unfinished.
     is_listed: bool,
@@ -106,6 +108,7 @@ impl MqttConnection {
             counters: ClientCounters::default(),
             awaits_alarm: false,
             awaits_copies: false,
+            awaits_rights: false,
             is_socket_closed: false,
             is_listed: false,
             input: MqttInput::Open,
@@ -207,6 +210,10 @@ impl MqttConnection {
                 scope.shared.blocked.insert(self.session);
                 break;
             }
+            if self.rights.is_asked() && self.packet_must_wait(&packet, scope) {
+                self.awaits_rights = true;
+                break;
+            }
             self.take_packet(&packet, scope)?;
             rest = &rest[size..];
         }
@@ -281,6 +288,7 @@ impl MqttConnection {
                 self.pending.is_some()
                     || self.awaits_alarm
                     || self.awaits_copies
+                    || self.awaits_rights
                     || self.incoming.unanswered() >= ANSWERS_MAX
             }
             MqttPhase::Authenticating | MqttPhase::Queued | MqttPhase::Opening => true,

@@ -202,7 +202,13 @@ impl MqttConnection {
     }
 
     fn may_receive_unmatched(&self, key: &str, scope: &MqttScope<'_, '_>) -> bool {
-        self.rights.check_filter(key, scope.cx).is_ok()
+        match self.rights.is_asked() {
+            // A delivery cannot wait for the backend, which has permitted to read the queue.
+            true => self
+                .rights
+                .may_receive_mqtt(std::iter::empty(), key, scope.cx),
+            false => self.rights.check_filter(key, scope.cx).is_ok(),
+        }
     }
 }
 

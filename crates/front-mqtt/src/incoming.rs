@@ -91,6 +91,17 @@ impl MqttIncoming {
         self.answers.back_mut().expect("it was added")
     }
 
+    /// The topic of a packet, or of its alias.
+    pub fn topic_of<'p>(&'p self, publish: &MqttPublish<'p>) -> Option<&'p str> {
+        match publish.properties.topic_alias() {
+            Some(alias) if publish.topic.is_empty() => {
+                let index = usize::from(alias.checked_sub(1)?);
+                self.aliases.get(index)?.as_deref()
+            }
+            Some(_) | None => Some(publish.topic),
+        }
+    }
+
     /// Sets or reads an alias. Returns its topic if the packet has none.
     fn resolve(
         &mut self,

@@ -40,6 +40,7 @@ mod observation;
 mod opening;
 mod operated;
 mod outgoing;
+mod rehearsal;
 mod router;
 mod settings;
 mod shared;
@@ -192,6 +193,10 @@ impl Frontend for MqttFrontend {
         if let Some(connection) = self.connections.get_mut(&session) {
             connection.count_input(self.shared.timers.clock(cx.now));
         }
+    }
+
+    fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, MqttConnection::rights_decided);
     }
 
     fn login_finished(

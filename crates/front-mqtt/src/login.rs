@@ -50,6 +50,12 @@ pub struct MqttClaim {
     is_chosen: bool,
 }
 
+impl MqttClaim {
+    pub fn vhost(&self) -> &str {
+        &self.vhost
+    }
+}
+
 /// Why CONNACK refuses a login.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MqttLoginRefusal {

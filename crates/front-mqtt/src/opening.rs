@@ -97,6 +97,8 @@ impl SessionTerms {
 pub(crate) struct MqttHello {
     /// Until the login has ended.
     claim: Option<MqttClaim>,
+    /// The user, while its backend decides whether it may connect.
+    proven: Option<User>,
     will: Option<LastWill>,
     has_assigned_id: bool,
     has_assigned_keep_alive: bool,
@@ -143,6 +145,7 @@ impl MqttConnection {
         );
         self.hello = Some(Box::new(MqttHello {
             claim: Some(claim),
+            proven: None,
             will,
             has_assigned_id: connect.client_id.is_empty(),
             has_assigned_keep_alive: self.terms.keep_alive_s != connect.keep_alive_s,
@@ -159,6 +162,13 @@ impl MqttConnection {
         result: Result<User, Denied>,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
+        if let (Ok(user), Some(hello)) = (&result, &self.hello)
+            && let (Some(claim), will) = (&hello.claim, hello.will.as_ref())
+            && self.login_must_wait(user, claim, will.map(|it| it.will().topic), scope)
+        {
+            self.hello.as_mut().expect("it has the claim").proven = result.ok();
+            return Ok(());
+        }
         // The server may have closed the connection meanwhile.
         let Some(claim) = self.hello.as_mut().and_then(|hello| hello.claim.take()) else {
             return Ok(());
@@ -190,6 +200,14 @@ impl MqttConnection {
             scope.shared.orders.push_back((other, order));
         }
         Ok(())
+    }
+
+    pub fn rights_decided(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+        match self.hello.as_mut().and_then(|hello| hello.proven.take()) {
+            Some(user) => self.login_finished(Ok(user), scope),
+            None if std::mem::take(&mut self.awaits_rights) => self.open(scope),
+            None => Ok(()),
+        }
     }
 
     /// Called for the connection that loses its client id.
@@ -256,6 +274,15 @@ impl MqttConnection {
     pub fn open(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
         if self.phase != MqttPhase::Queued || !scope.shared.wills.admit(self.session) {
             return Ok(());
+        }
+        self.awaits_rights = self.opening_must_wait(scope);
+        if self.awaits_rights {
+            return Ok(());
+        }
+        // The messages of a subscription that counts as refused would be dropped.
+        if self.rights.lacks_answers(scope.cx) {
+            let text = "the rights for the session could not be decided";
+            return Err(MqttFault::new(MqttReason::SERVER_UNAVAILABLE, text));
         }
         self.phase = MqttPhase::Opening;
         let gone = self.hello.as_ref().and_then(|hello| hello.gone);

@@ -218,6 +218,10 @@ impl Frontend for OpenwireFrontend {
         self.update_cluster_clients(cx);
     }
 
+    fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, OpenwireConnection::rights_decided);
+    }
+
     fn login_finished(
         &mut self,
         session: SessionId,

@@ -33,6 +33,8 @@ pub(crate) enum StreamWait {
     Unpacker,
     /// The next turn.
     Lookups,
+    /// The decisions of an outside backend.
+    Rights,
 }
 
 impl StreamConnection {
@@ -60,6 +62,10 @@ impl StreamConnection {
                 }
             };
             self.wait = self.wait_before(&frame, scope);
+            if self.wait.is_none() && self.rights.is_asked() && self.frame_must_wait(&frame, scope)
+            {
+                self.wait = Some(StreamWait::Rights);
+            }
             if self.wait.is_some() {
                 break;
             }

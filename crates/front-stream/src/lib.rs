@@ -40,6 +40,7 @@ mod observation;
 mod operated;
 mod publishers;
 mod publishing;
+mod rehearsal;
 mod settings;
 mod shared;
 mod subscriptions;
@@ -159,6 +160,10 @@ impl Frontend for StreamFrontend {
         let mut consumed = bytes.len();
         self.with(session, cx, |it, scope| consumed = it.read(bytes, scope));
         consumed
+    }
+
+    fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, |it, _| it.end_wait(&input::StreamWait::Rights));
     }
 
     fn login_finished(

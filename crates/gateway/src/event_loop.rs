@@ -434,6 +434,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         }
     }
 
+    /// Whether a connection waits for a backend, or has not gone on since the answer.
+    pub fn awaits_decisions(&self) -> bool {
+        self.decisions.open_questions() > 0 || !self.interrupted.is_empty()
+    }
+
     /// A connection waits no longer for decisions. Its input follows in the next turn.
     fn try_again(&mut self, session: SessionId) {
         self.interrupted.insert(session);

@@ -37,6 +37,7 @@ pub mod map_forms;
 pub mod policy;
 mod recovery_buffers;
 mod redelivery;
+mod rehearsal;
 mod retained_messages;
 mod rights;
 mod scheduled_job;
@@ -66,6 +67,7 @@ pub use limits::{ATTACHMENTS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, 
 pub use redelivery::{
     RedeliveryPlugin, RedeliveryPolicy, delayed_redeliveries, redelivery_counter,
 };
+pub use rehearsal::{rehearse_consumer, rehearse_send, rehearse_subscription, undecided};
 pub use retained_messages::{
     RETAIN, add_retained_property, can_retain, is_marked, take_retain_change,
 };

@@ -18,6 +18,7 @@ use openwire::{ConsumerInfo, DestinationKind, ExceptionClass};
 
 use crate::advisory::is_followed;
 use crate::limits::ATTACHMENTS_MAX;
+use crate::rehearsal::undecided;
 use crate::rights::JmsRights;
 use crate::state::JmsState;
 use crate::temporaries::check_own_temporary;
@@ -142,6 +143,13 @@ impl JmsState {
     ) -> Result<(), OpenwireError> {
         for place in places.iter().filter(|place| !place.is_advisory()) {
             JmsRights(rights).authorize(Action::Read, place, "read from", cx)?;
+        }
+        if let Some(place) = places
+            .iter()
+            .find(|it| it.is_wildcard() && !it.kind.is_topic())
+            && rights.lacks_answers(cx)
+        {
+            return Err(undecided(&place.name));
         }
         for place in places {
             if place.is_advisory() {

@@ -28,6 +28,8 @@ pub(super) struct StompLogin {
     receipt: Option<Box<str>>,
     /// The client has sent no CONNECT, and gets no CONNECTED.
     is_implicit: bool,
+    /// The user, while its backend decides about the virtual host.
+    pub proven: Option<User>,
 }
 
 /// Who a client claims to be.
@@ -134,6 +136,7 @@ impl StompAdapter {
             client_id: kept(frame, "client-id")?.unwrap_or_default().into(),
             receipt: self.receipt.take(),
             is_implicit: !matches!(frame.command, StompCommand::Connect | StompCommand::Stomp),
+            proven: None,
         }));
         conn.enter(AmqpConnectionPhase::Authenticating);
         let login = (scope.cx.access).log_in(conn.session, conn.client.peer(), credentials);
@@ -157,6 +160,14 @@ impl StompAdapter {
         let Some(login) = self.login.take().filter(|_| is_awaited) else {
             return;
         };
+        let namespace = scope.cx.topology.namespace(&login.vhost);
+        if let Ok(user) = &result
+            && (scope.cx).must_wait_to_enter(conn.session, user, namespace, None)
+        {
+            self.liveness.stop();
+            self.login.insert(login).proven = result.ok();
+            return;
+        }
         let refusal = format!("Access refused for user '{}'", login.user);
         let denied = |denied: Denied| denied.explain(&refusal);
         let entered = (result.map_err(denied)).and_then(|user| enter(user, &login, conn, scope));

@@ -39,6 +39,7 @@ mod liveness;
 mod login;
 mod message_frame;
 mod receipts;
+mod rehearsal;
 mod send;
 mod settings;
 mod steps;
@@ -98,6 +99,8 @@ pub(crate) struct StompAdapter {
     is_prepared: bool,
     /// The socket is not read, because its next frame waits.
     is_held: bool,
+    /// The next frame waits for an outside backend.
+    is_undecided: bool,
     /// Frames after DISCONNECT are discarded.
     is_disconnecting: bool,
 }
@@ -106,7 +109,7 @@ pub(crate) struct StompAdapter {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FrameProgress {
     Consumed,
-    /// The frame is executed again after its steps, or after an alarm.
+    /// The frame is executed again after its steps, an alarm, or the decisions of a backend.
     Repeat,
 }
 
@@ -130,6 +133,7 @@ impl StompAdapter {
             abandoned: None,
             is_prepared: false,
             is_held: false,
+            is_undecided: false,
             is_disconnecting: false,
         }
     }
@@ -206,7 +210,7 @@ impl StompAdapter {
     }
 
     fn waits(&self, conn: &AmqpConnection) -> bool {
-        !self.steps.is_empty() || conn.is_paused() || self.receipts.is_full()
+        !self.steps.is_empty() || self.is_undecided || conn.is_paused() || self.receipts.is_full()
     }
 
     fn handle_frame(
@@ -241,6 +245,10 @@ impl StompAdapter {
             _ if conn.phase() != AmqpConnectionPhase::Running => {
                 let detail = "You must log in using CONNECT first";
                 return Err(AdapterError::frame("Illegal command", detail));
+            }
+            _ if self.frame_must_wait(frame, conn, scope) => {
+                self.is_undecided = true;
+                return Ok(FrameProgress::Repeat);
             }
             StompCommand::Send => return self.send(frame, conn, scope),
             StompCommand::Ack | StompCommand::Nack => self.acknowledge(frame, conn, scope)?,

@@ -50,6 +50,43 @@ pub(crate) enum AdaptedAnswer {
     Ended,
 }
 
+impl AdapterStep {
+    /// The method of a step that consists of one.
+    pub fn method(&self) -> Option<Method<'_>> {
+        match self {
+            AdapterStep::Declare(declaration) => Some(declaration.method()),
+            AdapterStep::Bind {
+                queue,
+                exchange,
+                key,
+            } => Some(Method::QueueBind {
+                queue,
+                exchange,
+                routing_key: key,
+                nowait: true,
+                arguments: TableRef::EMPTY,
+            }),
+            AdapterStep::Delete(queue) | AdapterStep::DeleteUnused(queue) => {
+                Some(Method::QueueDelete {
+                    queue,
+                    if_unused: matches!(self, AdapterStep::DeleteUnused(_)),
+                    if_empty: false,
+                    nowait: true,
+                })
+            }
+            AdapterStep::Consume(..)
+            | AdapterStep::ConsumeReplies(_)
+            | AdapterStep::Cancel(_)
+            | AdapterStep::EndSubscription(_)
+            | AdapterStep::Notify(_)
+            | AdapterStep::Barrier
+            | AdapterStep::Disconnect
+            | AdapterStep::Finish
+            | AdapterStep::Repeat => None,
+        }
+    }
+}
+
 impl AdaptedAnswer {
     #[cold]
     pub fn add(method: &Method<'_>, answers: &mut Vec<AdaptedAnswer>) {
@@ -77,7 +114,9 @@ impl StompAdapter {
             for answer in conn.take_answers() {
                 self.answered(answer, conn, scope);
             }
-            let waits = conn.pending.contains(CHANNEL) || conn.is_paused();
+            let waits = conn.pending.contains(CHANNEL)
+                || conn.is_paused()
+                || conn.client.rights().is_asked() && self.step_must_wait(conn, scope);
             let is_due = |step: &mut AdapterStep| {
                 !waits && (self.receipts.is_empty() || !matches!(step, AdapterStep::Disconnect))
             };
@@ -98,20 +137,11 @@ impl StompAdapter {
         scope: &mut AmqpScope<'_, '_>,
     ) {
         match step {
-            AdapterStep::Declare(declaration) => call(declaration.method(), conn, scope),
-            AdapterStep::Bind {
-                queue,
-                exchange,
-                key,
-            } => {
-                let bind = Method::QueueBind {
-                    queue: &queue,
-                    exchange: &exchange,
-                    routing_key: &key,
-                    nowait: true,
-                    arguments: TableRef::EMPTY,
-                };
-                call(bind, conn, scope);
+            AdapterStep::Declare(_)
+            | AdapterStep::Bind { .. }
+            | AdapterStep::Delete(_)
+            | AdapterStep::DeleteUnused(_) => {
+                call(step.method().expect("these have one"), conn, scope);
             }
             AdapterStep::Consume(number, consumer) => self.consume(number, consumer, conn, scope),
             AdapterStep::ConsumeReplies(number) => {
@@ -132,15 +162,6 @@ impl StompAdapter {
             }
             AdapterStep::EndSubscription(number) => self.end_subscription(number, conn, scope),
             AdapterStep::Notify(notice) => scope.shared.jms.notify(notice),
-            AdapterStep::Delete(ref queue) | AdapterStep::DeleteUnused(ref queue) => {
-                let delete = Method::QueueDelete {
-                    queue,
-                    if_unused: matches!(step, AdapterStep::DeleteUnused(_)),
-                    if_empty: false,
-                    nowait: true,
-                };
-                call(delete, conn, scope);
-            }
             AdapterStep::Barrier => {
                 let barrier = |token| Command::Barrier { token };
                 if let Err(error) = conn.request(AT, AmqpContinuation::Barrier, scope, barrier) {

@@ -32,6 +32,8 @@ pub(crate) struct JmsClient {
     /// The client has sent to a JMS destination.
     pub has_sent: bool,
     pub(super) recent: RecentAddress,
+    /// They wait for an outside backend, for a limited time.
+    pub(super) new_queues: Vec<super::queue_set::NewQueue>,
     pub(super) waiting: WaitingSends,
     pub(super) transactions: LocalTransactions,
 }
@@ -57,6 +59,7 @@ impl JmsClient {
             has_no_local: false,
             has_sent: false,
             recent: RecentAddress::default(),
+            new_queues: Vec::new(),
             waiting: WaitingSends::default(),
             transactions: LocalTransactions::default(),
         }

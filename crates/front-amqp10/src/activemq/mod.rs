@@ -37,8 +37,8 @@ use crate::error::Amqp10Error;
 pub(crate) use destination::named_kind;
 pub(crate) use identity::{JmsClient, attach_refused, ended, opened};
 pub(crate) use source::attach_source;
-pub(crate) use subscription::attach_without_source;
-pub(crate) use target::{attach_target, relay};
+pub(crate) use subscription::{attach_without_source, rehearse_source};
+pub(crate) use target::{attach_target, rehearse_target, relay};
 
 /// What `open` offers for this dialect.
 pub(crate) const CAPABILITIES: &[&str] =

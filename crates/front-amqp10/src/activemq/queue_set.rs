@@ -171,11 +171,14 @@ impl LinkQueues {
     ) -> Result<(), Amqp10Error> {
         let mut turns = self.turns.borrow_mut();
         // A wildcard stands for the queues that its user may read.
-        if turns.link.is_none()
-            || turns.members.values().any(|member| member.queue == queue)
-            || !scope.client.rights.may_read_queue(queue, scope.cx)
-        {
+        if turns.link.is_none() || turns.members.values().any(|member| member.queue == queue) {
             return Ok(());
+        }
+        if !scope.client.rights.may_read_queue(queue, scope.cx) {
+            return match scope.client.rights.lacks_answers(scope.cx) {
+                true => Err(jms::undecided(name).into()),
+                false => Ok(()),
+            };
         }
         let place = DestinationName::new(DestinationKind::Queue, name);
         turns.add(
@@ -270,6 +273,30 @@ impl Amqp10Session {
     }
 }
 
+/// A new queue, and a link that follows it.
+pub(super) type NewQueue = (LinkNumber, Rc<LinkQueues>, QueueId);
+
+impl crate::connection::Amqp10Connection {
+    /// Gives the new queues to their links, unless an outside backend must first decide about them.
+    pub fn follow_undecided(&mut self, scope: &mut Amqp10Scope<'_, '_>) {
+        let client = &*scope.client;
+        if client.rights.must_wait(scope.cx, |rehearsal| {
+            for (.., queue) in &client.jms.new_queues {
+                rehearsal.needs_queue(gateway::access::Action::Read, *queue);
+            }
+        }) {
+            return;
+        }
+        for (link, queues, id) in std::mem::take(&mut scope.client.jms.new_queues) {
+            if let Some(queue) = scope.cx.topology.queue_by_id(id)
+                && let Err(error) = queues.follow(id, &queue.spec.name, scope)
+            {
+                self.fail_link(link, &error, scope);
+            }
+        }
+    }
+}
+
 impl Amqp10Frontend {
     /// Gives a new queue to the links whose names match it. A link that has no room for it ends.
     pub(crate) fn follow_queue(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
@@ -288,10 +315,12 @@ impl Amqp10Frontend {
             Vec::from_iter(followers.map(|(link, queues)| (*link, Rc::clone(queues))))
         {
             self.with(session, cx, |connection, scope| {
-                if scope.client.namespace == spec.namespace
-                    && let Err(error) = queues.follow(*id, &spec.name, scope)
-                {
-                    connection.fail_link(link, &error, scope);
+                if scope.client.namespace == spec.namespace {
+                    let line = &mut scope.client.jms.new_queues;
+                    line.push((link, queues, *id));
+                    if line.len() == 1 {
+                        connection.follow_undecided(scope);
+                    }
                 }
             });
         }

@@ -12,11 +12,14 @@ use broker::id::{QueueId, Token};
 use broker::refusal::Refusal;
 use broker::topology::{BindingTarget, Pattern, TopologyChange};
 use declarations::activemq::destination::DestinationName;
+use declarations::activemq::destination::split_composite;
 use declarations::activemq::names::subscription_queue;
+use gateway::guard::Rehearsal;
 use gateway::refused_change::ChangeKind;
 use jms::{SubscriptionStep, TopicSubscription};
 use openwire::{ConsumerInfo, Destination, DestinationKind};
 
+use super::destination::{destination_of, kind_of};
 use super::source::attach_to_subscription;
 use crate::error::Amqp10Error;
 use crate::node::AttachStep;
@@ -77,6 +80,33 @@ fn name_of<'a>(link: &'a str, capabilities: Symbols<'_>, container: &'a str) -> 
         },
         name,
     )
+}
+
+/// For a link from a JMS destination, or from a subscription that only its name finds.
+pub(crate) fn rehearse_source(
+    attach: &Attach<'_>,
+    scope: &Amqp10Scope<'_, '_>,
+    rehearsal: &Rehearsal<'_, '_>,
+) {
+    let capabilities = attach
+        .source
+        .map_or(attach.desired_capabilities, |it| it.capabilities);
+    let (client, name) = name_of(attach.name, capabilities, &scope.client.container_id);
+    let name = match attach.source.as_ref().map(SubscriptionKind::of) {
+        Some(SubscriptionKind::Own) => None,
+        Some(SubscriptionKind::Shared) => Some([name, VOLATILE].concat()),
+        Some(SubscriptionKind::Durable | SubscriptionKind::SharedDurable) | None => {
+            Some(name.to_owned())
+        }
+    };
+    if let Some(name) = name {
+        jms::rehearse_subscription(&subscription_queue(client, &name), rehearsal);
+    }
+    if let Some(address) = attach.source.and_then(|it| it.address)
+        && let Ok((places, _)) = split_composite(&destination_of(address, kind_of(capabilities)))
+    {
+        jms::rehearse_consumer(&places, rehearsal);
+    }
 }
 
 /// `number` is that of the consumer in its connection.

@@ -6,6 +6,7 @@ use amqp10::{Attach, Target, TargetOrCoordinator};
 use broker::refusal::Refusal;
 use declarations::activemq::destination::{DestinationName, split_composite};
 use formats::amqp10::received::ReceivedAmqp10;
+use gateway::guard::Rehearsal;
 use jms::JmsRights;
 use openwire::DestinationKind;
 
@@ -24,6 +25,10 @@ struct JmsTarget {
 }
 
 impl TargetNode for JmsTarget {
+    fn rehearse(&self, _: &[u8], _: &Amqp10Scope<'_, '_>, rehearsal: &Rehearsal<'_, '_>) {
+        jms::rehearse_send(&self.places, rehearsal);
+    }
+
     /// As in JMS, a failed send does not end its producer.
     fn receive(
         &self,
@@ -56,6 +61,18 @@ pub(crate) fn attach_target(
     }
     let (places, _) = split_composite(&destination_of(target.address.unwrap_or_default(), kind))?;
     attach_to(target, places.into(), None, scope)
+}
+
+/// For a link or a message to this address.
+pub(crate) fn rehearse_target(
+    address: &str,
+    kind: Option<DestinationKind>,
+    rehearsal: &Rehearsal<'_, '_>,
+) {
+    let destination = destination_of(address, kind.unwrap_or(DestinationKind::Queue));
+    if let Ok((places, _)) = split_composite(&destination) {
+        jms::rehearse_send(&places, rehearsal);
+    }
 }
 
 /// Sends a message of the anonymous relay. An error rejects it.

@@ -15,6 +15,7 @@ use amqp10::{
 use broker::command_batch::{DeliveryOutcome, MessageCopies, Positions};
 use broker::id::{Position, QueueId};
 use formats::amqp10::received::ReceivedAmqp10;
+use gateway::guard::Rehearsal;
 use jms::{SpaceRequest, TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, TRANSACTIONS_MAX};
 
 use super::held_bytes::{HeldPayload, HeldPayloads};
@@ -81,6 +82,9 @@ pub(crate) fn attach(
 }
 
 impl TargetNode for TransactionCoordinator {
+    /// A transaction is committed with the rights that its sends had.
+    fn rehearse(&self, _: &[u8], _: &Amqp10Scope<'_, '_>, _: &Rehearsal<'_, '_>) {}
+
     fn receive(
         &self,
         message: &ArrivedMessage<'_>,

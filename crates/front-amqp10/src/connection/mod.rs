@@ -4,6 +4,7 @@ mod closing;
 mod events;
 pub(crate) mod idle;
 mod open;
+mod rehearsal;
 mod report;
 mod sasl;
 
@@ -55,6 +56,8 @@ pub(crate) struct Amqp10Connection {
     /// The backlogs of all sessions together are too large.
     is_congested: bool,
     is_read_paused: bool,
+    /// The next frame waits for an outside backend.
+    is_undecided: bool,
     /// The broker's session has ended.
     is_ended: bool,
     /// For operators.
@@ -104,6 +107,7 @@ impl Amqp10Connection {
         use Amqp10Phase::{Authenticating, Ending, Flushing};
         matches!(self.phase, Authenticating | Flushing(_) | Ending(_))
             || client.answers.blocks_input()
+            || self.is_undecided
             || self.is_blocked(client)
     }
 
@@ -130,7 +134,7 @@ impl Amqp10Connection {
         if let Err(error) = self.frame(&frame, scope) {
             scope.client.fail(error);
         }
-        Some(frame.size)
+        Some(if self.is_undecided { 0 } else { frame.size })
     }
 
     fn protocol_header(&mut self, header: [u8; 8], scope: &mut Amqp10Scope<'_, '_>) {
@@ -171,6 +175,12 @@ impl Amqp10Connection {
         // It is borrowed from the result, because a move would copy the largest performative's size.
         let decoded = Performative::decode(frame.body);
         let (performative, payload) = decoded.as_ref().map_err(|malformed| *malformed)?;
+        if scope.client.rights.is_asked()
+            && self.frame_must_wait(frame.channel, (performative, payload), scope)
+        {
+            self.is_undecided = true;
+            return Ok(());
+        }
         match (self.phase, performative) {
             (Amqp10Phase::CloseSent, Performative::Close(_)) => self.close_answered(scope),
             (Amqp10Phase::CloseSent, _) => {}

@@ -196,6 +196,14 @@ fn answer(id: u32, mode: ReceiverSettleMode, state: DeliveryState<'_>) -> Perfor
 }
 
 impl IncomingLink {
+    /// The sections of the message whose last frame has this payload.
+    pub fn completed_by<'p>(&self, last: &'p [u8]) -> std::borrow::Cow<'p, [u8]> {
+        match &self.unfinished {
+            Some(earlier) => [&earlier.payload, last].concat().into(),
+            None => last.into(),
+        }
+    }
+
     /// An error ends the link.
     fn add_frame(
         &mut self,

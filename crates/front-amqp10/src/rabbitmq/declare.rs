@@ -11,10 +11,12 @@ use declarations::predeclared::{GENERATED_PREFIX, is_reserved_name};
 use declarations::rabbitmq::error::AmqpError;
 use declarations::rabbitmq::exchange::{BindingEnds, visible};
 use declarations::rabbitmq::queue::QueueDeclaration;
+use declarations::rabbitmq::queue_type;
 use declarations::rabbitmq::requester::ChangeRequester;
-use declarations::rabbitmq::{names, queue_type};
+use gateway::guard::Rehearsal;
 use gateway::refused_change::{ChangeKind, binding_name};
 
+use super::address::RabbitmqAddress;
 use crate::error::Amqp10Error;
 use crate::node::AttachStep;
 use crate::scope::Amqp10Scope;
@@ -56,6 +58,15 @@ pub(super) fn shared_queue(
     ))
 }
 
+/// For [`shared_queue`], if the address names a queue that must be created.
+pub(super) fn rehearse_shared_queue(address: &RabbitmqAddress<'_>, rehearsal: &Rehearsal<'_, '_>) {
+    if let RabbitmqAddress::DeclaredQueue(name) = address
+        && rehearsal.cx.names.queue(name).is_none()
+    {
+        rehearsal.needs_declared_queue(name, TableRef::EMPTY);
+    }
+}
+
 /// Creates a queue that ends with its link, and binds it.
 pub(super) fn bound_queue(
     exchange: &str,
@@ -66,7 +77,11 @@ pub(super) fn bound_queue(
     if exchange.is_empty() {
         return Err(AmqpError::default_exchange().into());
     }
-    let name: Arc<str> = names::generated(GENERATED_PREFIX, scope.cx.entropy).into();
+    let name: Arc<str> = (scope
+        .client
+        .rights
+        .generated_name(GENERATED_PREFIX, scope.cx))
+    .into();
     let ends = BindingEnds {
         source: exchange.into(),
         target: BindingTargetName::Queue(Arc::clone(&name)),

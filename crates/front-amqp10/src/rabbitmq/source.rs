@@ -15,6 +15,7 @@ use declarations::rabbitmq::requester::ChangeRequester;
 use declarations::resource::Resource;
 use formats::amqp10::delivery::Amqp10Delivery;
 use gateway::access::Action;
+use gateway::guard::Rehearsal;
 
 use super::address::RabbitmqAddress;
 use super::declare;
@@ -110,6 +111,25 @@ pub(crate) fn attach(
         RabbitmqAddress::Exchange { .. } => Err(Amqp10Error::invalid_field(
             "the address of a source must name a queue",
         )),
+    }
+}
+
+/// Makes the checks of [`attach`].
+pub(crate) fn rehearse(address: &RabbitmqAddress<'_>, rehearsal: &Rehearsal<'_, '_>) {
+    match address {
+        RabbitmqAddress::Queue(name) | RabbitmqAddress::DeclaredQueue(name) => {
+            if rehearsal.needs(Action::Read, Resource::Queue(name)) {
+                declare::rehearse_shared_queue(address, rehearsal);
+            }
+        }
+        RabbitmqAddress::ExchangeV1 { name, key } => {
+            let queue = rehearsal.generated_name(declarations::predeclared::GENERATED_PREFIX);
+            for action in [Action::Configure, Action::Write, Action::Read] {
+                rehearsal.needs(action, Resource::Queue(&queue));
+            }
+            rehearsal.needs_key(Action::Read, name, key.as_deref().unwrap_or_default());
+        }
+        RabbitmqAddress::Exchange { .. } => {}
     }
 }
 

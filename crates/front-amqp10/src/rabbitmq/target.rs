@@ -14,6 +14,7 @@ use declarations::rabbitmq::exchange::visible;
 use declarations::resource::Resource;
 use formats::amqp10::received::ReceivedAmqp10;
 use gateway::access::Action;
+use gateway::guard::Rehearsal;
 use gateway::guard::SendPermit;
 
 use super::address::RabbitmqAddress;
@@ -60,6 +61,12 @@ impl FoundExchange {
 }
 
 impl TargetNode for ExchangeTarget {
+    fn rehearse(&self, payload: &[u8], scope: &Amqp10Scope<'_, '_>, _: &Rehearsal<'_, '_>) {
+        if let Ok(parsed) = ReceivedAmqp10::parse(payload) {
+            rehearse_publish((&self.exchange, self.key.as_deref()), &parsed, scope);
+        }
+    }
+
     fn receive(
         &self,
         message: &ArrivedMessage<'_>,
@@ -108,6 +115,45 @@ pub(crate) fn attach(
             };
             Ok(attached(target, node))
         }
+    }
+}
+
+/// Makes the checks of [`attach`].
+pub(crate) fn rehearse(
+    address: &RabbitmqAddress<'_>,
+    scope: &Amqp10Scope<'_, '_>,
+    rehearsal: &Rehearsal<'_, '_>,
+) {
+    let (exchange, key) = route_of(address);
+    if check_write(exchange, key, scope).is_ok() {
+        declare::rehearse_shared_queue(address, rehearsal);
+    }
+}
+
+/// Makes the checks of [`relay`].
+pub(crate) fn rehearse_relayed(
+    address: &RabbitmqAddress<'_>,
+    parsed: &ReceivedAmqp10<'_>,
+    scope: &Amqp10Scope<'_, '_>,
+) {
+    rehearse_publish(route_of(address), parsed, scope);
+}
+
+fn rehearse_publish(
+    (exchange, key): (&str, Option<&str>),
+    parsed: &ReceivedAmqp10<'_>,
+    scope: &Amqp10Scope<'_, '_>,
+) {
+    let key = key.or_else(|| parsed.subject()).unwrap_or_default();
+    if key.len() <= KEY_BYTES_MAX
+        && check_write(exchange, Some(key), scope).is_ok()
+        && let Ok(address) = find_exchange(exchange, scope)
+    {
+        let _ = permit(
+            address,
+            &parsed.envelope(exchange, key, scope.cx.now),
+            scope,
+        );
     }
 }
 

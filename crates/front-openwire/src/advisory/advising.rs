@@ -18,6 +18,7 @@ use crate::connection::connections::CoordinatorScope;
 use crate::consume::consumer::OpenwireConsumer;
 use crate::consume::consumers::OpenwireConsumers;
 use crate::consume::dispatched::{Dispatched, DispatchedId};
+use crate::consume::undecided::UndecidedNews;
 use crate::limits::{ADVISORY_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX};
 use crate::wire::scope::OpenwireScope;
 
@@ -54,6 +55,24 @@ impl OpenwireConsumers {
     }
 
     pub fn send_advisory(
+        &mut self,
+        key: ConsumerKey,
+        advisory: &OpenwireAdvisory,
+        audience: AdvisoryAudience,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        if scope.client.rights().is_asked() && advisory.advisory.place().is_some() {
+            self.decide_first(
+                key,
+                UndecidedNews::Advisory(advisory.clone(), audience),
+                scope,
+            );
+        } else {
+            self.send_decided_advisory(key, advisory, audience, scope);
+        }
+    }
+
+    pub fn send_decided_advisory(
         &mut self,
         key: ConsumerKey,
         advisory: &OpenwireAdvisory,

@@ -108,6 +108,14 @@ impl OpenwireAdvisory {
         matches!(command, Some(OpenwireCommand::ConsumerInfo(_)))
     }
 
+    /// For the destinations that it names.
+    pub fn rehearse(&self, rehearsal: &gateway::guard::Rehearsal<'_, '_>) {
+        let gateway::guard::Rehearsal { rights, cx } = rehearsal;
+        if self.advisory.is_shown_to(rights, false, cx) {
+            self.command_for(|place| self.advisory.may_name(place, rights, false, cx));
+        }
+    }
+
     /// The command as a watcher may see it. Of a composite destination, it sees only the part that the advisory is
     /// about, unless it may see all.
     fn command_for(

@@ -138,6 +138,9 @@ impl OpenwireConnection {
             let text = "The connection is not registered";
             return Err(alone(OpenwireError::illegal_state(text)));
         }
+        if scope.must_wait(|scope, rehearsal| self.rehearse(&command, scope, rehearsal)) {
+            return Ok(CommandProgress::Retry);
+        }
         let refused = scope.wire.waiting.take_refusal();
         match command {
             OpenwireCommand::Message(mut message) => {

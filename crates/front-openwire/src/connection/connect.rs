@@ -39,6 +39,15 @@ impl OpenwireConnection {
             scope.wire.waiting.add_barrier();
             return Ok(CommandProgress::Retry);
         };
+        let namespace = scope
+            .cx
+            .topology
+            .namespace_by_id(scope.cx.names.namespace());
+        if (scope.cx).must_wait_to_enter(scope.session, &user, namespace, None) {
+            (scope.client.login, scope.client.awaits_login) = (Some(Ok(user)), true);
+            scope.wire.waiting.await_rights();
+            return Ok(CommandProgress::Retry);
+        }
         let entered = scope.cx.enter_own_namespace(scope.session, &user);
         entered.map_err(|refusal| entry_error(refusal, user.name()))?;
         admit_peer(&user, scope)?;

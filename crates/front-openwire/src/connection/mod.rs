@@ -9,6 +9,7 @@ pub(crate) mod connect;
 pub(crate) mod connections;
 mod events;
 pub(crate) mod input;
+mod rehearsal;
 mod removal;
 mod report;
 

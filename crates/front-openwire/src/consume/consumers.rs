@@ -28,6 +28,8 @@ pub(crate) struct OpenwireConsumers {
     pub(super) recovering: Option<Box<SubscriptionRecovery>>,
     /// Set while a retroactive consumer is opened.
     pub retained: Option<Box<RetainedRecovery>>,
+    /// Set while some wait. Most connections never need it.
+    pub(super) undecided: Option<Box<super::undecided::UndecidedLine>>,
 }
 
 impl OpenwireConsumers {

@@ -13,6 +13,7 @@ use super::attachments::{AttachmentSource, QueueAttachment};
 use super::consumer::OpenwireConsumer;
 use super::consumers::OpenwireConsumers;
 use super::requeue::{LastDelivered, requeue};
+use super::undecided::{UNDECIDED_MAX, UndecidedNews};
 use crate::advisory::messages::ConsumedOrder;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
@@ -83,13 +84,34 @@ impl OpenwireConsumers {
         name: &str,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
+        if !scope.client.rights().is_asked() {
+            self.follow_decided(key, queue, name, scope);
+        } else if self.get(key).is_some_and(|it| it.attachments.follows(name))
+            && !self.decide_first(key, UndecidedNews::Queue(queue), scope)
+        {
+            let what = "the number of undecided rights";
+            self.report_missed(key, name, OpenwireError::limit(what, UNDECIDED_MAX), scope);
+        }
+    }
+
+    pub(super) fn follow_decided(
+        &mut self,
+        key: ConsumerKey,
+        queue: QueueId,
+        name: &str,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
         let Some(consumer) = self.get(key) else {
             return;
         };
         // A wildcard stands for the queues that its user may read.
-        if !consumer.attachments.follows(name)
-            || !scope.client.rights().may_read_queue(queue, scope.cx)
-        {
+        if !consumer.attachments.follows(name) {
+            return;
+        }
+        if !scope.client.rights().may_read_queue(queue, scope.cx) {
+            if scope.client.rights().lacks_answers(scope.cx) {
+                self.report_missed(key, name, jms::undecided(name), scope);
+            }
             return;
         }
         let mode = consumer.queue_ack_mode();

@@ -16,4 +16,5 @@ mod pull;
 pub(crate) mod requeue;
 pub(crate) mod subscription;
 pub(crate) mod subscription_recovery;
+pub(crate) mod undecided;
 pub(crate) mod window;

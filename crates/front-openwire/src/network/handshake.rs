@@ -263,6 +263,11 @@ pub(crate) fn admit_peer(
     let Some(peer) = &mut scope.wire.network else {
         return Ok(());
     };
+    // Its demand comes and goes without a request that could wait.
+    if let gateway::access::RightsSource::Asked(_) = user.rights() {
+        let text = "A network bridge needs a user whose rights are stored, or come with its login";
+        return Err(OpenwireError::new(ExceptionClass::Security, text));
+    }
     let text = peer.properties.take().unwrap_or_default().to_string();
     let (options, ignored) = BridgeOptions::from_properties(&text)
         .map_err(|why| OpenwireError::new(ExceptionClass::Io, why))?;

@@ -141,8 +141,7 @@ impl OpenwireSessions {
             return Ok(None);
         };
         let name = destination.physical_name.as_str().unwrap_or_default();
-        let subjects = [BROKER, DESTINATION, SUBSCRIPTION];
-        if !subjects.iter().any(|subject| name.starts_with(subject)) {
+        if !is_subject(name) {
             return Ok(None);
         }
         let place = single(destination)?;
@@ -174,6 +173,24 @@ impl OpenwireSessions {
         scope.respond(request.base);
         self.acknowledge_window(request, scope);
         Ok(Some(CommandProgress::Done))
+    }
+
+    /// Checks the rights for all that the replies would name. Returns whether the message is a request.
+    pub fn rehearse_statistics(
+        &self,
+        place: &DestinationName,
+        request: &Message<'_>,
+        consumers: &OpenwireConsumers,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> bool {
+        request.reply_to.is_some()
+            && is_subject(&place.name)
+            && scope
+                .client
+                .jms_rights()
+                .check_send(place, scope.cx)
+                .is_ok()
+            && self.statistics(place, request, consumers, scope).is_ok()
     }
 
     fn statistics(
@@ -416,6 +433,11 @@ fn subscription_statistics(
     Ok(replies
         .map(|(owner, consumer)| consumer_statistics(owner, consumer, scope))
         .collect())
+}
+
+fn is_subject(name: &str) -> bool {
+    let subjects = [BROKER, DESTINATION, SUBSCRIPTION];
+    subjects.iter().any(|subject| name.starts_with(subject))
 }
 
 fn may_read(place: &DestinationName, scope: &OpenwireScope<'_, '_>) -> bool {

@@ -31,7 +31,7 @@ pub(crate) struct OpenwireProducer {
 pub(crate) struct OpenwireSessions {
     sessions: BTreeSet<i64>,
     producers: HashMap<ProducerKey, OpenwireProducer>,
-    pub(super) recent: RecentDestination,
+    pub recent: RecentDestination,
 }
 
 impl OpenwireSessions {

@@ -131,6 +131,13 @@ impl StompConnection {
             )));
         }
         let place = DestinationName::new(DestinationKind::Queue, name);
+        if scope.must_wait(|_, rehearsal| {
+            rehearsal.needs_change(&TopologyChange::DeclareQueue(spec.clone()));
+            let target = spec.options.dead_letter.as_ref();
+            target.map(|it| rehearsal.needs_key(Action::Write, &it.address, ""))
+        }) {
+            return Ok(CommandProgress::Retry);
+        }
         scope
             .client
             .jms_rights()
@@ -165,11 +172,17 @@ impl StompConnection {
         // Checked first, so that a refused subscription leaves no queue.
         let source = DestinationName::of_exchange(exchange, key);
         let target = DestinationName::new(DestinationKind::Queue, queue.name);
-        for (action, place, what) in [
+        let needs = [
             (Action::Read, &source, "read from"),
             (Action::Write, &target, "write to"),
             (Action::Read, &target, "read from"),
-        ] {
+        ];
+        if scope.must_wait(|_, rehearsal| {
+            (needs.iter()).all(|(action, place, _)| rehearsal.needs_jms(*action, &place.object()))
+        }) {
+            return Ok(CommandProgress::Retry);
+        }
+        for (action, place, what) in needs {
             scope
                 .client
                 .jms_rights()

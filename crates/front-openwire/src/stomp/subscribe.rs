@@ -236,6 +236,9 @@ impl StompConnection {
         }
         subscription.shows_exchange = true;
         let place = DestinationName::new(DestinationKind::Queue, &name);
+        if scope.must_wait(|_, rehearsal| rehearsal.needs_jms(Action::Read, &place.object())) {
+            return Ok(None);
+        }
         scope
             .client
             .jms_rights()
@@ -280,16 +283,26 @@ impl StompConnection {
                 ));
             }
         };
-        let bound_queue = number.and_then(|number| subscriptions.remove(number)?.bound_queue);
-        if let Some(number) = number {
-            conn.close_consumer((DEFAULT_SESSION, number), LastDelivered::Unknown, scope);
-        }
+        let bound_queue = number.and_then(|number| subscriptions.get(number)?.bound_queue.clone());
         // RabbitMQ's clients end a durable subscription with the headers that began it. No other queue is deleted.
         let derived = destination.zip(id).filter(|_| number.is_none());
         let derived = derived.map(|(to, id)| stomp_subscription_queue(to, id));
         let deleted = bound_queue.map(String::from).or(derived);
         let deleted = deleted.filter(|name| scope.cx.names.queue(name).is_some());
-        match (deleted.filter(|_| durable(frame) == Some(true)), number) {
+        let deleted = deleted.filter(|_| durable(frame) == Some(true));
+        if scope.must_wait(|_, rehearsal| {
+            let queue = deleted
+                .as_deref()
+                .map(declarations::resource::Resource::Queue);
+            queue.map(|queue| rehearsal.needs(Action::Configure, queue))
+        }) {
+            return Ok(CommandProgress::Retry);
+        }
+        if let Some(number) = number {
+            scope.wire.stomp().subscriptions.remove(number);
+            conn.close_consumer((DEFAULT_SESSION, number), LastDelivered::Unknown, scope);
+        }
+        match (deleted, number) {
             (Some(name), _) => {
                 let place = DestinationName::new(DestinationKind::Queue, &name);
                 scope.client.jms_rights().authorize(

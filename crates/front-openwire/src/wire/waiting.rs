@@ -21,6 +21,8 @@ pub(crate) struct WaitingCommand {
     barriers: u32,
     /// The command will be executed again. It goes before the sends that an alarm has blocked.
     is_retrying: bool,
+    /// One of the barriers stands for the decisions of an outside backend.
+    awaits_rights: bool,
     /// The first request that was refused.
     refusal: Option<Refusal>,
     /// A browser that waits until earlier sends of its connection are stored.
@@ -51,7 +53,19 @@ impl WaitingCommand {
 
     /// The command was executed once.
     pub fn set_progress(&mut self, progress: CommandProgress) {
-        self.is_retrying = progress == CommandProgress::Retry;
+        // A command that waits for its rights has not begun, and so gets no precedence by that.
+        if !self.awaits_rights {
+            self.is_retrying = progress == CommandProgress::Retry;
+        }
+    }
+
+    pub fn await_rights(&mut self) {
+        self.barriers += u32::from(!std::mem::replace(&mut self.awaits_rights, true));
+    }
+
+    /// Returns whether there is a barrier to remove.
+    pub fn take_rights_wait(&mut self) -> bool {
+        std::mem::take(&mut self.awaits_rights)
     }
 
     /// A request of the command was refused. The first refusal counts.

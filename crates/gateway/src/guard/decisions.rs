@@ -20,7 +20,7 @@ use crate::access::{
 /// Questions of one connection that have no answer yet.
 const OPEN_MAX: usize = 16;
 /// Questions for one request. Further rights count as refused.
-const QUESTIONS_MAX: usize = 1024;
+const QUESTIONS_MAX: usize = 4096;
 /// How long a request waits. Askers have a shorter limit of their own.
 const WAIT_MS_MAX: u64 = 30_000;
 /// A request that is tried again later than this after its answers begins anew.
@@ -56,6 +56,8 @@ struct DecisionsState {
 }
 
 struct SessionDecisions {
+    /// That of the login for which the decisions hold. An OpenWire client can log in again as another user.
+    asker: Arc<dyn RightsAsker>,
     namespace: NamespaceId,
     vhost: Arc<str>,
     client_id: Option<Arc<str>>,
@@ -63,12 +65,21 @@ struct SessionDecisions {
     name_bits: [u64; 2],
     /// About names, and about keys: many keys must not displace the decision about a queue.
     tables: [DecisionTable; 2],
-    /// The questions without an answer, and when they were asked.
-    open: Vec<(Box<[u8]>, Millis)>,
+    open: Vec<OpenQuestion>,
     /// Counts the uses of decisions.
     uses: u64,
     rehearsal: Option<RehearsalState>,
+    /// The last rehearsal has taken a right as refused, because the backend has not decided it.
+    lacks_answers: bool,
     wait: Option<RequestWait>,
+}
+
+/// A question without an answer.
+struct OpenQuestion {
+    key: Box<[u8]>,
+    asked: Millis,
+    /// It is that of an earlier login.
+    is_void: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -92,6 +103,7 @@ struct DecisionTable {
 
 struct KnownDecision {
     is_permitted: bool,
+    has_failed: bool,
     decided: Millis,
     /// From then on, a use asks again without waiting.
     renewed: Millis,
@@ -111,34 +123,41 @@ pub(super) struct Asking<'a> {
 }
 
 impl Decisions {
-    /// Prepares a connection for decisions in one virtual host. Those for another are forgotten.
+    /// Prepares a connection for the decisions of one login in one virtual host. Others are forgotten.
     pub(super) fn open(
         &self,
-        session: SessionId,
+        (session, asker): (SessionId, &Arc<dyn RightsAsker>),
         (namespace, vhost): (NamespaceId, &Arc<str>),
         client_id: Option<&str>,
         entropy: &mut dyn FnMut() -> u64,
     ) {
-        let sessions = &mut self.0.borrow_mut().sessions;
-        if (sessions.get(&session)).is_some_and(|own| own.namespace == namespace) {
+        let is_same = |own: &mut SessionDecisions| {
+            own.namespace == namespace && Arc::ptr_eq(&own.asker, asker)
+        };
+        if self.with(session, is_same) == Some(true) {
             return;
         }
+        let open = self.with(session, |own| std::mem::take(&mut own.open));
+        let mut open = open.unwrap_or_default();
+        open.iter_mut().for_each(|it| it.is_void = true);
+        self.forget(session);
         let own = SessionDecisions {
+            asker: Arc::clone(asker),
             namespace,
             vhost: Arc::clone(vhost),
             client_id: client_id.map(Arc::from),
             name_bits: [entropy(), entropy()],
             tables: Default::default(),
-            open: Vec::new(),
+            open,
             uses: 0,
             rehearsal: None,
+            lacks_answers: false,
             wait: None,
         };
-        sessions.insert(session, Box::new(own));
+        self.0.borrow_mut().sessions.insert(session, Box::new(own));
     }
 
-    /// The connection is closed, or its user has logged out.
-    pub fn forget(&self, session: SessionId) {
+    pub(crate) fn forget(&self, session: SessionId) {
         let state = &mut *self.0.borrow_mut();
         if !state.sessions.is_empty()
             && let Some(wait) = state.sessions.remove(&session).and_then(|own| own.wait)
@@ -149,7 +168,7 @@ impl Decisions {
 
     /// Whether the input of a connection must wait for an answer.
     #[inline]
-    pub fn holds(&self, session: SessionId) -> bool {
+    pub(crate) fn holds(&self, session: SessionId) -> bool {
         let state = self.0.borrow();
         !state.deadlines.is_empty()
             && (state
@@ -188,12 +207,12 @@ impl Decisions {
         };
         let right = WantedRight::of(&question.about);
         right.write_key(&mut state.key);
-        let place = own.open.iter().position(|(key, _)| **key == *state.key);
-        let Some(place) = place.filter(|_| own.vhost == question.vhost) else {
+        let Some(place) = own.open.iter().position(|it| *it.key == *state.key) else {
             return false;
         };
-        own.open.swap_remove(place);
-        own.record(right, &state.key, decision, now);
+        if !own.open.swap_remove(place).is_void {
+            own.record(right, &state.key, decision, now);
+        }
         let wait = own.wait.as_mut().filter(|wait| wait.released.is_none());
         let Some(wait) = wait.filter(|_| own.open.is_empty()) else {
             return false;
@@ -212,7 +231,7 @@ impl Decisions {
             if own.wait.is_none() {
                 own.tables.iter_mut().for_each(DecisionTable::evict);
             }
-            own.rehearsal = Some(RehearsalState::default());
+            (own.rehearsal, own.lacks_answers) = (Some(RehearsalState::default()), false);
         });
         checks();
         let state = &mut *self.0.borrow_mut();
@@ -249,6 +268,25 @@ impl Decisions {
         own.permits(asking, right, &state.key)
     }
 
+    pub(super) fn lacks_answers(&self, session: SessionId) -> bool {
+        self.with(session, |own| own.lacks_answers) == Some(true)
+    }
+
+    /// Whether the last decision has permitted a right. Asks nothing.
+    pub(super) fn has_permitted(&self, session: SessionId, right: WantedRight<'_>) -> bool {
+        let state = &mut *self.0.borrow_mut();
+        right.write_key(&mut state.key);
+        let own = state.sessions.get(&session);
+        let known = own.and_then(|own| own.tables[right.table()].entries.get(&*state.key));
+        known.is_some_and(|it| it.is_permitted)
+    }
+
+    /// The questions of all connections that have no answer yet.
+    pub(crate) fn open_questions(&self) -> usize {
+        let state = self.0.borrow();
+        state.sessions.values().map(|own| own.open.len()).sum()
+    }
+
     /// With `next`, the bits are used up.
     pub(super) fn name_bits(
         &self,
@@ -282,12 +320,13 @@ impl SessionDecisions {
             known.last_use = known.last_use.max(if keeps { u64::MAX } else { self.uses });
             let is_awaited = waiting_since.is_some_and(|since| since <= known.decided);
             if now < known.renewed || is_awaited {
+                self.lacks_answers |= known.has_failed && self.rehearsal.is_some();
                 return known.is_permitted;
             }
             (is_permitted, is_valid) = (known.is_permitted, now < known.expires);
         }
         if self.rehearsal.is_none() || is_valid {
-            if self.wait.is_none() && self.rehearsal.is_none() {
+            if !is_permitted && self.wait.is_none() && self.rehearsal.is_none() {
                 self.tables[right.table()].evict();
             }
             return self.ask(asking, right, key).unwrap_or(is_permitted);
@@ -296,6 +335,7 @@ impl SessionDecisions {
             if let Some(known) = self.tables[right.table()].entries.get_mut(key) {
                 known.is_permitted = false;
             }
+            self.lacks_answers = true;
             return false;
         }
         self.wait.get_or_insert(RequestWait::new(now));
@@ -309,9 +349,9 @@ impl SessionDecisions {
     /// Returns the answer if it is given at once.
     fn ask(&mut self, asking: Asking<'_>, right: WantedRight<'_>, key: &[u8]) -> Option<bool> {
         // An asker that has lost a question must not block its place for ever.
-        let is_lost = |asked: &Millis| asked.plus(WAIT_MS_MAX) <= asking.now;
-        self.open.retain(|(_, asked)| !is_lost(asked));
-        if self.open.len() == OPEN_MAX || self.open.iter().any(|(open, _)| **open == *key) {
+        self.open
+            .retain(|it| asking.now < it.asked.plus(WAIT_MS_MAX));
+        if self.open.len() == OPEN_MAX || self.open.iter().any(|it| *it.key == *key) {
             return None;
         }
         if let (Some(wait), Some(_)) = (&mut self.wait, self.rehearsal) {
@@ -319,7 +359,11 @@ impl SessionDecisions {
         }
         let question = right.question(&self.vhost, self.client_id.clone());
         let Some(decision) = asking.access.ask(asking.session, asking.asker, question) else {
-            self.open.push((key.into(), asking.now));
+            self.open.push(OpenQuestion {
+                key: key.into(),
+                asked: asking.now,
+                is_void: false,
+            });
             return None;
         };
         Some(self.record(right, key, decision, asking.now))
@@ -352,8 +396,10 @@ impl SessionDecisions {
         let is_permitted = decision.answer == RightsAnswer::Allow;
         let ttl_ms = decision.ttl_ms.clamp(TTL_MS_MIN, u32::MAX.into());
         let keeps = self.rehearsal.is_some_and(|it| it.keeps);
+        self.lacks_answers |= has_failed && self.rehearsal.is_some();
         let known = KnownDecision {
             is_permitted,
+            has_failed,
             decided: now,
             renewed: now.plus(if is_permitted { ttl_ms / 4 * 3 } else { ttl_ms }),
             expires: now.plus(ttl_ms),

@@ -11,6 +11,7 @@ use declarations::resource::Resource;
 
 use super::Rights;
 use super::decisions::{Asking, WantedRight};
+use super::rights::ACTIONS;
 use crate::access::{Action, RightsAsker, RightsSource, User, VhostGrants};
 use crate::frontend::Context;
 
@@ -59,6 +60,17 @@ impl Rights {
             now: cx.now,
         };
         Some(cx.decisions.permits(asking, right))
+    }
+
+    /// The three rights, for a check that any of them passes. A backend is not asked about another while it has
+    /// permitted one.
+    pub(super) fn likeliest_first(&self, resource: Resource<'_>, cx: &Context<'_>) -> [Action; 3] {
+        let mut actions = ACTIONS;
+        if self.is_asked() {
+            let right = |action: &Action| WantedRight::on(*action, resource);
+            actions.sort_by_key(|it| !cx.decisions.has_permitted(self.session, right(it)));
+        }
+        actions
     }
 
     /// For a user without stored rights.

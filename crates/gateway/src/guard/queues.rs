@@ -63,10 +63,14 @@ impl Rights {
         queue: QueueId,
         cx: &Context<'_>,
     ) -> Result<(), Forbidden> {
-        let check = |action| self.check_queue_by_id(action, queue, cx);
-        check(Action::Write)
-            .or_else(|_| check(Action::Read))
-            .or_else(|_| check(Action::Configure))
+        let Some(queue) = cx.topology.queue_by_id(queue) else {
+            return Ok(());
+        };
+        let check = |action| self.check_queue(action, queue, cx);
+        let [first, second, third] = self.likeliest_first(Resource::Queue(&queue.spec.name), cx);
+        check(first)
+            .or_else(|_| check(second))
+            .or_else(|_| check(third))
     }
 
     pub(super) fn check_queue_by_name(

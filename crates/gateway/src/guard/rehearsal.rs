@@ -8,9 +8,11 @@
 //!
 //! So a rehearsal permits nothing. If it lacks a check, the request is refused; the property of rights finds that.
 
+use amqp::TableRef;
 use broker::id::{QueueId, SessionId};
 use broker::topology::{Namespace, NamespaceAccess, TopologyChange};
 use declarations::activemq::object::JmsObject;
+use declarations::rabbitmq::arguments::alternate;
 use declarations::rabbitmq::names::generated;
 use declarations::resource::Resource;
 
@@ -40,6 +42,12 @@ impl Rights {
             && cx.decisions.rehearse(self.session, cx.now, || {
                 checks(&Rehearsal { rights: self, cx });
             })
+    }
+
+    /// Whether the last rehearsal has ended without some answers: the backend has failed, or they were too many. A
+    /// request that would leave out what is refused, without a word, must fail then.
+    pub fn lacks_answers(&self, cx: &Context<'_>) -> bool {
+        self.is_asked() && cx.decisions.lacks_answers(self.session)
     }
 
     /// A random name for a new queue. The rehearsal has seen it as [`Rehearsal::generated_name`].
@@ -82,6 +90,42 @@ impl Rehearsal<'_, '_> {
         (self.rights.check_queue_by_id(action, queue, self.cx)).is_ok()
     }
 
+    /// For an exchange that gets the messages of another.
+    pub fn needs_every_key(&self, exchange: &str) -> bool {
+        self.rights.check_every_key(exchange, self.cx).is_ok()
+    }
+
+    /// For RabbitMQ's declaration of a queue with these arguments.
+    pub fn needs_declared_queue(&self, name: &str, arguments: TableRef<'_>) -> bool {
+        let text = |argument: &str| {
+            let value = arguments.find(argument)?.as_long_string()?;
+            Some(String::from_utf8_lossy(value))
+        };
+        let is_new = (self.cx.names.queue(name)).is_none_or(|it| it.spec.implicit);
+        let dead_letters = text("x-dead-letter-exchange").filter(|_| is_new);
+        self.needs(Action::Configure, Resource::Queue(name))
+            && dead_letters.is_none_or(|exchange| {
+                self.needs(Action::Read, Resource::Queue(name))
+                    && self.needs(Action::Write, Resource::Address(&exchange))
+                    && match text("x-dead-letter-routing-key") {
+                        Some(key) => self.needs_key(Action::Write, &exchange, &key),
+                        None => self.needs_every_key(&exchange),
+                    }
+            })
+    }
+
+    /// The same for an exchange.
+    pub fn needs_declared_exchange(&self, name: &str, arguments: TableRef<'_>) -> bool {
+        let alternate = alternate(name, arguments).ok().flatten();
+        let alternate = alternate.filter(|_| self.cx.names.address(name).is_none());
+        self.needs(Action::Configure, Resource::Address(name))
+            && alternate.is_none_or(|alternate| {
+                self.needs(Action::Read, Resource::Address(name))
+                    && self.needs(Action::Write, Resource::Address(&alternate))
+                    && self.needs_every_key(&alternate)
+            })
+    }
+
     pub fn needs_change(&self, change: &TopologyChange) -> bool {
         self.rights.check_change(change, self.cx).is_ok()
     }
@@ -108,11 +152,12 @@ impl Context<'_> {
         namespace: Option<&Namespace>,
         client_id: Option<&str>,
     ) -> bool {
-        let (RightsSource::Asked(_), Some(namespace)) = (user.rights(), namespace) else {
+        let (RightsSource::Asked(asker), Some(namespace)) = (user.rights(), namespace) else {
             return false;
         };
         let place = (namespace.id, &namespace.spec.name);
-        self.decisions.open(session, place, client_id, self.entropy);
+        self.decisions
+            .open((session, asker), place, client_id, self.entropy);
         self.decisions.rehearse(session, self.now, || {
             self.decisions.keep(session);
             self.admits(session, user, namespace);

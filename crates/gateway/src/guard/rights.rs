@@ -25,7 +25,7 @@ use crate::frontend::Context;
 
 /// Decisions that are kept for a connection.
 const DECISIONS_MAX: usize = 16;
-const ACTIONS: [Action; 3] = [Action::Write, Action::Read, Action::Configure];
+pub(super) const ACTIONS: [Action; 3] = [Action::Write, Action::Read, Action::Configure];
 
 /// Whether the lists of a network connector let a destination cross its bridge.
 pub type ConnectorLists = Arc<dyn Fn(&JmsObject<'_>) -> bool + Send + Sync>;
@@ -194,7 +194,8 @@ impl Rights {
 
     /// Whether the user has any of the three rights. That is enough to learn that the object exists.
     fn may_know(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
-        (ACTIONS.into_iter()).any(|action| self.permits(action, resource, cx))
+        let mut actions = self.likeliest_first(resource, cx).into_iter();
+        actions.any(|action| self.permits(action, resource, cx))
     }
 
     /// [`Rights::may_know`] with a reason.

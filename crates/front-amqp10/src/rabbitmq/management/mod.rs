@@ -12,6 +12,7 @@
 mod bindings;
 mod exchanges;
 mod queues;
+mod rehearsal;
 mod request;
 mod response;
 pub(crate) mod token;
@@ -24,6 +25,7 @@ use broker::event::Delivery;
 use broker::id::QueueId;
 use broker::record::Record;
 use formats::amqp10::delivery::Amqp10Delivery;
+use gateway::guard::Rehearsal;
 use gateway::refused_change::RefusedChange;
 
 use crate::error::Amqp10Error;
@@ -119,6 +121,15 @@ struct ManagementTarget {
 }
 
 impl TargetNode for ManagementTarget {
+    fn rehearse(&self, payload: &[u8], _: &Amqp10Scope<'_, '_>, rehearsal: &Rehearsal<'_, '_>) {
+        if payload.len() <= REQUEST_BYTES_MAX
+            && let Ok(message) = Message::scan(payload)
+            && let Ok(request) = ManagementRequest::read(&message)
+        {
+            rehearsal::rehearse(request, rehearsal);
+        }
+    }
+
     fn receive(
         &self,
         message: &ArrivedMessage<'_>,

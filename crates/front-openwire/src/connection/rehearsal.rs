@@ -1,0 +1,105 @@
+//! The [rehearsals](Rehearsal) of commands.
+
+use declarations::activemq::destination::{DestinationName, split_composite};
+use declarations::activemq::names::subscription_queue;
+use gateway::access::Action;
+use gateway::guard::Rehearsal;
+use jms::{is_management, rehearse_consumer, rehearse_send, rehearse_subscription};
+use openwire::{Destination, JavaString, Message, OpenwireCommand};
+
+use super::OpenwireConnection;
+use crate::wire::scope::OpenwireScope;
+
+impl OpenwireScope<'_, '_> {
+    /// Whether a command with these checks must return `Retry`. It is then executed again when they are decided.
+    #[inline]
+    pub fn must_wait<R>(
+        &mut self,
+        checks: impl FnOnce(&OpenwireScope<'_, '_>, &Rehearsal<'_, '_>) -> R,
+    ) -> bool {
+        let must_wait = (self.client.rights()).must_wait(self.cx, |it| checks(self, it));
+        if must_wait {
+            self.wire.waiting.await_rights();
+        }
+        must_wait
+    }
+}
+
+impl OpenwireConnection {
+    pub fn rights_decided(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+        self.consumers.continue_undecided(scope);
+        if scope.wire.waiting.take_rights_wait() {
+            scope.client.awaits_login = false;
+            self.barrier_removed(scope);
+        }
+    }
+
+    #[inline(never)]
+    pub(super) fn rehearse(
+        &self,
+        command: &OpenwireCommand<'_>,
+        scope: &OpenwireScope<'_, '_>,
+        rehearsal: &Rehearsal<'_, '_>,
+    ) {
+        let subscription = |name: &Option<JavaString>| {
+            if let Some(name) = name {
+                let queue = subscription_queue(&scope.client.client_id_text(), &name.to_str());
+                rehearse_subscription(&queue, rehearsal);
+            }
+        };
+        match command {
+            OpenwireCommand::Message(message) => self.rehearse_message(message, scope, rehearsal),
+            OpenwireCommand::ProducerInfo(info) => {
+                rehearse_send(&places(&info.destination), rehearsal);
+            }
+            OpenwireCommand::ConsumerInfo(info) => {
+                rehearse_consumer(&places(&info.destination), rehearsal);
+                subscription(&info.subscription_name);
+            }
+            OpenwireCommand::RemoveSubscriptionInfo(info) => subscription(&info.subscription_name),
+            OpenwireCommand::DestinationInfo(info) => {
+                for place in places(&info.destination) {
+                    rehearsal.needs_jms(Action::Configure, &place.object());
+                }
+            }
+            // The others name no destination.
+            _ => {}
+        }
+    }
+
+    fn rehearse_message(
+        &self,
+        message: &Message<'_>,
+        scope: &OpenwireScope<'_, '_>,
+        rehearsal: &Rehearsal<'_, '_>,
+    ) {
+        let recent = (message.destination.as_ref()).and_then(|it| self.sessions.recent.find(it));
+        let parsed;
+        let targets = match recent {
+            Some(place) => std::slice::from_ref(place),
+            None => {
+                parsed = places(&message.destination);
+                &parsed
+            }
+        };
+        rehearse_send(targets, rehearsal);
+        let [place] = targets else {
+            return;
+        };
+        let is_service = if is_management(place) {
+            rehearsal.needs_jms(Action::Configure, &place.object())
+        } else {
+            scope.jms.settings.plugins.statistics
+                && (self.sessions).rehearse_statistics(place, message, &self.consumers, scope)
+        };
+        if is_service {
+            rehearse_send(&places(&message.reply_to), rehearsal);
+        }
+    }
+}
+
+/// A destination that cannot be read is refused without a right.
+fn places(destination: &Option<Destination>) -> Vec<DestinationName> {
+    let parts = destination.as_ref().and_then(|it| split_composite(it).ok());
+    parts.map(|(places, _)| places).unwrap_or_default()
+}
