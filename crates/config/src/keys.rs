@@ -439,7 +439,6 @@ pub(crate) enum ConfigValueKind {
     Files,
     Words,
     /// A table, or a list of tables. Its type checks the keys inside.
-    #[allow(dead_code)]
     Tables,
     /// Any text, such as names and paths.
     Text,

@@ -27,10 +27,12 @@ import pika
 from bridge_brokers import free_ports, is_listening
 from logins_clients import all_clients, amqp
 from logins_http import HttpBackend
+from logins_ldap import LdapBackend
 from scenario import run
 from timeouts import ANSWER_S
 
 BACKENDS = [
+    LdapBackend,
     HttpBackend,
 ]
 LISTENERS = ["amqp", "amqps", "openwire", "openwires", "nameserver", "remoting", "remoting_vip", "grpc", "management",

@@ -173,6 +173,7 @@ impl Case {
         let named = [
             ("prometheus", ScenarioNeed::Prometheus),
             ("ansible", ScenarioNeed::Ansible),
+            ("slapd", ScenarioNeed::Slapd),
             ("mosquitto_tools", ScenarioNeed::MosquittoTools),
             ("otel_packages", ScenarioNeed::OpenTelemetry),
             ("otel_jars", ScenarioNeed::Jars(OTEL_AGENT)),

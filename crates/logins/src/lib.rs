@@ -11,12 +11,17 @@
 //!
 //! Caveat: after a reload, open connections keep asking the backend with the settings of their login.
 
+// For the fuzz targets that its tests include.
+#[cfg(test)]
+extern crate self as logins;
+
 mod asker;
 mod backend;
 mod cache;
 mod chain;
 mod health;
 mod http_backend;
+mod ldap;
 pub mod net;
 mod open;
 mod secret;
@@ -33,6 +38,7 @@ pub use backend::{
 };
 pub use chain::{Chain, ChainAdmission, ChainRefusal, ChainRequest, ChainResult};
 pub use health::{BackendCondition, BackendReport};
+pub use ldap::is_ldap_message;
 pub use secret::Secret;
 pub use service::{LoginService, PreparedChains};
 pub use steps::Steps;

@@ -17,7 +17,7 @@ pub(crate) fn open(
 
         BackendKind::Http => http_backend::open(config, setup),
 
-        BackendKind::Ldap => Err("this program has no such backend".into()),
+        BackendKind::Ldap => crate::ldap::open(&config.ldap, setup),
 
         BackendKind::Internal | BackendKind::InternalLoopback => {
             unreachable!("the server checks stored users")

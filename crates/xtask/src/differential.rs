@@ -6,6 +6,7 @@
 
 mod amqp10;
 mod bridges;
+mod logins;
 mod mqtt;
 mod networks;
 mod outcomes;
@@ -27,13 +28,14 @@ pub const USAGE: &str =
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
        cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]
        cargo xtask differential rocketmq-migration [--only VERSION] [--troika FILE]
-       cargo xtask differential amqp10|mqtt|stream [--only TEXT] [--troika FILE]";
+       cargo xtask differential amqp10|mqtt|stream|logins [--only TEXT] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
         amqp10       compares what the clients of AMQP 1.0 see, with RabbitMQ and with ActiveMQ
         mqtt         the same for MQTT, also with Mosquitto
         stream       the same for the stream protocol, with RabbitMQ, as root
+        logins       compares whom outside backends admit, with the same settings of RabbitMQ and of ActiveMQ
         stomp        compares RabbitMQ's dialect of STOMP, and stomp-activemq the other one
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
@@ -53,6 +55,8 @@ enum ComparedApi {
     Amqp10,
     Mqtt,
     Stream,
+    /// By outside backends.
+    Logins,
     /// RabbitMQ's.
     Http,
     /// ActiveMQ's.
@@ -89,6 +93,7 @@ impl DifferentialPlan {
             Some((&"amqp10", rest)) => (ComparedApi::Amqp10, rest),
             Some((&"mqtt", rest)) => (ComparedApi::Mqtt, rest),
             Some((&"stream", rest)) => (ComparedApi::Stream, rest),
+            Some((&"logins", rest)) => (ComparedApi::Logins, rest),
             Some((&"http", rest)) => (ComparedApi::Http, rest),
             Some((&"activemq", rest)) => (ComparedApi::Activemq, rest),
             Some((&"stomp", rest)) => (ComparedApi::Stomp, rest),
@@ -149,6 +154,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::Amqp10 => return amqp10::run(only, troika),
         ComparedApi::Mqtt => return mqtt::run(only, troika),
         ComparedApi::Stream => return stream::run(only, troika),
+        ComparedApi::Logins => return logins::run(only, troika),
         ComparedApi::ActivemqXml => return same_xml::run(only, troika),
         ComparedApi::Rocketmq => return rocketmq::run(only, troika),
         ComparedApi::SeveralBrokers => return several_brokers::run(only, troika),
@@ -203,6 +209,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::Amqp10
         | ComparedApi::Mqtt
         | ComparedApi::Stream
+        | ComparedApi::Logins
         | ComparedApi::ActivemqXml
         | ComparedApi::Rocketmq
         | ComparedApi::SeveralBrokers

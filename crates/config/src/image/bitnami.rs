@@ -65,7 +65,7 @@ pub(super) fn rename(environment: &mut Vec<(String, String)>, root: &Path) -> Tr
     }
     let is_on = |name| matches!(value(environment, name), Some("yes" | "true" | "1"));
     if is_on("RABBITMQ_ENABLE_LDAP") {
-        let why = "Troika has no LDAP; define the users with `troika user add`".into();
+        let why = "Troika reads no LDAP settings from Bitnami's variables; write auth_ldap.* in rabbitmq.conf".into();
         note("RABBITMQ_ENABLE_LDAP", KeyOutcome::Refused(why));
     }
     if is_on("RABBITMQ_LOAD_DEFINITIONS") {

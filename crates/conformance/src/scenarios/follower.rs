@@ -24,6 +24,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("bridge_dialling", OWN_SERVERS),
     ("logins by backends", OWN_SERVERS),
     ("otel_traces", OWN_SERVERS),
+    ("logins_", OWN_SERVERS),
     ("networks.Networks", OWN_SERVERS),
     ("rocketmq.Migration", OWN_SERVERS),
     ("rocketmq.SeveralBrokers", OWN_SERVERS),

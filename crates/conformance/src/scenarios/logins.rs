@@ -1,7 +1,7 @@
 //! Clients of all protocols log in by outside backends.
 
-use crate::case::{Case, CaseKind, Program, ProgramLanguage, ServerSetup};
-use crate::toolchain::QPID_JMS;
+use crate::case::{Case, CaseKind, Program, ProgramLanguage, ServerSetup, plain};
+use crate::toolchain::{QPID_JMS, ScenarioNeed};
 
 pub fn case() -> Case {
     let programs = [
@@ -16,7 +16,16 @@ pub fn case() -> Case {
     });
     Case {
         setup: ServerSetup::Asked,
-        needs: &[],
+        needs: &[ScenarioNeed::Slapd],
         ..Case::new("logins by backends", CaseKind::Program(programs.into()))
     }
+}
+
+/// With a real directory: Troika's own settings, and those of RabbitMQ and ActiveMQ.
+pub fn with_directory() -> [Case; 2] {
+    ["logins_directory", "logins_tables"].map(|program| Case {
+        setup: ServerSetup::Asked,
+        needs: &[ScenarioNeed::Slapd],
+        ..plain(ProgramLanguage::Python, program)
+    })
 }

@@ -410,6 +410,7 @@ fn by_subject() -> Vec<Case> {
         });
     }
     cases.push(logins::case());
+    cases.extend(logins::with_directory());
     for file in [
         "amqp_vhosts",
         "amqp_definitions",

@@ -67,6 +67,11 @@ wanted='^lib(glib2|mnl|nftnl|nl-|pci3|perl5|sensors5|snmp[0-9]|wrap|nsl|tirpc[0-
 unpack keepalived $(echo "$needed" | grep -E "$wanted")
 ln -s usr/lib/*-linux-* libraries
 ln -s lib/*-linux-* base"#;
+/// Like keepalived, it has `libraries` and `base`.
+const SLAPD: &str = r#"needed=$(apt-cache depends --recurse --important slapd)
+unpack slapd $(echo "$needed" | grep -E '^lib(ldap-?[0-9]|ltdl|sasl2-2|wrap|nsl|tirpc[0-9])')
+ln -s usr/lib/*-linux-* libraries
+ln -s lib/*-linux-* base"#;
 const MOSQUITTO_TOOLS: &str = "unpack mosquitto-clients libmosquitto1 libcjson1
 ln -s usr/lib/*-linux-* libraries";
 const FAKETIME: &str = "unpack libfaketime
@@ -163,6 +168,8 @@ pub enum ScenarioNeed {
     Haproxy,
     /// The files of Debian's package `mosquitto-clients`, and its `libraries`.
     MosquittoTools,
+    /// The files of Debian's package `slapd`, the server of OpenLDAP.
+    Slapd,
     /// A directory with `libfaketime.so`, which moves the clock of a process.
     Faketime,
 }
@@ -233,6 +240,7 @@ impl ScenarioNeed {
             | ScenarioNeed::Rabbitmq
             | ScenarioNeed::Haproxy
             | ScenarioNeed::MosquittoTools
+            | ScenarioNeed::Slapd
             | ScenarioNeed::Keepalived
             | ScenarioNeed::Faketime
             | ScenarioNeed::Vde => Vec::new(),
@@ -277,6 +285,7 @@ impl ScenarioNeed {
             ScenarioNeed::Rabbitmq => debian("rabbitmq", RABBITMQ)?,
             ScenarioNeed::Haproxy => debian("haproxy", HAPROXY)?,
             ScenarioNeed::MosquittoTools => debian("mosquitto-tools", MOSQUITTO_TOOLS)?,
+            ScenarioNeed::Slapd => debian("slapd", SLAPD)?,
             ScenarioNeed::Keepalived => {
                 rights::check_root("recipe of RabbitMQ")?;
                 debian("keepalived", KEEPALIVED)?

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::element::XmlElement;
 use super::jasypt::{DEFAULT_ALGORITHM, JasyptEncryptor, PASSWORD_VARIABLE};
+use super::ldap_module::{ENCRYPTABLE_MODULE, LDAP_MODULE};
 use super::placeholders::check_clear;
 use super::security::{ANONYMOUS_GROUP, XmlUsers};
 use super::translator::XmlTranslator;
@@ -17,23 +18,31 @@ const GUEST_MODULE: &str = "org.apache.activemq.jaas.GuestLoginModule";
 const USERS: &str = "[[users]]";
 
 /// An entry of a domain.
-#[derive(Debug, PartialEq)]
-struct LoginModule {
+#[derive(Clone)]
+pub(super) struct LoginModule {
     line: usize,
-    class: String,
+    pub class: String,
     /// `required`, `requisite`, `sufficient` or `optional`.
     flag: String,
-    options: BTreeMap<String, String>,
+    pub options: BTreeMap<String, String>,
 }
 
 impl LoginModule {
-    fn option(&self, name: &str) -> Option<&str> {
+    pub fn option(&self, name: &str) -> Option<&str> {
         self.options.get(name).map(String::as_str)
     }
 
-    fn is_on(&self, option: &str) -> bool {
+    pub fn is_on(&self, option: &str) -> bool {
         self.option(option)
             .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    }
+
+    /// Both classes for LDAP are of one kind.
+    fn kind(&self) -> &str {
+        match &*self.class {
+            ENCRYPTABLE_MODULE => LDAP_MODULE,
+            other => other,
+        }
     }
 
     fn is_sufficient(&self) -> bool {
@@ -52,18 +61,28 @@ impl XmlTranslator<'_> {
             plugin.refuse(&why);
             Vec::new()
         });
-        // With `sufficient` first, either module lets a client in. Other stacks need both.
-        let are_alternatives = match &modules[..] {
-            [first, second] => first.is_sufficient() && first.class != second.class,
-            other => other.len() < 2,
+        // With `sufficient` before the last, any module lets a client in. Other stacks need several.
+        let kinds = HashSet::<&str>::from_iter(modules.iter().map(LoginModule::kind));
+        let are_alternatives = kinds.len() == modules.len()
+            && modules.iter().rev().skip(1).all(LoginModule::is_sufficient);
+        let position = |kind| modules.iter().position(|module| module.kind() == kind);
+        // The users of the web console are stored ones, too.
+        let backends = match (position(LDAP_MODULE), position(PROPERTIES_MODULE)) {
+            (Some(ldap), Some(files)) if ldap < files => ["ldap", "internal"],
+            _ => ["internal", "ldap"],
         };
         let folder = path.parent().unwrap_or(&path);
         for module in &modules {
-            let outcome = match &*module.class {
-                PROPERTIES_MODULE | GUEST_MODULE if !are_alternatives => Refused(
-                    "a domain may have one module for properties and one for guests, the first `sufficient`"
+            let outcome = match module.kind() {
+                PROPERTIES_MODULE | GUEST_MODULE | LDAP_MODULE if !are_alternatives => Refused(
+                    "a domain may have one module of each kind, all but the last `sufficient`: Troika cannot \
+                     demand that several accept a client"
                         .into(),
                 ),
+                LDAP_MODULE => {
+                    self.set("logins.backends", backends.to_vec(), plugin);
+                    self.read_ldap_module(plugin, module)
+                }
                 PROPERTIES_MODULE => match self.property_users(plugin, module, folder) {
                     Ok(users) => {
                         self.add_users(users);
@@ -80,7 +99,7 @@ impl XmlTranslator<'_> {
                     self.set(ANONYMOUS_GROUP, group.map_or("guests", String::as_str), plugin);
                     Changed("only a client without credentials is a guest, named anonymous".into())
                 }
-                _ => Refused("Troika has only PropertiesLoginModule and GuestLoginModule; use files".into()),
+                _ => Refused("Troika has only PropertiesLoginModule, LDAPLoginModule and GuestLoginModule".into()),
             };
             let place = format!("{}:{}", path.display(), module.line);
             plugin.remark(&place, module.class.clone(), outcome);
@@ -252,8 +271,29 @@ fn modules(text: &str, domain: &str) -> Result<Vec<LoginModule>, String> {
     found.ok_or(format!("it has no module for the domain {domain}"))
 }
 
+/// In quotes, a backslash escapes the next character.
 fn unquoted(word: &str) -> String {
-    word.trim_matches('"').to_owned()
+    let Some(inner) = word.strip_prefix('"').and_then(|it| it.strip_suffix('"')) else {
+        return word.to_owned();
+    };
+    let mut letters = inner.chars();
+    let next = || {
+        letters
+            .next()
+            .and_then(|it| if it == '\\' { letters.next() } else { Some(it) })
+    };
+    std::iter::from_fn(next).collect()
+}
+
+/// The length of the quoted text with which `text` begins.
+fn quoted_length(text: &str) -> Option<usize> {
+    let mut is_escaped = false;
+    let end = text[1..].find(|letter| {
+        let ends = !is_escaped && letter == '"';
+        is_escaped = !is_escaped && letter == '\\';
+        ends
+    });
+    Some(end? + 2)
 }
 
 /// Words, quoted texts and signs with their lines, without comments.
@@ -261,15 +301,15 @@ fn words(mut rest: &str) -> Result<Vec<(usize, &str)>, String> {
     let is_sign = |c: char| matches!(c, '{' | '}' | ';' | '=');
     let (mut words, mut line) = (Vec::new(), 1);
     while let Some(first) = rest.chars().next() {
+        let unended = || format!("the comment or text in line {line} does not end");
         let until = |from: usize, end: &str| {
             let at = rest[from..].find(end);
-            at.map(|at| from + at + end.len())
-                .ok_or_else(|| format!("the comment or text in line {line} does not end"))
+            at.map(|at| from + at + end.len()).ok_or_else(unended)
         };
         let (length, counts) = match first {
             '/' if rest.starts_with("/*") => (until(2, "*/")?, false),
             '/' if rest.starts_with("//") => (until(2, "\n").unwrap_or(rest.len()), false),
-            '"' => (until(1, "\"")?, true),
+            '"' => (quoted_length(rest).ok_or_else(unended)?, true),
             _ if first.is_whitespace() || is_sign(first) => (first.len_utf8(), is_sign(first)),
             _ => {
                 let end = rest.find(|c: char| c.is_whitespace() || is_sign(c) || c == '"');

@@ -4,7 +4,8 @@
 //! - `beans`: what is beside `<broker>`. `translator`: reads typed values, and collects our settings.
 //!   `copies`: the tables for a list of destinations. `encryptors`, `jasypt`: values in `ENC(…)`.
 //! - `broker`, `stores`, `connectors`, `options`, `ssl_context`, `networks`, `usage`, `policies`, `interceptors`,
-//!   `plugins`, `security`, `jaas`: what is in `<broker>`. `names.txt`: the catalog of all that has no setting.
+//!   `plugins`, `security`, `jaas`, `ldap_module`: what is in `<broker>`. `names.txt`: the catalog of all that has no
+//!   setting.
 //! - `jetty`, `console`, `jolokia`: the files of the web console.
 //!
 //! Invariants:
@@ -13,8 +14,8 @@
 //! - No class, entity or URL is loaded. Other files are read only if they are regular local files.
 //! - No outcome or error has the value of a password.
 //!
-//! Caveats: namespaces are not checked, references to beans are not followed except for Jasypt's, and Spring's expressions are not
-//! evaluated.
+//! Caveats: namespaces are not checked, references to beans are not followed except for Jasypt's, and Spring's
+//! expressions are not evaluated.
 
 mod beans;
 mod broker;
@@ -30,6 +31,7 @@ mod jaas;
 mod jasypt;
 mod jetty;
 mod jolokia;
+mod ldap_module;
 mod mqtt_options;
 mod networks;
 mod options;

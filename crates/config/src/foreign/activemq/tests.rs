@@ -1,5 +1,6 @@
 mod console;
 mod encrypted;
+mod ldap;
 mod names;
 mod safeguards;
 
@@ -532,7 +533,7 @@ fn jaas_gives_users_their_groups() {
             "shop { x.Ldap required password=\"sesame\"; };",
             "x.Ldap is refused",
         ),
-        (&both_needed, "the first `sufficient`"),
+        (&both_needed, "all but the last `sufficient`"),
         ("other { };", "no module for the domain shop"),
         ("shop { a b password=\"sesame", "does not end"),
         ("shop { a b };", "must end with ;"),

@@ -19,7 +19,7 @@ const REFUSED: &ReasonedKeys = &[
     ),
     (
         "Troika does not read this backend's settings",
-        "auth_ldap auth_oauth2",
+        "auth_oauth2",
     ),
     (
         "Troika has no list of single certificates; remove the key, and name their authority in ssl_options.cacertfile",

@@ -3,6 +3,7 @@
 mod access;
 mod formation;
 mod http;
+mod ldap;
 mod limits;
 mod listeners;
 mod logins;
@@ -259,6 +260,7 @@ impl<'a> ConfTranslator<'a> {
             }
             ["auth_cache", _, ..] => self.take_cache(&key["auth_cache.".len()..], line),
             ["auth_http", _, ..] => self.take_http_backend(&key["auth_http.".len()..], line),
+            ["auth_ldap", _, ..] => self.take_ldap(&key["auth_ldap.".len()..], line),
             ["credential_validator", name] => self.take_password_rule(name, line),
             ["definitions", "import_backend"] => match value {
                 "local_filesystem" | "local" | "rabbit_definitions_import_local_filesystem" => {

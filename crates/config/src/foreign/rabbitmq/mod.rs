@@ -28,6 +28,7 @@ use super::regular_file::read_regular;
 use crate::ConfigError;
 use variables::RabbitmqVariables;
 
+pub(crate) use erlang::terms;
 pub(crate) use sources::is_conf;
 pub(crate) use variables::VARIABLE_PREFIX;
 

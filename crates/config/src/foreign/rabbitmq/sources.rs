@@ -7,6 +7,8 @@ use super::erlang;
 use super::variables::RabbitmqVariables;
 use crate::{ConfigError, text_file};
 
+const LONG_QUOTE: &str = "'''";
+
 /// A key of `rabbitmq.conf` with its value.
 pub(super) struct ConfLine {
     /// A file with its line, or an environment variable.
@@ -189,7 +191,8 @@ pub(super) fn parse(
         return erlang::parse(path, text);
     }
     let mut lines = Vec::new();
-    for (number, line) in (1..).zip(text.lines()) {
+    let mut numbered = (1..).zip(text.lines());
+    while let Some((number, line)) = numbered.next() {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             continue;
@@ -208,11 +211,28 @@ pub(super) fn parse(
                 false => "a line must be key = value, or a comment after #".into(),
             }));
         };
-        let value = interpolate(bare(value), variable).map_err(wrong)?;
+        let value = match value.trim().strip_prefix(LONG_QUOTE) {
+            Some(start) => long_value(start, numbered.by_ref().map(|(_, line)| line))
+                .ok_or_else(|| wrong(format!("its {LONG_QUOTE} is not closed")))?,
+            None => bare(value).to_owned(),
+        };
+        let value = interpolate(&value, variable).map_err(wrong)?;
         let place = format!("{}:{number}", path.display());
         lines.push(ConfLine::new(place, key.trim_end(), &value));
     }
     Ok(lines)
+}
+
+/// A value of several lines, such as a query. `start` follows its opening quotes.
+fn long_value<'t>(start: &'t str, further: impl Iterator<Item = &'t str>) -> Option<String> {
+    let mut value = String::new();
+    for line in [start].into_iter().chain(further) {
+        match line.split_once(LONG_QUOTE) {
+            Some((end, _)) => return Some((value + end).trim().to_owned()),
+            None => value.extend([line, "\n"]),
+        }
+    }
+    None
 }
 
 /// A value without its comment. In single quotes, it may contain `#`.

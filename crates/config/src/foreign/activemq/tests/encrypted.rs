@@ -13,9 +13,11 @@ const DES: &str = "jJMhoHFVlANgzdG0MfXoUA==";
 fn with_config(properties: &str) -> String {
     format!(
         "<beans><bean id='c' class='org.jasypt.encryption.pbe.config.EnvironmentStringPBEConfig'>{properties}</bean>\
-         <bean id='e' class='org.jasypt.encryption.pbe.StandardPBEStringEncryptor'><property name='config' ref='c'/></bean>\
-         <bean class='org.jasypt.spring4.properties.EncryptablePropertyPlaceholderConfigurer'><constructor-arg ref='e'/>\
-         <property name='location' value='file:${{activemq.conf}}/enc'/></bean>{USER}</beans>"
+         <bean id='e' class='org.jasypt.encryption.pbe.StandardPBEStringEncryptor'>\
+         <property name='config' ref='c'/></bean>\
+         <bean class='org.jasypt.spring4.properties.EncryptablePropertyPlaceholderConfigurer'>\
+         <constructor-arg ref='e'/><property name='location' value='file:${{activemq.conf}}/enc'/></bean>\
+         {USER}</beans>"
     )
 }
 

@@ -3,7 +3,8 @@
 //! Most names are those of that file, with the names of nested lists joined by dots. As in RabbitMQ, a setting replaces
 //! all that earlier sources have for it.
 
-mod terms;
+mod ldap;
+pub(crate) mod terms;
 
 use std::net::Ipv6Addr;
 use std::path::Path;
@@ -185,11 +186,18 @@ fn add_setting(
     let plugin = application
         .trim_start_matches("rabbitmq_")
         .replace("auth_backend_", "auth_");
+    let is_of_ldap = application == ldap::APPLICATION;
+    let name = if is_of_ldap {
+        ldap::renamed(name)
+    } else {
+        name
+    };
     let key = renamed(known.map_or(format!("{plugin}.{name}"), |(_, start)| {
         format!("{start}{name}")
     }));
     let mut found = Vec::new();
     match known {
+        _ if is_of_ldap => ldap::flatten(&key, term, &mut found),
         // `{Nodes, disc}`, or only the list.
         Some(_) if key == LISTED_NODES => {
             flatten(&key, term.fields().first().unwrap_or(term), &mut found)
@@ -278,7 +286,7 @@ fn flatten(key: &str, term: &ConfigTerm, found: &mut Vec<FlatSetting>) {
 }
 
 impl ConfigTerm {
-    fn items(&self) -> Option<&[ConfigTerm]> {
+    pub(crate) fn items(&self) -> Option<&[ConfigTerm]> {
         match &self.value {
             ErlangValue::List(items) => Some(items),
             ErlangValue::Atom(_)
@@ -288,7 +296,7 @@ impl ConfigTerm {
         }
     }
 
-    fn fields(&self) -> &[ConfigTerm] {
+    pub(crate) fn fields(&self) -> &[ConfigTerm] {
         match &self.value {
             ErlangValue::Tuple(fields) => fields,
             ErlangValue::Atom(_)

@@ -4,14 +4,14 @@
 const DEPTH_MAX: usize = 32;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct ConfigTerm {
+pub(crate) struct ConfigTerm {
     /// Where it begins, from 1.
     pub line: usize,
     pub value: ErlangValue,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum ErlangValue {
+pub(crate) enum ErlangValue {
     Atom(String),
     /// A string, a binary or a number.
     Text(String),
@@ -23,7 +23,7 @@ pub(super) enum ErlangValue {
 }
 
 /// The line, and what is expected there. It does not quote the text, which may have a password.
-pub(super) type TermError = (usize, &'static str);
+pub(crate) type TermError = (usize, &'static str);
 
 struct TermReader<'t> {
     rest: &'t str,
@@ -31,7 +31,7 @@ struct TermReader<'t> {
 }
 
 /// Reads one term, with or without the full stop after it. `None` if the text has only comments.
-pub(super) fn parse(text: &str) -> Result<Option<ConfigTerm>, TermError> {
+pub(crate) fn parse(text: &str) -> Result<Option<ConfigTerm>, TermError> {
     let mut reader = TermReader {
         rest: text,
         line: 1,

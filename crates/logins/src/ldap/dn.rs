@@ -1,0 +1,61 @@
+//! Compares names as directories do: without regard to case, to surplus blanks, and to the way of escaping.
+//!
+//! Caveat: Unicode is not normalized, and an attribute has only the name that is written.
+
+use config::logins::ldap::unescaped;
+
+/// A DN in a form in which equal names are equal. Its own part comes first.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) struct ComparableDn(Vec<Vec<(String, String)>>);
+
+/// In lower case, with single blanks between its words.
+pub(super) fn folded(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace())
+        .join(" ")
+        .to_lowercase()
+}
+
+/// The attributes and values of each part of a DN (RFC 4514).
+pub(super) fn components(dn: &str) -> impl Iterator<Item = Vec<(&str, String)>> {
+    split(dn, ',').map(|part| {
+        let pairs = split(part, '+').map(|pair| {
+            let (name, value) = pair.split_once('=').unwrap_or(("", pair));
+            let value = String::from_utf8_lossy(&unescaped(value)).into_owned();
+            (name.trim(), value)
+        });
+        pairs.collect()
+    })
+}
+
+/// The value of the first part, which is the name of a group.
+pub(super) fn own_value(dn: &str) -> Option<String> {
+    Some(components(dn).next()?.swap_remove(0).1)
+}
+
+fn split(text: &str, separator: char) -> impl Iterator<Item = &str> {
+    let mut is_escaped = false;
+    text.split(move |letter| {
+        let separates = !is_escaped && letter == separator;
+        is_escaped = !is_escaped && letter == '\\';
+        separates
+    })
+}
+
+impl ComparableDn {
+    pub fn of(dn: &str) -> ComparableDn {
+        let parts = components(dn).filter(|_| !dn.is_empty()).map(|part| {
+            let pairs = part
+                .iter()
+                .map(|(name, value)| (folded(name), folded(value)));
+            let mut pairs = Vec::from_iter(pairs);
+            pairs.sort();
+            pairs
+        });
+        ComparableDn(parts.collect())
+    }
+
+    /// How many levels it is below `base`; `None` if it is elsewhere.
+    pub fn depth_below(&self, base: &ComparableDn) -> Option<usize> {
+        self.0.strip_suffix(&base.0[..]).map(<[_]>::len)
+    }
+}

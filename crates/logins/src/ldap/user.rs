@@ -1,0 +1,186 @@
+//! Finds the entry of a name, and checks its password.
+//!
+//! A directory takes `Ann`, `ann ` and `ａｎｎ` for one name. So that they are one user here, too, the user gets the
+//! name as its entry spells it. If the entry cannot be read, it gets the typed name in lower case.
+
+use config::logins::ldap::{LdapDn, LdapTemplate, LdapValues, QueryAccount};
+
+use super::LdapDirectory;
+use super::connection::BindCredentials;
+use super::dn::{folded, own_value};
+use super::pool::{DirectorySession, Searcher};
+use super::search::{DirectoryEntry, DirectorySearch, SearchOutcome, filled};
+use crate::{BackendFailure, Secret};
+
+pub(super) struct DirectoryUser {
+    pub name: String,
+    pub dn: LdapDn,
+    /// Kept only if queries are made as the user.
+    pub credentials: Option<BindCredentials>,
+}
+
+fn refused<T>(why: impl Into<String>) -> Result<T, BackendFailure> {
+    Err(BackendFailure::Refused(why.into()))
+}
+
+/// Some servers end a name at a NUL, and take a blank one for none.
+fn checked(name: &str) -> Result<&str, BackendFailure> {
+    match name.trim().is_empty() || name.contains(char::is_control) {
+        true => refused("the name is empty, or has a control character"),
+        false => Ok(name),
+    }
+}
+
+impl LdapDirectory {
+    pub async fn log_in(
+        &self,
+        name: &str,
+        password: &Secret,
+        session: &mut DirectorySession<'_>,
+    ) -> Result<DirectoryUser, BackendFailure> {
+        let name = checked(name)?;
+        let credentials = |dn| match BindCredentials::new(dn, password) {
+            Some(credentials) => Ok(credentials),
+            None => refused("the password is empty, or is not UTF-8"),
+        };
+        let (user, credentials) = match self.config.first_bind() {
+            Some(pattern) => {
+                let credentials = credentials(pattern.dn(&LdapValues::of_user(name)))?;
+                session.bind(&credentials).await?;
+                let user = self
+                    .find(name, Searcher::User(&credentials), session)
+                    .await?;
+                (user, credentials)
+            }
+            None => {
+                let user = self.find(name, self.finder(), session).await?;
+                let credentials = credentials(user.dn.clone())?;
+                session.bind(&credentials).await?;
+                (user, credentials)
+            }
+        };
+        let is_needed = self.config.query_account() == QueryAccount::User;
+        let credentials = is_needed.then_some(credentials);
+        Ok(DirectoryUser {
+            credentials,
+            ..user
+        })
+    }
+
+    /// For a name that is proved already.
+    pub async fn look_up(
+        &self,
+        name: &str,
+        session: &mut DirectorySession<'_>,
+    ) -> Result<DirectoryUser, BackendFailure> {
+        let searcher = match self.config.first_bind() {
+            Some(_) => self.reader(None)?,
+            None => self.finder(),
+        };
+        self.find(checked(name)?, searcher, session).await
+    }
+
+    fn finder(&self) -> Searcher<'_> {
+        let account = self.search_account.as_ref();
+        account.map_or(Searcher::Anonymous, Searcher::Service)
+    }
+
+    /// As in RabbitMQ, the pattern applies if a search does not find exactly one entry.
+    async fn find(
+        &self,
+        typed: &str,
+        searcher: Searcher<'_>,
+        session: &mut DirectorySession<'_>,
+    ) -> Result<DirectoryUser, BackendFailure> {
+        let config = &self.config;
+        let Some(base) = &config.user_base else {
+            let pattern = config.user_dn.as_ref().or(config.user_bind.as_ref());
+            let pattern = pattern.expect("the configuration has a pattern or a base");
+            return by_pattern(pattern, typed, searcher, session).await;
+        };
+        let mut equalities = config.user_filter.equalities().into_iter();
+        let naming = equalities.find_map(|(name, value)| Some((name, value.around_username()?)));
+        let filter = filled(&config.user_filter, &LdapValues::of_user(typed));
+        let search = DirectorySearch::below(base, config.user_scope, filter);
+        let search = search.reading(naming.map(|(name, _)| name));
+        let why = match session.search(searcher, &search).await? {
+            SearchOutcome::Found(found) if found.len() == 1 => {
+                let entry = &found[0];
+                session.steps.note(|| format!("found {}", entry.dn));
+                return Ok(DirectoryUser {
+                    name: spelling(entry, naming, typed)?,
+                    dn: entry.dn.clone(),
+                    credentials: None,
+                });
+            }
+            SearchOutcome::Found(found) if found.is_empty() => {
+                format!("no entry below {base} matches {}", config.user_filter)
+            }
+            SearchOutcome::Found(_) | SearchOutcome::TooMany => {
+                format!("several entries below {base} match {}", config.user_filter)
+            }
+            SearchOutcome::NoBase(why) => format!("{base} cannot be searched: {why}"),
+        };
+        let Some(pattern) = &config.user_dn else {
+            return refused(why);
+        };
+        session.steps.note(|| why);
+        by_pattern(pattern, typed, searcher, session).await
+    }
+}
+
+async fn by_pattern(
+    pattern: &LdapTemplate,
+    typed: &str,
+    searcher: Searcher<'_>,
+    session: &mut DirectorySession<'_>,
+) -> Result<DirectoryUser, BackendFailure> {
+    let mut user = DirectoryUser {
+        name: folded(typed),
+        dn: pattern.dn(&LdapValues::of_user(typed)),
+        credentials: None,
+    };
+    if !user.dn.as_str().contains('=') {
+        return Ok(user);
+    }
+    let search = DirectorySearch::of_entry(user.dn.clone());
+    if let SearchOutcome::Found(mut found) = session.search(searcher, &search).await?
+        && let Some(entry) = found.pop()
+    {
+        let is_first_value = |(before, after): (&str, &str)| {
+            before.ends_with('=') && !before.contains([',', '+']) && after.starts_with(',')
+        };
+        if pattern.is_username() {
+            user.name = entry.dn.as_str().to_owned();
+        } else if pattern.around_username().is_some_and(is_first_value) {
+            user.name = own_value(entry.dn.as_str()).unwrap_or(user.name);
+        }
+        user.dn = entry.dn;
+    }
+    Ok(user)
+}
+
+/// `naming` is the attribute that the filter compares with the name, and the texts around the name there.
+fn spelling(
+    entry: &DirectoryEntry,
+    naming: Option<(&str, (&str, &str))>,
+    typed: &str,
+) -> Result<String, BackendFailure> {
+    let typed = folded(typed);
+    let Some((attribute, (before, after))) = naming else {
+        return Ok(typed);
+    };
+    let names = entry.values(attribute).iter().filter_map(|value| {
+        let (start, rest) = value.split_at_checked(before.len())?;
+        let (name, end) = rest.split_at_checked(rest.len().checked_sub(after.len())?)?;
+        (start.eq_ignore_ascii_case(before) && end.eq_ignore_ascii_case(after)).then_some(name)
+    });
+    let names = Vec::from_iter(names);
+    match (names.iter().find(|name| folded(name) == typed), &names[..]) {
+        (Some(name), _) | (None, [name]) => Ok((*name).to_owned()),
+        (None, []) => Ok(typed),
+        (None, _) => refused(format!(
+            "its entry has several values of {attribute}, and none is this name"
+        )),
+    }
+}
