@@ -1,14 +1,18 @@
 //! Interprets a collector's answer, as OTLP's specification says under "Failures" and "Throttling".
 
+use std::io::Read;
 use std::time::{Duration, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bytes::Bytes;
+use flate2::read::GzDecoder;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use prost::Message;
 
+/// The limit of an answer's headers, and of its body.
+pub(crate) const ANSWER_BYTES_MAX: usize = 64 << 10;
 /// So much of a collector's own text is logged.
 const QUOTED_CHARACTERS_MAX: usize = 200;
 const GRPC_EXHAUSTED: u32 = 8;
@@ -82,8 +86,9 @@ impl CollectorAnswer {
         if code == 0 {
             return match self.body.split_at_checked(GRPC_PREFIX_BYTES) {
                 Some(([0, ..], response)) => of_response(response),
-                // A collector may compress its answer as the request was. It has accepted that.
-                Some(_) | None => ExportOutcome::Accepted,
+                // A collector may compress its answer as the request was.
+                Some((_, compressed)) => of_response(&inflated(compressed)),
+                None => ExportOutcome::Accepted,
             };
         }
         let (reason, retry_after) = (format!("it answers gRPC status {code}"), self.retry_info());
@@ -118,6 +123,17 @@ impl CollectorAnswer {
         let seconds = Duration::from_secs(delay.seconds.try_into().ok()?);
         seconds.checked_add(Duration::from_nanos(delay.nanos.try_into().ok()?))
     }
+}
+
+/// Bytes that are not gzip stay as they are.
+fn inflated(compressed: &[u8]) -> Vec<u8> {
+    let (mut decoder, mut bytes) = (
+        GzDecoder::new(compressed).take(ANSWER_BYTES_MAX as u64),
+        Vec::new(),
+    );
+    decoder
+        .read_to_end(&mut bytes)
+        .map_or_else(|_| compressed.into(), |_| bytes)
 }
 
 fn of_response(bytes: &[u8]) -> ExportOutcome {
@@ -232,6 +248,8 @@ mod tests {
 
     #[test]
     fn an_exhausted_collector_is_asked_again_only_if_it_says_when() {
+        const COMPRESSED: &[u8] = b"\x01\x00\x00\x00\x18\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\
+            \xe3\x62\xe2\x60\x02\x00\x32\x00\xaa\x6b\x04\x00\x00\x00";
         let status = RpcStatus {
             details: vec![RpcDetail {
                 type_url: "type.googleapis.com/google.rpc.RetryInfo".into(),
@@ -247,6 +265,7 @@ mod tests {
                 code("0", b"\0\0\0\0\x04\x0a\x02\x08\x01"),
                 "1: it rejects some: \"\"",
             ),
+            (code("0", COMPRESSED), "2: it rejects some: \"\""),
             (code("3", b""), "refused"),
             (code("8", b""), "refused"),
             (code("14", b""), "retry None"),

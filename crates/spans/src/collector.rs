@@ -19,17 +19,14 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 
 use crate::ReadCollectorFiles;
-use crate::answer::{CollectorAnswer, ExportOutcome, GRPC_PREFIX_BYTES};
+use crate::answer::{ANSWER_BYTES_MAX, CollectorAnswer, ExportOutcome, GRPC_PREFIX_BYTES};
 use crate::settings::{OtlpProtocol, SpanSettings};
 
-/// The limit of an answer's headers, and of its body.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+type RequestFailure = Box<dyn Error + Send + Sync>;
 
-type Failure = Box<dyn Error + Send + Sync>;
+trait CollectorStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> CollectorStream for T {}
 
 enum RequestSender {
     Http(http1::SendRequest<Full<Bytes>>),
@@ -88,7 +85,7 @@ impl Collector {
         }
     }
 
-    async fn exchange(&mut self, body: &Bytes) -> Result<CollectorAnswer, Failure> {
+    async fn exchange(&mut self, body: &Bytes) -> Result<CollectorAnswer, RequestFailure> {
         let mut kept = self.connection.take();
         if let Some(connection) = &mut kept {
             let ready = match &mut connection.sender {
@@ -120,7 +117,7 @@ impl Collector {
     }
 
     /// Reads the files of TLS each time, so that renewed certificates apply.
-    async fn connect(&self) -> Result<OpenConnection, Failure> {
+    async fn connect(&self) -> Result<OpenConnection, RequestFailure> {
         let (url, protocol) = (&self.settings.url, self.settings.protocol);
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
         let is_secure = url.scheme_str() == Some("https");
@@ -129,7 +126,7 @@ impl Collector {
         let port = url.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
         let socket = TcpStream::connect((host, port)).await?;
         socket.set_nodelay(true)?;
-        let stream: Box<dyn Duplex> = match tls {
+        let stream: Box<dyn CollectorStream> = match tls {
             None => Box::new(socket),
             Some(mut tls) => {
                 if protocol == OtlpProtocol::Grpc {
@@ -166,7 +163,7 @@ impl Collector {
         })
     }
 
-    fn request(&self, body: Bytes) -> Result<Request<Full<Bytes>>, Failure> {
+    fn request(&self, body: Bytes) -> Result<Request<Full<Bytes>>, RequestFailure> {
         const AGENT: &str = concat!("Troika-OTLP-Exporter-Rust/", env!("CARGO_PKG_VERSION"));
         let (settings, text) = (&self.settings, HeaderValue::from_static);
         let mut request = Request::new(Full::new(body));

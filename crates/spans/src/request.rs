@@ -159,6 +159,15 @@ fn whole_members(state: &str) -> &str {
 }
 
 fn put_text_attribute(field: u8, name: &str, value: &str, out: &mut Vec<u8>) {
+    const FIRST: u8 = 1 << 3 | SIZED;
+    const SECOND: u8 = 2 << 3 | SIZED;
+    // In most attributes, each of the three inner fields has two bytes before its content.
+    if let length @ ..0x80 = name.len() + value.len() + 6 {
+        out.extend_from_slice(&[field << 3 | SIZED, length as u8, FIRST, name.len() as u8]);
+        out.extend_from_slice(name.as_bytes());
+        out.extend_from_slice(&[SECOND, value.len() as u8 + 2, FIRST, value.len() as u8]);
+        return out.extend_from_slice(value.as_bytes());
+    }
     put_attribute_head(field, name, sized_bytes(value.len()), out);
     put_sized(1, value.as_bytes(), out);
 }
@@ -205,4 +214,39 @@ fn varint_bytes(value: u64) -> usize {
 /// With tag and length.
 fn sized_bytes(length: usize) -> usize {
     1 + varint_bytes(length as u64) + length
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[derive(Message)]
+    struct OtlpResource {
+        #[prost(message, optional, tag = "1")]
+        attribute: Option<OtlpAttribute>,
+    }
+
+    #[derive(Message)]
+    struct OtlpAttribute {
+        #[prost(string, tag = "1")]
+        key: String,
+        /// A text, as the first field of a message.
+        #[prost(message, optional, tag = "2")]
+        value: Option<String>,
+    }
+
+    #[test]
+    fn attributes_of_any_length_are_protobuf() {
+        for length in (1..300).chain(16_370..16_390) {
+            let (key, value, mut written) = ("name".to_owned(), "x".repeat(length), Vec::new());
+            put_text_attribute(1, &key, &value, &mut written);
+            let attribute = Some(OtlpAttribute {
+                key,
+                value: Some(value),
+            });
+            assert_eq!(written, OtlpResource { attribute }.encode_to_vec());
+        }
+    }
 }

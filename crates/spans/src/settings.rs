@@ -85,7 +85,7 @@ struct OtelVariables {
 }
 
 /// A name and its value.
-type Variable = (String, String);
+type OtelVariable = (String, String);
 
 impl OtelVariables {
     fn settings(&mut self) -> Option<SpanSettings> {
@@ -136,24 +136,24 @@ impl OtelVariables {
         Some(settings)
     }
 
-    fn take(&mut self, name: &str) -> Option<Variable> {
+    fn take(&mut self, name: &str) -> Option<OtelVariable> {
         self.unread.remove_entry(name)
     }
 
     /// The variable for traces overrides the one for all signals.
-    fn take_otlp(&mut self, option: &str) -> Option<Variable> {
+    fn take_otlp(&mut self, option: &str) -> Option<OtelVariable> {
         let general = self.take(&format!("OTEL_EXPORTER_OTLP_{option}"));
         self.take(&format!("OTEL_EXPORTER_OTLP_TRACES_{option}"))
             .or(general)
     }
 
-    fn ignore(&mut self, (name, value): &Variable, wanted: &str) {
+    fn ignore(&mut self, (name, value): &OtelVariable, wanted: &str) {
         (self.warnings).push(format!("{name}={value:?} is ignored: it must be {wanted}"));
     }
 
     fn choice(
         &mut self,
-        variable: Option<Variable>,
+        variable: Option<OtelVariable>,
         known: &[&'static str],
     ) -> Option<&'static str> {
         let variable = variable?;
@@ -164,11 +164,15 @@ impl OtelVariables {
         found.copied()
     }
 
-    fn flag(&mut self, variable: Option<Variable>) -> bool {
+    fn flag(&mut self, variable: Option<OtelVariable>) -> bool {
         self.choice(variable, &["true", "false"]) == Some("true")
     }
 
-    fn number(&mut self, variable: Option<Variable>, range: RangeInclusive<u64>) -> Option<u64> {
+    fn number(
+        &mut self,
+        variable: Option<OtelVariable>,
+        range: RangeInclusive<u64>,
+    ) -> Option<u64> {
         let variable = variable?;
         let number = variable.1.parse().ok().filter(|it| range.contains(it));
         if number.is_none() {
@@ -275,7 +279,7 @@ impl OtelVariables {
             _ => Vec::from([&ca, &certificate, &key].map(|it| (it, "the endpoint is not https"))),
         };
         for (variable, reason) in without_effect {
-            let warning = |(name, _): &Variable| format!("{name} is ignored: {reason}");
+            let warning = |(name, _): &OtelVariable| format!("{name} is ignored: {reason}");
             self.warnings.extend(variable.as_ref().map(warning));
         }
         let [ca, certificate, key] = [ca, certificate, key].map(|it| Some(it?.1));
@@ -289,7 +293,7 @@ impl OtelVariables {
     /// Reads `a=1,b=x%20y`. `accept` returns `None` for a wrong entry.
     fn pairs(
         &mut self,
-        variable: Option<Variable>,
+        variable: Option<OtelVariable>,
         mut accept: impl FnMut(&str, &str) -> Option<()>,
     ) {
         let (name, list) = variable.unwrap_or_default();

@@ -29,13 +29,13 @@ pub(crate) fn count(kind: &StepKind) -> usize {
 }
 
 /// The name of the operation, its type in the conventions, and the kind of the span.
-type Operation = (&'static str, &'static str, SpanKind);
+type SpanOperation = (&'static str, &'static str, SpanKind);
 
-const fn internal(name: &'static str) -> Operation {
+const fn internal(name: &'static str) -> SpanOperation {
     (name, "", SpanKind::Internal)
 }
 
-fn operation(kind: &StepKind) -> Option<Operation> {
+fn operation(kind: &StepKind) -> Option<SpanOperation> {
     Some(match kind {
         StepKind::Stored { .. } | StepKind::Unroutable(_) | StepKind::Refused { .. } => {
             ("store", "receive", SpanKind::Server)
@@ -80,7 +80,7 @@ pub(crate) fn write(message: &RecordedMessage, step: &TimelineStep, out: &mut Re
     };
     let is_generated = place.is_some_and(|it| it.is_temporary)
         || GENERATED.iter().any(|it| destination.starts_with(it));
-    let mut add = |(name, kind_name, kind): Operation, start| {
+    let mut add = |(name, kind_name, kind): SpanOperation, start| {
         let head = SpanHead {
             trace,
             operation: name,
@@ -114,7 +114,7 @@ pub(crate) fn write(message: &RecordedMessage, step: &TimelineStep, out: &mut Re
     }
 }
 
-const WAIT: Operation = internal("wait");
+const WAIT: SpanOperation = internal("wait");
 
 fn describe_place(place: &StepPlace, span: &mut SpanWriter) {
     if place.is_temporary {

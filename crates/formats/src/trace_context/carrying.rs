@@ -15,7 +15,7 @@ use crate::convert::PortableValue;
 
 const NAMES: [&str; 3] = [TRACEPARENT, TRACESTATE, BAGGAGE];
 
-type NamedValues<'a> = Vec<(Cow<'a, str>, PortableValue<'a>)>;
+type PortableProperties<'a> = Vec<(Cow<'a, str>, PortableValue<'a>)>;
 
 pub(crate) fn fields<'a>(
     context: &TraceContext<'a>,
@@ -43,7 +43,7 @@ pub(crate) fn of_scanned<'a>(
     super::of_amqp10(message)
 }
 
-pub(crate) fn replace<'a>(context: &TraceContext<'a>, properties: &mut NamedValues<'a>) {
+pub(crate) fn replace<'a>(context: &TraceContext<'a>, properties: &mut PortableProperties<'a>) {
     properties.retain(|(name, _)| !has_field(context, name));
     for (name, text) in fields(context).rev() {
         properties.insert(0, (name.into(), PortableValue::Text(text.into())));
@@ -51,7 +51,7 @@ pub(crate) fn replace<'a>(context: &TraceContext<'a>, properties: &mut NamedValu
 }
 
 #[inline]
-pub(crate) fn put_first(properties: &mut NamedValues<'_>) {
+pub(crate) fn put_first(properties: &mut PortableProperties<'_>) {
     if position(properties, TRACEPARENT).is_none() {
         return;
     }
@@ -69,7 +69,7 @@ pub(crate) fn put_first(properties: &mut NamedValues<'_>) {
 }
 
 #[inline]
-pub(crate) fn add_of_rocketmq(properties: &mut NamedValues<'_>) {
+pub(crate) fn add_of_rocketmq(properties: &mut PortableProperties<'_>) {
     if let Some(at) = position(properties, ROCKETMQ_CONTEXT)
         && let value @ PortableValue::Text(text) = &properties[at].1
         && TraceParent::parse(text.as_bytes()).is_some()
@@ -88,6 +88,6 @@ pub(crate) fn header_as_text<'a>(name: &str, value: AmqpValueRef<'a>) -> AmqpVal
 }
 
 #[inline]
-fn position(properties: &NamedValues<'_>, name: &str) -> Option<usize> {
+fn position(properties: &PortableProperties<'_>, name: &str) -> Option<usize> {
     properties.iter().position(|(own, _)| own == name)
 }

@@ -18,7 +18,7 @@ const STATE: &str = "a=1,ot=th:8";
 const BAGS: &str = "user=J%C3%BCrgen;p=1, b=2";
 
 type Texts<'a> = &'a [(&'a str, &'a str)];
-type Step = fn(&RecordSample) -> RecordSample;
+type SampleChange = fn(&RecordSample) -> RecordSample;
 
 fn amqp(texts: Texts<'_>, value: fn(&str) -> AmqpValue) -> RecordSample {
     let table = (texts.iter()).fold(Table::new(), |table, (name, text)| {
@@ -132,7 +132,7 @@ fn origins(texts: Texts<'_>) -> Vec<(&'static str, RecordSample)> {
     ]
 }
 
-const CONVERSIONS: [(&str, Step); 7] = [
+const CONVERSIONS: [(&str, SampleChange); 7] = [
     ("AMQP", RecordSample::through_amqp),
     ("STOMP", RecordSample::through_stomp),
     ("OpenWire", RecordSample::through_openwire),
@@ -143,7 +143,7 @@ const CONVERSIONS: [(&str, Step); 7] = [
 ];
 
 /// What the broker does with a stored message.
-const FATES: [(&str, Step); 3] = [
+const FATES: [(&str, SampleChange); 3] = [
     ("stored", |sample| RecordSample(sample.0.clone())),
     ("dead-lettered", dead_lettered),
     ("scheduled", scheduled),

@@ -52,7 +52,8 @@ pub use instructions::line as instructions_line;
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
-                         [operator] [instructions] [threads] [traces] [limit] [peer --address IP:PORT --pid N [--name TEXT]]
+                         [operator] [instructions] [threads] [traces] [limit]
+                         [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--troika FILE]";
 
