@@ -41,6 +41,7 @@ pub mod pair;
 pub mod question;
 pub mod rabbitmq;
 mod repeated_key;
+pub mod replay;
 pub mod report;
 pub mod request;
 pub mod schema;

@@ -24,6 +24,7 @@ use crate::message_request::{
 };
 use crate::missing::MissingObject;
 use crate::mqtt::{MqttDeletion, MqttQuery};
+use crate::replay::{HistoryQuery, ReplayChange};
 use crate::streams::{StreamChange, StreamQuery};
 
 /// Asks for all kinds of errors: as a line of its own at the socket, which is answered like a request,
@@ -134,6 +135,8 @@ pub enum ControlRequest {
     },
     Mqtt(MqttQuery),
     Stream(StreamQuery),
+    /// About the settled messages of a queue.
+    History(HistoryQuery),
     Backup(BackupRequest),
     Cluster(ClusterCommand),
     Affiliation(AffiliationCommand),
@@ -247,6 +250,7 @@ pub enum ChangeRequest {
     CancelScheduled(ScheduledSelection),
     DeleteMqtt(MqttDeletion),
     Stream(StreamChange),
+    Replay(ReplayChange),
     DeclareExchange(NewExchange),
     DeleteExchange {
         #[serde(default = "default_vhost")]

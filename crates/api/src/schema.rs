@@ -16,7 +16,7 @@ use std::marker::PhantomData;
 use crate::rabbitmq::NoItems;
 use crate::{
     answer, bodies, bridge, cluster, definitions, message_request, mqtt, object_request, rabbitmq,
-    report, streams, timeline,
+    replay, report, streams, timeline,
 };
 
 /// An object with the schema of each type, by name.
@@ -138,6 +138,9 @@ named! {
     timeline::{
         FoundTimelines,
     }
+    replay::{
+        ReplayPreview, ReplayRow, ShownHistory,
+    }
     report::{
         ServerReport,
     }
@@ -148,4 +151,5 @@ named! {
     bodies::{GroupFields, TopicFields, TransferFields,}
     message_request::{ExplainRequest, ScheduledSelection,}
     object_request::{GroupReset,}
+    replay::{ReplayRequest,}
 }

@@ -97,6 +97,8 @@ pub struct QueueCounters {
     pub dead_lettered: u64,
     /// Dead letters that were lost instead, because their address led to no queue that accepted them.
     pub dead_letters_lost: u64,
+    /// Messages that have left the history early, because a disk was filling.
+    pub history_shed: u64,
 }
 
 /// Messages that queues sent to their dead-letter addresses.
@@ -149,6 +151,8 @@ pub struct QueueReport {
     pub overflow: Option<TroublePeriod>,
     /// The last period in which its dead letters reached no queue and were lost.
     pub dead_letter_loss: Option<TroublePeriod>,
+    /// `None` if the queue keeps no history.
+    pub history: Option<crate::queue_history::HistorySize>,
 }
 
 /// The deliveries of a queue that have been unsettled for the longest time.
@@ -294,6 +298,7 @@ impl QueueCounters {
         self.dropped += more.dropped;
         self.dead_lettered += more.dead_lettered;
         self.dead_letters_lost += more.dead_letters_lost;
+        self.history_shed += more.history_shed;
     }
 }
 

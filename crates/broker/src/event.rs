@@ -12,6 +12,7 @@ use crate::id::{
 use crate::index_entry::IndexEntry;
 use crate::message_group::InMessageGroup;
 use crate::properties::Properties;
+use crate::queue_history::{HistoryPage, ReplayedCopy};
 use crate::record::{DeathReason, Record};
 use crate::refusal::Refusal;
 use crate::retained::RetainedPage;
@@ -190,6 +191,9 @@ pub enum CommandAnswer {
     /// Sorted by name.
     QueueBookmarks(Vec<(Arc<str>, u64)>),
     Retained(Box<RetainedPage>),
+    History(Box<HistoryPage>),
+    /// The number of a replay.
+    Replay(u64),
 }
 
 /// A part of the list of delayed messages.
@@ -477,6 +481,12 @@ pub trait Records {
         _schedule: &Schedule<'_>,
         _copy: JobCopy<'_>,
     ) -> Option<RewrittenMessage> {
+        None
+    }
+
+    /// A replayed message as its receivers get it: it names the replay, and has no time to live. `None` if the stored
+    /// one cannot be changed.
+    fn replayed_copy(&self, _record: &Record<'_>, _copy: ReplayedCopy) -> Option<RewrittenMessage> {
         None
     }
 

@@ -6,7 +6,8 @@ use crate::streams::{PackedMessages, PackedPlace};
 
 /// `index 44 | slot 12 | flags 8 | size 32 | aux 32`, little endian on disk.
 ///
-/// `aux` is the expiry in a queue, the tag hash in a partition, and a [`PackedPlace`] in a stream.
+/// `aux` is the expiry in a queue, the tag hash in a partition, a [`PackedPlace`] in a stream, and the time
+/// of the settlement in a history.
 /// An expiry is stored in units of
 /// 8 ms modulo 2³², rounded up. It is unambiguous within 198 days of now. An expiry after more than
 /// [`IndexEntry::LIFE_MS_MAX`] is stored in units of 4 seconds since 1970, which last until 2514.
@@ -24,6 +25,8 @@ impl EntryFlags {
     pub const EXPIRES: EntryFlags = EntryFlags(2);
     /// The envelope has attempts that were counted before this index entry was created.
     pub const ATTEMPTED: EntryFlags = EntryFlags(4);
+    /// In a history: a consumer has rejected the message. It shares a bit with `ATTEMPTED`.
+    pub const REJECTED: EntryFlags = EntryFlags(4);
     /// The envelope names a message group.
     pub const MESSAGE_GROUP: EntryFlags = EntryFlags(8);
     /// The message expires on arrival unless a consumer takes it immediately.
@@ -129,6 +132,18 @@ impl IndexEntry {
 
     pub fn aux(self) -> u32 {
         (self.0 >> 96) as u32
+    }
+
+    pub(crate) fn with_aux(self, aux: u32) -> IndexEntry {
+        IndexEntry(self.0 << 32 >> 32 | u128::from(aux) << 96)
+    }
+
+    /// The entry of a settled message. Only its place and its size stay.
+    pub(crate) fn for_history(self, is_rejected: bool) -> IndexEntry {
+        let sizes = EntryFlags::BODY_SIZE.with(EntryFlags::SPLIT_SIZE);
+        let flags = self.flags().0 & sizes.0 | (u8::from(is_rejected) * EntryFlags::REJECTED.0);
+        let size = (self.0 >> 64) as u32;
+        IndexEntry::new(self.index(), self.slot(), EntryFlags(flags), size, 0)
     }
 
     pub fn packed(self) -> Option<PackedPlace> {

@@ -52,6 +52,7 @@ pub mod per_shard;
 pub mod position_set;
 pub mod properties;
 pub mod queue_bookmarks;
+pub mod queue_history;
 pub mod record;
 pub mod record_parts;
 pub mod refusal;

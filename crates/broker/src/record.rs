@@ -6,14 +6,15 @@
 //! version 1 | flags 16 | language | [priority] | received | [expires] | [delivery time]
 //! | [namespace] | address | key | [partition] | [origin] | [message group] | [copies]
 //! | [attempts | deaths…] | [schedule] | [parts] | [annotations] | [copy label] | [packed | filter value]
-//! | body start | body length | native bytes to the end
+//! | [further flags | [replay]] | body start | body length | native bytes to the end
 //! ```
 
 use std::ops::Range;
 
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
-use crate::id::{MessageRef, Millis, NamespaceId};
+use crate::id::{MessageRef, Millis, NamespaceId, QueueId};
 use crate::message_group::MessageGroup;
+use crate::queue_history::ReplayMark;
 
 /// The format of the native part. The gateway assigns the numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,6 +74,8 @@ pub struct Envelope<'a> {
     /// What a publisher has given beside the message, for [filters](crate::streams::StreamFilter). It needs machine
     /// version 4.
     pub filter_value: Option<&'a str>,
+    /// Set in a copy that a [replay](crate::queue_history) has stored. It needs machine version 4.
+    pub replay: Option<ReplayMark>,
     /// The range of the body within the native bytes.
     pub body: Range<u32>,
 }
@@ -180,7 +183,9 @@ const ANNOTATIONS: u16 = 4096;
 const COPY_LABEL: u16 = 8192;
 /// Whether it is packed, and the filter value.
 const STREAM: u16 = 16_384;
-const ALL_FLAGS: u16 = 32_767;
+/// A number with further flags precedes the rest.
+const FURTHER: u16 = 32_768;
+const REPLAY: u64 = 1;
 
 impl<'a> Envelope<'a> {
     /// An envelope with only the required fields.
@@ -207,6 +212,7 @@ impl<'a> Envelope<'a> {
             copy_label: None,
             is_packed: false,
             filter_value: None,
+            replay: None,
             body: 0..0,
         }
     }
@@ -217,6 +223,7 @@ impl<'a> Envelope<'a> {
             || self.annotations.is_some()
             || self.copy_label.is_some()
             || self.has_stream_fields()
+            || self.replay.is_some()
             || self.language.is_extended()
     }
 
@@ -267,6 +274,7 @@ impl<'a> Envelope<'a> {
             (ANNOTATIONS, self.annotations.is_some()),
             (COPY_LABEL, self.copy_label.is_some()),
             (STREAM, self.has_stream_fields()),
+            (FURTHER, self.replay.is_some()),
         ] {
             flags |= if set { bit } else { 0 };
         }
@@ -321,6 +329,11 @@ impl<'a> Envelope<'a> {
         if flags & STREAM != 0 {
             out.put_flag(self.is_packed);
             out.put_option(self.filter_value, |out, value| out.put_str(value));
+        }
+        if let Some(mark) = self.replay {
+            out.put_number(REPLAY);
+            out.put_number(mark.number);
+            out.put_number(mark.source.0);
         }
         out.put_number(u64::from(self.body.start));
         out.put_number(u64::from(self.body.end - self.body.start));
@@ -386,9 +399,6 @@ impl<'a> Record<'a> {
             return Err(Undecodable("record version"));
         }
         let flags = u16::from_le_bytes([reader.u8()?, reader.u8()?]);
-        if flags & !ALL_FLAGS != 0 {
-            return Err(Undecodable("record flags"));
-        }
         let has = |bit: u16| flags & bit != 0;
         let language = Language(reader.u8()?);
         let priority = if has(PRIORITY) {
@@ -469,6 +479,11 @@ impl<'a> Record<'a> {
         } else {
             (false, None)
         };
+        let replay = if has(FURTHER) {
+            Some(decode_further(&mut reader)?)
+        } else {
+            None
+        };
         let start = reader.u32()?;
         let length = reader.u32()?;
         let native = reader.rest();
@@ -498,9 +513,17 @@ impl<'a> Record<'a> {
             copy_label,
             is_packed,
             filter_value,
+            replay,
             body: start..end,
         };
         Ok(Record { envelope, native })
+    }
+
+    /// [`Envelope::replay`] of a stored record. Other records are not decoded.
+    pub(crate) fn replay_mark(bytes: &[u8]) -> Option<ReplayMark> {
+        let [_, low, high] = *bytes.first_chunk()?;
+        let has_further = u16::from_le_bytes([low, high]) & FURTHER != 0;
+        has_further.then(|| Record::decode(bytes).ok()?.envelope.replay)?
     }
 
     pub fn to_bytes(&self) -> Vec<u8> {
@@ -513,6 +536,17 @@ impl<'a> Record<'a> {
     pub fn body(&self) -> &'a [u8] {
         &self.native[self.envelope.body.start as usize..self.envelope.body.end as usize]
     }
+}
+
+#[cold]
+fn decode_further(reader: &mut ByteReader<'_>) -> Result<ReplayMark, Undecodable> {
+    if reader.number()? != REPLAY {
+        return Err(Undecodable("record flags"));
+    }
+    Ok(ReplayMark {
+        number: reader.number()?,
+        source: QueueId::decode(reader)?,
+    })
 }
 
 #[cfg(test)]
@@ -566,6 +600,10 @@ mod tests {
                 copy_label: Some(300),
                 is_packed: true,
                 filter_value: Some("red"),
+                replay: Some(ReplayMark {
+                    number: 7,
+                    source: QueueId(300),
+                }),
                 body: 0..4,
                 ..Envelope::new(Language(2), "", "q", Millis(1))
             },

@@ -162,6 +162,7 @@ impl ChangedObject {
             | ChangeRequest::RetryMessages(_)
             | ChangeRequest::DeleteMessages(_)
             | ChangeRequest::CancelScheduled(_)
+            | ChangeRequest::Replay(_)
             | ChangeRequest::FreeTable { .. }
             | ChangeRequest::SetAlarmLimit { .. }
             | ChangeRequest::ForceAlarm { .. }

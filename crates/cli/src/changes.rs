@@ -21,6 +21,7 @@ use super::explain::header;
 use super::list::{ListFilter, list_objects};
 use super::messages::{PeekOptions, SelectionOptions, peek, purge};
 use super::output::{OutputFormat, count, print_json};
+use super::replay::{self, ReplayOptions};
 use super::show::{ShowOptions, show};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
@@ -84,6 +85,23 @@ pub enum QueueVerb {
         pace: PaceOptions,
         #[command(flatten)]
         place: VhostOption,
+        #[command(flatten)]
+        server: ServerOptions,
+    },
+    /// Store copies of settled messages again. The queue needs the policy key `history`
+    Replay(ReplayOptions),
+    /// List the replays that run, and the last ones that have ended
+    Replays {
+        /// Only in this virtual host [default: all]
+        #[arg(long, value_name = "NAME")]
+        vhost: Option<String>,
+        #[command(flatten)]
+        server: ServerOptions,
+    },
+    /// Stop a replay. The copies that it has stored stay
+    CancelReplay {
+        /// As `troika queue replays` shows it
+        number: u64,
         #[command(flatten)]
         server: ServerOptions,
     },
@@ -233,6 +251,9 @@ pub fn change_queue(verb: QueueVerb) -> Result<(), CommandFailure> {
             server.change_messages("deleted", deletion)
         }
         QueueVerb::Peek(options) => peek(options),
+        QueueVerb::Replay(options) => replay::replay(&options),
+        QueueVerb::Replays { vhost, server } => replay::list(vhost, &server),
+        QueueVerb::CancelReplay { number, server } => replay::cancel(number, &server),
         QueueVerb::Purge {
             name,
             selection,

@@ -113,6 +113,7 @@ pub(crate) fn sentence(change: &ChangeRequest) -> Option<String> {
         | ChangeRequest::RetryMessages(_)
         | ChangeRequest::DeleteMessages(_)
         | ChangeRequest::CancelScheduled(_)
+        | ChangeRequest::Replay(_)
         | ChangeRequest::FreeTable { .. }
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }

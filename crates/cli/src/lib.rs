@@ -35,6 +35,7 @@ mod permission;
 mod policy;
 mod rates;
 mod remote;
+mod replay;
 pub mod running_demo;
 mod scheduled;
 pub mod send;

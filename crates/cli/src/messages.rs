@@ -107,6 +107,9 @@ impl SelectionOptions {
 pub struct PeekOptions {
     /// A queue or a RocketMQ topic
     name: String,
+    /// Show settled messages that the queue has kept. Times are those of their settlement
+    #[arg(long)]
+    history: bool,
     /// Show at most this many messages
     #[arg(long, value_name = "MESSAGES", default_value_t = 10)]
     limit: usize,
@@ -126,6 +129,7 @@ pub struct PeekOptions {
 pub fn peek(options: PeekOptions) -> Result<(), CommandFailure> {
     let PeekOptions {
         name,
+        history,
         limit,
         body_bytes,
         place: VhostOption { vhost },
@@ -133,7 +137,11 @@ pub fn peek(options: PeekOptions) -> Result<(), CommandFailure> {
         server,
         selection,
     } = options;
-    let request = question::peek(PeekRequest {
+    let peek = match history {
+        true => api::replay::peek,
+        false => question::peek,
+    };
+    let request = peek(PeekRequest {
         vhost,
         name,
         selection: selection.selection(),
@@ -202,6 +210,10 @@ pub fn print_message(row: &MessageRow, format: OutputFormat) {
     // A message that is passing has no id yet.
     let mut place = Vec::from_iter(row.id.clone());
     place.push(format!("received {}", at(Some(row.received_ms))));
+    place.extend(row.settlement.map(|settlement| match settlement.rejected {
+        true => format!("rejected {}", at(Some(settlement.at_ms))),
+        false => format!("acknowledged {}", at(Some(settlement.at_ms))),
+    }));
     // In a queue, a RocketMQ client's message is shown as the consumers there get it.
     let in_topic = row.rocketmq.as_ref().filter(|it| it.queue_id.is_some());
     if let Some(fields) = &row.mqtt {

@@ -27,6 +27,7 @@ const FOUND: usize = 10;
 
 /// Find messages: where they are stored, who holds them, and what has happened to them
 ///
+/// Acknowledged messages are found only in queues with the policy key `history`.
 /// A policy with timeline=true records the steps of messages, also of acknowledged ones.
 /// `troika trace --follow` shows new ones as they arrive.
 /// `troika explain` shows how a message would be routed.

@@ -35,6 +35,8 @@ pub enum NoteTag {
     Broker = 14,
     /// The folders in which it keeps data that its successor may lack.
     KeptData = 24,
+    /// The bytes that histories must give up for its disk: 8 bytes, little endian.
+    DiskShortage = 25,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

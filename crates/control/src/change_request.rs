@@ -11,7 +11,7 @@ use serde_json::Value;
 use server::alarm::AlarmChange;
 
 use super::addresses::DelayedMessageFate;
-use super::messages::{scheduled, send, transfer};
+use super::messages::{replays, scheduled, send, transfer};
 use super::runtime::{
     ChangeAlarm, CloseClients, SetChannelMax, SuspendListeners, resume_listeners,
 };
@@ -169,6 +169,10 @@ impl ControlState {
             ChangeRequest::Stream(change) => {
                 crate::streams::changes::make(handle, change).map(Into::into)
             }
+            ChangeRequest::Replay(change) => Ok(ChangeResult {
+                json: to_json(&replays::change(handle, change)?),
+                messages: 0,
+            }),
             ChangeRequest::DeleteMqtt(deletion) => {
                 crate::mqtt::delete(handle, deletion).map(Into::into)
             }

@@ -8,6 +8,7 @@ use api::bridge::{BridgeAction, BridgeChange};
 use api::message_request::SelectedMessages;
 use api::mqtt::DeletedMqttObject;
 use api::object_request::BindingChange;
+use api::replay::ReplayChange;
 use api::request::{AlarmResource, ChangeRequest, UserChange, VhostChange};
 use api::streams::StreamAction;
 use gateway::refused_change::{ChangeKind, binding_name};
@@ -176,6 +177,21 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
                 },
             }
         },
+        ChangeRequest::Replay(ReplayChange::Start(replay)) => AuditedAction {
+            vhost: Some(replay.vhost.clone()),
+            value: json!({
+                "to": replay.to.as_ref().unwrap_or(&replay.queue),
+                "since_ms": replay.since_ms,
+                "until_ms": replay.until_ms,
+                "selector": replay.selector,
+                "rate": replay.rate,
+            }),
+            ..done("replay queue", &replay.queue)
+        },
+        ChangeRequest::Replay(ReplayChange::Cancel { vhost, number }) => AuditedAction {
+            vhost: vhost.clone(),
+            ..done("cancel replay", &number.to_string())
+        },
         ChangeRequest::ResetGroup(reset) => AuditedAction {
             vhost: Some(reset.vhost.clone()),
             value: json!({ "topic": reset.topic, "start": reset.start }),
@@ -292,6 +308,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::CancelScheduled(_)
         | ChangeRequest::DeleteMqtt(_)
         | ChangeRequest::Stream(_)
+        | ChangeRequest::Replay(_)
         | ChangeRequest::ResetGroup(_)
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }

@@ -4,13 +4,15 @@ use api::answer::PolicyPreview;
 use api::missing::ObjectKind;
 use api::request::PolicyChange;
 use broker::event::CommandAnswer;
-use broker::topology::{PolicyLayer, PolicySpec, TopologyAnswer, TopologyChange, TopologyScope};
+use broker::topology::{
+    PolicyLayer, PolicySpec, Queue, TopologyAnswer, TopologyChange, TopologyScope,
+};
 use server::mailbox::{ControlHandle, TakeTopology};
 use server::stored_policy::StoredPolicy;
 
 use super::changes::change_in;
 use super::lists::scope;
-use super::policy_preview::preview_change;
+use super::policy_preview::{history_warnings, preview_change};
 use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::rabbitmq::policy_keys::warnings;
@@ -44,12 +46,34 @@ pub(super) fn set(
         };
         spec.arguments = stored.to_bytes().into();
     }
+    let has_history = spec
+        .options
+        .history_ms
+        .or(spec.options.history_bytes_max)
+        .is_some();
     change_in(handle, scope.namespace(), TopologyChange::SetPolicy(spec))?;
-    let warnings = warnings(&policy.definition);
+    let mut warnings = warnings(&policy.definition);
+    if has_history {
+        let topology = handle.ask(TakeTopology)?;
+        let queues = topology.scope(scope.namespace()).queues();
+        let own = queues.filter(|queue| has_policy(queue, layer, &policy.name));
+        let options = own.map(|queue| (&**queue, queue.spec.effective_options()));
+        warnings.extend(history_warnings(options));
+    }
     for warning in &warnings {
         tracing::warn!(vhost, name = policy.name, "policy: {warning}");
     }
     Ok(warnings)
+}
+
+fn has_policy(queue: &Queue, layer: PolicyLayer, name: &str) -> bool {
+    queue.spec.policies.as_ref().is_some_and(|policies| {
+        let applied = match layer {
+            PolicyLayer::User => &policies.applied.user,
+            PolicyLayer::Operator => &policies.applied.operator,
+        };
+        applied.as_deref() == Some(name)
+    })
 }
 
 fn to_spec(
@@ -95,10 +119,9 @@ pub(super) fn preview(
     let scope = scope(&topology, vhost)?;
     let change = TopologyChange::SetPolicy(to_spec(scope, layer, policy)?);
     let namespace = scope.namespace();
-    Ok(PolicyPreview {
-        warnings: warnings(&policy.definition),
-        ..preview_change(handle, topology, namespace, layer, &policy.name, &change)?
-    })
+    let mut preview = preview_change(handle, topology, namespace, layer, &policy.name, &change)?;
+    preview.warnings.extend(warnings(&policy.definition));
+    Ok(preview)
 }
 
 /// What would change if the policy were deleted.

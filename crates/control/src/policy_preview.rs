@@ -7,7 +7,7 @@ use api::answer::{
     DisplacedPolicies, DisplacedPolicy, ExcessMessages, ExpiringQueues, PolicyPreview,
     PreviewedDeadEnd, PreviewedNames, ReleasedObjects,
 };
-use broker::id::{NamespaceId, QueueId};
+use broker::id::{Durability, NamespaceId, QueueId};
 use broker::topology::{
     AppliedPolicies, Overflow, PolicyLayer, Queue, QueueOptions, QueueType, Topology,
     TopologyChange,
@@ -76,8 +76,35 @@ pub(super) fn preview_change(
         excess: count_excess(handle, &changed, &mut ends)?,
         dead_ends: dead_ends(&changed, &mut ends),
         expiring: find_expiring(handle, &changed)?,
-        warnings: Vec::new(),
+        warnings: history_warnings(changed.iter().map(|(queue, options)| (*queue, options))),
     })
+}
+
+/// Names the queues that cannot keep the history that they get, and those that lose theirs. Each queue has its new
+/// options.
+pub(super) fn history_warnings<'q>(
+    queues: impl Iterator<Item = (&'q Queue, &'q QueueOptions)>,
+) -> Vec<String> {
+    let (mut volatile, mut losing) = (Vec::new(), Vec::new());
+    for (queue, options) in queues {
+        match (options.has_history(), queue.spec.keeps_history()) {
+            (true, _) if queue.spec.durability == Durability::Volatile => volatile.push(queue),
+            (false, true) => losing.push(queue),
+            (true, _) | (false, false) => {}
+        }
+    }
+    let warning = |(text, queues): (&str, Vec<&Queue>)| {
+        let first = &queues.first()?.spec.name;
+        Some(match queues.len() - 1 {
+            0 => format!("{text}: \"{first}\""),
+            more => format!("{text}: \"{first}\" and {more} more"),
+        })
+    };
+    let texts = [
+        ("queues that are not durable keep no history", volatile),
+        ("the histories of these queues would be deleted", losing),
+    ];
+    texts.into_iter().filter_map(warning).collect()
 }
 
 /// The objects of one kind to which a policy would apply, and those to which it would not any more.

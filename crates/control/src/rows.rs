@@ -17,6 +17,7 @@ use gateway::frontend::Protocol;
 use gateway::report::{ChannelReport, ConnectionState, ConsumerReport, GroupReport, TopicReport};
 
 use super::queries::ConnectionDetails;
+use crate::messages::history::absence;
 use crate::rabbitmq::{limits, users};
 
 pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
@@ -58,6 +59,11 @@ pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
         delivery_limit: options.returns.effective_attempts_max(),
         retry_delay_ms: options.returns.delay.min_ms,
         consumer_timeout_ms: options.ack_timeout_ms,
+        history_ms: options.history_ms,
+        history_bytes_max: options.history_bytes_max,
+        history_messages: report.history.map(|size| size.messages),
+        history_bytes: report.history.map(|size| size.bytes),
+        history_absent: absence(spec).filter(|_| options.has_history()),
         ready: status.ready,
         unacknowledged: status.unsettled,
         delayed: status.delayed,

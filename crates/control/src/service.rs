@@ -31,7 +31,7 @@ use server::tls::ServerTls;
 
 use super::diagnosis::group_progress::GroupProgress;
 use super::diagnosis::pauses::SettlementPauses;
-use super::messages::{dead_letters, explain, follow, hashes, scheduled, show, timelines};
+use super::messages::{dead_letters, explain, follow, hashes, history, scheduled, show, timelines};
 use super::page::EmitRow;
 use super::rabbitmq::parameters::DefaultParameters;
 use super::{
@@ -366,6 +366,7 @@ impl ControlState {
                 definitions::import(&self.handle, vhost.as_deref(), definitions, emit)
             }
             ControlRequest::Stream(query) => crate::streams::answer(&self.handle, query, emit),
+            ControlRequest::History(query) => history::answer(&self.handle, query, emit),
             ControlRequest::Mqtt(query) => crate::mqtt::answer(&self.handle, query),
             ControlRequest::Backup(request) => backups::answer(&self.handle, *request, emit),
             ControlRequest::PreviewDefinitions { vhost, definitions } => {

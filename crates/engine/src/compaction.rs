@@ -8,7 +8,7 @@
 //! - its live messages are listed ([`Node::live_messages`]);
 //! - the store copies them to one new segment, and the next estimate starts.
 //!
-//! While the disk is full, sparse runs are compacted whatever the size of the log. The live
+//! While the disk is full or short of space, sparse runs are compacted whatever the size of the log. On a full one, the live
 //! messages of a run must fit into a spare segment; if there was no space for a copy, the limit is
 //! halved. After each run, compaction waits until the old files are removed, which takes two
 //! checkpoints.
@@ -106,7 +106,7 @@ impl CompactionScheduler {
         if !store.disk_full() {
             self.copy_bytes_max = self.segment_bytes;
         }
-        if matches!(self.phase, CompactionPhase::Idle) && (is_large || store.disk_full()) {
+        if matches!(self.phase, CompactionPhase::Idle) && (is_large || store.needs_space()) {
             self.dense.clear();
             self.estimate(store);
         }
@@ -221,7 +221,8 @@ impl CompactionScheduler {
         let (candidates, live_total) = (&estimate.candidates, estimate.total);
         let mut live = estimate.live_bytes();
         let (log_bytes, is_full) = (store.log_bytes(), store.disk_full());
-        if !is_full && log_bytes <= (2 * live_total).saturating_add(self.garbage_bytes) {
+        if !store.needs_space() && log_bytes <= (2 * live_total).saturating_add(self.garbage_bytes)
+        {
             self.idle_below_bytes = 0;
             return;
         }

@@ -25,6 +25,7 @@ mod checkpoints;
 pub mod clock;
 mod compaction;
 mod damage;
+mod disk_shortage;
 mod error;
 mod eviction;
 mod lead;
@@ -56,6 +57,7 @@ use broker::event::{
 use broker::id::{Index, MessageRef, Millis, SessionId, ShardId};
 use broker::node::{Node, PublisherPace};
 use broker::properties::Properties;
+use broker::queue_history::ReplayedCopy;
 use broker::record::Record;
 use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
 use broker::timeline::{MessageIdentity, TimelineRecorder};
@@ -117,6 +119,7 @@ pub struct BrokerEngine {
     checkpointed: Index,
     /// Buffer that is reused for the metadata of each record.
     meta: Vec<u8>,
+    shed_warning: disk_shortage::ShedWarning,
     pub taps: MessageTaps,
 }
 
@@ -167,6 +170,10 @@ impl Records for StoredRecords {
         copy: JobCopy<'_>,
     ) -> Option<RewrittenMessage> {
         formats::openwire::job_copies::copy_of_job(record, schedule, copy)
+    }
+
+    fn replayed_copy(&self, record: &Record<'_>, copy: ReplayedCopy) -> Option<RewrittenMessage> {
+        formats::replayed::replayed_copy(record, copy)
     }
 
     fn next_cron_time(&self, rule: CronRule<'_>, after: Millis) -> Option<Millis> {

@@ -228,6 +228,7 @@ fn contents(node: &Node, replayed: u64, damaged: &BTreeSet<PageFileSlot>) -> Dat
         let name = owner.map(|owner| match owner {
             PageOwner::Queue(id, _) => format!("queue {:?}", queue_name(topology, id)),
             PageOwner::Partition(id) => format!("partition {:?}", partition_name(topology, id)),
+            PageOwner::History(id) => format!("the history of {:?}", queue_name(topology, id)),
             PageOwner::Timer(_) => "messages that are kept until they are due".to_owned(),
         });
         *of_owners.entry(name).or_insert(0) += 1;

@@ -13,6 +13,7 @@ use store::{CheckedStore, Disk, LockedDisk, LogIndex, NodeId, StoreOptions};
 use crate::clock::{Clock, since_boot};
 use crate::compaction::CompactionScheduler;
 use crate::damage::EMPTY_SEGMENT_BYTES;
+use crate::disk_shortage::ShedWarning;
 use crate::member::EngineMember;
 use crate::restore::{self, RestoredNode};
 use crate::taps::MessageTaps;
@@ -184,6 +185,7 @@ impl BrokerEngine {
             bytes_until_eviction: 0,
             checkpointed,
             meta: Vec::new(),
+            shed_warning: ShedWarning::default(),
             taps: MessageTaps::default(),
         })
     }

@@ -20,6 +20,7 @@ pub mod mqtt;
 pub mod openwire;
 pub mod partition;
 mod property_index;
+pub mod replayed;
 pub mod rocketmq;
 #[cfg(test)]
 mod samples;

@@ -288,6 +288,8 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Changes(_)
         | CommandAnswer::QueueBookmarks(_)
         | CommandAnswer::Retained(_)
+        | CommandAnswer::History(_)
+        | CommandAnswer::Replay(_)
         | CommandAnswer::StreamBounds(_)
         | CommandAnswer::Delayed(_) => 0,
     }

@@ -100,6 +100,12 @@ fn messages_of(event: &Event) -> Vec<(MessageRef, Option<QueueId>, u16)> {
             .iter()
             .map(|it| (it.message, None, 0))
             .collect(),
+        Event::Done {
+            result: Ok(CommandAnswer::History(page)),
+            ..
+        } => (page.messages.iter())
+            .map(|it| (it.message, Some(page.queue), 0))
+            .collect(),
         Event::Done { .. }
         | Event::Stored { .. }
         | Event::Unroutable { .. }

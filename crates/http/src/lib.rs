@@ -70,6 +70,7 @@ mod port_site;
 mod probes;
 mod queues;
 mod quorum;
+mod replays;
 mod reply;
 mod request;
 mod requested_change;

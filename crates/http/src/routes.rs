@@ -7,8 +7,8 @@ use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, bridges, connections, definitions, destinations, events, exchanges,
     features, federation, health, limits, members, messages, mqtt, openapi, overview, parameters,
-    policies, queues, quorum, rights, sessions, shovels, streams, timelines, topics, troika, users,
-    vhosts,
+    policies, queues, quorum, replays, rights, sessions, shovels, streams, timelines, topics,
+    troika, users, vhosts,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -457,6 +457,17 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         post(Vhost, troika::move_messages, "Moves messages to another queue; 409 if some stay, as it is full");
     "/troika/timelines":
         get(Vhost, timelines::find, "What has happened to the messages with an id, or to a row of a queue") by Node;
+    "/troika/history/{vhost}/{name}":
+        get(Vhost, replays::history, "The size of a queue's history, and its replays");
+    "/troika/history/{vhost}/{name}/messages":
+        get(Vhost, replays::peek, "The first settled messages that match; times are those of the settlement");
+    "/troika/history/{vhost}/{name}/preview": ask(Vhost, replays::preview, "Counts what a replay would store");
+    "/troika/history/{vhost}/{name}/replay": post(Vhost, replays::start, "Starts to store settled messages again");
+    "/troika/replays": get(Vhost, replays::list, "The replays that run, and the last ones that have ended");
+    "/troika/replays/{vhost}": get(Vhost, replays::list, "The replays of a virtual host");
+    "/troika/replays/{vhost}/{number}":
+        get(Vhost, replays::show, "A replay with its progress"),
+        delete(Vhost, replays::cancel, "Cancels a replay; its copies stay");
     "/troika/scheduled":
         get(Administrator, troika::scheduled, "Scheduled and delayed messages, the earliest first");
     "/troika/scheduled/cancel":

@@ -121,7 +121,7 @@ pub(super) fn cancel_scheduled(
 }
 
 /// How many messages are shown, and how much of each body.
-fn limits(request: &ApiRequest) -> Result<(usize, usize), ApiError> {
+pub(super) fn limits(request: &ApiRequest) -> Result<(usize, usize), ApiError> {
     let limit = number(request, "limit", MESSAGES)?.min(MESSAGES_MAX);
     let body_bytes_max = number(request, "body_bytes", BODY_BYTES)?;
     Ok((limit, body_bytes_max.min(BODIES_BYTES_MAX / limit.max(1))))
@@ -141,7 +141,7 @@ pub(super) fn number(request: &ApiRequest, name: &str, default: usize) -> Result
 }
 
 /// The fields of [`MessageSelection`] in the query.
-fn selection(request: &ApiRequest) -> Result<MessageSelection, ApiError> {
+pub(super) fn selection(request: &ApiRequest) -> Result<MessageSelection, ApiError> {
     const TEXTS: [&str; 9] = [
         "id",
         "after",

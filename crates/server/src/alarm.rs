@@ -32,6 +32,7 @@ use config::ServerConfig;
 use engine::megabytes;
 use gateway::frontend::{Alarms, DiskUsage, ProcessMemory};
 
+use crate::disk_shortage::DiskShortage;
 use crate::usage::{ResourceUsage, usable_memory_bytes};
 
 /// The system is asked this often.
@@ -86,6 +87,7 @@ pub struct ResourceMonitor {
     is_unreported: bool,
     next_check: Option<Instant>,
     store_is_full: bool,
+    shortage: DiskShortage,
     /// Since when the disk has had enough free space while its alarm is still raised.
     disk_recovered_since: Option<Instant>,
     /// Raised by an operator.
@@ -108,6 +110,7 @@ impl ResourceMonitor {
             is_unreported: false,
             next_check: None,
             store_is_full: false,
+            shortage: DiskShortage::default(),
             disk_recovered_since: None,
             forced: Alarms::NONE,
             measured: Alarms::NONE,
@@ -132,6 +135,11 @@ impl ResourceMonitor {
     /// The usage now, not that of the last check.
     pub fn measure(&self) -> ResourceUsage {
         ResourceUsage::measure(&self.data_dir)
+    }
+
+    /// What the histories of queues must give up, if the disk was measured since the last call.
+    pub fn take_disk_shortage(&mut self) -> Option<u64> {
+        self.shortage.take()
     }
 
     /// Sets whether the store reports a full disk.
@@ -199,6 +207,9 @@ impl ResourceMonitor {
             self.next_check = Some(now + CHECK_INTERVAL);
             self.usage = self.measure();
             self.is_unreported = true;
+            if let Some(disk) = self.usage.disk {
+                (self.shortage).measured(disk, self.limits.disk_free_bytes, now);
+            }
             measured = self.next_alarms(held_bytes);
         }
         measured.disk |= self.disk_alarm_holds(measured.disk, now);

@@ -39,6 +39,7 @@ pub mod connection_table;
 mod descriptors;
 mod dialling;
 pub mod discovery;
+mod disk_shortage;
 pub mod engine_settings;
 mod entropy;
 pub mod error;

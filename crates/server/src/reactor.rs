@@ -405,6 +405,7 @@ impl Reactor {
     fn stand_by(&mut self, start: Instant) -> Result<TurnWork, ServerError> {
         self.event_loop.complete()?;
         check_alarms(&mut self.monitor, &self.event_loop.engine, start);
+        self.share_disk_shortage();
         self.send_to_peers()?;
         if self.only_greets() {
             self.read_ready();
@@ -497,6 +498,7 @@ impl Reactor {
                 false => member::alarms_of_peers(engine),
             }
         })?;
+        self.share_disk_shortage();
         if let Some(disk) = self.monitor.take_disk() {
             self.event_loop.disk_measured(disk);
             let memory = self.monitor.memory();

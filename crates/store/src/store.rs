@@ -96,6 +96,7 @@ pub struct Store {
     /// Something awaited was appended since the last [`Store::commit`].
     uncommitted: bool,
     full: bool,
+    is_short_of_space: bool,
     poisoned: bool,
     checkpoint_bytes: u64,
     bytes_since_checkpoint: u64,
@@ -269,6 +270,7 @@ impl Store {
             checkpointing: false,
             last_checkpoint: None,
             checkpoints_left: 0,
+            is_short_of_space: false,
         };
         store.update_floors();
         let record = member.as_ref().map(|file| file.record());
@@ -452,7 +454,7 @@ impl Store {
 
     /// When [`Store::checkpoint`] should be called, as far as known now.
     pub fn checkpoint_due(&self) -> Option<LogTime> {
-        let is_due = match self.full {
+        let is_due = match self.needs_space() {
             // Only a checkpoint frees space.
             true => self.bytes_since_checkpoint > 0 || self.checkpoints_left > 0,
             false => self.bytes_since_checkpoint >= self.checkpoint_bytes,
@@ -533,6 +535,16 @@ impl Store {
     /// Whether the disk is full: ordinary entries are refused.
     pub fn disk_full(&self) -> bool {
         self.full
+    }
+
+    /// While it is set, checkpoints are as frequent as on a full disk.
+    pub fn set_short_of_space(&mut self, is_short: bool) {
+        self.is_short_of_space = is_short;
+    }
+
+    /// Whether the disk is full, or short of space.
+    pub fn needs_space(&self) -> bool {
+        self.full || self.is_short_of_space
     }
 
     /// Memory of the two caches in bytes: newest entries, and records read from disk.

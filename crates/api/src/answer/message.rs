@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::present;
 use crate::mqtt::MqttMessageFields;
 use crate::rabbitmq::RabbitProperties;
+use crate::replay::MessageSettlement;
 
 /// A message as a JMS client sees it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -94,6 +95,9 @@ pub struct MessageRow {
     pub topic: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<FoundState>,
+    /// Of a message in the history of its queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settlement: Option<MessageSettlement>,
     /// The id of the connection to which it was delivered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection: Option<String>,

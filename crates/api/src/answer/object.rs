@@ -43,6 +43,15 @@ pub struct QueueRow {
     pub delivery_limit: Option<u32>,
     pub retry_delay_ms: Option<u64>,
     pub consumer_timeout_ms: Option<u64>,
+    /// How long settled messages are kept, and how many bytes of them.
+    pub history_ms: Option<u64>,
+    pub history_bytes_max: Option<u64>,
+    /// `null` if the queue keeps no history.
+    pub history_messages: Option<u64>,
+    pub history_bytes: Option<u64>,
+    /// Only if a policy asks for a history that the queue cannot keep.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history_absent: Option<crate::replay::HistoryAbsence>,
     pub ready: u64,
     pub unacknowledged: u64,
     pub delayed: u64,

@@ -17,6 +17,7 @@ use crate::id::{
 };
 use crate::per_shard::PerShard;
 use crate::queue_bookmarks::{BookmarkQuery, BookmarkReply, QueueBookmarkChange};
+use crate::queue_history::QueueHistoryCommand;
 use crate::retained::RetainedCommand;
 use crate::schedule::{DelayedAction, DelayedSelection, JobGuard};
 use crate::shard_state::RecallMark;
@@ -298,6 +299,11 @@ pub enum Command {
     },
     /// Boxed because it is rare. No part of a transaction.
     Retained(Box<RetainedCommand>),
+    /// Created by [`QueueHistoryCommand::with_token`].
+    QueueHistory {
+        token: Token,
+        command: Box<QueueHistoryCommand>,
+    },
 
     /// Counts a confirmed message that a front end has given up. Not answered.
     CountDrop(DropReason),

@@ -125,6 +125,7 @@ impl Dispatch {
         } else {
             self.refusing.remove(&id);
         }
+        self.configure_history(id, shard_state);
         if let Some(queue) = self.queues.get_mut(&id) {
             queue.count_bytes(known);
             self.mark_dirty(id, shard_state);

@@ -29,6 +29,7 @@ mod drains;
 mod expiry_sweep;
 mod filters;
 mod group_leases;
+mod history_entries;
 mod lag;
 mod leads;
 mod lease_ages;
@@ -53,7 +54,7 @@ mod stream;
 mod stream_chunks;
 mod stream_takeover;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::counters::{QueueCounters, StoredCounters};
 use crate::drops::{DropCounters, DropReason};
@@ -120,6 +121,8 @@ pub struct Dispatch {
     pending_facts: PendingFacts,
     /// Decided, and not in the shard state yet.
     unapplied_annotations: AnnotationTable,
+    /// Outstanding messages whose [entries](history_entries) wait for a page.
+    unread_history_entries: BTreeMap<PageSlot, Vec<(QueueId, Position)>>,
     pending_loads: PendingLoads,
     awaited: AwaitedRecords,
     pub(crate) lag: DeliveryLag,
@@ -157,6 +160,7 @@ impl Dispatch {
             group_leases: GroupLeases::default(),
             pending_facts: PendingFacts::default(),
             unapplied_annotations: AnnotationTable::default(),
+            unread_history_entries: BTreeMap::new(),
             pending_loads: PendingLoads::default(),
             awaited: AwaitedRecords::default(),
             lag: DeliveryLag::default(),
@@ -302,6 +306,7 @@ impl Dispatch {
     pub fn page_loaded(&mut self, slot: PageSlot, shard_state: &ShardState) {
         self.pending_loads.page_loaded(slot);
         self.pending_facts.page_loaded(slot, shard_state);
+        self.history_entries_loaded(slot, shard_state);
     }
 
     /// A requested record can be read now.
@@ -409,6 +414,9 @@ impl Dispatch {
             }
         }
         self.advance_sweep(shard_state, now, effects);
+        if !self.unread_history_entries.is_empty() {
+            self.request_history_entries(shard_state, now, effects);
+        }
         for slot in self.pending_facts.unread_pages() {
             self.pending_loads.request_page(slot, now, effects);
         }

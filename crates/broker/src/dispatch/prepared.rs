@@ -64,6 +64,9 @@ impl Dispatch {
                 restored.push(position);
             }
         }
+        for position in &restored {
+            self.remember_outstanding(queue, *position, shard_state);
+        }
         restored
     }
 

@@ -91,6 +91,9 @@ pub(super) struct QueueDispatch {
     pub ack_deadlines: Option<Box<AckDeadlines>>,
     /// Only for queues that limit the size of their messages.
     pub ready_bytes: Option<Box<ReadyBytes>>,
+    /// Only for queues with a history: the index entries of the live messages that were delivered. `None` for one
+    /// that a replay has taken from this history.
+    pub history_entries: Option<Box<IdMap<Position, Option<IndexEntry>>>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -44,6 +44,7 @@ impl Dispatch {
             held: state.and_then(|state| state.leases.oldest()),
             overflow: state.and_then(|state| state.overflow.as_deref().copied()),
             dead_letter_loss: state.and_then(|state| state.dead_letter_loss.as_deref().copied()),
+            history: shard_state.history_size(queue),
         })
     }
 

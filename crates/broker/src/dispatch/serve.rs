@@ -267,6 +267,9 @@ impl DeliveryStep<'_> {
         let again = queue.returned.is_redelivered(position);
         let redelivered = again.unwrap_or_else(|| self.known.marked_before().contains(position));
         queue.marks.delivered(self.now);
+        if self.known.keeps_history() && !mode.browses() {
+            self.remember_for_history(queue, position, entry);
+        }
         match mode {
             AckMode::Browse | AckMode::Inspect => {}
             AckMode::Manual => {

@@ -351,6 +351,7 @@ impl Dispatch {
             let others = count.saturating_sub((was_out - state.outstanding.len()) as u64);
             state.purging = state.purging.saturating_sub(others);
         }
+        state.forget_history_entries(&range);
         state.returned.remove_range(range);
     }
 

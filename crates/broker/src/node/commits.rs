@@ -59,7 +59,7 @@ impl Shard {
             matches!(
                 fact,
                 Fact::Settled { .. } | Fact::Cursor { .. } | Fact::QueueBookmarks(_)
-            )
+            ) || matches!(fact, Fact::QueueHistory(fact) if fact.new_entries() > 0)
         };
         let is_awaited = !draft.batch.heads.is_empty()
             || !draft.done.is_empty()

@@ -35,8 +35,8 @@ use crate::id::ShardId;
 pub const MACHINE_VERSION: u32 = 4;
 /// The version with prepared branches, repeating jobs, and the options for removal.
 pub const MACHINE_VERSION_THIRD: u32 = 3;
-/// The version with annotations, [extended](crate::record::Envelope::is_extended) records, retained messages and the
-/// bookmarks of queues.
+/// The version with annotations, [extended](crate::record::Envelope::is_extended) records, retained messages, and the
+/// bookmarks and histories of queues.
 pub const MACHINE_VERSION_FOURTH: u32 = 4;
 
 /// A SHA-256 hash of the durable state of a node.

@@ -115,6 +115,7 @@ impl Node {
                 .unwrap_or_else(|refusal| cx.answer(session, token, Err(refusal))),
             Recall { token, mark, user } => self.recall((session, token), mark, user, cx),
             Retained(command) => self.execute_retained(session, *command, cx),
+            QueueHistory { token, command } => self.execute_history((session, token), *command, cx),
 
             // Bookmarks, counters and the session.
             Bookmark(change) => self.log_bookmark(change, cx),

@@ -44,6 +44,11 @@ impl Node {
         if log.awaits_commits {
             self.page_cache.stored(&heads);
             self.timer_progress.replayed(&facts);
+            for fact in &facts {
+                if let Fact::QueueHistory(fact) = fact {
+                    self.page_cache.kept(fact);
+                }
+            }
         }
         self.apply_replayed(index, time, &heads, &facts)
     }
@@ -93,6 +98,7 @@ impl Node {
         self.restore_branches();
         self.restore_waiting_room();
         self.restore_retained();
+        self.restore_replays(now);
         self.delete_outlived_queues();
         let closed: Vec<_> = self.planned.closed_namespaces().collect();
         for namespace in closed {

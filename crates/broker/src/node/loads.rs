@@ -53,7 +53,8 @@ impl Node {
         let own = own
             .into_iter()
             .flatten()
-            .chain(self.retained.jobs.awaited());
+            .chain(self.retained.jobs.awaited())
+            .chain(self.histories.awaited());
         of_queues.chain(own).collect()
     }
 
@@ -67,6 +68,7 @@ impl Node {
         self.drop_waiting_message(message);
         self.delayed_scans.record_gone(message);
         self.retained_record_gone(message);
+        self.history_record_gone(message);
         for removal in self.pending_removals.take(|d| d.message == message) {
             self.count_drops(DropReason::Deleted, 1);
             self.removal_decided(&removal, removal.reason.reason());

@@ -69,6 +69,7 @@ mod policy_passes;
 mod publish;
 mod publisher_pace;
 mod queue_bookmarks;
+mod queue_history;
 mod queues;
 mod rations;
 mod reading;
@@ -132,6 +133,7 @@ use pending_removals::PendingRemovals;
 use publisher_pace::PacedSessions;
 pub use publisher_pace::PublisherPace;
 use queue_bookmarks::DecidedBookmarks;
+use queue_history::HistoryWork;
 use reading::ReadingState;
 use recalls::RecallProgress;
 use republisher::Republisher;
@@ -199,6 +201,7 @@ pub struct Node {
     republisher: Republisher,
     history_copies: HistoryCopies,
     retained: RetainedWork,
+    histories: HistoryWork,
     decided_bookmarks: DecidedBookmarks,
     /// Selects the partition for messages without one, round-robin.
     next_partition: u64,
@@ -290,6 +293,7 @@ impl Node {
             dead_letters: DeadLetterCounters::default(),
             history_copies: HistoryCopies::default(),
             retained: RetainedWork::default(),
+            histories: HistoryWork::default(),
             decided_bookmarks: DecidedBookmarks::default(),
             next_partition: 0,
             latest_route: Route::default(),
@@ -411,6 +415,7 @@ impl Node {
         self.fire(now, records, effects);
         self.scan_delayed(now, records, effects);
         self.process_own_refused(now, records);
+        self.advance_histories(now, records, effects);
         self.expire_idle(now, effects);
         self.release_spilled(now, effects);
         self.page_cache.evict(&mut self.shards[ShardId::LOG].state);
@@ -486,6 +491,7 @@ impl Node {
                 } => self.retention.trimmed(*partition),
                 Fact::QueueBookmarks(change) => self.decided_bookmarks.applied(change),
                 Fact::Retained(retained) => self.retained.applied(retained),
+                Fact::QueueHistory(fact) => self.page_cache.kept(fact),
                 Fact::Recalled(mark) => self.recall_progress.decided.remove(*mark),
                 Fact::Decided { transaction, .. } => self.branches.applied(*transaction),
                 Fact::Settled { .. }
@@ -528,6 +534,7 @@ impl Node {
             || self.delayed_scans.needs_step
             || self.is_deletion_released()
             || self.has_retained_work()
+            || self.histories.needs_step
     }
 
     /// Whether messages that were removed from their queues have not reached their targets yet.
@@ -562,6 +569,7 @@ impl Node {
             self.undelivered.deadline(),
             self.waiting_room.deadline(),
             self.retained_deadline(),
+            self.histories.deadline(),
         ];
         shards.chain(others).flatten().min()
     }

@@ -9,7 +9,7 @@ use super::Node;
 use crate::command_batch::MessageHead;
 use crate::event::PageSlot;
 use crate::id::{Position, ShardId};
-use crate::shard_state::{PAGE_ENTRIES, PageOwner, ShardState};
+use crate::shard_state::{PAGE_ENTRIES, PageOwner, QueueHistoryFact, ShardState};
 
 /// The maximum number of pages of the page file that stay in memory: 2 MB.
 pub(super) const PAGES_CACHED_MAX: usize = 256;
@@ -47,6 +47,11 @@ impl PageCache {
             head.destinations.as_slice().len() * usize::from(messages)
         });
         self.new_entries += entries.sum::<usize>();
+    }
+
+    /// Counts the index entries that a history gets.
+    pub fn kept(&mut self, fact: &QueueHistoryFact) {
+        self.new_entries += fact.new_entries();
     }
 
     /// The page stays until the next step has used it, unless far too many are loaded.

@@ -91,6 +91,12 @@ impl Republisher {
         self.0[ShardId::LOG].facts.push(fact);
     }
 
+    /// Like [`Republisher::fact`], but the entry is applied only when it is synced.
+    pub(super) fn synced_fact(&mut self, fact: Fact) {
+        self.fact(fact);
+        self.0[ShardId::LOG].awaits_sync = true;
+    }
+
     /// Whether the next entry has a message for this queue.
     pub(super) fn has_message_for(&self, queue: QueueId) -> bool {
         let heads = &self.0[queue.shard()].batch.heads;

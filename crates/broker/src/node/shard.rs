@@ -269,6 +269,13 @@ impl Shard {
         if draft.is_empty() {
             return;
         }
+        if self.state.keeps_histories() {
+            (self.dispatch).add_history_facts(&mut draft.facts, &self.state);
+        }
+        self.flush_complete(draft, now, effects);
+    }
+
+    fn flush_complete(&mut self, mut draft: EntryDraft, now: Millis, effects: &mut Effects) {
         if self.awaits_commits {
             self.hurry(&mut draft);
         }
@@ -334,7 +341,7 @@ impl Shard {
             done,
         });
         if let Some(rest) = rest {
-            self.flush(*rest, now, effects);
+            self.flush_complete(*rest, now, effects);
         }
     }
 
@@ -497,6 +504,7 @@ impl Shard {
                 | Fact::Bookmark(_)
                 | Fact::QueueBookmarks(_)
                 | Fact::Retained(_)
+                | Fact::QueueHistory(_)
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }
                 | Fact::Branched { .. }

@@ -192,6 +192,7 @@ impl TimerProgress {
                 | Fact::Bookmark(_)
                 | Fact::QueueBookmarks(_)
                 | Fact::Retained(_)
+                | Fact::QueueHistory(_)
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }
                 | Fact::Branched { .. }

@@ -113,6 +113,7 @@ impl ShardState {
                 | Fact::Bookmark(_)
                 | Fact::QueueBookmarks(_)
                 | Fact::Retained(_)
+                | Fact::QueueHistory(_)
                 | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Topology(_) => {}
@@ -328,6 +329,7 @@ impl ShardState {
                 }
             }
             Fact::Retained(retained) => self.retained.apply(retained),
+            Fact::QueueHistory(fact) => self.apply_history(fact),
             // Already applied, before the messages of the entry were stored.
             Fact::Prepared { .. }
             | Fact::Decided { .. }
@@ -373,6 +375,7 @@ impl ShardState {
                     }
                     (self.keys).configure(*id, spec.enforced_options().deduplication.as_ref());
                     self.follow_intake(*id, spec);
+                    self.configure_history(*id);
                     applied.configured.push(*id);
                 }
             }
@@ -382,6 +385,7 @@ impl ShardState {
                     self.streams.remove(id);
                     self.keys.configure(*id, None);
                     self.queue_bookmarks.remove_queue(*id);
+                    self.configure_history(*id);
                     self.annotations
                         .remove_range(*id, &(Position(0)..Position(u64::MAX)));
                     let pages = queue.pages.iter().flat_map(|(_, pages)| pages.slots());

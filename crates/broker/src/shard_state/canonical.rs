@@ -33,6 +33,10 @@ impl ShardState {
         self.keys.encode(out);
         self.held.encode(out);
         self.encode_sections(out);
+        for (queue, history) in &self.histories {
+            out.put_number(queue.0);
+            history.encode_summary(out);
+        }
         self.retained.sets().encode_section(out);
     }
 
@@ -46,7 +50,8 @@ impl ShardState {
         let queues = queues.flat_map(|id| self.queues[&id].pages.iter().map(|(_, pages)| pages));
         let partitions = self.partitions.values().map(|partition| &partition.pages);
         let timers = self.timers.all().map(|(_, pages)| pages);
-        let mut all = queues.chain(partitions).chain(timers);
+        let histories = self.histories.values().map(|history| &history.pages);
+        let mut all = queues.chain(partitions).chain(timers).chain(histories);
         all.try_for_each(|pages: &IndexPages| pages.encode_live_entries(read, out))
     }
 }

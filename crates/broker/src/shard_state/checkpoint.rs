@@ -7,8 +7,8 @@ use super::key_windows::KeyWindows;
 use super::ledger::LedgerTable;
 use super::{
     AnnotationTable, IndexPages, PageOwner, PartitionState, ProducerSequences, QueueBookmarkTable,
-    QueueState, RecallMarks, RetainedSets, RetainedTable, ShardState, Timers, TransactionDecision,
-    fact,
+    QueueState, RecallMarks, ReplayTable, RetainedSets, RetainedTable, ShardState, Timers,
+    TransactionDecision, fact,
 };
 use crate::band::Band;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
@@ -26,6 +26,8 @@ const BACKLOG_EXPIRIES: u8 = 11;
 const ANNOTATIONS: u8 = 12;
 const QUEUE_BOOKMARKS: u8 = 13;
 const RETAINED: u8 = 14;
+const HISTORIES: u8 = 15;
+const REPLAYS: u8 = 16;
 
 impl RetainedSets {
     /// The last section.
@@ -120,6 +122,10 @@ impl ShardState {
         let has_releases = queues.any(|queue| queue.all_releases().next().is_some());
         let mut sections = Vec::new();
         self.encode_sections(&mut sections);
+        if !self.histories.is_empty() {
+            sections.put_u8(HISTORIES);
+            self.encode_histories(&mut sections);
+        }
         let has_held = !self.held.is_empty() || !sections.is_empty() || !self.retained.is_empty();
         if has_bands || has_keys || has_releases || has_held {
             self.encode_lower_bands(out);
@@ -136,7 +142,7 @@ impl ShardState {
         out.append(&mut sections);
     }
 
-    /// The parts of machine versions 3 and 4, each behind its tag, without the retained messages.
+    /// The parts of machine versions 3 and 4, each behind its tag, without the histories and the retained messages.
     pub(super) fn encode_sections(&self, out: &mut Vec<u8>) {
         if !self.branches.is_empty() {
             out.put_u8(BRANCHES);
@@ -174,6 +180,10 @@ impl ShardState {
         if !self.queue_bookmarks.is_empty() {
             out.put_u8(QUEUE_BOOKMARKS);
             self.queue_bookmarks.encode(out);
+        }
+        if !self.replays.is_empty() {
+            out.put_u8(REPLAYS);
+            self.replays.encode(out);
         }
     }
 
@@ -330,6 +340,8 @@ impl ShardState {
                 BACKLOG_EXPIRIES => state.decode_backlog_expiries(reader)?,
                 ANNOTATIONS => state.annotations = AnnotationTable::decode(reader)?,
                 QUEUE_BOOKMARKS => state.queue_bookmarks = QueueBookmarkTable::decode(reader)?,
+                HISTORIES => state.decode_histories(reader)?,
+                REPLAYS => state.replays = ReplayTable::decode(reader)?,
                 RETAINED => state.retained = RetainedTable::decode(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }

@@ -9,7 +9,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::{
-    Bucket, HolderKey, LeaseChange, PreparedBranch, RecallMark, ReleaseCounts, RetainedFact,
+    Bucket, HolderKey, LeaseChange, PreparedBranch, QueueHistoryFact, RecallMark, ReleaseCounts,
+    RetainedFact,
 };
 use crate::bookmark::BookmarkChange;
 use crate::id::{ConsumerGroupId, PartitionId, Position, QueueId, ShardId};
@@ -94,6 +95,7 @@ pub enum Fact {
     QueueBookmarks(Box<QueueBookmarkChange>),
     /// Its message is in this log entry, or in one of the same transaction.
     Retained(Box<RetainedFact>),
+    QueueHistory(Box<QueueHistoryFact>),
     /// The messages of this log entry wait for the decision on their transaction.
     Prepared {
         transaction: u64,
@@ -145,6 +147,12 @@ pub enum SettleReason {
 pub enum TransactionDecision {
     Commit,
     Abort,
+}
+
+impl From<QueueHistoryFact> for Fact {
+    fn from(fact: QueueHistoryFact) -> Fact {
+        Fact::QueueHistory(Box::new(fact))
+    }
 }
 
 impl Fact {
@@ -213,6 +221,7 @@ impl Fact {
             | Fact::Bookmark(_)
             | Fact::QueueBookmarks(_)
             | Fact::Retained(_)
+            | Fact::QueueHistory(_)
             | Fact::Rescheduled { .. }
             | Fact::Prepared { .. }
             | Fact::Decided { .. }

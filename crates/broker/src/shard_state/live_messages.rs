@@ -4,7 +4,7 @@
 //! while the shard state keeps changing. It may report messages that were settled meanwhile: they
 //! are harmless garbage. It must not miss messages that moved. So it visits the holders in the
 //! order in which messages move: open transactions, timers from the coarsest to the finest, then
-//! queues, partitions and retained messages. Any other message that is stored during the walk has a
+//! queues, partitions, histories and retained messages. Any other message that is stored during the walk has a
 //! record of its own, in a log entry newer than those the walk covers.
 //!
 //! Caveat: a message in several queues is reported once for each, so its bytes are counted as
@@ -195,7 +195,7 @@ impl ShardState {
         let timer = match cursor.owner {
             None => self.timers.before(None),
             Some(PageOwner::Timer(bucket)) => self.timers.before(Some(bucket)),
-            Some(PageOwner::Queue(..) | PageOwner::Partition(_)) => None,
+            Some(PageOwner::Queue(..) | PageOwner::Partition(_) | PageOwner::History(_)) => None,
         };
         if let Some(bucket) = timer {
             cursor.owner = Some(PageOwner::Timer(bucket));
@@ -214,12 +214,16 @@ impl ShardState {
             cursor.owner = Some(PageOwner::Queue(queue, band));
             return;
         }
-        let last = match cursor.owner {
-            Some(PageOwner::Partition(partition)) => Some(partition),
-            None | Some(PageOwner::Timer(_) | PageOwner::Queue(..)) => None,
+        let history_after = |last| Some(PageOwner::History(self.histories_after(last).next()?.0));
+        let partition_after = |last| match self.partitions_after(last).next() {
+            Some((partition, _)) => Some(PageOwner::Partition(partition)),
+            None => history_after(None),
         };
-        let next = self.partitions_after(last).next();
-        cursor.owner = next.map(|(partition, _)| PageOwner::Partition(partition));
+        cursor.owner = match cursor.owner {
+            None | Some(PageOwner::Timer(_) | PageOwner::Queue(..)) => partition_after(None),
+            Some(PageOwner::Partition(partition)) => partition_after(Some(partition)),
+            Some(PageOwner::History(queue)) => history_after(Some(queue)),
+        };
     }
 
     pub(super) fn pages(&self, of: PageOwner) -> Option<&IndexPages> {
@@ -227,6 +231,7 @@ impl ShardState {
             PageOwner::Queue(id, band) => self.queues.get(&id)?.pages.get(band),
             PageOwner::Partition(id) => self.partitions.get(&id).map(|p| &p.pages),
             PageOwner::Timer(bucket) => self.timers.bucket(bucket),
+            PageOwner::History(id) => self.histories.get(&id).map(|it| &it.pages),
         }
     }
 }

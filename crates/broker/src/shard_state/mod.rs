@@ -28,6 +28,7 @@ mod placements;
 mod producers;
 mod queue;
 mod queue_bookmarks;
+mod queue_history;
 mod rebuild;
 mod recalls;
 mod release_counts;
@@ -51,13 +52,15 @@ pub use leases::{LeaseChange, LeaseTerms, PartitionLeases};
 pub use ledger::IntakeLedger;
 pub use live_messages::{LiveWalk, LiveWalkStep, SpanWalk};
 pub use options::{LengthLimits, Retention, ReturnRules};
-pub(crate) use pages::MessageSpan;
 pub use pages::{
     EntryLookup, IndexMeasurement, IndexPages, MessagePosition, PAGE_ENTRIES, entries_from,
 };
+pub(crate) use pages::{MessageSpan, TimedPage};
 pub(crate) use placements::Placement;
 pub use queue::QueueState;
 pub(crate) use queue_bookmarks::QueueBookmarkTable;
+pub(crate) use queue_history::{HistoryBounds, QueueHistory};
+pub use queue_history::{HistoryTrim, QueueHistoryFact};
 pub use rebuild::{PageRebuild, RebuildReport};
 pub use recalls::{RecallMark, RecallMarks};
 pub use release_counts::ReleaseCounts;
@@ -86,6 +89,7 @@ use key_windows::KeyWindows;
 use ledger::LedgerTable;
 use placements::Placements;
 use producers::ProducerSequences;
+use queue_history::ReplayTable;
 
 pub struct ShardState {
     shard: ShardId,
@@ -106,6 +110,8 @@ pub struct ShardState {
     annotations: AnnotationTable,
     queue_bookmarks: QueueBookmarkTable,
     retained: RetainedTable,
+    histories: BTreeMap<QueueId, QueueHistory>,
+    replays: ReplayTable,
     /// Messages of open transactions, by transaction.
     prepared: BTreeMap<u64, Vec<(Index, u16, MessageHead)>>,
     /// Each has an entry in `prepared`.
@@ -124,6 +130,8 @@ pub struct ShardState {
     expiring: BTreeSet<QueueId>,
     /// Not part of the encoded state: the topology has it.
     streams: BTreeSet<QueueId>,
+    /// The queues that keep a history. Like `streams`, it follows from the topology.
+    keeping_history: BTreeSet<QueueId>,
     /// The last log entry with an [extended](crate::record::Envelope::is_extended) record, or 0. It only decides the
     /// version of a checkpoint, and is not part of the encoded state.
     pub(crate) last_extended: Index,
@@ -163,6 +171,8 @@ impl ShardState {
             annotations: AnnotationTable::default(),
             queue_bookmarks: QueueBookmarkTable::default(),
             retained: RetainedTable::default(),
+            histories: BTreeMap::new(),
+            replays: ReplayTable::default(),
             prepared: BTreeMap::new(),
             branches: StoredBranches::default(),
             decided: BTreeMap::new(),
@@ -173,6 +183,7 @@ impl ShardState {
             placements: Placements::default(),
             expiring: BTreeSet::new(),
             streams: BTreeSet::new(),
+            keeping_history: BTreeSet::new(),
             last_extended: Index(0),
         }
     }
@@ -367,6 +378,11 @@ impl ShardState {
         let prepared = self.prepared.values().flatten().map(|(index, ..)| *index);
         queues
             .chain(partitions)
+            .chain(
+                self.histories
+                    .values()
+                    .filter_map(|it| it.pages.index_min()),
+            )
             .chain(self.timers.index_min())
             .chain(prepared)
             .chain(self.retained.first_index(Index(0)))
@@ -374,7 +390,7 @@ impl ShardState {
             .unwrap_or(self.applied.next())
     }
 
-    /// Estimates the first log entry from `from` on that has a live message, for a cache.
+    /// Estimates the first log entry from `from` on that has a live message, for a cache. Histories do not count.
     pub fn first_live_index(&self, from: Index) -> LiveIndexEstimate {
         let prepared = self.prepared.values().filter_map(|held| {
             let older = held.partition_point(|(index, ..)| *index < from);
@@ -385,7 +401,7 @@ impl ShardState {
             index: unqueued.min().unwrap_or(self.applied.next()),
             visited: self.prepared.len(),
         };
-        for pages in self.all_pages() {
+        for pages in self.unsettled_pages() {
             estimate.visited += 1;
             estimate.index = estimate
                 .index

@@ -123,6 +123,7 @@ pub(super) struct EnforcedOptions {
     length_limits: Option<Box<LengthLimits>>,
     /// Present if and only if the queue is a stream.
     retention: Option<Box<Retention>>,
+    keeps_history: bool,
 }
 
 impl EnforcedOptions {
@@ -147,6 +148,7 @@ impl EnforcedOptions {
             return_rules: ReturnRules::of(&options.returns).map(Box::new),
             length_limits: LengthLimits::of(options).map(Box::new),
             retention: None,
+            keeps_history: spec.keeps_history(),
         }
     }
 
@@ -196,6 +198,11 @@ impl QueueState {
         self.options.retention.as_deref().copied()
     }
 
+    /// Whether settled messages enter the [history](crate::queue_history) of the queue.
+    pub fn keeps_history(&self) -> bool {
+        self.options.keeps_history
+    }
+
     /// Whether the total size of the bodies is limited.
     pub fn limits_bytes(&self) -> bool {
         let limits = self.length_limits();
@@ -212,6 +219,9 @@ impl ShardState {
                 queue.options = EnforcedOptions::of(&known.spec);
                 let options = known.spec.enforced_options();
                 self.keys.configure(*id, options.deduplication.as_ref());
+                if known.spec.keeps_history() {
+                    self.keeping_history.insert(*id);
+                }
             }
         }
         self.streams = self

@@ -7,7 +7,7 @@
 //! are restored as live: settled messages may be delivered again, but none is lost.
 //!
 //! Caveats: the messages of a page that cannot be rebuilt exactly get other positions. Their expiry
-//! is computed with the current time to live of the queue.
+//! is computed with the current time to live of the queue. A damaged page of a history is dropped.
 
 mod entry_ranges;
 mod page_reconstruction;
@@ -97,6 +97,8 @@ pub struct RebuildReport {
     pub incomplete: u64,
     /// Live messages that the log no longer has. A lower bound, computed per owner.
     pub lost: u64,
+    /// The messages on the damaged pages of histories. These pages do not count above.
+    pub lost_history: u64,
 }
 
 impl PageRebuild {
@@ -192,6 +194,7 @@ impl ShardState {
                 }
                 // Messages can arrive from coarser buckets until the last moment.
                 PageOwner::Timer(_) => *log_range.start()..=self.applied,
+                PageOwner::History(_) => continue,
             };
             owned.log_ranges.insert(&log_range);
             rebuilding.needed.insert(&log_range);
@@ -276,6 +279,7 @@ impl ShardState {
                 | Fact::Bookmark(_)
                 | Fact::QueueBookmarks(_)
                 | Fact::Retained(_)
+                | Fact::QueueHistory(_)
                 | Fact::Producer { .. } => {}
             }
         }
@@ -390,6 +394,12 @@ impl ShardState {
         };
         let mut all = RebuildReport::default();
         for (owner, owned) in rebuilding.owners {
+            if let PageOwner::History(queue) = owner {
+                for first in owned.damaged.into_keys() {
+                    all.lost_history += self.drop_history_page(queue, first);
+                }
+                continue;
+            }
             for slot in owned.damaged.values() {
                 self.spilled.remove(slot);
                 self.freed.push(*slot);

@@ -22,6 +22,9 @@ impl ShardState {
         if !self.ledgers.is_empty() {
             self.ledgers.encode(out);
         }
+        if !self.replays.is_empty() {
+            self.replays.encode_progress(out);
+        }
     }
 
     /// `ids` descend from the key on. They come from the topology, since the queues here have no order.
@@ -38,6 +41,9 @@ impl ShardState {
                 out.item(from, |out| {
                     out.put_flag(self.expiring.contains(&id));
                     out.put_option(queue, |out, queue| encode_queue(queue, out));
+                    if let Some(history) = self.histories.get(&id) {
+                        history.encode_summary(out);
+                    }
                 })?;
             }
             if from[1] >= QUEUE_BOOKMARKS {

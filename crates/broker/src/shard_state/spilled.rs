@@ -25,6 +25,7 @@ pub enum PageOwner {
     Queue(QueueId, Band),
     Partition(PartitionId),
     Timer(Bucket),
+    History(QueueId),
 }
 
 impl ShardState {
@@ -66,23 +67,28 @@ impl ShardState {
             PageOwner::Queue(id, band) => self.queues.get_mut(&id)?.pages.get_mut(band),
             PageOwner::Partition(id) => self.partitions.get_mut(&id).map(|p| &mut p.pages),
             PageOwner::Timer(bucket) => self.timers.bucket_mut(bucket),
+            PageOwner::History(id) => self.histories.get_mut(&id).map(|it| &mut it.pages),
         }
     }
 
-    /// Closes long tails of queues if all tails together are too large, so that they
+    /// Closes long tails of queues and histories if all tails together are too large, so that they
     /// can be spilled. This saves memory when there are thousands of queues. Like partitions, streams
     /// have only full pages.
     pub fn close_long_tails(&mut self) {
         let queues = self.queues.values().filter(|queue| !queue.is_stream());
         let pages = queues.flat_map(|queue| queue.pages.iter());
-        let tails = pages.map(|(_, pages)| pages.tail_length());
+        let histories = self.histories.values().map(|history| &history.pages);
+        let pages = pages.map(|(_, pages)| pages).chain(histories);
+        let tails = pages.map(IndexPages::tail_length);
         let entries_max = TAIL_ENTRIES_MAX.max(TAIL_ENTRIES_PER_PAGE * self.spilled.len());
         if tails.sum::<usize>() <= entries_max {
             return;
         }
         let queues = self.queues.values_mut().filter(|queue| !queue.is_stream());
         let pages = queues.flat_map(|queue| queue.pages.iter_mut());
-        pages.for_each(|(_, pages)| pages.close_tail_of(EARLY_ENTRIES_MIN));
+        let histories = self.histories.values_mut().map(|it| &mut it.pages);
+        let pages = pages.map(|(_, pages)| pages).chain(histories);
+        pages.for_each(|pages| pages.close_tail_of(EARLY_ENTRIES_MIN));
     }
 
     pub fn queue_count(&self) -> usize {
@@ -128,6 +134,11 @@ impl ShardState {
             let pages = timed.spill(write);
             spilled.extend(pages.into_iter().map(|(at, slot)| (owner, at, slot)));
         }
+        for (id, history) in &mut self.histories {
+            let owner = PageOwner::History(*id);
+            let pages = history.pages.spill(write);
+            spilled.extend(pages.into_iter().map(|(at, slot)| (owner, at, slot)));
+        }
         self.spilled.extend(
             spilled
                 .iter()
@@ -142,11 +153,13 @@ impl ShardState {
     /// The number of closed pages whose entries are in memory. Visits every page; for tests and
     /// diagnostics.
     pub fn resident_pages(&self) -> usize {
-        self.all_pages().map(IndexPages::resident).sum()
+        let histories = self.histories.values().map(|history| &history.pages);
+        let pages = self.unsettled_pages().chain(histories);
+        pages.map(IndexPages::resident).sum()
     }
 
     /// The pages of all queues, partitions and timer buckets.
-    pub(super) fn all_pages(&self) -> impl Iterator<Item = &IndexPages> {
+    pub(super) fn unsettled_pages(&self) -> impl Iterator<Item = &IndexPages> {
         let queues = self.queues.values().flat_map(|queue| queue.pages.iter());
         let queues = queues.map(|(_, pages)| pages);
         let partitions = self.partitions.values().map(|partition| &partition.pages);

@@ -39,6 +39,7 @@ pub(super) fn redeclare_queue(
         && requested.durability == Durability::Durable;
     if known.spec.implicit && !loses_messages {
         scope.topology.check_queue_texts(&requested)?;
+        scope.topology.check_queue_version(&requested)?;
         let spec = QueueSpec {
             durability: known.id.durability(),
             policies: scope.queue_policies(&requested),

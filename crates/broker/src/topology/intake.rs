@@ -58,6 +58,8 @@ impl QueueSpec {
             priority_default: options.priority_default,
             single_active_consumer: options.single_active_consumer,
             ack_timeout_ms: options.ack_timeout_ms,
+            history_ms: options.history_ms,
+            history_bytes_max: options.history_bytes_max,
         })
     }
 

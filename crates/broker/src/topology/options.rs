@@ -111,6 +111,8 @@ stored_options! {
         86 => intake,
         88 => ends_with_lead,
         96 => options.pending_keeps_persistent,
+        98 => options.history_ms,
+        100 => options.history_bytes_max,
     }
     PolicySpec {
         2 => targets,
@@ -135,7 +137,9 @@ stored_options! {
         62 => options.dead_letter_strategy,
         64 => options.ack_timeout_ms,
         94 => options.subqueues,
+        98 => options.history_ms,
         99 => options.timeline,
+        100 => options.history_bytes_max,
     }
     BindingSpec {
         2 => filter,

@@ -447,7 +447,10 @@ impl TopologyScope<'_> {
 }
 
 impl Topology {
-    fn check_queue_version(&self, spec: &QueueSpec) -> Result<(), Refusal> {
+    pub(super) fn check_queue_version(&self, spec: &QueueSpec) -> Result<(), Refusal> {
+        if spec.options.has_history() {
+            self.require_version(MACHINE_VERSION_FOURTH, "the history of a queue")?;
+        }
         if spec.options.pending_keeps_persistent {
             self.require_version(MACHINE_VERSION_FOURTH, "a limit for transient messages")?;
         }

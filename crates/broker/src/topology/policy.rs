@@ -88,6 +88,8 @@ pub struct PolicyOptions {
     pub attempts_max: Option<i64>,
     pub retry_delay: RetryDelay,
     pub ack_timeout_ms: Option<u64>,
+    pub history_ms: Option<u64>,
+    pub history_bytes_max: Option<u64>,
     /// The alternate address of an address.
     pub alternate: Option<Arc<str>>,
     /// The queues that each address gets.
@@ -254,6 +256,8 @@ fn add_limits(options: &mut QueueOptions, policy: &PolicyOptions) {
         (&mut options.messages_max, policy.messages_max),
         (&mut options.body_bytes_max, policy.body_bytes_max),
         (&mut options.ack_timeout_ms, policy.ack_timeout_ms),
+        (&mut options.history_ms, policy.history_ms),
+        (&mut options.history_bytes_max, policy.history_bytes_max),
         (&mut options.returns.delay.min_ms, policy.retry_delay.min_ms),
         (&mut options.returns.delay.max_ms, policy.retry_delay.max_ms),
     ] {

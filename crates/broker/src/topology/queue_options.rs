@@ -67,6 +67,10 @@ pub struct QueueOptions {
     pub ack_timeout_ms: Option<u64>,
     /// `None` means the defaults. Needs machine version 3.
     pub removal: Option<Arc<RemovalOptions>>,
+    /// How long the queue keeps settled messages in its [history](crate::queue_history). Needs machine version 4.
+    pub history_ms: Option<u64>,
+    /// The maximum size of their records. With neither of the two, the queue has no history.
+    pub history_bytes_max: Option<u64>,
 }
 
 /// Refines how messages leave a queue without being consumed, and when an idle queue is deleted.
@@ -97,6 +101,10 @@ impl RemovalOptions {
 }
 
 impl QueueOptions {
+    pub fn has_history(&self) -> bool {
+        self.history_ms.is_some() || self.history_bytes_max.is_some()
+    }
+
     /// Whether one of the removal options is set.
     pub fn has_removal(&self, option: impl FnOnce(&RemovalOptions) -> bool) -> bool {
         self.removal.as_deref().is_some_and(option)

@@ -271,6 +271,13 @@ impl QueueSpec {
             None => &self.options,
         }
     }
+
+    /// Whether the queue keeps settled messages. A volatile one has no log for them, and a stream settles none.
+    pub fn keeps_history(&self) -> bool {
+        self.effective_options().has_history()
+            && self.durability == Durability::Durable
+            && self.queue_type != QueueType::Stream
+    }
 }
 
 /// The target of a binding.

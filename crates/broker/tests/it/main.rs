@@ -26,6 +26,7 @@ mod model;
 mod operator_jobs;
 mod partition_start;
 mod queue_bookmarks;
+mod queue_history;
 mod recalls;
 mod removals;
 mod render;

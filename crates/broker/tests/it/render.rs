@@ -61,6 +61,7 @@ pub fn counters(report: Option<QueueReport>) -> String {
         dropped,
         dead_lettered,
         dead_letters_lost,
+        history_shed,
     } = report.counters;
     let mut out = String::from("counters");
     for (name, count) in [
@@ -77,6 +78,7 @@ pub fn counters(report: Option<QueueReport>) -> String {
         ("dropped", dropped),
         ("dead-lettered", dead_lettered),
         ("dead-letters-lost", dead_letters_lost),
+        ("history-shed", history_shed),
     ] {
         if count > 0 {
             write!(out, " {name}={count}").expect("a string");
@@ -258,6 +260,8 @@ impl ScriptWorld {
                         | CommandAnswer::QueueBookmarks(_)
                         | CommandAnswer::Retained(_)),
                     ) => Some(format!("{other:?}")),
+                    Ok(CommandAnswer::History(page)) => Some(self.render_history(&page)),
+                    Ok(CommandAnswer::Replay(number)) => Some(format!("done {what}: {number}")),
                     Ok(CommandAnswer::Offset(None)) => Some("offset none".into()),
                     Ok(CommandAnswer::Message(message)) => {
                         Some(format!("message {}", self.world.message_name(message)))
@@ -324,6 +328,9 @@ impl ScriptWorld {
         }
         if let Some(annotations) = record.envelope.annotations {
             write!(line, " annotations={}", annotations.escape_ascii()).expect("a string");
+        }
+        if let Some(mark) = record.envelope.replay {
+            write!(line, " replay={}", mark.number).expect("a string");
         }
         if record.envelope.attempts > 0 {
             write!(line, " earlier={}", record.envelope.attempts).expect("a string");

@@ -313,6 +313,9 @@ impl ScriptWorld {
                 .push(format!("jobs {}", self.world.node.jobs_of(plain[1]))),
             "job" => self.job(&words, session),
             "cancel-delayed" | "list-jobs" => self.scan_delayed(&words, session, line),
+            "history" | "replay" | "replays" | "cancel-replay" | "shortage" => {
+                self.history_verb(&words, session, line);
+            }
             "recall" => self.recall(&words, session, line),
             "table" => {
                 let reports = self.world.node.table_reports();
@@ -509,6 +512,8 @@ impl ScriptWorld {
             age_ms_max: words.time("age"),
             deduplication: deduplication(words),
             dead_letter_strategy: dead_letter_strategy(words),
+            history_ms: words.time("history"),
+            history_bytes_max: words.number("history-bytes"),
             ack_timeout_ms: None,
             removal: RemovalOptions {
                 ignores_fallback: words.has("no-fallback"),
@@ -555,6 +560,7 @@ impl ScriptWorld {
                 body_bytes_max: words.number("max-bytes"),
                 age_ms_max: words.time("age"),
                 overflow: overflow(words),
+                history_ms: words.time("history"),
                 deduplication: deduplication(words),
                 dead_letter_address: name("dead-letter"),
                 dead_letter_key: name("dead-letter-key"),

@@ -38,6 +38,7 @@ impl RequestPlace {
             | ControlRequest::Explain(_)
             | ControlRequest::Mqtt(_)
             | ControlRequest::Stream(_)
+            | ControlRequest::History(_)
             | ControlRequest::Peek(_)
             | ControlRequest::HashMessages(_)
             | ControlRequest::Find(_)
@@ -124,6 +125,7 @@ impl RequestPlace {
             | ChangeRequest::CancelScheduled(_)
             | ChangeRequest::DeleteMqtt(_)
             | ChangeRequest::Stream(_)
+            | ChangeRequest::Replay(_)
             | ChangeRequest::DeclareExchange(_)
             | ChangeRequest::DeleteExchange { .. }
             | ChangeRequest::Bind(_)

@@ -6,6 +6,7 @@
 //! - [`scheduled`]: lists and cancels messages that are not due yet. [`jobs`]: only those of ActiveMQ's scheduler.
 //! - [`follow`]: messages while they pass. [`hashes`]: those of a partition, for a comparison.
 //! - [`timelines`]: what has happened to a message.
+//! - [`history`]: the settled messages of a queue. [`replays`] store them again.
 //! - [`dead_letters`]: how many there are, where and why.
 //! - [`transfer`]: moves, retries and deletes messages. [`transferred`]: how many, and why others stay.
 //!   [`resend`]: the same for dead letters of RocketMQ's groups.
@@ -24,9 +25,11 @@ pub(crate) mod explain;
 mod explained_queue;
 pub(super) mod follow;
 pub(super) mod hashes;
+pub(crate) mod history;
 mod jms;
 pub mod jobs;
 mod network_notes;
+pub(super) mod replays;
 mod resend;
 mod rocketmq;
 pub(super) mod scheduled;

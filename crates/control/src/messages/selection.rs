@@ -156,7 +156,7 @@ pub(super) fn parse_selector(text: &str) -> Result<Option<Predicate>, ControlErr
     Ok(parsed)
 }
 
-fn selects(selector: &Predicate, record: &Record<'_>) -> bool {
+pub(super) fn selects(selector: &Predicate, record: &Record<'_>) -> bool {
     let mut matches = false;
     with_properties(record, &mut |properties| {
         matches = selector.matches(properties);

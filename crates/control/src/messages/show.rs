@@ -1,7 +1,7 @@
 //! Shows stored messages without consuming them: those of a queue or topic, or those that match,
 //! wherever they are.
 //!
-//! Caveat: a search reads all messages, and ends after [`SEARCH_MAX`]. Delayed messages are read last.
+//! Caveat: a search reads all messages, and ends after [`SEARCH_MAX`]. Delayed messages and histories are read last.
 
 use std::time::{Duration, Instant};
 
@@ -173,11 +173,12 @@ pub(crate) fn find(
         emit(to_json(&row));
         count += 1;
     }
-    Ok(SearchExtent {
+    let extent = SearchExtent {
         messages: count,
         examined: Some(examined),
         complete: true,
-    })
+    };
+    super::history::find_settled(handle, &topology, request, (extent, end), emit)
 }
 
 /// Whether a delayed message was sent to this queue or topic. Behind an exchange, its queues are not

@@ -320,7 +320,7 @@ impl LoopQuery for DeleteReady {
 
 /// A time that no message has yet: the last ones can have the present one. It is the present one if the
 /// clock stands still, as after it was set back.
-fn later_than_all(handle: &ControlHandle) -> Result<Millis, LoopEnded> {
+pub(super) fn later_than_all(handle: &ControlHandle) -> Result<Millis, LoopEnded> {
     const LOOKS_MAX: u32 = 10;
     let last = handle.ask(TakeTime)?;
     for _ in 0..LOOKS_MAX {

@@ -10,6 +10,7 @@ use broker::topology::{
     compile_pattern,
 };
 use declarations::rabbitmq::arguments::{dead_letter_strategy, delayed_returns};
+use declarations::rabbitmq::queue_history::history_ms;
 use declarations::rabbitmq::sharding::sharded_queues;
 use declarations::rabbitmq::stream::age_ms;
 use serde::Deserialize;
@@ -200,6 +201,8 @@ impl PolicyDefinition {
                 max_ms: number("delayed-retry-max"),
             },
             ack_timeout_ms: number("consumer-timeout"),
+            history_ms: text("history").and_then(|age| history_ms(age.as_bytes())),
+            history_bytes_max: number("history-bytes"),
             alternate: text("alternate-exchange").map(Arc::from),
             subqueues: number("shards-per-node")
                 .map(|count| sharded_queues(count, text("routing-key").unwrap_or_default())),

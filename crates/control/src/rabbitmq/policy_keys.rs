@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker::topology::QueueType;
+use declarations::rabbitmq::queue_history::history_ms;
 use declarations::rabbitmq::stream::age_ms;
 use serde_json::{Map, Value};
 
@@ -164,6 +165,8 @@ pub(super) static KEYS: &[Key] = &[
     .for_operators()
     .not_for(&[QUORUM, STREAM])
     .without_effect(ONE_COPY_PER_NODE),
+    key("history", is_history, "history. Must be a text such as 1h").for_operators(),
+    key("history-bytes", is_positive, "size of a history in bytes").for_operators(),
     key("initial-cluster-size", is_count, "cluster size")
         .not_for(&[CLASSIC, QUORUM])
         .without_effect(ONE_COPY_PER_NODE),
@@ -279,6 +282,12 @@ fn is_age(value: &Value) -> bool {
     value
         .as_str()
         .is_some_and(|age| age_ms(age.as_bytes()).is_some())
+}
+
+fn is_history(value: &Value) -> bool {
+    value
+        .as_str()
+        .is_some_and(|age| history_ms(age.as_bytes()).is_some())
 }
 
 fn is_one_of(value: &Value, names: &[&str]) -> bool {

@@ -12,6 +12,7 @@ use broker::topology::{
 };
 
 use super::error::{self, AmqpError};
+use super::queue_history::{self, HISTORY, HISTORY_BYTES};
 use super::{deduplication, queue_type, stream};
 
 /// Ten years, in milliseconds.
@@ -47,6 +48,8 @@ enum ArgumentRule {
     Version,
     /// A positive number with a unit: Y, M, D, h, m or s.
     Age,
+    /// The same for a history.
+    HistoryAge,
     Bool,
     Any,
 }
@@ -99,6 +102,8 @@ const QUEUE_ARGUMENTS: &[(&str, ArgumentRule)] = &[
     ("x-delayed-retry-type", ArgumentRule::Any),
     ("x-delayed-retry-min", ArgumentRule::Any),
     ("x-delayed-retry-max", ArgumentRule::Any),
+    (HISTORY, ArgumentRule::HistoryAge),
+    (HISTORY_BYTES, ArgumentRule::Positive),
 ];
 
 /// The names of the arguments that queues have.
@@ -161,6 +166,8 @@ pub(super) fn queue_options(
             .map(|name| dead_letter_strategy(&name)),
         ack_timeout_ms: number("x-consumer-timeout"),
         removal: None,
+        history_ms: queue_history::declared_ms(table),
+        history_bytes_max: number(HISTORY_BYTES),
         overflow: text("x-overflow").as_deref().map(|name| match name {
             "reject-publish" => Overflow::Refuse,
             "reject-publish-dlx" if !is_quorum => Overflow::RefuseAndDeadLetter,
@@ -266,6 +273,8 @@ fn check(
             AmqpValueRef::LongString(_) => Some("invalid_max_age".into()),
             other => Some(unacceptable(other)),
         },
+        ArgumentRule::HistoryAge => (queue_history::declared_ms(table).is_none())
+            .then(|| "\"expected a text such as 1h, with the unit s, m, h or d\"".into()),
         ArgumentRule::Bool => match value.as_bool() {
             Some(_) => None,
             None => Some(unacceptable(value)),

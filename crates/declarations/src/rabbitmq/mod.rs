@@ -17,6 +17,7 @@ pub mod names;
 pub mod observation;
 pub mod parameter;
 pub mod queue;
+pub mod queue_history;
 pub mod queue_type;
 pub mod reply_queue;
 pub mod requester;

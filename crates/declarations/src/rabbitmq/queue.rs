@@ -8,7 +8,7 @@ use broker::topology::{Queue, QueueSpec, QueueType, TopologyScope};
 
 use super::error::{self, AmqpError};
 use super::exchange::durability;
-use super::{arguments, equivalence, queue_type, stream};
+use super::{arguments, equivalence, queue_history, queue_type, stream};
 
 /// Marks an implicitly created durable queue that was later declared with durable=false. The same
 /// declaration then matches again at every start of the application, and so does a durable one.
@@ -35,6 +35,7 @@ impl QueueDeclaration {
         let queue_type = self.queue_type()?;
         let options = arguments::queue_options(&self.name, queue_type, self.table())?;
         self.check_properties(queue_type)?;
+        queue_history::check_durable(&self.name, &options, self.durable && !self.exclusive)?;
         if queue_type == QueueType::Stream {
             stream::check_sizes(self.table())?;
         }

@@ -5,6 +5,7 @@ use broker::topology::{QueueType, TopologyScope};
 
 use super::arguments::unacceptable;
 use super::error::AmqpError;
+use super::queue_history::{HISTORY, HISTORY_BYTES};
 
 pub const QUEUE_TYPE: &str = "x-queue-type";
 
@@ -36,6 +37,8 @@ pub(super) fn arguments(queue_type: QueueType) -> &'static [&'static str] {
             QUEUE_TYPE,
             "x-queue-master-locator",
             "x-queue-leader-locator",
+            HISTORY,
+            HISTORY_BYTES,
         ],
         QueueType::Quorum => &[
             "x-dead-letter-exchange",
@@ -58,6 +61,8 @@ pub(super) fn arguments(queue_type: QueueType) -> &'static [&'static str] {
             "x-delayed-retry-type",
             "x-delayed-retry-min",
             "x-delayed-retry-max",
+            HISTORY,
+            HISTORY_BYTES,
         ],
         QueueType::Stream => &[
             "x-max-length-bytes",

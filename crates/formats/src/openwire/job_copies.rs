@@ -79,7 +79,7 @@ fn make_listed(message: &mut Message<'_>, request: Message<'_>, number: u64) {
 
 /// Each series of ids has a producer of its own: the clients' check for duplicates takes time in
 /// proportion to the gaps between the numbers of one producer.
-fn numbered_id(series: &str, number: u64) -> MessageId {
+pub(crate) fn numbered_id(series: &str, number: u64) -> MessageId {
     MessageId {
         producer_id: Some(ProducerId {
             connection_id: series.into(),

@@ -174,6 +174,7 @@ impl Rights {
             | Command::Unrouted(_)
             | Command::Begin
             | Command::BeginTooLarge
+            | Command::QueueHistory { .. }
             | Command::Commit { .. }
             | Command::Recall { .. }
             | Command::Find { .. }

@@ -245,6 +245,21 @@ pub(super) static REMOVALS: &[MetricFamily<QueueReport>] = &[MetricFamily {
             "Dead letters of a queue that no other queue accepted",
             |queue| queue.counters.dead_letters_lost as f64,
         ),
+        gauge(
+            "queue_history_messages",
+            "Settled messages in the history of a queue",
+            |queue| queue.history.map_or(0, |it| it.messages) as f64,
+        ),
+        gauge(
+            "queue_history_bytes",
+            "The size of the records in the history of a queue",
+            |queue| queue.history.map_or(0, |it| it.bytes) as f64,
+        ),
+        counter(
+            "queue_history_dropped_total",
+            "Messages that left a history early, because a disk was filling",
+            |queue| queue.counters.history_shed as f64,
+        ),
     ],
 }];
 

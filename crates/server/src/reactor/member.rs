@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use cluster::NoteTag;
 use engine::clock::since_boot;
 use engine::{BrokerEngine, EngineRole, LeadChange};
+use gateway::event_loop::EventLoop;
 use gateway::frontend::Alarms;
 
 use super::Reactor;
@@ -111,6 +113,25 @@ impl Reactor {
         }
         let cluster = self.cluster.as_mut()?;
         cluster.take_reopening(&self.event_loop.engine)
+    }
+
+    /// After each measurement of the disk, tells the engine and the other members how much it lacks.
+    pub(super) fn share_disk_shortage(&mut self) {
+        let Some(own_bytes) = self.monitor.take_disk_shortage() else {
+            return;
+        };
+        let EventLoop { engine, now, .. } = &mut self.event_loop;
+        if let Some(cluster) = &mut self.cluster {
+            cluster.set_note(NoteTag::DiskShortage, own_bytes.to_le_bytes().into());
+        }
+        let reports = engine.replica().into_iter().flat_map(|it| it.reports());
+        let shortages = reports.filter_map(|(member, report)| {
+            let note = report?.notes.get(NoteTag::DiskShortage)?;
+            let bytes = u64::from_le_bytes(note.try_into().ok()?);
+            member.has_data().then_some(bytes)
+        });
+        let reported_bytes = shortages.max().unwrap_or(0);
+        engine.set_disk_shortage(own_bytes, reported_bytes, *now);
     }
 
     /// How long a poll may block for the cluster's sake.

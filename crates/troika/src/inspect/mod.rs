@@ -163,6 +163,9 @@ into their old positions go to the end of the queue."
         rebuilt.exact,
         rebuilt.incomplete
     );
+    if let messages @ 1.. = rebuilt.lost_history {
+        say!("settled messages that were dropped from histories: {messages}");
+    }
     let is_exact = rebuilt.exact == rebuilt.pages;
     match repaired.skipped {
         0 => {}

@@ -13,8 +13,8 @@ use crate::position_set::PositionSet;
 use crate::queue_bookmarks::QueueBookmarkChange;
 use crate::record::MESSAGE_VERSION;
 use crate::shard_state::{
-    Bucket, HolderKey, LeaseChange, LeaseTerms, PreparedBranch, RecallMark, ReleaseCounts,
-    RetainedFact, pages,
+    Bucket, HolderKey, LeaseChange, LeaseTerms, PreparedBranch, QueueHistoryFact, RecallMark,
+    ReleaseCounts, RetainedFact, pages,
 };
 use crate::topology::TopologyFact;
 
@@ -47,6 +47,7 @@ const STARTED: u8 = 61;
 const ANNOTATED: u8 = 62;
 const QUEUE_BOOKMARKS: u8 = 63;
 const RETAINED: u8 = 64;
+const QUEUE_HISTORY: u8 = 65;
 
 impl Fact {
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -167,6 +168,10 @@ impl Fact {
             Fact::Retained(retained) => {
                 out.put_u8(RETAINED);
                 retained.encode(out);
+            }
+            Fact::QueueHistory(fact) => {
+                out.put_u8(QUEUE_HISTORY);
+                fact.encode(out);
             }
             Fact::Prepared { transaction } => {
                 out.put_u8(PREPARED);
@@ -302,6 +307,7 @@ impl Fact {
             BOOKMARK => Fact::Bookmark(Box::new(BookmarkChange::decode(reader)?)),
             QUEUE_BOOKMARKS => Fact::QueueBookmarks(Box::new(QueueBookmarkChange::decode(reader)?)),
             RETAINED => Fact::Retained(Box::new(RetainedFact::decode(reader)?)),
+            QUEUE_HISTORY => QueueHistoryFact::decode(reader)?.into(),
             PREPARED => Fact::Prepared {
                 transaction: reader.number()?,
             },

@@ -5,7 +5,7 @@
 //! a bit and never reads a spilled page. A page without live entries is removed.
 //!
 //! A tail can be closed before it is full, so that thousands of queues need not each keep a tail in
-//! memory ([`IndexPages::close_tail_of`]). This is done for queues only: in partitions and timer
+//! memory ([`IndexPages::close_tail_of`]). This is done for queues and histories only: in partitions and timer
 //! buckets every page except the tail is full.
 
 mod bits;
@@ -20,6 +20,7 @@ mod rebuild;
 #[cfg(test)]
 mod tests;
 mod time;
+mod timed;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -35,6 +36,7 @@ pub(super) use live::LiveScanResult;
 pub use locate::MessagePosition;
 pub use measurement::IndexMeasurement;
 pub(crate) use packed::MessageSpan;
+pub(crate) use timed::TimedPage;
 
 /// The number of entries in a full page.
 pub const PAGE_ENTRIES: usize = 512;

@@ -77,6 +77,7 @@ impl<'a> PageReconstruction<'a> {
             exact,
             incomplete: redelivered,
             lost,
+            lost_history: 0,
         }
     }
 

@@ -222,6 +222,7 @@ fn check_lost_page_file(closed: &[u64]) {
             exact: pages,
             incomplete: 0,
             lost: 0,
+            lost_history: 0,
         };
         assert_eq!(rebuilt, exact, "{ranges:?}");
         let stands = standing(&state);

@@ -55,6 +55,8 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             body_bytes_max: Some(1),
             pending_max: Some(2),
             pending_keeps_persistent: false,
+            history_ms: None,
+            history_bytes_max: None,
             overflow: Some(Overflow::RefuseAndDeadLetter),
             age_ms_max: Some(3),
             deduplication: Some(Arc::new(DeduplicationSpec {

@@ -1,0 +1,78 @@
+//! How much the histories of queues must give up, so that the disk alarm is not raised.
+//!
+//! Dropped history leaves the disk only after two checkpoints. So it is dropped while there is still a margin above
+//! the limit of the alarm: a fixed one, and what the disk would lose meanwhile at its present speed.
+
+use std::time::Instant;
+
+use gateway::frontend::DiskUsage;
+
+const MARGIN_BYTES: u64 = 1 << 30;
+/// From a measurement until the space is free.
+const RELEASE_SECONDS: f64 = 4.0;
+/// Each of the two parts of the margin is at most this fraction of the disk: a quarter.
+const DISK_PARTS: u64 = 4;
+
+#[derive(Default)]
+pub(crate) struct DiskShortage {
+    /// The free bytes at the last measurement.
+    last: Option<(Instant, u64)>,
+    /// `None` once it was taken.
+    bytes: Option<u64>,
+}
+
+impl DiskShortage {
+    /// The result of a measurement since the last call.
+    pub fn take(&mut self) -> Option<u64> {
+        self.bytes.take()
+    }
+
+    /// `limit_bytes` is that of the alarm.
+    pub fn measured(&mut self, disk: DiskUsage, limit_bytes: u64, now: Instant) {
+        let lost_bytes = self.last.map_or(0, |(at, free_bytes)| {
+            let seconds = now.duration_since(at).as_secs_f64().max(1.0);
+            let lost = free_bytes.saturating_sub(disk.free_bytes);
+            (lost as f64 / seconds * RELEASE_SECONDS) as u64
+        });
+        self.last = Some((now, disk.free_bytes));
+        let part = disk.total_bytes / DISK_PARTS;
+        let margin = MARGIN_BYTES.min(part) + lost_bytes.min(part);
+        let wanted = limit_bytes.saturating_add(margin.max(limit_bytes / 4));
+        // Operators block publishers with a limit that no disk can meet.
+        self.bytes = Some(match limit_bytes < disk.total_bytes {
+            true => wanted.saturating_sub(disk.free_bytes),
+            false => 0,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn the_margin_grows_while_the_disk_fills_quickly() {
+        const MB: u64 = 1 << 20;
+        let (mut shortage, mut now) = (DiskShortage::default(), Instant::now());
+        for (total, free, limit, short) in [
+            (100_000, 2000, 50, 0),
+            (100_000, 1900, 50, 0),
+            (100_000, 1700, 50, 174),
+            (100_000, 1700, 50, 0),
+            (100_000, 1700, 1000, 324),
+            (100_000, 1700, 100_000, 0),
+            (200, 90, 50, 60),
+            (200, 90, 50, 10),
+        ] {
+            let disk = DiskUsage {
+                total_bytes: total * MB,
+                free_bytes: free * MB,
+            };
+            now += Duration::from_secs(1);
+            shortage.measured(disk, limit * MB, now);
+            assert_eq!(shortage.take(), Some(short * MB), "{free} of {total} MB");
+        }
+    }
+}
