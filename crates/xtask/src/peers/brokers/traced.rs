@@ -14,10 +14,14 @@ impl RunningBroker {
         collector: Option<SocketAddr>,
     ) -> Result<RunningBroker, String> {
         let mut running = RunningBroker::new(ComparedBroker::Troika, BrokerPorts::free())?;
-        running.variables = vec![match collector {
-            Some(at) => ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", format!("http://{at}")),
-            None => ("OTEL_SDK_DISABLED", "true".into()),
-        }];
+        running.variables = match collector {
+            Some(at) => vec![
+                ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", format!("http://{at}")),
+                // A short run on a slow machine fills no batch.
+                ("OTEL_BSP_SCHEDULE_DELAY", "250".into()),
+            ],
+            None => vec![("OTEL_SDK_DISABLED", "true".into())],
+        };
         running.troika(troika)?;
         running.tree = ProcessTree::new(vec![running.process_id()], &running.dir);
         Ok(running)
