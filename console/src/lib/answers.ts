@@ -14,6 +14,8 @@ export interface ApproximatedImport {
 export interface AuditRow {
   action: string;
   address?: string;
+  /** The outside backend that has checked the login: `oauth`, `ldap` or `http`. */
+  backend?: string;
   /** Lines before this one that are missing in the file. */
   lost?: number;
   /** Messages that were deleted or moved. */
@@ -223,6 +225,8 @@ export type ComponentValue = Record<string, number> | PolicyRule | unknown;
 export interface ConnectionRow {
   acknowledged: number;
   address: string;
+  /** The outside backend that has checked the login: `oauth`, `ldap` or `http`. */
+  backend: string | null;
   channels: number;
   client: string;
   confirmed: number;
@@ -627,7 +631,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "table_nearly_full" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
 
 /** Sums over the groups of a RocketMQ topic, or over the topics of a group. */
 export interface FlowRates {
@@ -1349,6 +1353,8 @@ export interface RabbitClusterName {
 export interface RabbitConnection {
   /** Of AMQP connections, like all further fields. */
   auth_mechanism?: string;
+  /** The outside backend that has checked the login: `oauth`, `ldap` or `http`. */
+  backend?: string;
   channel_max?: number;
   /** With AMQP 1.0, the sessions. */
   channels: number;
@@ -1552,6 +1558,8 @@ export interface RabbitFederationLink {
 
 /** The user of a request. */
 export interface RabbitIdentity {
+  /** The outside backend that has checked the login: `oauth`, `ldap` or `http`. */
+  backend?: string;
   is_internal_user: boolean;
   name: string;
   tags: string[];

@@ -388,7 +388,7 @@ impl ForeignSettings {
         let file = foreign::activemq::find(Path::new(&named)).unwrap_or(named.into());
         let mut found = foreign::activemq::translate(&file, XmlSurroundings::REAL)?;
         let is_set = |key| table.get("access").is_some_and(|it| it.get(key).is_some());
-        let is_closed = has_user || table.contains_key("users") || is_set("anonymous_networks");
+        let is_closed = has_user || logins::has_users(table) || is_set("anonymous_networks");
         if is_closed || is_set("activemq_anonymous") {
             found.yield_to_own_access();
         }
@@ -398,7 +398,7 @@ impl ForeignSettings {
         {
             found.yield_to_own_bind();
         }
-        if has_user || table.contains_key("users") {
+        if has_user || logins::has_users(table) {
             found.yield_to_own_users();
         }
         if let Some(own) = table.get("tls").and_then(Value::as_table) {

@@ -1,6 +1,6 @@
-"""A client of each protocol logs in by each backend, on a single node and through a follower. It starts its own servers.
+"""A client of each protocol logs in by each backend, on a single node and through a follower.
 
-A backend is a class that gets the scenario, starts its server on loopback, and has:
+The scenario starts its own servers. A backend is a class that gets it, starts a server on loopback, and has:
 
 - `name`, and `settings`: its section of `troika.toml`;
 - `login` and `wrong`: a name and a password that it accepts, and some that it refuses. `user` is whom the first proves;
@@ -55,7 +55,8 @@ class Node:
     def configure(self, settings):
         self.settings, tls = settings, self.s.args["tls"]
         (self.dir / "troika.toml").write_text("\n".join([
-            f"log = {{ level = 'trace', audit_file = 'audit' }}\namqp.auth_mechanisms = ['PLAIN', 'EXTERNAL']\n{settings}",
+            "log = { level = 'trace', audit_file = 'audit' }\namqp.auth_mechanisms = ['PLAIN', 'EXTERNAL']",
+            settings,
             f"[tls]\ncertificate = '{tls}/server.pem'\nkey = '{tls}/server-key.pem'\nclient_ca = '{tls}/ca.pem'",
             *(f"[[users]]\nname = '{name}'\npassword = '{password}'\ntags = ['administrator']"
               for name, password in (OPERATOR, NAMESAKE)),
@@ -106,7 +107,7 @@ def start_cluster(s, settings):
     secret.write_text("the same text on all nodes")
     names = [f"{host}:{link}" for host in hosts]
     section = f"[cluster]\nnodes = {names}\nsecret_file = '{secret}'\nelection_timeout_ms = 30000\n"
-    nodes = [Node(s, host, ports, f"{settings}{section}listen = '{host}'\nadvertise = '{host}:{link}'") for host in hosts]
+    nodes = [Node(s, it, ports, f"{settings}{section}listen = '{it}'\nadvertise = '{it}:{link}'") for it in hosts]
     s.until("a follower", lambda: nodes[-1].json("cluster", "status").get("role") == "follower")
     return nodes
 
@@ -184,8 +185,8 @@ def hanging_service(s, node, service, others):
         s.check(not any(answer.done() for answer in waiting), "a login without the service's answer")
     s.equal({200}, {answer.result()[0] for answer in waiting}, "the logins that have waited")
     service.answer = lambda *_: "<html>allow</html>"
-    s.equal(("login refused", 503), (amqp(node, service.login, "allowed.q"), node.http("/api/whoami", service.login)[0]),
-            "after garbage")
+    s.equal("login refused", amqp(node, service.login, "allowed.q"), "a client after garbage")
+    s.equal(503, node.http("/api/whoami", service.login)[0], "a request after garbage")
     s.equal(["login_backend_down"], findings(), "the diagnosis")
     s.check('troika_login_backend_up{backend="http"} 0' in node.http("/metrics", port="metrics")[1], "the metric")
     s.ok("a service that hangs, or answers with garbage")

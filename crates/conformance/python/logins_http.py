@@ -1,5 +1,6 @@
-"""A web service for the backend `http`, as operators write them for RabbitMQ's plugin."""
+"""A web service for the backend `http`, like those for RabbitMQ's plugin. It needs a client certificate."""
 
+import ssl
 import threading
 import urllib.parse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -13,7 +14,7 @@ class HttpBackend:
     login = (user, "http-s3cret +&é")
     wrong = (user, "wrong-http-s3cret")
 
-    def __init__(self, _):
+    def __init__(self, s):
         self.requests, self.is_awake = [], threading.Event()
         self.is_awake.set()
         backend = self
@@ -41,8 +42,17 @@ class HttpBackend:
             request_queue_size = 128
 
         self.server = Service(("127.0.0.1", 0), Answers)
+        files = s.args["tls"]
+        tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=f"{files}/ca.pem")
+        tls.load_cert_chain(f"{files}/server.pem", f"{files}/server-key.pem")
+        tls.verify_mode = ssl.CERT_REQUIRED
+        self.server.socket = tls.wrap_socket(self.server.socket, server_side=True)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
-        self.settings = f'[logins.http]\nurl = "http://127.0.0.1:{self.server.server_port}/auth"\n'
+        self.settings = f"""
+[logins.http]
+url = "https://localhost:{self.server.server_port}/auth"
+tls = {{ ca = "{files}/ca.pem", certificate = "{files}/ann.pem", key = "{files}/ann-key.pem" }}
+"""
 
     def answer(self, kind, asked):
         if kind == "user":

@@ -1,12 +1,20 @@
 //! Passes the guard's questions about one login to its backend.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use gateway::access::{RightsAsker, RightsDecision, RightsQuestion};
 use tokio::runtime::Handle;
 
 use crate::Steps;
+use crate::health::SLOW;
 use crate::supervised::{DecidedLogin, SupervisedBackend};
+
+/// The threads that keep waiting for a backend that hangs. Other users of the HTTP API need the rest.
+pub(crate) const BLOCKED_THREADS_MAX: usize = 2;
+const HANG_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) struct BackendAsker {
     pub runtime: Handle,
@@ -28,10 +36,25 @@ impl RightsAsker for BackendAsker {
     fn ask_and_wait(&self, question: &RightsQuestion) -> RightsDecision {
         let (sender, decision) = mpsc::channel();
         let reply = move |decision| {
-            // The receiver waits for as long as the sender exists.
+            // Fails if the thread has given up.
             let _ = sender.send(decision);
         };
         self.ask(question.clone(), Box::new(reply));
-        decision.recv().unwrap_or(RightsDecision::FAILED)
+        let health = &self.backend.health;
+        let blocked = &health.blocked_threads;
+        blocked.fetch_add(1, Relaxed);
+        let surplus = |count| (count > BLOCKED_THREADS_MAX).then(|| count - 1);
+        let decision = loop {
+            match decision.recv_timeout(HANG_CHECK_INTERVAL) {
+                Ok(decision) => break decision,
+                Err(RecvTimeoutError::Disconnected) => break RightsDecision::FAILED,
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+            if health.silence() >= SLOW && blocked.fetch_update(Relaxed, Relaxed, surplus).is_ok() {
+                return RightsDecision::FAILED;
+            }
+        };
+        blocked.fetch_sub(1, Relaxed);
+        decision
     }
 }

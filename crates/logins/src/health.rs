@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::pin::pin;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -52,7 +53,7 @@ pub struct BackendReport {
 }
 
 /// How a call has ended.
-pub(crate) enum CallOutcome<'a> {
+pub(crate) enum BackendOutcome<'a> {
     Allowed,
     Refused,
     Failed(&'a str),
@@ -62,6 +63,8 @@ pub(crate) enum CallOutcome<'a> {
 
 pub(crate) struct BackendHealth {
     turns: Semaphore,
+    /// Threads of the server that wait for an answer.
+    pub blocked_threads: AtomicUsize,
     state: Mutex<HealthState>,
 }
 
@@ -113,6 +116,7 @@ impl BackendHealth {
         };
         BackendHealth {
             turns: Semaphore::new(IN_FLIGHT_MAX),
+            blocked_threads: AtomicUsize::new(0),
             state: Mutex::new(state),
         }
     }
@@ -184,17 +188,19 @@ impl BackendHealth {
 }
 
 impl QueuePlace<'_> {
-    pub fn finish(self, outcome: CallOutcome<'_>) {
+    pub fn finish(self, outcome: BackendOutcome<'_>) {
         let time = self.begun.elapsed();
         let mut state = self.health.state();
         state.report.time += time;
-        if !matches!(outcome, CallOutcome::Late(_)) {
+        if !matches!(outcome, BackendOutcome::Late(_)) {
             state.silent_since = (state.report.waiting > 1).then(Instant::now);
         }
         match outcome {
-            CallOutcome::Allowed => state.report.allowed += 1,
-            CallOutcome::Refused => state.report.refused += 1,
-            CallOutcome::Failed(reason) | CallOutcome::Late(reason) => return state.fail(reason),
+            BackendOutcome::Allowed => state.report.allowed += 1,
+            BackendOutcome::Refused => state.report.refused += 1,
+            BackendOutcome::Failed(reason) | BackendOutcome::Late(reason) => {
+                return state.fail(reason);
+            }
         }
         state.average = (state.average + time) / 2;
         state.failure = None;

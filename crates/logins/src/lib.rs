@@ -4,8 +4,8 @@
 //! [`Chain::start`] with the attempt. Reasons are in `docs/decisions/logins.md`.
 //!
 //! Invariants:
-//! - A node with only its stored users has no thread here. Otherwise there is one, and a few that resolve names.
-//! - Each call of a backend has a time limit and a place in that backend's own queue. So one that hangs delays no other.
+//! - A node with only its stored users has no thread here. Otherwise there is one, and some resolve names.
+//! - Each call of a backend has a time limit and a place in that backend's own queue, so it delays no other one.
 //! - Only an answer that is understood admits a client or gives a right.
 //! - A password is a [`Secret`], which cannot be printed. The cache has only MACs of passwords as its keys.
 //!

@@ -9,7 +9,7 @@ use gateway::access::{AskedRight, RightsDecision, RightsQuestion};
 use tokio::time::timeout;
 
 use crate::cache::{CacheKey, CacheKeys, CacheTable};
-use crate::health::{BackendHealth, CallOutcome, SLOW};
+use crate::health::{BackendHealth, BackendOutcome, SLOW};
 use crate::{Account, Answering, BackendFailure, Decider, LoginAttempt, LoginBackend, Steps};
 
 /// How long a connection keeps a permission if there is no cache. RabbitMQ's channels keep theirs, too.
@@ -163,17 +163,17 @@ impl SupervisedBackend {
             Err(BackendFailure::Unavailable(reason))
         });
         place.finish(match &answer {
-            Ok(value) if is_allowed(value) => CallOutcome::Allowed,
+            Ok(value) if is_allowed(value) => BackendOutcome::Allowed,
             Ok(_) | Err(BackendFailure::Refused(_) | BackendFailure::Invalid(_)) => {
-                CallOutcome::Refused
+                BackendOutcome::Refused
             }
             // The backend may have a time limit of its own.
             Err(BackendFailure::Unavailable(reason))
                 if !had_turn || begun.elapsed() >= self.time_max.min(SLOW) =>
             {
-                CallOutcome::Late(reason)
+                BackendOutcome::Late(reason)
             }
-            Err(BackendFailure::Unavailable(reason)) => CallOutcome::Failed(reason),
+            Err(BackendFailure::Unavailable(reason)) => BackendOutcome::Failed(reason),
         });
         answer
     }

@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -14,6 +15,7 @@ use gateway::access::{
     Action, AskedRight, Grants, RightsAnswer, RightsQuestion, RightsSource, UserKind,
 };
 
+use crate::asker::BLOCKED_THREADS_MAX;
 use crate::cache::{CacheKeys, CacheTable, ENTRIES_MAX};
 use crate::health::{BackendHealth, CALL_BYTES, IN_FLIGHT_MAX, WAITING_BYTES_MAX};
 use crate::http_backend::Verdict;
@@ -273,7 +275,9 @@ fn cached_answers_are_limited_in_number_and_time() {
 }
 
 fn without_roots(_: &LoginTlsConfig) -> Result<Arc<rustls::ClientConfig>, String> {
-    let builder = rustls::ClientConfig::builder();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let builder = rustls::ClientConfig::builder_with_provider(provider);
+    let builder = builder.with_safe_default_protocol_versions().unwrap();
     let builder = builder.with_root_certificates(rustls::RootCertStore::empty());
     Ok(Arc::new(builder.with_no_client_auth()))
 }
@@ -378,6 +382,34 @@ fn a_service_that_misbehaves_admits_nobody() {
         let refusal = run(&service, request("ann", "sesame")).err().unwrap();
         assert!(refusal.reason.contains(expected), "{refusal:?}");
         assert!(refusal.is_unavailable && !refusal.reason.contains("sesame"));
+    }
+}
+
+#[test]
+fn a_service_that_hangs_holds_few_threads_of_the_server() {
+    static IS_HANGING: AtomicBool = AtomicBool::new(false);
+    let (service, _) = with_service(600_000, |socket| {
+        while IS_HANGING.swap(true, Ordering::Relaxed) {
+            thread::park();
+        }
+        send(socket, "HTTP/1.1 200 OK\r\n\r\nallow");
+    });
+    let user = run(&service, request("ann", "sesame")).unwrap().user;
+    let (sender, answers) = mpsc::channel();
+    for _ in 0..BLOCKED_THREADS_MAX + 10 {
+        let (RightsSource::Asked(asker), sender) = (user.rights().clone(), sender.clone()) else {
+            panic!("the service is asked about each right");
+        };
+        let question = RightsQuestion {
+            vhost: "/".into(),
+            client_id: None,
+            about: AskedRight::Vhost,
+        };
+        thread::spawn(move || sender.send(asker.ask_and_wait(&question).answer));
+    }
+    for _ in 0..10 {
+        let answer = answers.recv_timeout(Duration::from_secs(120));
+        assert_eq!(answer, Ok(RightsAnswer::Failed));
     }
 }
 

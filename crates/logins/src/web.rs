@@ -130,7 +130,7 @@ impl WebClient {
         self.send(request).await
     }
 
-    /// The request has an absolute URL. It is repeated once if a connection that was open before ends without an answer.
+    /// The request has an absolute URL. It is repeated once if a reused connection ends without an answer.
     pub async fn send(&self, mut request: Request<String>) -> Result<WebAnswer, String> {
         let url = std::mem::take(request.uri_mut());
         let origin = WebOrigin::of(&url)?;

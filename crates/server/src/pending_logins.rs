@@ -192,19 +192,19 @@ impl LoopQuery for CheckedLogin {
 }
 
 /// A round, in which each network has about one login, and the number of the login.
-type LoginTurn = (u64, u64);
+type QueueTurn = (u64, u64);
 
 #[derive(Default)]
 struct LoginQueue {
     /// The first one is next.
     protocols: VecDeque<(Protocol, ProtocolLogins)>,
-    turns: HashMap<SessionId, (Protocol, LoginTurn)>,
+    turns: HashMap<SessionId, (Protocol, QueueTurn)>,
     pushed: u64,
 }
 
 #[derive(Default)]
 struct ProtocolLogins {
-    waiting: BTreeMap<LoginTurn, PendingLogin>,
+    waiting: BTreeMap<QueueTurn, PendingLogin>,
     /// How many of them each network has.
     networks: HashMap<IpAddr, u64>,
     /// That of the last login that has left for a thread.

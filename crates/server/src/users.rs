@@ -285,6 +285,18 @@ mod tests {
     }
 
     #[test]
+    fn a_server_with_a_backend_needs_no_user_and_has_no_anonymous_one() {
+        let text = "logins.http.url = 'http://127.0.0.1:1'";
+        let config = ServerConfig::parse("troika.toml".as_ref(), text, [], []).unwrap();
+        assert!(admit_others(&config) && anonymous(&config).networks.is_empty());
+        let mut topology = empty();
+        start(&mut topology, &[]);
+        let changes = changes(&topology, &config).unwrap();
+        let is_deletion = |change| matches!(change, &TopologyChange::DeleteUser { .. });
+        assert_eq!(Vec::from_iter(changes.iter().map(is_deletion)), [true; 2]);
+    }
+
+    #[test]
     fn the_default_users_exist_until_one_is_configured() {
         let mut topology = empty();
         assert_eq!(start(&mut topology, &[]), ["+guest", "+admin"]);

@@ -179,6 +179,13 @@ impl LoginsConfig {
     }
 }
 
+/// Whether the settings have users, in `[[users]]` or at an outside backend. Another broker's file then admits no
+/// client without credentials.
+pub(crate) fn has_users(table: &Table) -> bool {
+    let mut sections = BackendKind::OUTSIDE.into_iter();
+    table.contains_key("users") || sections.any(|kind| is_set(table, &format!("logins.{kind}")))
+}
+
 /// The keys of `[access]` whose defaults an outside backend changes, and whether some source sets them.
 #[derive(Clone, Copy)]
 pub(crate) struct OpenDefaults {

@@ -34,6 +34,25 @@ fn one_url_is_a_whole_configuration_and_closes_the_defaults() {
 }
 
 #[test]
+fn a_backend_closes_what_the_files_of_other_brokers_leave_open() {
+    let dir = tempfile::tempdir().unwrap();
+    let xml = "<beans><broker xmlns='http://activemq.apache.org/schema/core'><transportConnectors>\
+        <transportConnector uri='tcp://0.0.0.0:61616'/></transportConnectors></broker></beans>";
+    for (key, name, text) in [
+        ("activemq.file", "activemq.xml", xml),
+        ("rocketmq.file", "broker.conf", "bindAddress=0.0.0.0"),
+    ] {
+        let path = dir.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        let is_open = |own: &str| {
+            let access = parse(&format!("{key} = {path:?}\n{own}")).unwrap().access;
+            access.activemq_anonymous || access.anonymous_networks.is_some_and(|it| !it.is_empty())
+        };
+        assert_eq!([is_open(""), is_open(HTTP)], [true, false], "{name}");
+    }
+}
+
+#[test]
 fn mistakes_are_named() {
     for (text, expected) in [
         ("logins.backends = ['http']", "needs its settings"),

@@ -1,5 +1,4 @@
-//! HTTP Basic authentication against the users of the node or a chain of backends, and the roles that RabbitMQ's user tags
-//! give.
+//! Authentication against the users of the node or a chain of backends, and the roles that RabbitMQ's user tags give.
 //!
 //! Tools send the password with every request. The [`PasswordChecker`] remembers it.
 

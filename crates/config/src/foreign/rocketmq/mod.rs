@@ -85,7 +85,7 @@ impl SettingsAboveConf {
             has_cluster_or_standby: table.contains_key("cluster")
                 || table.get("standby") == Some(&Value::Boolean(true)),
             has_nodes: get("cluster", "nodes").is_some(),
-            has_users: has_user || table.contains_key("users"),
+            has_users: has_user || crate::logins::has_users(table),
             has_anonymous: get("access", "anonymous_networks").map(|it| length(it) > 0),
             has_bind: get("listeners", "bind")
                 .or(get("listeners", "bind_of"))
