@@ -1,5 +1,7 @@
 //! Users and their permissions.
 
+use std::sync::Arc;
+
 use api::fields;
 use api::rabbitmq::{
     LoginToken, RabbitIdentity, RabbitLogin, RabbitPasswordHash, RabbitPermission,
