@@ -18,13 +18,14 @@ import contextlib
 import json
 
 import logins_brokers
+from logins_http_tables import HttpByGet
 from logins_ldap_tables import Jaas, LdapByPattern, LdapBySearch
 from scenario import run
 
 # The tables of one list share a broker.
 CHAINS = [
     [LdapByPattern],
-    [LdapBySearch],
+    [LdapBySearch, HttpByGet],
 ]
 
 

@@ -128,6 +128,7 @@ fn every_program_on_disk_is_run() {
         "logins_brokers".into(),
         "logins_clients".into(),
         "logins_http".into(),
+        "logins_http_tables".into(),
         "logins_ldap".into(),
         "logins_ldap_tables".into(),
         "mqtt_steps".into(),
