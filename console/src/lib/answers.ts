@@ -57,6 +57,17 @@ export interface BindingRow {
 
 export type BindingTargetKind = "queue" | "exchange";
 
+export type BridgeEnd = "source" | "target";
+
+/** Why a bridge does not forward, for programs and translations. */
+export interface BridgeFault {
+  code: BridgeFaultCode;
+  /** `null` if it is not that of one end. */
+  end: BridgeEnd | null;
+}
+
+export type BridgeFaultCode = "unresolved" | "connection_refused" | "unreachable" | "timed_out" | "tls" | "wrong_protocol" | "login_refused" | "closed" | "message_refused" | "password_missing" | "not_allowed" | "forbidden" | "not_found" | "full" | "other";
+
 export type BridgeKind = "shovel" | "federation-upstream" | "federation-upstream-set" | "network";
 
 /** A shovel, an upstream, a set of upstreams or a network connector. */
@@ -65,6 +76,8 @@ export interface BridgeRow {
   creator: string | null;
   /** With `****` for each password. `null` for a network. */
   definition: unknown;
+  /** The same as a code. */
+  fault?: BridgeFault;
   /** The sum of its links. */
   forwarded: number;
   /** Only for a shovel with which `troika migrate` fills a queue. */
@@ -72,6 +85,8 @@ export interface BridgeRow {
   kind: BridgeKind;
   links: LinkRow[];
   name: string;
+  /** Forwarded messages per second. Only in the HTTP API. */
+  rate?: number;
   reason: string | null;
   /** The worst state of its links. */
   state: BridgeState;
@@ -299,12 +314,16 @@ export interface ConsumerRow {
   connection: string;
   delivered: number | null;
   group: string | null;
+  /** Only of a member of a RocketMQ group. */
+  member?: GroupMemberFields;
   name: string;
   prefetch: number | null;
   protocol: string;
   /** For a member, the topics of its group. */
   queues: string[];
   redelivered: number | null;
+  /** Of a JMS consumer. */
+  selector?: string;
   unacknowledged: number | null;
 }
 
@@ -604,9 +623,12 @@ export interface ExportedVhost {
 
 /** It has only the fields that its code needs. */
 export interface Finding {
+  /** Of the bridge that `target` names, like `fault`. */
+  bridge_kind?: BridgeKind;
   code: FindingCode;
   /** The command that frees it. */
   command?: string;
+  fault?: BridgeFault;
   free_bytes?: number | null;
   group?: string;
   limit_bytes?: number | null;
@@ -633,6 +655,54 @@ export interface Finding {
 
 export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
 
+export interface FlowEdge {
+  from: string;
+  /** The way of dead letters. */
+  is_dead_letter: boolean;
+  /** The first keys of its bindings. */
+  keys: string[];
+  /** `null` if it is not counted. */
+  rate: number | null;
+  to: string;
+}
+
+/** It has the busiest objects, and one node for each family of the others. */
+export interface FlowGraph {
+  edges: FlowEdge[];
+  /** The rates of publishers come from a sample of their messages. */
+  is_estimate: boolean;
+  /** Publishers are found only while somebody asks. The next answer has them. */
+  is_measuring: boolean;
+  /** The quietest edges, which are left out. */
+  more_edges: number;
+  nodes: FlowNode[];
+}
+
+export interface FlowNode {
+  /** The messages of a queue, or the lag of a group. */
+  backlog: number | null;
+  /** Of a bridge, like `state`. */
+  bridge_kind: BridgeKind | null;
+  /** 0: where messages come from. 1: exchanges and topics. 2: queues and groups. 3: where they go. */
+  column: number;
+  /** Of a node of clients. */
+  connections: number | null;
+  /** The type of an exchange or queue, the protocol of a client or topic, or the peer of a bridge. */
+  detail: string | null;
+  /** The number of objects that it stands for, if it is folded. */
+  folded: number | null;
+  /** For edges, and for the parameter `focus`. */
+  id: string;
+  kind: FlowNodeKind;
+  /** Ends with `*` for clients with numbered names. Empty for the clients that the user may not see, or that have left. For a folded node, how its names begin; empty for the rest of a column. */
+  name: string;
+  /** Published or forwarded messages; for a consumer, delivered ones. */
+  rate: number;
+  state: BridgeState | null;
+}
+
+export type FlowNodeKind = "publisher" | "exchange" | "topic" | "queue" | "stream" | "subscription" | "group" | "consumer" | "bridge";
+
 /** Sums over the groups of a RocketMQ topic, or over the topics of a group. */
 export interface FlowRates {
   delivered_details: RateDetails;
@@ -653,6 +723,17 @@ export type FoundState = "ready" | "settled" | "delivered" | "returning" | "wait
 
 export interface GroupFields {
   retries?: number | null;
+}
+
+export interface GroupMemberFields {
+  /** Each member of its group reads all messages. */
+  broadcasting: boolean;
+  /** As the HTTP API names its connection. */
+  connection_name: string;
+  language: string;
+  /** Those of its group: the newest that a member has announced for each topic. */
+  subscriptions: MemberSubscription[];
+  version: string | null;
 }
 
 /** How far a group has read one queue of a topic. */
@@ -812,6 +893,8 @@ export interface LinkRow {
   /** Messages that wait at the source, if it is known. */
   backlog: number | null;
   duplicates: number;
+  /** The same as a code. */
+  fault?: BridgeFault;
   /** Messages that the target has confirmed. */
   forwarded: number;
   forwarded_bytes: number;
@@ -824,6 +907,8 @@ export interface LinkRow {
   next_attempt_ms: number | null;
   /** When the oldest of them was taken. */
   oldest_unconfirmed_ms: number | null;
+  /** Forwarded messages per second. Only in the HTTP API. */
+  rate?: number;
   reason: string | null;
   reconnects: number;
   /** The message that the target refuses, and that a skip would reject. */
@@ -893,11 +978,21 @@ export interface MemberRow {
   number: number;
   /** The clients that it passes to the leader. Only the leader counts them. */
   relayed_connections: number;
+  /** For how long it has not been heard, while it is not connected. `null` if it never was. */
+  silent_ms: number | null;
   /** Of its program, when it was last heard. */
   version: string | null;
 }
 
 export type MemberRowKind = "data" | "learner" | "witness";
+
+export interface MemberSubscription {
+  /** Tags separated by `||`, or a condition. `*` is all messages. */
+  filter: string;
+  /** The filter is a condition in SQL92. */
+  sql: boolean;
+  topic: string;
+}
 
 /** The parts that RabbitMQ tells apart. All memory of this process is in `other_system`. */
 export interface MemoryBreakdown {
@@ -1112,6 +1207,8 @@ export interface ObjectTotals {
   connections: number;
   consumers: number;
   exchanges: number;
+  /** The members of RocketMQ's groups, if there are any. `consumers` does not count them. */
+  group_members?: number;
   queues: number;
 }
 
@@ -1146,6 +1243,16 @@ export interface PartitionRow {
 export type PassageEvent = "stored" | "delivered";
 
 export type PayloadEncoding = "string" | "base64";
+
+/** The result of logging in at one URI of a definition. */
+export interface PeerTestRow {
+  end: BridgeEnd;
+  fault: BridgeFault | null;
+  /** `null` if it has succeeded, like `fault`. */
+  reason: string | null;
+  /** Without user and password. */
+  uri: string;
+}
 
 /** Regular expressions for the routing keys that a user may use with an exchange. */
 export interface PermittedKeys {
@@ -1423,6 +1530,8 @@ export interface RabbitConsumer {
   exclusive: boolean;
   prefetch_count: number;
   queue: ConsumedQueue;
+  /** Of a JMS consumer. */
+  selector?: string;
   typed_arguments?: unknown[];
 }
 

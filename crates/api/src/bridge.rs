@@ -115,6 +115,62 @@ impl BridgeState {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum BridgeEnd {
+    Source,
+    Target,
+}
+
+/// Why a bridge does not forward, for programs and translations.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct BridgeFault {
+    pub code: BridgeFaultCode,
+    /// `null` if it is not that of one end.
+    pub end: Option<BridgeEnd>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum BridgeFaultCode {
+    /// The settings in `[bridges]` forbid the peer.
+    NotAllowed,
+    Unresolved,
+    ConnectionRefused,
+    Unreachable,
+    TimedOut,
+    Tls,
+    WrongProtocol,
+    LoginRefused,
+    /// A user lacks a permission, here or at the peer.
+    Forbidden,
+    /// A virtual host, queue, exchange or topic does not exist.
+    NotFound,
+    Closed,
+    /// The target is full, or short of memory or disk space.
+    Full,
+    MessageRefused,
+    PasswordMissing,
+    /// Only the reason tells, or a newer server has a code for it.
+    #[serde(other)]
+    Other,
+}
+
+/// The result of logging in at one URI of a definition.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct PeerTestRow {
+    pub end: BridgeEnd,
+    /// Without user and password.
+    pub uri: String,
+    /// `null` if it has succeeded, like `fault`.
+    pub reason: Option<String>,
+    pub fault: Option<BridgeFault>,
+}
+
 /// A shovel, an upstream, a set of upstreams or a network connector.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -125,8 +181,14 @@ pub struct BridgeRow {
     /// The worst state of its links.
     pub state: BridgeState,
     pub reason: Option<String>,
+    /// The same as a code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<BridgeFault>,
     /// The sum of its links.
     pub forwarded: u64,
+    /// Forwarded messages per second. Only in the HTTP API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate: Option<f64>,
     pub unconfirmed: u64,
     /// `null`: an operator on the machine, an import, or the settings.
     pub creator: Option<String>,
@@ -182,12 +244,18 @@ pub struct LinkRow {
     pub state: BridgeState,
     pub since_ms: u64,
     pub reason: Option<String>,
+    /// The same as a code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<BridgeFault>,
     pub next_attempt_ms: Option<u64>,
     pub source: LinkEndReport,
     pub target: LinkEndReport,
     /// Messages that the target has confirmed.
     pub forwarded: u64,
     pub forwarded_bytes: u64,
+    /// Forwarded messages per second. Only in the HTTP API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate: Option<f64>,
     /// Messages that are taken, but not confirmed.
     pub unconfirmed: u64,
     /// When the oldest of them was taken.

@@ -122,6 +122,8 @@ pub struct MemberRow {
     pub kind: MemberRowKind,
     /// Whether the node that answers has a link to it, or is this member.
     pub is_connected: bool,
+    /// For how long it has not been heard, while it is not connected. `null` if it never was.
+    pub silent_ms: Option<u64>,
     /// Entries of the leader's log that it has not synced.
     pub lag_entries: Option<u64>,
     /// Why it lags, or why it is not connected.

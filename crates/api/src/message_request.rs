@@ -99,9 +99,26 @@ pub struct PeekRequest {
     pub name: String,
     #[serde(default)]
     pub selection: MessageSelection,
+    /// Only for a topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range: Option<TopicRange>,
     pub limit: usize,
     /// Longer bodies are cut.
     pub body_bytes_max: usize,
+}
+
+/// The part of a RocketMQ topic that is read, and the direction.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct TopicRange {
+    /// The number of one of its queues.
+    pub partition: Option<u32>,
+    /// Where the reading begins in each queue.
+    pub offset: Option<u64>,
+    /// The reading goes back in time, through all queues at once.
+    pub newest_first: bool,
+    /// With `newest_first`: ids of rows. The queue of each is read from the message before it.
+    pub before: Vec<String>,
 }
 
 /// Messages to look for.

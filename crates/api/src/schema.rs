@@ -106,11 +106,11 @@ named! {
     add_answers:
     answer::{
         AuditRow, CertificateRow, ChangeOutcome, DeadLetterRow, DestinationRow, Diagnosis,
-        Explanation, FoundMessages, GroupRow, LogExcerpt, MessageRow, PolicyPreview, RightsRow,
+        ConsumerRow, Explanation, FlowGraph, FoundMessages, GroupRow, LogExcerpt, MessageRow, PolicyPreview, RightsRow,
         SettingRow, RatedGroup, RatedTopic, TopicRow, TransferOutcome,
     }
     bridge::{
-        BridgeRow,
+        BridgeRow, PeerTestRow,
     }
     cluster::{
         ClusterStatus,

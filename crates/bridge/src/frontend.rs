@@ -1,16 +1,19 @@
 //! The front end of all bridges. It passes each call to the link that owns the session.
 
 use broker::event::Event;
-use broker::id::{Millis, SessionId};
+use broker::id::{Millis, NamespaceId, SessionId};
 use broker::topology::TopologyFact;
-use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
+use gateway::bridges::{
+    LinkId, LinkKind, LinkOrder, LinkState, LinkStatus, OrderOutcome, PeerTest,
+};
 use gateway::dial::DialFailure;
 use gateway::frontend::{Alarms, Context, Frontend, Peer};
-use gateway::operated::OperatedFrontend;
+use gateway::operated::{OperatedBridges, OperatedFrontend};
 
-use crate::end::LinkFault;
+use crate::end::{LinkFault, Side};
 use crate::federation::Federation;
 use crate::links::BridgeLinks;
+use crate::peer_test::PeerTestPlan;
 use crate::shovel::Shovels;
 
 pub struct BridgeFrontend {
@@ -18,6 +21,7 @@ pub struct BridgeFrontend {
     links: BridgeLinks,
     shovels: Shovels,
     federation: Federation,
+    tests_begun: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,6 +42,7 @@ impl BridgeFrontend {
             shovels: Shovels::new(links.shared.new_session()),
             federation: Federation::new(&mut links),
             links,
+            tests_begun: 0,
         }
     }
 
@@ -143,9 +148,46 @@ impl Frontend for BridgeFrontend {
     }
 }
 
+impl OperatedBridges for BridgeFrontend {
+    fn begin_test(&mut self, test: PeerTest, now: Millis) -> LinkId {
+        self.tests_begun += 1;
+        // The link of a shovel has no name of its own.
+        let id = LinkId {
+            kind: LinkKind::Shovel,
+            namespace: NamespaceId::DEFAULT,
+            bridge: "".into(),
+            link: self.tests_begun.to_string().into(),
+        };
+        let plan = PeerTestPlan(test);
+        (self.links).add(id.clone(), plan.options(), Box::new(plan), now);
+        id
+    }
+
+    fn test_result(&self, test: &LinkId) -> Option<Result<(), String>> {
+        let status = self.links.status(test)?;
+        match status.state {
+            LinkState::Starting | LinkState::Paused => None,
+            LinkState::Running | LinkState::Blocked => Some(Ok(())),
+            LinkState::Retrying | LinkState::Stopped => {
+                let reason = status.reason.unwrap_or_default();
+                let side = format!("{}: ", Side::Target);
+                Some(Err(reason.strip_prefix(&side).unwrap_or(&reason).into()))
+            }
+        }
+    }
+
+    fn end_test(&mut self, test: &LinkId, now: Millis) {
+        self.links.remove(test, now);
+    }
+}
+
 impl OperatedFrontend for BridgeFrontend {
     fn bridge_of(&self, session: SessionId) -> Option<&str> {
         self.links.owner_of(session).map(|id| &*id.bridge)
+    }
+
+    fn as_bridges(&mut self) -> Option<&mut dyn OperatedBridges> {
+        Some(self)
     }
 
     fn link_reports(&self, last: Option<&LinkId>, count_max: usize) -> Vec<LinkStatus> {

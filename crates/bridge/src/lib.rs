@@ -32,6 +32,7 @@ mod frontend;
 mod link;
 mod links;
 mod local;
+mod peer_test;
 mod plan;
 pub mod remote;
 mod route;

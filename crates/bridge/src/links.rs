@@ -152,12 +152,17 @@ impl BridgeLinks {
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
         let ids = self.keys.range((from, Bound::Unbounded));
         let links = ids.filter_map(|(id, _)| self.current(id));
+        let links = links.filter(|link| link.core.plan.is_listed());
         links.take(count_max).map(Link::status).collect()
     }
 
     pub(crate) fn owner_of(&self, session: SessionId) -> Option<&LinkId> {
         let (key, _) = self.shared.owners.get(&session)?;
         Some(&self.entries.get(key)?.link.id)
+    }
+
+    pub(crate) fn status(&self, id: &LinkId) -> Option<LinkStatus> {
+        self.current(id).map(Link::status)
     }
 
     /// Calls the end that owns a session. `None` if there is none, or if it has failed.

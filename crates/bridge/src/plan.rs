@@ -82,6 +82,11 @@ pub trait LinkPlan: Any {
     /// Adds the two ends to the status.
     fn describe(&self, status: &mut LinkStatus);
 
+    /// Whether operators see the link among those of bridges.
+    fn is_listed(&self) -> bool {
+        true
+    }
+
     /// An end has logged in. It is starting until [`Calls::ready`] or [`Calls::consume`].
     fn connected(&mut self, _side: Side, calls: &mut Calls, _cx: &mut Context<'_>) -> EndResult {
         calls.ready();

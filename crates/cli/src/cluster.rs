@@ -241,10 +241,15 @@ fn cells(member: &MemberRow) -> Vec<String> {
     });
     let differs = (member.file_differs == Some(true))
         .then(|| "its shared settings are not in effect".to_owned());
+    let silence = member.silent_ms.map(|ms| {
+        let ago = humantime::format_duration(Duration::from_secs(ms / 1000));
+        format!("last heard {ago} ago")
+    });
     let notes: Vec<_> = member
         .lag_reason
         .iter()
         .cloned()
+        .chain(silence)
         .chain(alarms)
         .chain(differs)
         .collect();

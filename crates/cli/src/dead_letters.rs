@@ -283,6 +283,7 @@ impl TransferTotals {
             return Ok(());
         }
         let request = question::peek(PeekRequest {
+            range: None,
             vhost,
             name: queue,
             selection: MessageSelection {

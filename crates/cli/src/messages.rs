@@ -145,6 +145,7 @@ pub fn peek(options: PeekOptions) -> Result<(), CommandFailure> {
         vhost,
         name,
         selection: selection.selection(),
+        range: None,
         limit,
         body_bytes_max: body_bytes,
     });

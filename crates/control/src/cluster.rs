@@ -99,13 +99,16 @@ pub(super) fn outage(status: &ClusterStatus, role: &NodeRole) -> Option<Finding>
 }
 
 /// What makes the cluster less safe.
-pub(super) fn warnings(status: &ClusterStatus) -> Vec<Finding> {
+pub(super) fn warnings(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
     let about = |member: &MemberRow, code, fault: &str| Finding {
         target: Some(member.name.clone()),
         ..Finding::new(code, format!("member {} {fault}", member.name))
     };
     let absent = status.members.iter().filter(|member| !member.is_connected);
-    let absent = absent.map(|member| about(member, FindingCode::MemberAbsent, "is not connected"));
+    let absent = absent.map(|member| Finding {
+        since_ms: (member.silent_ms).map(|ms| Some(now_ms.saturating_sub(ms))),
+        ..about(member, FindingCode::MemberAbsent, "is not connected")
+    });
     // Only the leader knows how far the others are.
     let leads = status.role == ClusterRole::Leader;
     let behind = status.others().filter(|it| leads && it.falls_behind());
@@ -120,7 +123,12 @@ pub(super) fn warnings(status: &ClusterStatus) -> Vec<Finding> {
     let alarms = status.alarms.iter();
     let alarms = alarms.filter(|alarm| status.progress.as_ref() != Some(alarm));
     let alarms = alarms.map(|text| Finding::new(FindingCode::ClusterAtRisk, text.clone()));
-    alarms.chain(absent).chain(behind).chain(short).collect()
+    let of_members = absent.chain(behind).chain(short);
+    // Then an alarm says so.
+    match status.publishers_blocked {
+        true => alarms.chain(of_members).collect(),
+        false => of_members.chain(alarms).collect(),
+    }
 }
 
 #[cfg(test)]
@@ -146,7 +154,7 @@ mod tests {
             ],
             ..ClusterStatus::default()
         };
-        let found = warnings(&status);
+        let found = warnings(&status, 0);
         let found = found.iter().map(|it| (it.code, it.target.as_deref()));
         let expected = [
             (FindingCode::MemberAbsent, Some("d")),

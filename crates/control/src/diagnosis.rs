@@ -21,7 +21,7 @@ use api::answer::{BrokerListing, Diagnosis, DiagnosisStatus, Finding, FindingCod
 use broker::id::ConsumerGroupId;
 use broker::topology::Topology;
 use config::ImageData;
-use engine::clock::since_1970;
+use engine::clock::{now_ms, since_1970};
 use engine::megabytes;
 use gateway::frontend::Protocol;
 use serde::{Deserialize, Serialize};
@@ -43,6 +43,8 @@ const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 86_400);
 enum Harm {
     /// No client, or no publisher, can work.
     ClientsBlocked,
+    /// The cluster has less to spare: the next failure may stop every client.
+    ClusterDegraded,
     MessagesLost,
     /// Some clients get errors.
     ClientsRefused,
@@ -74,9 +76,10 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
         found.extend(cluster::outage(&status, &handle.role()).map(ranked(Harm::ClientsBlocked)));
         let harm = match status.publishers_blocked {
             true => Harm::ClientsBlocked,
-            false => Harm::Later,
+            false => Harm::ClusterDegraded,
         };
-        found.extend(cluster::warnings(&status).into_iter().map(ranked(harm)));
+        let warnings = cluster::warnings(&status, now_ms());
+        found.extend(warnings.into_iter().map(ranked(harm)));
     }
     let damage = handle.ask(InAnyRole(ReportDamage))?.into_iter();
     found.extend(damage.map(|text| RankedFinding {
@@ -126,7 +129,7 @@ impl LeadFindings {
     fn missing(why: ControlError) -> LeadFindings {
         let text = format!("queues and groups are not checked: {}", why.into_text());
         let row = Finding::new(FindingCode::ClusterAtRisk, text);
-        let harm = Harm::Later;
+        let harm = Harm::ClusterDegraded;
         LeadFindings {
             found: vec![RankedFinding { harm, row }],
             ..LeadFindings::default()

@@ -21,8 +21,8 @@ pub type FlowKey = (AddressId, ConsumerGroupId);
 /// The counters of one moment. Those of messages begin with each lead.
 #[derive(Default)]
 pub struct FlowSample {
-    /// Messages that were stored.
-    pub published: BTreeMap<AddressId, u64>,
+    /// Messages that were stored, and their bytes.
+    pub published: BTreeMap<AddressId, [u64; 2]>,
     /// The lag, and the messages that were delivered.
     pub consumed: BTreeMap<FlowKey, [u64; 2]>,
 }
@@ -43,7 +43,9 @@ pub fn sample(
     }
     let reports = lists::partition_reports(handle, &partitions)?;
     for (id, report) in partitions.iter().zip(reports) {
-        *sample.published.entry(id.address).or_default() += report.stored.messages;
+        let [messages, bytes] = sample.published.entry(id.address).or_default();
+        *messages += report.stored.messages;
+        *bytes += report.stored.bytes;
     }
     let (mut cursors, connected) = (
         lists::cursors(handle)?,

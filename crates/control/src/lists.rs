@@ -13,7 +13,7 @@ use broker::id::{ConsumerGroupId, NamespaceId, PartitionId, QueueId, SessionId};
 use broker::topology::{Address, ConsumerGroup, Topology, TopologyScope};
 use declarations::rocketmq::group::{group_retries, is_internal_group};
 use gateway::frontend::Protocol;
-use gateway::report::{ConsumerReport, GroupReport, TopicReport};
+use gateway::report::{ConsumerReport, GroupMemberReport, GroupReport, TopicReport};
 use server::connection_table::ConnectionSlot;
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
@@ -338,7 +338,11 @@ pub fn each_connection(
 /// A consumer of queues, or a member of a group.
 enum ListedConsumer<'a> {
     Attached(&'a ConnectionDetails, &'a ConsumerReport),
-    Member(&'a ConnectionDetails, &'a str, &'a GroupReport),
+    Member(
+        &'a ConnectionDetails,
+        &'a GroupMemberReport,
+        &'a GroupReport,
+    ),
 }
 
 fn consumers(
@@ -358,12 +362,9 @@ fn consumers(
     });
     let members = groups.iter().flat_map(|group| {
         let members = group.members.iter();
-        members.filter_map(|(session, client)| {
-            Some(ListedConsumer::Member(
-                by_session.get(session)?,
-                client,
-                group,
-            ))
+        members.filter_map(|member| {
+            let connection = by_session.get(&member.session)?;
+            Some(ListedConsumer::Member(connection, member, group))
         })
     });
     let is_wanted = |consumer: &ListedConsumer<'_>| match consumer {
@@ -372,7 +373,9 @@ fn consumers(
             names.extend([&*consumer.name, &connection.client]);
             request.matches(&names)
         }
-        ListedConsumer::Member(_, client, group) => request.matches(&[client, &group.name]),
+        ListedConsumer::Member(_, member, group) => {
+            request.matches(&[&member.client_id, &group.name])
+        }
     };
     let consumers: Vec<_> = attached.chain(members).filter(is_wanted).collect();
     emit_page(request, &consumers, emit, |slice| {
@@ -380,8 +383,8 @@ fn consumers(
             ListedConsumer::Attached(connection, consumer) => {
                 rows::consumer(connection, consumer, &topology)
             }
-            ListedConsumer::Member(connection, client, group) => {
-                rows::member(connection, client, group)
+            ListedConsumer::Member(connection, member, group) => {
+                rows::member(connection, member, group)
             }
         };
         Ok(slice.iter().map(row).collect())

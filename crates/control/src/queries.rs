@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use crate::frontends;
+use broker::command_batch::PublishTally;
 use broker::counters::{
     AddressCounters, ClientCounters, CursorReport, DeadLetterCounters, PartitionReport,
     QueueCounters, QueueReport, QueueSizes,
@@ -493,6 +494,20 @@ impl LoopQuery for ReportTraffic {
 
     fn answer(self, view: &mut LoopView<'_>) -> [TrafficReport; Protocol::ALL.len()] {
         Protocol::ALL.map(|protocol| view.event_loop.frontends.counters(protocol).1)
+    }
+}
+
+/// Who has published where since the last such query, and in how many milliseconds. `None` if that was long ago.
+pub struct TakePublishTally;
+
+impl LoopQuery for TakePublishTally {
+    type Answer = Option<(Box<PublishTally>, u64)>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
+        let now = view.event_loop.now;
+        let tally = view.event_loop.flow_watch.take(now)?;
+        let ms = now.since(tally.began);
+        Some((tally, ms))
     }
 }
 

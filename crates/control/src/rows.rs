@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use api::answer::{
-    BindingRow, BindingTargetKind, ChannelRow, ConnectionRow, ConsumerRow, ExchangeRow, GroupRow,
-    PartitionRow, QueueRow, TopicRow, UserRow, VhostRow,
+    BindingRow, BindingTargetKind, ChannelRow, ConnectionRow, ConsumerRow, ExchangeRow,
+    GroupMemberFields, GroupRow, MemberSubscription, PartitionRow, QueueRow, TopicRow, UserRow,
+    VhostRow,
 };
 use broker::counters::{AddressCounters, PartitionReport, QueueReport};
 use broker::id::PartitionId;
@@ -14,10 +15,13 @@ use broker::topology::{
     UserSpec,
 };
 use gateway::frontend::Protocol;
-use gateway::report::{ChannelReport, ConnectionState, ConsumerReport, GroupReport, TopicReport};
+use gateway::report::{
+    ChannelReport, ConnectionState, ConsumerReport, GroupMemberReport, GroupReport, TopicReport,
+};
 
 use super::queries::ConnectionDetails;
 use crate::messages::history::absence;
+use crate::rabbitmq::objects::connection_name;
 use crate::rabbitmq::{limits, users};
 
 pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
@@ -320,17 +324,43 @@ pub(super) fn consumer(
         delivered: Some(consumer.counters.delivered),
         redelivered: Some(consumer.counters.redelivered),
         acknowledged: Some(consumer.counters.acknowledged),
+        selector: selector(consumer),
+        member: None,
     }
 }
 
+/// As its client has written it.
+pub(crate) fn selector(consumer: &ConsumerReport) -> Option<String> {
+    // The front end puts this before the selector of a STOMP client.
+    const STOMP_PREFIX: &str = "convert_string_expressions:";
+    let selector = consumer.selector.as_deref()?;
+    Some(selector.trim_start_matches(STOMP_PREFIX).to_owned())
+}
+
 /// A member of a group.
-pub(super) fn member(
+pub fn member(
     connection: &ConnectionDetails,
-    client: &str,
+    member: &GroupMemberReport,
     group: &GroupReport,
 ) -> ConsumerRow {
+    let subscriptions = group.subscriptions.iter().map(|it| MemberSubscription {
+        topic: it.topic.to_string(),
+        filter: match &*it.expression {
+            "" => "*".to_owned(),
+            expression => expression.to_owned(),
+        },
+        sql: it.is_sql,
+    });
+    let fields = GroupMemberFields {
+        connection_name: connection_name(&connection.peer),
+        language: member.language.to_owned(),
+        version: (member.release).map(|[major, minor, patch]| format!("{major}.{minor}.{patch}")),
+        broadcasting: group.is_broadcasting,
+        subscriptions: subscriptions.collect(),
+    };
     ConsumerRow {
-        name: client.to_owned(),
+        name: member.client_id.to_string(),
+        member: Some(fields),
         connection: id(connection),
         protocol: connection.peer.protocol.name().to_owned(),
         client: connection.client.to_string(),

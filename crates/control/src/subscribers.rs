@@ -14,8 +14,6 @@ use crate::rabbitmq::objects::connection_name;
 
 /// The exchange that has JMS topics as keys.
 const TOPICS: &str = "amq.topic";
-/// The front end puts this before the selector of a STOMP client.
-const STOMP_PREFIX: &str = "convert_string_expressions:";
 
 /// Sorted by the name of the queue.
 pub(super) fn of_topic(
@@ -80,8 +78,7 @@ fn add_clients(
     for (session, consumer) in attached_consumers(handle)? {
         for queue in &consumer.queues {
             if let Some(row) = rows.get_mut(queue).filter(|row| row.consumers == 1) {
-                let selector = consumer.selector.as_deref();
-                row.selector = selector.map(|it| it.trim_start_matches(STOMP_PREFIX).to_owned());
+                row.selector = crate::rows::selector(&consumer);
                 read.entry(session).or_default().push(*queue);
             }
         }

@@ -42,6 +42,7 @@ use broker::topology::Topology;
 
 use crate::access::{Access, RightsDecision, RightsQuestion};
 use crate::dial::DialFailure;
+use crate::flow_watch::FlowWatch;
 use crate::frontend::{Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory};
 use crate::frontends::Frontends;
 use crate::guard::{Decisions, GuardedCommands};
@@ -169,6 +170,7 @@ pub struct EventLoop<E, C, A> {
     pub ahead_ms: u64,
     /// The node must be advanced even without commands.
     pub must_advance: bool,
+    pub flow_watch: FlowWatch,
     pub frontends: Frontends,
     pub access: A,
     alarms: Alarms,
@@ -200,6 +202,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             now: Millis(0),
             ahead_ms: 0,
             must_advance: true,
+            flow_watch: FlowWatch::default(),
             frontends,
             access,
             alarms: Alarms::NONE,
@@ -497,6 +500,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.filter_steps().reset();
         self.ration_deliveries();
         let batch = self.commands.take();
+        self.flow_watch.count(&batch, self.now);
         let messages = self.engine.step(batch, self.now)?;
         self.finish_recording();
         self.dispatch();

@@ -24,6 +24,7 @@ pub mod dial;
 pub mod event_loop;
 pub mod first_bytes;
 mod flood_allowance;
+pub mod flow_watch;
 pub mod frontend;
 pub mod frontend_call;
 pub mod frontends;

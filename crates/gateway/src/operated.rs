@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{
-    AddressId, ConsumerGroupId, NamespaceId, PartitionId, Position, QueueId, SessionId,
+    AddressId, ConsumerGroupId, Millis, NamespaceId, PartitionId, Position, QueueId, SessionId,
 };
 use broker::shared_table::{SharedTable, TableReport, TableUsage};
 use broker::topology::{ConsumerGroup, Topology};
 
-use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
+use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome, PeerTest};
 use crate::frontend::{CloseMode, Context, Protocol};
 use crate::mqtt_report::OperatedMqtt;
 use crate::report::{
@@ -58,6 +58,10 @@ pub trait OperatedFrontend {
     }
 
     fn as_streams(&mut self) -> Option<&mut dyn OperatedStreams> {
+        None
+    }
+
+    fn as_bridges(&mut self) -> Option<&mut dyn OperatedBridges> {
         None
     }
 
@@ -138,6 +142,17 @@ pub trait OperatedFrontend {
     ) -> OrderOutcome {
         OrderOutcome::UnknownLink
     }
+}
+
+/// What operators ask of the front end of shovels and federation alone.
+pub trait OperatedBridges {
+    /// Starts a link that makes one attempt. No list has it. The caller must end it.
+    fn begin_test(&mut self, test: PeerTest, now: Millis) -> LinkId;
+
+    /// `None` while it connects. The error is the reason that a bridge would have.
+    fn test_result(&self, test: &LinkId) -> Option<Result<(), String>>;
+
+    fn end_test(&mut self, test: &LinkId, now: Millis);
 }
 
 /// What operators ask of the AMQP 0-9-1 front end alone.

@@ -215,11 +215,20 @@ pub struct TopicReport {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupReport {
     pub name: Box<str>,
-    /// Connections and client ids.
-    pub members: Vec<(SessionId, Box<str>)>,
+    pub members: Vec<GroupMemberReport>,
     /// Each member reads all messages, and keeps its own offsets.
     pub is_broadcasting: bool,
     pub subscriptions: Vec<SubscriptionReport>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GroupMemberReport {
+    pub session: SessionId,
+    pub client_id: Box<str>,
+    /// Such as `JAVA`.
+    pub language: &'static str,
+    /// The release that its requests name, such as 5.3.1.
+    pub release: Option<[u8; 3]>,
 }
 
 impl GroupReport {

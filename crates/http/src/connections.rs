@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api::answer::ConsumerRow;
 use api::rabbitmq::{
     RabbitChannel, RabbitChannelDetails, RabbitConnection, RabbitConsumer, RabbitSession,
     RabbitUserConnection,
@@ -14,6 +15,7 @@ use control::lists::{attached_consumers, connections};
 use control::queries::ConnectionDetails;
 use control::rabbitmq::{clients, objects, pid};
 use control::sessions::{ReportSessions, rabbit_session};
+use gateway::frontend::Protocol;
 use gateway::report::ConsumerReport;
 
 use super::list;
@@ -43,6 +45,7 @@ pub(super) struct ClientTotals {
     pub connections: usize,
     pub channels: usize,
     pub consumers: usize,
+    pub group_members: usize,
 }
 
 pub(super) fn totals(request: &ApiRequest) -> Result<ClientTotals, ApiError> {
@@ -51,7 +54,34 @@ pub(super) fn totals(request: &ApiRequest) -> Result<ClientTotals, ApiError> {
         connections: found.len(),
         channels: found.iter().map(|one| one.report.channels.len()).sum(),
         consumers: found.iter().map(|one| one.report.consumers).sum(),
+        group_members: member_rows(request, &found)?.len(),
     })
+}
+
+/// These connections as members of RocketMQ's groups.
+fn member_rows(
+    request: &ApiRequest,
+    connections: &[ConnectionDetails],
+) -> Result<Vec<ConsumerRow>, ApiError> {
+    let own = connections
+        .iter()
+        .filter(|it| it.peer.protocol == Protocol::Rocketmq);
+    let by_session = BTreeMap::from_iter(own.map(|one| (one.session, one)));
+    let Some(namespace) = by_session.values().find_map(|one| one.namespace) else {
+        return Ok(Vec::new());
+    };
+    let mut rows = Vec::new();
+    for group in lists::connected_groups(&request.handle, namespace)? {
+        for member in &group.members {
+            let connection = by_session.get(&member.session);
+            rows.extend(connection.map(|one| control::rows::member(one, member, &group)));
+        }
+    }
+    Ok(rows)
+}
+
+pub(super) fn members_of(request: &ApiRequest) -> ApiResult<RowList<ConsumerRow>> {
+    list::reply_rows(request, member_rows(request, &[find(request)?])?)
 }
 
 fn may_see(request: &ApiRequest, connection: &ConnectionDetails) -> bool {

@@ -16,6 +16,7 @@
 //! - [`client_refusal`]: the errors of requests that declare, publish and get as a client of the user.
 //! - [`activemq`]: ActiveMQ's HTTP API, at a port of its own.
 //! - [`statistics`]: rates and history. [`metrics`]: for Prometheus.
+//! - [`flow_graph`]: the ways of messages, for the console's topology.
 //! - [`probes`]: `/health/live`, `/health/ready` and `/health/leader`.
 //! - All others are the operations, by kind of object. Names and fields of objects come from
 //!   [`rabbitmq`](control::rabbitmq), which `troika rabbitmqctl` uses, too.
@@ -49,6 +50,7 @@ mod events;
 mod exchanges;
 mod features;
 mod federation;
+mod flow_graph;
 mod forwarding;
 mod guides;
 mod health;

@@ -13,7 +13,9 @@ use server::mailbox::{ControlAuthor, LoopEnded, TakeTopology};
 use server::password_checker::PasswordChecker;
 
 use super::activemq::JolokiaPolicy;
+use super::bridges::RunningTests;
 use super::events::ConsoleEvents;
+use super::flow_graph::FlowSurveys;
 use super::login::Logins;
 use super::members::MemberSurvey;
 use super::request::HttpPeer;
@@ -30,6 +32,8 @@ pub(super) struct ApiNode {
     pub sessions: ConsoleSessions,
     pub events: ConsoleEvents,
     pub statistics: Statistics,
+    pub flow_surveys: FlowSurveys,
+    pub bridge_tests: RunningTests,
     pub mechanisms: Vec<&'static str>,
     /// Names that RocketMQ's clients and tools see.
     pub broker: BrokerConfig,
@@ -66,6 +70,8 @@ impl ApiNode {
             sessions: ConsoleSessions::new(config.http.session_minutes),
             events: ConsoleEvents::default(),
             statistics: Statistics::default(),
+            flow_surveys: FlowSurveys::default(),
+            bridge_tests: RunningTests::default(),
             mechanisms: config
                 .amqp
                 .auth_mechanisms

@@ -84,6 +84,7 @@ fn object_totals(request: &ApiRequest) -> Result<ObjectTotals, ApiError> {
         connections: clients.connections,
         channels: clients.channels,
         consumers: clients.consumers,
+        group_members: Some(clients.group_members).filter(|count| *count > 0),
         queues: scopes
             .iter()
             .map(|scope| scope.queues().count())

@@ -6,7 +6,7 @@ use super::login::Permitted::{
 use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, bridges, connections, definitions, destinations, events, exchanges,
-    features, federation, health, limits, members, messages, mqtt, openapi, overview, parameters,
+    features, federation, flow_graph, health, limits, members, messages, mqtt, openapi, overview, parameters,
     policies, queues, quorum, replays, rights, sessions, shovels, streams, timelines, topics,
     troika, users, vhosts,
 };
@@ -387,6 +387,10 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         get(Vhost, destinations::list, "Queues, exchanges, topics and groups in one list");
     "/troika/destinations/{vhost}":
         get(Vhost, destinations::list, "The same of a virtual host");
+    "/troika/topology/{vhost}":
+        get(Vhost, flow_graph::show, "The ways of messages with their rates; name, focus and limit choose the objects");
+    "/troika/connections/{connection}/members":
+        get(Management, connections::members_of, "A RocketMQ connection as a member of groups");
     "/troika/policies/{vhost}/preview":
         ask(VhostPolicymaker, policies::preview, "What a policy would apply to, and the messages above its limits");
     "/troika/topics": get(Vhost, topics::topics, "Topics of RocketMQ and JMS");
@@ -408,6 +412,8 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/bridges/{vhost}/{kind}/{name}":
         get(VhostPolicymaker, bridges::show, "A bridge with its links"),
         delete(VhostPolicymaker, bridges::delete, "Deletes a bridge; an internal shovel only with force=true");
+    "/troika/bridges/{vhost}/{kind}/{name}/test":
+        post(VhostPolicymaker, bridges::test, "Logs in at the peers of the definition in value, and sets nothing");
     "/troika/bridges/{vhost}/{kind}/{name}/{action}":
         post(VhostPolicymaker, bridges::act, "The action is pause, resume, restart or skip");
     "/troika/streams/{vhost}/{queue}": get(Vhost, streams::show, "The bounds, clients and stored offsets of a stream");
@@ -450,7 +456,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/explain/{vhost}": ask(Vhost, troika::explain, "How a message would be routed");
     "/troika/messages": get(Administrator, troika::find, "Messages that match, with their queues and topics");
     "/troika/messages/{vhost}/{name}":
-        get(Vhost, troika::peek, "The first messages of a queue or topic that match; they stay as they are");
+        get(Vhost, troika::peek, "Matching messages, left in place; a topic takes partition, offset, newest_first");
     "/troika/messages/{vhost}/{name}/delete":
         post(Vhost, troika::delete, "Deletes the messages of a queue that the body selects; all only with all: true");
     "/troika/messages/{vhost}/{name}/move":

@@ -193,7 +193,10 @@ async fn sample(node: Arc<ApiNode>) {
     loop {
         ticks.tick().await;
         let node = Arc::clone(&node);
-        let sample = move || node.statistics.sample(&node).map(|()| node.events.notify());
+        let sample = move || {
+            let sampled = node.statistics.sample(&node).map(|()| node.events.notify());
+            sampled.inspect_err(|_| node.statistics.follow(&node))
+        };
         if let Ok(Err(_)) = spawn_blocking(sample).await {
             ticks.reset_after(LEAD_CHECK_INTERVAL);
         }

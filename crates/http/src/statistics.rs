@@ -2,22 +2,26 @@
 //!
 //! Queues, exchanges, topics, groups and totals are sampled every [`INTERVAL`], in the small queries that lists use.
 //! Connections and channels are sampled when they are shown; the first rate of one is its average
-//! since it was opened. Rates and samples belong to one lead, as the counters do.
+//! since it was opened.
 //!
-//! Memory is fixed: totals have 2,160 samples, and a queue about 200 bytes. All queues
-//! share the samples of [`QueueHistory`], all exchanges those of [`ExchangeHistory`].
+//! Only the leader takes samples. The others copy them ([`following`]), so charts and counters outlast an election.
+//!
+//! Memory is fixed: totals have 2,160 samples, and a queue about 200 bytes. The objects of a kind
+//! share the past samples of their [`CounterSeries`].
 //! Beyond `OBJECTS_MAX` objects, the others have no rates.
 
 mod capacity;
 mod counters;
 pub(crate) mod flows;
+mod following;
 mod history;
+mod links;
 pub(crate) mod rates;
 mod samples;
+mod series;
 mod topics;
 mod totals;
 
-use std::hash::Hash;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -44,10 +48,12 @@ use counters::{
     CLIENT_COUNTERS, LENGTHS, QUEUE_COUNTERS, RatedCounter, set_rates, set_values, values,
 };
 use flows::FlowStatistics;
-use history::{CounterHistory, ExchangeHistory, QueueHistory, TopicHistory, UnchangedCounters};
+use following::{Following, SampledLead};
+pub(super) use following::{SampleCopy, SampleCursor};
+use history::{OTHER_SAMPLES_MAX, QUEUE_SAMPLES_MAX};
 use rates::{ObjectSample, RateTable, rounded};
 pub(super) use samples::RequestedSamples;
-use samples::SampleRange;
+use series::{CounterSeries, SharedSeries};
 use totals::TotalsHistory;
 
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
@@ -73,40 +79,6 @@ fn idle_since<const N: usize>(sample: &ObjectSample<N>) -> Option<String> {
     Some(text.replace('Z', "+00:00"))
 }
 
-fn unchanged<const N: usize>(sample: &ObjectSample<N>) -> UnchangedCounters<N> {
-    UnchangedCounters {
-        from_ms: milliseconds(sample.changed_at),
-        counters: sample.counters,
-    }
-}
-
-/// Adds samples to the rates of `counters`: the sums over these objects, from their counter `first` on.
-/// Objects that were never sampled have none.
-fn add_samples<K: Copy + Eq + Hash, const N: usize, const MAX: usize>(
-    (table, history): (&Mutex<RateTable<K, N>>, &Mutex<CounterHistory<K, N, MAX>>),
-    objects: &[K],
-    (requested, range): (&RequestedSamples<'_>, Option<SampleRange>),
-    counters: &mut [RatedCounter<'_>],
-    first: usize,
-) {
-    let Some(range) = range.filter(|range| requested.reserve(counters.len(), *range)) else {
-        return;
-    };
-    let latest: Vec<_> = {
-        let table = locked(table);
-        let latest = |object: &K| Some((*object, unchanged(table.last(object)?)));
-        objects.iter().filter_map(latest).collect()
-    };
-    if latest.is_empty() && !objects.is_empty() {
-        return;
-    }
-    let sums = locked(history).sums(&latest, now_ms(), range);
-    for ((_, details), samples) in counters.iter_mut().zip(&sums[first..]) {
-        let rate = details.as_ref().map_or(0.0, |details| details.rate);
-        **details = Some(samples::details(rate, samples));
-    }
-}
-
 /// Messages per second.
 pub(super) struct QueueRates {
     pub published: f64,
@@ -115,13 +87,11 @@ pub(super) struct QueueRates {
 
 #[derive(Default)]
 pub(super) struct Statistics {
-    queues: Mutex<RateTable<QueueId, QUEUE_COUNTERS>>,
-    queue_history: Mutex<QueueHistory>,
+    queues: CounterSeries<QueueId, QUEUE_COUNTERS, QUEUE_SAMPLES_MAX>,
     capacities: Mutex<ConsumerCapacities>,
-    exchanges: Mutex<RateTable<AddressId, 1>>,
-    exchange_history: Mutex<ExchangeHistory>,
-    topics: Mutex<RateTable<u64, 1>>,
-    topic_history: Mutex<TopicHistory>,
+    exchanges: CounterSeries<AddressId, 1, OTHER_SAMPLES_MAX>,
+    topics: CounterSeries<u64, 1, OTHER_SAMPLES_MAX>,
+    links: Mutex<RateTable<u64, 1>>,
     pub flows: FlowStatistics,
     connections: Mutex<RateTable<SessionId, 2>>,
     channels: Mutex<RateTable<(SessionId, u16), CLIENT_COUNTERS>>,
@@ -131,7 +101,10 @@ pub(super) struct Statistics {
     /// Those that existed at the first sample. The broker counts only deleted ones.
     first_queues: Mutex<Option<u64>>,
     /// Of the samples. `None` while this node does not lead.
-    lead: Mutex<Option<u64>>,
+    lead: Mutex<Option<SampledLead>>,
+    following: Mutex<Following>,
+    /// When an operator last reset the statistics, in milliseconds since 1970.
+    reset_ms: Mutex<u64>,
 }
 
 fn locked<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -165,7 +138,7 @@ impl Statistics {
                     .for_each(|(sum, counter)| *sum += counter);
             }
         }
-        locked(&self.queues).forget_before(begun);
+        self.queues.forget_before(begun);
         pauses.forget_before(begun_at);
         locked(&self.capacities).next_interval();
         let exchanges = topology.all_addresses().filter(|one| is_exchange(one));
@@ -174,14 +147,12 @@ impl Statistics {
             let counters = handle.ask(CountAddresses(slice.to_vec()))?;
             let now = Instant::now();
             for (id, counters) in slice.iter().zip(counters) {
-                let before = locked(&self.exchanges).record(*id, now, [counters.published]);
-                if let Some(before) = before {
-                    locked(&self.exchange_history).changed(*id, unchanged(&before), now_ms());
-                }
+                self.exchanges.record(*id, now, [counters.published]);
             }
         }
-        locked(&self.exchanges).forget_before(begun);
+        self.exchanges.forget_before(begun);
         self.sample_topics(&handle)?;
+        self.sample_links(&handle, &topology)?;
         let flows = control::flows::sample(&handle, &topology, &node.control.group_progress)?;
         self.flows.record(flows);
         let mut clients = ClientCounters::default();
@@ -194,18 +165,40 @@ impl Statistics {
         let churn = self.churn_counters(&overview, queues.len() as u64);
         let lengths = [messages, ready, unsettled];
         locked(&self.totals).record(lengths, client_counters(&clients), churn);
+        if let Some(lead) = &mut *locked(&self.lead) {
+            lead.sampled_at = Some(Instant::now());
+        }
         Ok(())
     }
 
-    /// Forgets the samples of another lead. Returns whether the lead has changed.
-    fn enter_lead(&self, lead: Option<u64>) -> bool {
-        let has_changed = std::mem::replace(&mut *locked(&self.lead), lead) != lead;
-        if has_changed {
-            self.reset();
-            *locked(&self.capacities) = ConsumerCapacities::default();
-            *locked(&self.first_queues) = None;
+    /// Each with its name between members, and the number of its first counters that are lengths.
+    fn series(&self) -> [(&'static str, &dyn SharedSeries, usize); 5] {
+        [
+            ("queues", &self.queues, LENGTHS),
+            ("exchanges", &self.exchanges, 0),
+            ("jms-topics", &self.topics, 0),
+            ("topics", &self.flows.topics, 0),
+            ("groups", &self.flows.groups, 1),
+        ]
+    }
+
+    /// A new lead counts on from the last sample. Returns whether the lead has changed.
+    fn enter_lead(&self, number: Option<u64>) -> bool {
+        let mut lead = locked(&self.lead);
+        if lead.as_ref().map(|lead| lead.number) == number {
+            return false;
         }
-        has_changed
+        *lead = number.map(SampledLead::new);
+        if number.is_some() {
+            for (_, series, levels) in self.series() {
+                series.begin_lead(levels);
+            }
+            locked(&self.totals).begin_lead();
+        }
+        self.forget_clients();
+        *locked(&self.capacities) = ConsumerCapacities::default();
+        *locked(&self.first_queues) = None;
+        true
     }
 
     fn sample_queue(
@@ -215,10 +208,7 @@ impl Statistics {
         counters: [u64; QUEUE_COUNTERS],
         at: Instant,
     ) {
-        let before = locked(&self.queues).record(id, at, counters);
-        if let Some(before) = before {
-            locked(&self.queue_history).changed(id, unchanged(&before), now_ms());
-        }
+        self.queues.record(id, at, counters);
         if report.status.consumers > 0 {
             locked(&self.capacities).record(id, report.has_waiting_consumer);
         }
@@ -241,16 +231,23 @@ impl Statistics {
 
     /// Counters go on; rates and charts begin anew.
     pub fn reset(&self) {
-        *locked(&self.queues) = RateTable::default();
-        *locked(&self.queue_history) = QueueHistory::default();
-        *locked(&self.exchanges) = RateTable::default();
-        *locked(&self.exchange_history) = ExchangeHistory::default();
-        *locked(&self.topics) = RateTable::default();
-        *locked(&self.topic_history) = TopicHistory::default();
-        self.flows.reset();
+        self.reset_at(now_ms());
+    }
+
+    fn reset_at(&self, at_ms: u64) {
+        *locked(&self.reset_ms) = at_ms;
+        for (_, series, _) in self.series() {
+            series.reset();
+        }
+        self.forget_clients();
+        locked(&self.totals).reset();
+    }
+
+    /// Connections and links end with their lead.
+    fn forget_clients(&self) {
         *locked(&self.connections) = RateTable::default();
         *locked(&self.channels) = RateTable::default();
-        *locked(&self.totals) = TotalsHistory::default();
+        *locked(&self.links) = RateTable::default();
     }
 
     /// Adds the rates of the node's resources, which are in the row.
@@ -266,7 +263,7 @@ impl Statistics {
 
     pub fn queue_rates(&self, id: QueueId) -> QueueRates {
         let mut messages = MessageStats::default();
-        let rates = locked(&self.queues).rates(&id);
+        let rates = self.queues.table().rates(&id);
         set_rates(&mut counters::messages(&mut messages), &rates[LENGTHS..]);
         let rate = |details: Option<RateDetails>| details.unwrap_or_default().rate;
         QueueRates {
@@ -276,10 +273,14 @@ impl Statistics {
     }
 
     pub fn add_queue_rates(&self, id: QueueId, row: &mut RabbitQueue) {
-        let rates = locked(&self.queues).rates(&id);
+        let rates = self.queues.table().rates(&id);
         let (lengths, messages) = rates.split_at(LENGTHS);
         set_rates(&mut counters::lengths(row), lengths);
-        set_rates(&mut counters::messages(&mut row.message_stats), messages);
+        let mut counted = counters::messages(&mut row.message_stats);
+        set_rates(&mut counted, messages);
+        for ((counter, _), carried) in counted.iter_mut().zip(&self.queues.carried(id)[LENGTHS..]) {
+            **counter += carried;
+        }
         // Streams have no capacity.
         if row.consumer_capacity.is_some()
             && let Some(capacity) = locked(&self.capacities).of(id)
@@ -290,7 +291,7 @@ impl Statistics {
     }
 
     pub fn queue_idle_since(&self, id: QueueId) -> Option<String> {
-        locked(&self.queues).last(&id).and_then(idle_since)
+        self.queues.table().last(&id).and_then(idle_since)
     }
 
     /// The row has its rates.
@@ -322,8 +323,8 @@ impl Statistics {
         requested: &RequestedSamples<'_>,
         lengths: &mut [RatedCounter<'_>],
     ) {
-        let source = (&self.queues, &self.queue_history);
-        add_samples(source, queues, (requested, requested.lengths), lengths, 0);
+        self.queues
+            .add_samples(queues, (requested, requested.lengths), lengths, 0);
     }
 
     fn add_message_samples(
@@ -332,15 +333,9 @@ impl Statistics {
         requested: &RequestedSamples<'_>,
         messages: &mut MessageStats,
     ) {
-        let source = (&self.queues, &self.queue_history);
         let messages = &mut counters::messages(messages);
-        add_samples(
-            source,
-            queues,
-            (requested, requested.rates),
-            messages,
-            LENGTHS,
-        );
+        self.queues
+            .add_samples(queues, (requested, requested.rates), messages, LENGTHS);
     }
 
     /// The row has its rate.
@@ -350,15 +345,24 @@ impl Statistics {
         requested: &RequestedSamples<'_>,
         row: &mut RabbitExchange,
     ) {
-        let source = (&self.exchanges, &self.exchange_history);
         let stats = &mut row.message_stats;
         let published = &mut [(&mut stats.publish_in, &mut stats.publish_in_details)];
-        add_samples(source, &[id], (requested, requested.rates), published, 0);
+        self.exchanges
+            .add_samples(&[id], (requested, requested.rates), published, 0);
     }
 
     pub fn add_exchange_rates(&self, id: AddressId, row: &mut RabbitExchange) {
-        let [rate] = locked(&self.exchanges).rates(&id);
-        row.message_stats.publish_in_details = Some(RateDetails::of(rounded(rate)));
+        row.message_stats.publish_in += self.exchanges.carried(id)[0];
+        row.message_stats.publish_in_details = Some(RateDetails::of(self.exchange_rate(id)));
+    }
+
+    pub fn exchange_rate(&self, id: AddressId) -> f64 {
+        rounded(self.exchanges.table().rates(&id)[0])
+    }
+
+    /// The messages of a queue at the last sample.
+    pub fn queue_length(&self, id: QueueId) -> Option<u64> {
+        (self.queues.table().last(&id)).map(|sample| sample.counters[0])
     }
 
     pub fn add_connection_rates(&self, connection: &ConnectionDetails, row: &mut RabbitConnection) {
@@ -379,7 +383,7 @@ impl Statistics {
 
     /// The messages of these queues, as of the last sample.
     pub fn queue_sums(&self, queues: impl Iterator<Item = QueueId>) -> (QueueTotals, MessageStats) {
-        let (sums, rates) = locked(&self.queues).sums(queues);
+        let (sums, rates) = self.queues.table().sums(queues);
         let (mut totals, mut messages) = Default::default();
         let mut counters = Vec::from(counters::total_lengths(&mut totals));
         counters.extend(counters::messages(&mut messages));
@@ -410,7 +414,7 @@ mod tests {
             let (statistics, now) = (Statistics::default(), Instant::now());
             let record = |lead, at, published| {
                 statistics.enter_lead(Some(lead));
-                locked(&statistics.queues).record(QueueId(1), at, [published; QUEUE_COUNTERS]);
+                (statistics.queues).record(QueueId(1), at, [published; QUEUE_COUNTERS]);
             };
             record(1, now, 50);
             record(next_lead, now + INTERVAL, 0);

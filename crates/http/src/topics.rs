@@ -80,6 +80,8 @@ pub(super) fn topic(request: &ApiRequest) -> ApiResult<RatedTopic> {
         let (mut totals, mut messages) = statistics.queue_sums(queues.iter().copied());
         statistics.add_total_samples(&queues, &requested, &mut totals, &mut messages);
         (rated.queue_totals, rated.message_stats) = (Some(totals), Some(messages));
+        rated.shown.topic.published +=
+            statistics.topic_carried(scope.namespace(), request.path("name"));
         rated.published_details =
             statistics.topic_details(scope.namespace(), request.path("name"), &requested);
     }
@@ -87,14 +89,11 @@ pub(super) fn topic(request: &ApiRequest) -> ApiResult<RatedTopic> {
         .scope()
         .and_then(|scope| scope.address(request.path("name")));
     if let Some(address) = address.filter(|_| rated.shown.topic.queues.is_some()) {
-        let requested = RequestedSamples::of(request)?;
-        rated.flow = Some(
-            request
-                .node
-                .statistics
-                .flows
-                .of_topic(address.id, &requested),
-        );
+        let (flows, topic) = (&request.node.statistics.flows, &mut rated.shown.topic);
+        let [messages, bytes] = flows.carried(address.id);
+        topic.published += messages;
+        topic.published_bytes = topic.published_bytes.map(|own| own + bytes);
+        rated.flow = Some(flows.of_topic(address.id, &RequestedSamples::of(request)?));
     }
     list::reply_one(request, rated)
 }

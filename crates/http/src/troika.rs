@@ -13,7 +13,7 @@ use api::cluster::{ClusterCommand, ClusterStatus};
 use api::json::to_json;
 use api::message_request::{
     ExplainRequest, FindRequest, MessageSelection, PeekRequest, ScheduledRequest,
-    ScheduledSelection, SelectedMessages,
+    ScheduledSelection, SelectedMessages, TopicRange,
 };
 use api::question::{self, NoRow, Question};
 use api::request::{ChangeRequest, ControlRequest, ERROR_KINDS};
@@ -68,10 +68,31 @@ pub(super) fn peek(request: &ApiRequest) -> ApiResult<Vec<MessageRow>> {
         vhost: request.path("vhost").to_owned(),
         name: request.path("name").to_owned(),
         selection: selection(request)?,
+        range: topic_range(request)?,
         limit,
         body_bytes_max,
     }))?;
     Ok(ApiReply::json(&found.rows))
+}
+
+/// The fields of [`TopicRange`] in the query. Commas separate the ids of `before`.
+fn topic_range(request: &ApiRequest) -> Result<Option<TopicRange>, ApiError> {
+    let given = |name| {
+        let text = request.query(name);
+        text.map(|_| number(request, name, 0)).transpose()
+    };
+    let before = request.query("before").into_iter();
+    let before = before.flat_map(|ids| ids.split(','));
+    let range = TopicRange {
+        partition: given("partition")?.map(|it| u32::try_from(it).unwrap_or(u32::MAX)),
+        offset: given("offset")?.map(|offset| offset as u64),
+        newest_first: request.is_set("newest_first"),
+        before: before.map(str::to_owned).collect(),
+    };
+    if !range.before.is_empty() && !range.newest_first {
+        return Err(ApiError::bad_request("before needs newest_first=true"));
+    }
+    Ok(Some(range).filter(|range| *range != TopicRange::default()))
 }
 
 pub(super) fn find(request: &ApiRequest) -> ApiResult<FoundMessages> {

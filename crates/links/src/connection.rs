@@ -285,7 +285,7 @@ impl LinkConnection {
             return Err(LinkError::unreachable(ErrorKind::TimedOut.into()));
         }
         if waited >= 2 * timeout && !matches!(self.role, LinkRole::Watched { .. }) {
-            return Err(silence(waited));
+            return Err(silence(2 * timeout));
         }
         let is_idle = !self.is_greeting() && !self.channel.has_unsent() && self.outbox.is_empty();
         if !is_idle || now < self.spoke_at + timeout / 4 {

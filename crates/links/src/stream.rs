@@ -233,9 +233,9 @@ impl fmt::Debug for LinkStream {
     }
 }
 
-pub(crate) fn silence(waited: Duration) -> LinkError {
-    let ms = waited.as_millis();
-    LinkErrorKind::Lost.because(format_args!("no answer for {ms} ms"))
+pub(crate) fn silence(timeout: Duration) -> LinkError {
+    let ms = timeout.as_millis();
+    LinkErrorKind::Lost.because(format_args!("no answer within the time-out of {ms} ms"))
 }
 
 /// All reads share one time-out, so a stranger cannot prolong a greeting byte by byte. The writes of

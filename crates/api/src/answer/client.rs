@@ -94,6 +94,35 @@ pub struct ConsumerRow {
     pub delivered: Option<u64>,
     pub redelivered: Option<u64>,
     pub acknowledged: Option<u64>,
+    /// Of a JMS consumer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
+    /// Only of a member of a RocketMQ group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<GroupMemberFields>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct GroupMemberFields {
+    /// As the HTTP API names its connection.
+    pub connection_name: String,
+    pub language: String,
+    pub version: Option<String>,
+    /// Each member of its group reads all messages.
+    pub broadcasting: bool,
+    /// Those of its group: the newest that a member has announced for each topic.
+    pub subscriptions: Vec<MemberSubscription>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct MemberSubscription {
+    pub topic: String,
+    /// Tags separated by `||`, or a condition. `*` is all messages.
+    pub filter: String,
+    /// The filter is a condition in SQL92.
+    pub sql: bool,
 }
 
 /// A session of AMQP 1.0.

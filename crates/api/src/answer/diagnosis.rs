@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::present;
+use crate::bridge::{BridgeFault, BridgeKind};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -91,6 +92,11 @@ pub struct Finding {
     pub path: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// Of the bridge that `target` names, like `fault`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bridge_kind: Option<BridgeKind>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault: Option<BridgeFault>,
     /// A table that all users share.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,

@@ -155,6 +155,9 @@ pub struct RabbitConsumer {
     pub active: Option<bool>,
     pub activity_status: Option<String>,
     pub arguments: FreeFields,
+    /// Of a JMS consumer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
     /// Not in the lists of the HTTP API, like `typed_arguments`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel_pid: Option<String>,

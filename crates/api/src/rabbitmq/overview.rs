@@ -63,6 +63,9 @@ pub struct ObjectTotals {
     pub connections: usize,
     pub channels: usize,
     pub consumers: usize,
+    /// The members of RocketMQ's groups, if there are any. `consumers` does not count them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group_members: Option<usize>,
     pub queues: usize,
     pub exchanges: usize,
 }

@@ -34,7 +34,7 @@ use crate::plan::LinkOptions;
 use definition::{DeleteAfter, ShovelDefinition};
 pub use intakes::intake_of;
 use intakes::{INTAKE_TOKEN, ShovelIntakes};
-pub use needs::check;
+pub use needs::{check, peer_tests};
 use plan::ShovelPlan;
 use progress::ShovelProgress;
 

@@ -2,14 +2,31 @@
 
 use amqp::TableRef;
 use broker::topology::Action;
-use gateway::bridges::{BridgeNeeds, LocalAccess};
+use gateway::bridges::{BridgeNeeds, LocalAccess, PeerTest};
 use serde_json::Value;
 
-use super::definition::{EndDefinition, ShovelDefinition};
+use super::definition::{EndDefinition, ShovelDefinition, vhost_of};
 
 /// Checks the value of a shovel's parameter. An error quotes no URI.
 pub fn check(value: &Value) -> Result<BridgeNeeds, String> {
     Ok(ShovelDefinition::parse(value)?.needs())
+}
+
+/// One test for each URI with a host.
+pub fn peer_tests(value: &Value, needs_allow_list: bool) -> Result<Vec<PeerTest>, String> {
+    let ShovelDefinition { source, target, .. } = ShovelDefinition::parse(value)?;
+    let mut tests = Vec::new();
+    for (is_source, end) in [(true, source), (false, target)] {
+        let remote = end.uris.iter().filter(|uri| uri.host().is_some());
+        tests.extend(remote.map(|uri| PeerTest {
+            is_source,
+            protocol: end.protocol.name(),
+            uri: uri.clone(),
+            place: end.topic.as_deref().unwrap_or(vhost_of(uri)).to_owned(),
+            needs_allow_list,
+        }));
+    }
+    Ok(tests)
 }
 
 impl ShovelDefinition {

@@ -9,6 +9,7 @@ mod copies;
 mod extras;
 mod lease;
 mod message_batch;
+mod tally;
 
 pub use append::{AppendedEntry, AppendedMessages, AppendedRecords, StreamAppend};
 pub use branch::{BranchCommand, BranchDecider, BranchPreparation};
@@ -26,6 +27,7 @@ pub use lease::{
 pub use message_batch::{
     Destination, Destinations, IndexSummary, MessageBatch, MessageHead, record_ranges,
 };
+pub use tally::{PublishTally, TalliedMessages, TalliedSend};
 
 use std::ops::Range;
 

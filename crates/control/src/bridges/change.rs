@@ -2,6 +2,7 @@
 
 use api::bridge::{BridgeAction, BridgeChange, BridgeKind, without_passwords};
 use api::missing::ObjectKind;
+use api::request::ParameterValue;
 use bridge::federation::check_set_rights;
 use broker::id::NamespaceId;
 use broker::topology::{
@@ -28,7 +29,7 @@ pub(crate) struct PlannedDefinition {
     pub parameter: ComponentParameter,
     /// Why it is paused, although nobody has asked for it, and what of it has no effect.
     pub warning: Option<String>,
-    needs: BridgeNeeds,
+    pub(super) needs: BridgeNeeds,
 }
 
 /// The parameter for a definition, without a creator. A bridge that an operator has paused stays paused.
@@ -87,6 +88,28 @@ pub(crate) fn change(
         BridgeAction::Skip => bridge.order(LinkOrder::Skip, None),
     }?;
     Ok(Vec::new())
+}
+
+/// Makes all checks of setting a definition, and sets nothing. Also returns whether its peers need an allow-list.
+pub(super) fn permitted_definition(
+    handle: &ControlHandle,
+    (vhost, kind, name): (&str, BridgeKind, &str),
+    value: Value,
+) -> Result<(PlannedDefinition, bool), ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let bridge = NamedBridge {
+        handle,
+        topology: &topology,
+        scope: scope(&topology, vhost)?,
+        change: &BridgeChange {
+            vhost: vhost.to_owned(),
+            kind: Some(kind),
+            name: name.to_owned(),
+            action: BridgeAction::Set(ParameterValue(value.clone())),
+        },
+    };
+    bridge.check_migration_rights()?;
+    Ok((bridge.permit(&value)?, bridge.restricted_user().is_some()))
 }
 
 /// The bridge that a change names.
@@ -196,8 +219,8 @@ impl<'a> NamedBridge<'a> {
         (restored == *value).then_some(()).ok_or(text.to_owned())
     }
 
-    /// Returns warnings.
-    fn set(&self, value: &Value) -> Result<Vec<String>, ControlError> {
+    /// Fails unless the definition is valid, and its user may use its objects and dial its peers.
+    fn permit(&self, value: &Value) -> Result<PlannedDefinition, ControlError> {
         let BridgeChange {
             vhost, kind, name, ..
         } = self.change;
@@ -222,6 +245,12 @@ impl<'a> NamedBridge<'a> {
             .map_err(ControlError::Invalid)?;
         let checked = self.handle.ask(peers::CheckPeers(endpoints))?;
         checked.map_err(ControlError::Invalid)?;
+        Ok(planned)
+    }
+
+    /// Returns warnings.
+    fn set(&self, value: &Value) -> Result<Vec<String>, ControlError> {
+        let planned = self.permit(value)?;
         let parting = match migration::has_record(value) {
             true => None,
             false => self.parting_warning()?,

@@ -3,16 +3,20 @@
 //! - `check`: what a definition must be. `peers`: whom it may dial. `secrets`: its passwords.
 //! - `change`: creates, deletes, pauses, restarts and skips. [`status`]: the rows, with their links.
 //! - `migration`: what protects the shovels of a migration.
+//! - `peer_tests`: logs in at the peers of a definition. `faults`: the codes of reasons.
 //!
 //! Invariant: a stored value leaves this module only through `secrets::masked`.
 
 mod change;
 mod check;
+mod faults;
 mod migration;
+mod peer_tests;
 mod peers;
 mod secrets;
 pub mod status;
 
 pub(crate) use change::{change, planned_definition};
 pub(crate) use migration::check_vhost_deletion;
+pub use peer_tests::test_peers;
 pub(crate) use secrets::masked;

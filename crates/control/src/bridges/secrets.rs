@@ -28,7 +28,7 @@ fn uris(value: &mut Value) -> Vec<&mut String> {
     texts.filter_map(text).collect()
 }
 
-fn stored(parameter: &ComponentParameter) -> Value {
+pub(super) fn stored(parameter: &ComponentParameter) -> Value {
     serde_json::from_str(parameter.value.expose()).unwrap_or_default()
 }
 

@@ -13,7 +13,7 @@ use gateway::bridges::{BridgeUri, EndStatus, LinkId, LinkKind, LinkState, LinkSt
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 use sha2::{Digest, Sha256};
 
-use super::secrets;
+use super::{faults, secrets};
 use crate::error::ControlError;
 use crate::lists::scope;
 use crate::page::{EmitRow, emit_page};
@@ -186,7 +186,9 @@ fn idle_row(vhost: &str, kind: BridgeKind, name: &str) -> BridgeRow {
         kind,
         state: BridgeState::Idle,
         reason: None,
+        fault: None,
         forwarded: 0,
+        rate: None,
         unconfirmed: 0,
         creator: None,
         definition: None,
@@ -199,12 +201,14 @@ fn defined_row(vhost: &str, kind: BridgeKind, parameter: &ComponentParameter) ->
     let lacking = parameter
         .paused
         .then(|| secrets::lacking_password(parameter));
+    let reason = (lacking.flatten()).map(|uri| format!("the password of {uri} is missing"));
     BridgeRow {
         state: match parameter.paused {
             true => BridgeState::Paused,
             false => BridgeState::Idle,
         },
-        reason: (lacking.flatten()).map(|uri| format!("the password of {uri} is missing")),
+        fault: reason.as_deref().map(faults::of_reason),
+        reason,
         creator: parameter.creator.as_deref().map(str::to_owned),
         definition: Some(secrets::masked(parameter)),
         ..idle_row(vhost, kind, &parameter.name)
@@ -213,9 +217,9 @@ fn defined_row(vhost: &str, kind: BridgeKind, parameter: &ComponentParameter) ->
 
 fn add_link(row: &mut BridgeRow, link: LinkRow) {
     if link.state > row.state {
-        (row.state, row.reason) = (link.state, link.reason.clone());
+        (row.state, row.reason, row.fault) = (link.state, link.reason.clone(), link.fault);
     } else if link.state == row.state && row.reason.is_none() {
-        row.reason = link.reason.clone();
+        (row.reason, row.fault) = (link.reason.clone(), link.fault);
     }
     row.forwarded += link.forwarded;
     row.unconfirmed += link.unconfirmed;
@@ -254,12 +258,14 @@ fn link_row(topology: &Topology, link: LinkStatus) -> LinkRow {
             LinkState::Stopped => BridgeState::Stopped,
         },
         since_ms: link.since.0,
+        fault: link.reason.as_deref().map(faults::of_reason),
         reason: link.reason,
         next_attempt_ms: link.next_attempt.map(|time| time.0),
         source: end_row(&link.source),
         target: end_row(&link.target),
         forwarded: link.counters.forwarded,
         forwarded_bytes: link.counters.forwarded_bytes,
+        rate: None,
         unconfirmed: link.unconfirmed,
         oldest_unconfirmed_ms: link.oldest_unconfirmed.map(|time| time.0),
         backlog: link.backlog,

@@ -33,6 +33,8 @@ fn finding(bridge: BridgeRow) -> Option<RankedFinding> {
             vhost: Some(bridge.vhost),
             target: Some(name),
             reason: Some(reason),
+            bridge_kind: Some(bridge.kind),
+            fault: bridge.fault,
             ..Finding::new(FindingCode::BridgeFails, text)
         },
     })

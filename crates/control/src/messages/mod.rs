@@ -37,5 +37,6 @@ mod selection;
 pub(super) mod send;
 pub(crate) mod show;
 pub(super) mod timelines;
+mod topic_range;
 pub(super) mod transfer;
 pub mod transferred;

@@ -29,6 +29,7 @@ use super::browse::{BrowsedMessage, MessageBrowser, MessageStore};
 use super::delayed::DelayedBrowser;
 use super::scheduled::delayed_row;
 use super::selection::{MessageFilter, MessagePlace};
+use super::topic_range;
 use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::lists;
@@ -50,9 +51,23 @@ pub(crate) fn peek(
     let filter = MessageFilter::new(&request.selection)?.within(&request.name);
     ControlSession::open(handle)?.wait_for_dead_letters()?;
     let end = Instant::now() + SEARCH_MAX;
+    let mut stores = stores(scope, &request.name, &AuthorRights::of(handle, scope))?;
+    if let Some(range) = &request.range {
+        let partitions = topic_range::partitions(&stores, range)?;
+        if range.newest_first {
+            return topic_range::peek_newest(handle, (request, range), &partitions, &filter, emit);
+        }
+        stores = partitions
+            .into_iter()
+            .map(MessageStore::Partition)
+            .collect();
+    }
+    let offset = request.range.as_ref().and_then(|range| range.offset);
     let mut count = 0;
-    for store in stores(scope, &request.name, &AuthorRights::of(handle, scope))? {
-        let mut browser = MessageBrowser::open(handle, store, filter.after())?;
+    for store in stores {
+        let before = offset.and_then(|offset| offset.checked_sub(1));
+        let before = before.map(|offset| store.place(Position(offset)));
+        let mut browser = MessageBrowser::open(handle, store, filter.after().max(before))?;
         while count < request.limit
             && let Some(message) = browser.next()?
         {
@@ -305,7 +320,7 @@ pub(super) fn add_state(
 }
 
 /// `None` if the message does not match, or cannot be read.
-fn matching_row(
+pub(super) fn matching_row(
     filter: &MessageFilter,
     store: MessageStore,
     message: &BrowsedMessage,

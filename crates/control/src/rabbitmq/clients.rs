@@ -218,6 +218,7 @@ pub fn consumer(
         active,
         activity_status: active.map(|_| activity_status(member).to_owned()),
         arguments: arguments::to_shown_json(&consumer.arguments),
+        selector: crate::rows::selector(consumer),
         channel_pid: Some(pid::channel(node, connection.session, channel)),
         typed_arguments: Some(arguments::to_typed_json(&consumer.arguments)),
     }

@@ -31,6 +31,19 @@ pub struct BridgeNeeds {
     pub idle_keys: Vec<&'static str>,
 }
 
+/// One URI of a definition, at which a link logs in and does nothing else.
+#[derive(Clone, Debug)]
+pub struct PeerTest {
+    pub is_source: bool,
+    /// As in [`EndStatus::protocol`](super::EndStatus::protocol).
+    pub protocol: &'static str,
+    pub uri: BridgeUri,
+    /// The virtual host with AMQP 0-9-1, the topic with RocketMQ.
+    pub place: String,
+    /// As in [`Endpoint`](crate::dial::Endpoint).
+    pub needs_allow_list: bool,
+}
+
 /// A permission that a local end needs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LocalAccess {

@@ -9,8 +9,8 @@ mod status;
 mod uri;
 
 pub use definition::{
-    BridgeNeeds, LocalAccess, MIRROR_KEY, PAUSED_NETWORKS, SHOVEL, UPSTREAM, UPSTREAM_SET,
-    is_network_paused,
+    BridgeNeeds, LocalAccess, MIRROR_KEY, PAUSED_NETWORKS, PeerTest, SHOVEL, UPSTREAM,
+    UPSTREAM_SET, is_network_paused,
 };
 pub use status::{
     EndStatus, LinkCounters, LinkId, LinkKind, LinkOrder, LinkState, LinkStatus, OrderOutcome,

@@ -105,7 +105,7 @@ impl ApiUser {
         self.has_any_tag(&["administrator", "monitoring"])
     }
 
-    fn is_policymaker(&self) -> bool {
+    pub fn is_policymaker(&self) -> bool {
         self.has_any_tag(&["administrator", "policymaker"])
     }
 

@@ -10,12 +10,14 @@ use api::rabbitmq::{
     RabbitNode, RaftOpenFiles,
 };
 use control::queries::TakeOverview;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use server::forwarding::{ExchangeFailure, ExchangeFrame, Forwarding, decode_head, encode_head};
 use server::mailbox::{InAnyRole, LoopEnded};
 
 use crate::node::ApiNode;
 use crate::overview::{RATES_MODE, exchange_types};
+use crate::statistics::{SampleCopy, SampleCursor};
 
 /// Of an Erlang node.
 const PROCESSES_MAX: u64 = 1_048_576;
@@ -66,6 +68,17 @@ struct ListenerFacts {
 pub(super) enum NodeQuestion {
     Facts,
     ResetLogins,
+}
+
+/// What one member asks another. An older version knows only the first kind, and refuses the second.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum MemberQuestion {
+    Node(NodeQuestion),
+    /// Answered with a [`SampleCopy`], or with `null`.
+    Samples {
+        samples_after: Option<SampleCursor>,
+    },
 }
 
 /// The last answers of the other members.
@@ -230,7 +243,27 @@ pub(super) fn ask(
     member: &str,
     question: NodeQuestion,
 ) -> Option<NodeFacts> {
-    let payload = encode_head(&question, &[]);
+    exchange(forwarding, member, &MemberQuestion::Node(question))
+}
+
+pub(crate) fn ask_samples(
+    forwarding: &Forwarding,
+    leader: &str,
+    samples_after: Option<SampleCursor>,
+) -> Option<SampleCopy> {
+    exchange(
+        forwarding,
+        leader,
+        &MemberQuestion::Samples { samples_after },
+    )?
+}
+
+fn exchange<Answer: DeserializeOwned>(
+    forwarding: &Forwarding,
+    member: &str,
+    question: &MemberQuestion,
+) -> Option<Answer> {
+    let payload = encode_head(question, &[]);
     let exchange = forwarding.ask_member(member, ExchangeFrame::Node, &payload, ANSWER_TIME_MAX);
     let mut exchange = exchange.ok()?;
     let (ExchangeFrame::Answer, answer) = exchange.receive(&|| true).ok()? else {
@@ -249,7 +282,15 @@ pub(super) fn answer(node: &ApiNode, question: NodeQuestion) -> Result<NodeFacts
 
 pub(crate) fn serve_members(forwarding: &Forwarding, node: Arc<ApiNode>) {
     forwarding.serve(ExchangeFrame::Node, move |exchange, payload| {
-        let facts = answer(&node, decode_head(payload)?.0).map_err(|_| ExchangeFailure::Broken)?;
-        exchange.send(ExchangeFrame::Answer, &encode_head(&facts, &[]))
+        let answer = match decode_head(payload)?.0 {
+            MemberQuestion::Node(question) => {
+                let facts = answer(&node, question).map_err(|_| ExchangeFailure::Broken)?;
+                encode_head(&facts, &[])
+            }
+            MemberQuestion::Samples { samples_after } => {
+                encode_head(&node.statistics.copy_after(samples_after), &[])
+            }
+        };
+        exchange.send(ExchangeFrame::Answer, &answer)
     });
 }

@@ -17,7 +17,7 @@ use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 use super::statistics::Statistics;
 use facts::NodeQuestion;
-pub(super) use facts::{MemberSurvey, NodeFacts, serve_members};
+pub(super) use facts::{MemberSurvey, NodeFacts, ask_samples, serve_members};
 
 /// The other members of the cluster. Of two with one name, the new one replaces the old one.
 fn others(request: &ApiRequest) -> Result<Vec<MemberRow>, ApiError> {

@@ -90,6 +90,10 @@ impl ApiError {
         )
     }
 
+    pub fn too_many(reason: &str) -> ApiError {
+        ApiError::new(StatusCode::TOO_MANY_REQUESTS, "too_many_requests", reason)
+    }
+
     pub fn unavailable(reason: impl Into<Value>) -> ApiError {
         ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,

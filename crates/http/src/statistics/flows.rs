@@ -1,29 +1,24 @@
 //! Rates and charts of RocketMQ's topics and groups.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::time::Instant;
 
 use api::answer::FlowRates;
 use api::rabbitmq::RateDetails;
 use broker::id::{AddressId, ConsumerGroupId};
 use control::flows::{FlowKey, FlowSample};
-use engine::clock::now_ms;
 
-use super::history::{CounterHistory, ExchangeHistory};
-use super::rates::{RateTable, rounded};
-use super::{RequestedSamples, add_samples, locked, unchanged};
-
-/// 3 MB.
-const GROUP_SAMPLES_MAX: usize = 1 << 16;
+use super::RequestedSamples;
+use super::history::OTHER_SAMPLES_MAX;
+use super::rates::rounded;
+use super::series::{CounterSeries, SharedSeries};
 
 #[derive(Default)]
 pub(crate) struct FlowStatistics {
-    topics: Mutex<RateTable<AddressId, 1>>,
-    topic_history: Mutex<ExchangeHistory>,
+    /// Messages, and their bytes.
+    pub(super) topics: CounterSeries<AddressId, 2, OTHER_SAMPLES_MAX>,
     /// The lag, and the delivered messages.
-    groups: Mutex<RateTable<FlowKey, 2>>,
-    group_history: Mutex<CounterHistory<FlowKey, 2, GROUP_SAMPLES_MAX>>,
+    pub(super) groups: CounterSeries<FlowKey, 2, OTHER_SAMPLES_MAX>,
 }
 
 /// Published and delivered messages per second, for lists. A group's published ones are those of its topics.
@@ -37,33 +32,33 @@ impl FlowStatistics {
     pub(super) fn record(&self, sample: FlowSample) {
         let now = Instant::now();
         for (topic, published) in sample.published {
-            let before = locked(&self.topics).record(topic, now, [published]);
-            if let Some(before) = before {
-                locked(&self.topic_history).changed(topic, unchanged(&before), now_ms());
-            }
+            self.topics.record(topic, now, published);
         }
         for (key, counters) in sample.consumed {
-            let before = locked(&self.groups).record(key, now, counters);
-            if let Some(before) = before {
-                locked(&self.group_history).changed(key, unchanged(&before), now_ms());
-            }
+            self.groups.record(key, now, counters);
         }
-        locked(&self.topics).forget_before(now);
-        locked(&self.groups).forget_before(now);
+        self.topics.forget_before(now);
+        self.groups.forget_before(now);
     }
 
-    pub(super) fn reset(&self) {
-        *locked(&self.topics) = RateTable::default();
-        *locked(&self.topic_history) = ExchangeHistory::default();
-        *locked(&self.groups) = RateTable::default();
-        *locked(&self.group_history) = CounterHistory::default();
+    /// The messages and bytes of earlier leads.
+    pub fn carried(&self, topic: AddressId) -> [u64; 2] {
+        self.topics.carried(topic)
+    }
+
+    /// Each group in each of its topics: the lag, and delivered messages per second.
+    pub fn deliveries(&self) -> Vec<(FlowKey, u64, f64)> {
+        let table = self.groups.table();
+        let all = table.samples();
+        let all = all.map(|(key, it)| (key, it.counters[0], rounded(it.rates[1].max(0.0))));
+        all.collect()
     }
 
     pub fn summary(&self) -> FlowSummary {
         let mut summary = FlowSummary::default();
-        let (topics, groups) = (locked(&self.topics), locked(&self.groups));
+        let (topics, groups) = (self.topics.table(), self.groups.table());
         for topic in topics.keys() {
-            let [published] = topics.rates(&topic).map(rounded);
+            let [published, _] = topics.rates(&topic).map(rounded);
             summary.topics.insert(topic, [published, 0.0]);
         }
         for key @ (topic, group) in groups.keys() {
@@ -77,12 +72,12 @@ impl FlowStatistics {
     }
 
     pub fn of_topic(&self, id: AddressId, requested: &RequestedSamples<'_>) -> FlowRates {
-        let keys = Vec::from_iter(locked(&self.groups).keys().filter(|key| key.0 == id));
+        let keys = Vec::from_iter(self.groups.table().keys().filter(|key| key.0 == id));
         self.sums(&[id], &keys, requested)
     }
 
     pub fn of_group(&self, id: ConsumerGroupId, requested: &RequestedSamples<'_>) -> FlowRates {
-        let keys = Vec::from_iter(locked(&self.groups).keys().filter(|key| key.1 == id));
+        let keys = Vec::from_iter(self.groups.table().keys().filter(|key| key.1 == id));
         let topics = Vec::from_iter(keys.iter().map(|(topic, _)| *topic));
         self.sums(&topics, &keys, requested)
     }
@@ -93,17 +88,18 @@ impl FlowStatistics {
         keys: &[FlowKey],
         requested: &RequestedSamples<'_>,
     ) -> FlowRates {
-        let (_, [published]) = locked(&self.topics).sums(topics.iter().copied());
-        let (_, [lag, delivered]) = locked(&self.groups).sums(keys.iter().copied());
+        let (_, [published, _]) = self.topics.table().sums(topics.iter().copied());
+        let (_, [lag, delivered]) = self.groups.table().sums(keys.iter().copied());
         let details = |rate| Some(RateDetails::of(rounded(rate)));
         let [mut published, mut lag, mut delivered] =
             [published, lag, delivered.max(0.0)].map(details);
         let (rates, lengths) = ((requested, requested.rates), (requested, requested.lengths));
-        let source = (&self.topics, &self.topic_history);
-        add_samples(source, topics, rates, &mut [(&mut 0, &mut published)], 0);
-        let source = (&self.groups, &self.group_history);
-        add_samples(source, keys, lengths, &mut [(&mut 0, &mut lag)], 0);
-        add_samples(source, keys, rates, &mut [(&mut 0, &mut delivered)], 1);
+        self.topics
+            .add_samples(topics, rates, &mut [(&mut 0, &mut published)], 0);
+        self.groups
+            .add_samples(keys, lengths, &mut [(&mut 0, &mut lag)], 0);
+        self.groups
+            .add_samples(keys, rates, &mut [(&mut 0, &mut delivered)], 1);
         FlowRates {
             published_details: published.unwrap_or_default(),
             delivered_details: delivered.unwrap_or_default(),

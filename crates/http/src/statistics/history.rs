@@ -9,19 +9,12 @@
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 
-use broker::id::{AddressId, QueueId};
-
-use super::counters::QUEUE_COUNTERS;
 use super::samples::{Sample, SampleRange};
 
 /// 19 MB.
-const QUEUE_SAMPLES_MAX: usize = 1 << 18;
-/// 2 MB.
-const EXCHANGE_SAMPLES_MAX: usize = 1 << 16;
-
-pub(super) type QueueHistory = CounterHistory<QueueId, QUEUE_COUNTERS, QUEUE_SAMPLES_MAX>;
-pub(super) type ExchangeHistory = CounterHistory<AddressId, 1, EXCHANGE_SAMPLES_MAX>;
-pub(super) type TopicHistory = CounterHistory<u64, 1, EXCHANGE_SAMPLES_MAX>;
+pub(super) const QUEUE_SAMPLES_MAX: usize = 1 << 18;
+/// Of exchanges, topics or groups: 2 to 3 MB.
+pub(super) const OTHER_SAMPLES_MAX: usize = 1 << 16;
 
 pub(super) struct CounterHistory<K, const N: usize, const MAX: usize> {
     /// Oldest first.
@@ -162,6 +155,9 @@ fn widened(low: u32, after: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use broker::id::QueueId;
+
+    use super::super::counters::QUEUE_COUNTERS;
     use super::*;
 
     fn since(from_ms: u64, counter: u64) -> UnchangedCounters<1> {
@@ -222,7 +218,7 @@ mod tests {
 
     #[test]
     fn memory_is_fixed() {
-        let mut history = QueueHistory::default();
+        let mut history = CounterHistory::<QueueId, QUEUE_COUNTERS, QUEUE_SAMPLES_MAX>::default();
         for number in 0..QUEUE_SAMPLES_MAX as u64 + 10 {
             let before = UnchangedCounters {
                 from_ms: number,

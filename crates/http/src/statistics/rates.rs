@@ -87,6 +87,17 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
         self.samples.retain(|_, sample| sample.at >= begun);
     }
 
+    /// All objects were unchanged until then.
+    pub fn restart(&mut self, at: Instant) {
+        for sample in self.samples.values_mut() {
+            (sample.at, sample.rates) = (at, [0.0; N]);
+        }
+    }
+
+    pub fn samples(&self) -> impl Iterator<Item = (K, &ObjectSample<N>)> {
+        self.samples.iter().map(|(key, sample)| (*key, sample))
+    }
+
     pub fn keys(&self) -> impl Iterator<Item = K> + '_ {
         self.samples.keys().copied()
     }
@@ -145,7 +156,7 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
 }
 
 /// One decimal place, as RabbitMQ has it.
-pub(super) fn rounded(rate: f32) -> f64 {
+pub(crate) fn rounded(rate: f32) -> f64 {
     (f64::from(rate) * 10.0).round() / 10.0
 }
 

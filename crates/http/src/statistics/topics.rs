@@ -7,12 +7,12 @@ use api::rabbitmq::RateDetails;
 use broker::id::NamespaceId;
 use control::lists::jms_topics;
 use control::queries::FindNamespace;
-use engine::clock::now_ms;
 use gateway::frontend::Protocol;
 use server::mailbox::{ControlHandle, LoopEnded};
 
 use super::rates::rounded;
-use super::{RequestedSamples, Statistics, add_samples, locked, unchanged};
+use super::series::SharedSeries;
+use super::{RequestedSamples, Statistics};
 
 fn key(namespace: NamespaceId, name: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
@@ -26,19 +26,21 @@ impl Statistics {
         let (topics, now) = (jms_topics(handle, namespace)?, Instant::now());
         for topic in topics {
             let key = key(namespace, &topic.name);
-            let before = locked(&self.topics).record(key, now, [topic.published]);
-            if let Some(before) = before {
-                locked(&self.topic_history).changed(key, unchanged(&before), now_ms());
-            }
+            self.topics.record(key, now, [topic.published]);
         }
-        locked(&self.topics).forget_before(now);
+        self.topics.forget_before(now);
         Ok(())
     }
 
     /// Published messages per second.
     pub fn topic_rate(&self, namespace: NamespaceId, name: &str) -> f64 {
-        let [rate] = locked(&self.topics).rates(&key(namespace, name));
+        let [rate] = self.topics.table().rates(&key(namespace, name));
         rounded(rate)
+    }
+
+    /// The messages of earlier leads.
+    pub fn topic_carried(&self, namespace: NamespaceId, name: &str) -> u64 {
+        self.topics.carried(key(namespace, name))[0]
     }
 
     pub fn topic_details(
@@ -48,8 +50,7 @@ impl Statistics {
         requested: &RequestedSamples<'_>,
     ) -> Option<RateDetails> {
         let mut details = Some(RateDetails::of(self.topic_rate(namespace, name)));
-        add_samples(
-            (&self.topics, &self.topic_history),
+        self.topics.add_samples(
             &[key(namespace, name)],
             (requested, requested.rates),
             &mut [(&mut 0, &mut details)],

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use api::rabbitmq::{ChurnRates, MessageStats, QueueTotals, RateDetails};
 use broker::counters::ClientCounters;
 use control::rabbitmq::stats;
+use serde::{Deserialize, Serialize};
 
 use super::counters::{self, CLIENT_COUNTERS, RatedCounter};
 use super::samples::{self, SampleRange, per_second};
@@ -26,6 +27,19 @@ pub(super) struct TotalsHistory {
     minutes: SampleRing<MINUTES_MAX>,
     /// Samples since the last one of `minutes`.
     since_minute: usize,
+    /// What earlier leads have counted of clients.
+    carried: [u64; CLIENT_COUNTERS],
+    /// The next sample is the first of a lead.
+    is_new_lead: bool,
+}
+
+/// The samples after some time, for a follower.
+#[derive(Serialize, Deserialize)]
+pub(super) struct TotalsExcerpt {
+    recent: Vec<TotalsSample>,
+    minutes: Vec<TotalsSample>,
+    /// The time of the last sample.
+    pub last_ms: u64,
 }
 
 /// The last samples, the oldest first.
@@ -39,9 +53,26 @@ impl<const MAX: usize> SampleRing<MAX> {
         }
         self.0.push_back(sample);
     }
+
+    /// Removes the samples from this time on. The clocks of two leaders can differ.
+    fn end_before(&mut self, at_ms: u64) {
+        let kept = self.0.iter().take_while(|it| it.at_ms < at_ms).count();
+        self.0.truncate(kept);
+    }
+
+    fn after(&self, at_ms: u64) -> Vec<TotalsSample> {
+        Vec::from_iter(self.0.iter().filter(|it| it.at_ms > at_ms).copied())
+    }
+
+    fn adopt(&mut self, samples: Vec<TotalsSample>) {
+        if let Some(first) = samples.first() {
+            self.end_before(first.at_ms);
+        }
+        samples.into_iter().for_each(|sample| self.push(sample));
+    }
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 struct TotalsSample {
     /// Since 1970.
     at_ms: u64,
@@ -55,14 +86,48 @@ impl TotalsHistory {
         let sample = TotalsSample {
             at_ms: now_ms(),
             queues,
-            clients,
+            clients: std::array::from_fn(|n| clients[n].saturating_add(self.carried[n])),
             churn,
         };
+        if std::mem::take(&mut self.is_new_lead) {
+            self.recent.end_before(sample.at_ms);
+            self.minutes.end_before(sample.at_ms);
+            // These counters are the node's own, so the difference would be no rate.
+            if let Some(last) = self.recent.0.back_mut() {
+                last.churn = churn;
+            }
+        }
         self.recent.push(sample);
         if self.since_minute == 0 {
             self.minutes.push(sample);
         }
         self.since_minute = (self.since_minute + 1) % PER_MINUTE;
+    }
+
+    pub fn begin_lead(&mut self) {
+        self.carried = (self.recent.0.back()).map_or([0; CLIENT_COUNTERS], |last| last.clients);
+        (self.is_new_lead, self.since_minute) = (true, 0);
+    }
+
+    /// Counters go on.
+    pub fn reset(&mut self) {
+        *self = TotalsHistory {
+            carried: self.carried,
+            ..TotalsHistory::default()
+        };
+    }
+
+    pub fn after(&self, at_ms: u64) -> TotalsExcerpt {
+        TotalsExcerpt {
+            recent: self.recent.after(at_ms),
+            minutes: self.minutes.after(at_ms),
+            last_ms: self.recent.0.back().map_or(0, |last| last.at_ms),
+        }
+    }
+
+    pub fn adopt(&mut self, excerpt: TotalsExcerpt) {
+        self.recent.adopt(excerpt.recent);
+        self.minutes.adopt(excerpt.minutes);
     }
 
     /// Replaces the sums of queues by the last sample, which has the counters of all clients, and adds
@@ -163,5 +228,19 @@ mod tests {
         };
         assert_eq!(samples(3600, 1200), [1439, 1199, 959]);
         assert_eq!(samples(86_400, 3600), [1428, 708]);
+    }
+
+    #[test]
+    fn totals_go_on_after_an_election() {
+        let (mut leader, mut follower) = (TotalsHistory::default(), TotalsHistory::default());
+        leader.record([7; 3], [50; CLIENT_COUNTERS], [9; 7]);
+        leader.recent.0[0].at_ms -= 5000;
+        follower.adopt(leader.after(0));
+        follower.adopt(leader.after(0));
+        follower.begin_lead();
+        follower.record([8; 3], [5; CLIENT_COUNTERS], [0; 7]);
+        let samples = follower.recent.0.iter();
+        let samples = samples.map(|it| [it.queues[0], it.clients[0], it.churn[0]]);
+        assert_eq!(Vec::from_iter(samples), [[7, 50, 0], [8, 55, 0]]);
     }
 }

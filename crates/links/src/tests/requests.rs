@@ -57,11 +57,17 @@ fn an_oversized_request_is_an_error_on_both_sides() {
 fn a_silent_node_ends_a_wait() {
     let (mut asker, _answerer) = connected(member(1));
     asker.set_timeout(Duration::from_millis(10));
-    assert_eq!(asker.receive(10).unwrap_err().text, "no answer for 10 ms");
+    assert_eq!(
+        asker.receive(10).unwrap_err().text,
+        "no answer within the time-out of 10 ms"
+    );
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let name = silent.local_addr().unwrap().to_string();
     let why = LinkStream::dial(&name, &secret(), &member(1), Duration::from_millis(50));
-    assert_eq!(why.unwrap_err().text, "no answer for 50 ms");
+    assert_eq!(
+        why.unwrap_err().text,
+        "no answer within the time-out of 50 ms"
+    );
 }
 
 #[test]

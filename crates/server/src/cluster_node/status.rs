@@ -177,6 +177,8 @@ impl ClusterNode {
             is_voter: member.is_voter,
             kind: roles::row_kind(member.kind),
             is_connected: status.is_connected,
+            silent_ms: (status.silent_for.filter(|_| !status.is_connected))
+                .map(|time| time.as_millis() as u64),
             lag_entries: (replica.leader.is_some() && member.has_data())
                 .then_some(status.lag_entries),
             lag_reason,

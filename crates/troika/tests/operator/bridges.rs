@@ -250,6 +250,46 @@ fn a_policymaker_needs_permissions_and_an_allow_list() {
 }
 
 #[test]
+fn a_test_logs_in_where_a_bridge_may_and_changes_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = start(dir);
+    let (peer, closed) = (listener(dir, "amqp"), free_address());
+    let ann = add_user(api, "ann", "policymaker", ".*");
+    let bob = add_user(api, "bob", "management", ".*");
+    let test = |login: &str, uri: String| {
+        let body = json!({"value": shovel("a", &uri, "b")}).to_string();
+        let path = "/troika/bridges/%2F/shovel/s/test";
+        let reply = call(api, login, "POST", path, &body);
+        assert!(!reply.body.contains(PASSWORD), "{}", reply.body);
+        reply
+    };
+    for (uri, code) in [
+        (format!("amqp://ann:{PASSWORD}@{peer}"), Value::Null),
+        (format!("amqp://ann:no@{peer}"), json!("login_refused")),
+        (format!("amqp://{closed}"), json!("connection_refused")),
+    ] {
+        let rows = test(GUEST, uri).json();
+        assert_eq!(rows[0]["end"], "target", "{rows}");
+        assert_eq!(rows[0]["fault"]["code"], code, "{rows}");
+    }
+    // Without `bridges.allow`, an open port and a closed one are alike.
+    for address in [peer, closed] {
+        let refused = test(&ann, format!("amqp://{address}"));
+        assert!(refused.body.contains("bridges.allow"), "{}", refused.body);
+    }
+    assert_eq!(test(&bob, "amqp://".into()).status, 401);
+    for path in ["/troika/bridges", "/queues"] {
+        assert_eq!(call(api, GUEST, "GET", path, "").json(), json!([]));
+    }
+
+    let failing = shovel("a", &format!("amqp://{closed}"), "b");
+    assert_eq!(put(api, GUEST, "shovel/%2F/s", &failing).status, 201);
+    let fault = json!({"code": "connection_refused", "end": "target"});
+    once(dir, "s", "fault", fault);
+}
+
+#[test]
 fn an_import_creates_queues_before_the_shovels_that_would_declare_them() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

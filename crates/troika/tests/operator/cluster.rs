@@ -260,11 +260,27 @@ fn the_demo_survives_its_leader_and_followers_name_the_new_one() {
         assert!(polling.pause(), "{wrong}\n{}", demo.logs());
     }
 
+    // The samples of the day go on where those of the previous leader end.
+    let sampled = || {
+        let path = "/overview?lengths_age=600&lengths_incr=5";
+        let reply = call(demo.at(demo.roles().0, 15672), GUEST, "GET", path, "");
+        let overview: Value = serde_json::from_str(&reply.body).ok()?;
+        let samples = overview["queue_totals"]["messages_details"]["samples"].as_array()?;
+        let filled = samples.iter().filter(|it| it["sample"].as_u64() > Some(0));
+        let times = filled.filter_map(|it| it["timestamp"].as_u64());
+        Some((times.clone().min()?, times.max()?))
+    };
+    let (_, last_ms) = demo.until("no sample", sampled);
+    demo.until("too few samples", || {
+        sampled().filter(|(_, newest)| *newest >= last_ms + 15_000)
+    });
     demo.until("no handover", || {
         let (leader, follower) = demo.roles();
         let handed = demo.troika(leader, &format!("cluster lead {}", demo.name(follower)));
         (handed.status.success() && demo.roles().0 == follower).then_some(())
     });
+    let (first_ms, _) = demo.until("no sample of the new leader", sampled);
+    assert!(first_ms <= last_ms, "the chart begins at {first_ms}");
 
     // SIGKILL leaves neither nodes nor files.
     demo.process.kill().unwrap();

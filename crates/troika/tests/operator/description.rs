@@ -28,6 +28,7 @@ PUT /global-parameters/{name} {"value":[1]}
 PUT /parameters/vhost-limits/{vhost}/limits {"value":{"max-queues":99}}
 PUT /parameters/shovel/{vhost}/{name} {"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp://","dest-queue":"to"}}
 PUT /parameters/federation-upstream/{vhost}/{name} {"value":{"uri":"amqp://","exchange":"far"}}
+POST /troika/bridges/{vhost}/{kind}/{name}/test {"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp://","dest-queue":"to"}}
 PUT /exchanges/{vhost}/federated {"type":"topic"}
 PUT /policies/{vhost}/federated {"pattern":"^federated","definition":{"federation-upstream":"n"}}
 PUT /user-limits/{user}/max-channels {"value":99}

@@ -80,6 +80,7 @@ mod surface;
 mod surprises;
 mod tables;
 mod take_over;
+mod topology;
 mod transactions;
 mod trust;
 mod two_machines;

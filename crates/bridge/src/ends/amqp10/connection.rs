@@ -44,6 +44,10 @@ pub(super) struct Amqp10Dialled {
     link: Option<Amqp10LinkId>,
     /// The end has closed the link, and the peer has yet to answer.
     pub is_detaching: bool,
+    /// It attaches no link, which could create the queue.
+    pub only_logs_in: bool,
+    /// The peer has accepted the connection, and has begun a session.
+    pub has_session: bool,
     next_tick: Option<Millis>,
 }
 
@@ -55,6 +59,8 @@ impl Amqp10Dialled {
             client: None,
             link: None,
             is_detaching: false,
+            only_logs_in: false,
+            has_session: false,
             next_tick: None,
         }
     }
@@ -103,7 +109,9 @@ impl Amqp10Dialled {
             if let Amqp10ClientEvent::Opened(_) = event {
                 let name = &format!("troika-shovel-{:016x}", (cx.cx.entropy)());
                 let session = client.begin(out)?;
-                client.attach(session, &Attach { name, ..*attach }, out)?;
+                if !self.only_logs_in {
+                    client.attach(session, &Attach { name, ..*attach }, out)?;
+                }
                 self.next_tick = Some(cx.cx.now);
             }
             self.translate(event, |event| handle(event, cx))
@@ -162,8 +170,8 @@ impl Amqp10Dialled {
             Amqp10ClientEvent::Closed { error } => {
                 return Err(LinkFault(self.reason("closed the connection", error)));
             }
+            Amqp10ClientEvent::Begun { .. } => self.has_session = true,
             Amqp10ClientEvent::Opened(_)
-            | Amqp10ClientEvent::Begun { .. }
             | Amqp10ClientEvent::Flow { .. }
             | Amqp10ClientEvent::Drained { .. }
             | Amqp10ClientEvent::SenderDisposition { .. } => {}

@@ -53,6 +53,16 @@ impl Amqp10Target {
         }
     }
 
+    pub fn for_login(peer: Amqp10Remote) -> Amqp10Target {
+        let annotations = ShovelAnnotations {
+            forwarded_by: None,
+            has_timestamp: false,
+        };
+        let mut target = Amqp10Target::new(peer, "", annotations);
+        target.connection.only_logs_in = true;
+        target
+    }
+
     fn has_credit(&self) -> bool {
         (self.connection.link()).is_some_and(|(client, link)| client.can_send(link))
     }
@@ -98,6 +108,7 @@ impl LinkEnd for Amqp10Target {
 
     fn state(&self) -> EndState<'_> {
         match (self.connection.link(), self.is_blocked) {
+            _ if self.connection.only_logs_in && self.connection.has_session => EndState::Ready,
             (None, _) => EndState::Starting,
             (Some(_), false) => EndState::Ready,
             (Some(_), true) => EndState::Blocked(BLOCKED),

@@ -40,6 +40,8 @@ pub struct OpenwireTarget {
     label: String,
     producer: ProducerId,
     is_ready: bool,
+    /// It has no producer, which would create the destination.
+    only_logs_in: bool,
     /// By command id.
     unconfirmed: BTreeMap<i32, MessageNumber>,
     /// When it counts as blocked, unless a response arrives.
@@ -57,10 +59,18 @@ impl OpenwireTarget {
             label: String::new(),
             producer: ProducerId::default(),
             is_ready: false,
+            only_logs_in: false,
             unconfirmed: BTreeMap::new(),
             blocked_at: None,
             is_blocked: false,
             records: CanonicalReader::default(),
+        }
+    }
+
+    pub(crate) fn for_login(peer: RemotePeer) -> OpenwireTarget {
+        OpenwireTarget {
+            only_logs_in: true,
+            ..OpenwireTarget::new(peer, &JmsDestination::Queue(String::new()))
         }
     }
 
@@ -165,6 +175,7 @@ impl LinkEnd for OpenwireTarget {
             done += size;
             match incoming {
                 Incoming::Nothing | Incoming::Dispatch(_) | Incoming::Subscriptions(_) => {}
+                Incoming::LoggedIn if self.only_logs_in => self.is_ready = true,
                 Incoming::LoggedIn => {
                     self.producer = self.connection.open().ids().producer_id(1);
                     let info = ProducerInfo {
