@@ -16,7 +16,7 @@ test('sizes read as in the command line', async () => {
     '4.2 MB',
     '50 MB',
     '268 MB',
-    '3355 MB',
+    '3.4 GB',
     '250 GB',
     '2000 GB',
   ]);

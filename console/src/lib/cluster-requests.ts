@@ -5,7 +5,7 @@ import { get, request, RequestError } from './api';
 
 /** With the time at which it was loaded. `null` on a single node. */
 export async function loadCluster(
-  signal: AbortSignal,
+  signal?: AbortSignal,
 ): Promise<{ status: ClusterStatus; time: number } | null> {
   const status = await get<ClusterStatus | undefined>('/troika/cluster', signal);
   return status ? { status, time: Date.now() } : null;

@@ -32,25 +32,21 @@ export const severityOf = (condition: Condition): Severity => SEVERITIES[conditi
 
 /** The same as in the alert rules. */
 const CLOCK_OFFSET_MAX_MS = 5000;
-const DEFAULT_PORT = ':25672';
+export const DEFAULT_PORT = ':25672';
 
 /** With these, a member is connected but stores no new entries. */
 const STUCK = ['disk_full', 'below_floor', 'disk_stalled', 'link_stalled'];
 /** These pass by themselves. */
 const PASSING = ['catching_up', 'applying'];
 
-/** As an operator writes it. */
-export const shortName = (name: string): string =>
-  name.endsWith(DEFAULT_PORT) ? name.slice(0, -DEFAULT_PORT.length) : name;
+/** The name that RabbitMQ's API has for a member. The pages show only the member's own, as the server's log does. */
+export function rabbitmqName(name: string): string {
+  const [, label, host, port] = /^(?:(.*)@)?\[?(.*?)\]?(:\d+)$/.exec(name) ?? [];
+  return `${label ?? (port === DEFAULT_PORT ? 'rabbit' : `rabbit-${port?.slice(1)}`)}@${host}`;
+}
 
 /** An IPv6 address keeps its brackets. */
 export const hostOf = (name: string): string => name.replace(/^.*@|:\d+$/g, '');
-
-/** A long name in two parts. An IP address is one. */
-export function labelAndDomain(name: string): [string, string] {
-  const [, label, domain] = /^([^.[]+)(\..*[a-z].*)$/.exec(shortName(name)) ?? [];
-  return [label ?? shortName(name), domain ?? ''];
-}
 
 /** The order does not change with the leader. A new member follows the one that it replaces. */
 export const inOrder = (members: MemberRow[]): MemberRow[] =>
@@ -103,6 +99,10 @@ export function severityOfMember(member: MemberRow): Severity {
 /** A node names its last leader until its election timeout has passed. */
 export const leaderOf = (status: ClusterStatus): MemberRow | undefined =>
   status.members.find((member) => member.is_leader && member.is_connected);
+
+/** Only a leader knows how far the others are, and their clients. */
+export const isLeadersView = (status: ClusterStatus): boolean =>
+  status.role === 'leader' || !!status.members_seen_by;
 
 const isTroubled = ({ alarms, leaders_alarms: ofLeader, members }: ClusterStatus): boolean =>
   [...alarms, ...(ofLeader ?? [])].length > 0 || members.some((member) => severityOfMember(member) !== 'ok');

@@ -2,7 +2,7 @@
 
 import type { Diagnosis, Finding } from './answers';
 import { get } from './api';
-import { shortName } from './cluster';
+import { faultText } from './bridges';
 import { bytes } from './format';
 import { type Kind, kindOfQueue } from './objects';
 import { to } from './route.svelte';
@@ -35,6 +35,7 @@ const PROBLEMS = [
   'login_backend_slow',
   'certificate_broken',
   'certificate_expires',
+  'bridge_fails',
   ...OF_CLUSTER,
 ] as const;
 
@@ -53,8 +54,8 @@ export const valuesOf = (finding: Finding): Record<string, string | number> => (
   free: size(finding.free_bytes),
   limit: size(finding.limit_bytes),
   path: finding.path ?? '',
-  reason: finding.reason ?? '',
-  target: isOfCluster(finding.code) ? shortName(finding.target ?? '') : (finding.target ?? ''),
+  reason: finding.code === 'bridge_fails' ? faultText(finding) : (finding.reason ?? ''),
+  target: finding.target ?? '',
   text: finding.text,
 });
 
@@ -66,8 +67,12 @@ export function subjectOf({
   vhost,
   queue,
   group,
-}: Finding): { kind: Kind | 'cluster'; name: string; href: string } | undefined {
+  target,
+  bridge_kind: bridge,
+}: Finding): { kind: Kind | 'bridge' | 'cluster'; name: string; href: string } | undefined {
   if (isOfCluster(code)) return { kind: 'cluster', name: t('page.cluster'), href: to(['cluster']) };
+  if (vhost && bridge && target)
+    return { kind: 'bridge', name: target, href: to(['bridges', vhost, bridge, target]) };
   if (vhost && queue) {
     const href = code === 'dead_letters' ? to(['dead-letters']) : to(['queues', vhost, queue]);
     return { kind: kindOfQueue(queue, undefined), name: queue, href };

@@ -26,14 +26,15 @@ export function rate(value: Known): string {
   return `${format(value, { maximumFractionDigits: digits })}/s`;
 }
 
-/** In powers of 1000. From 1 MB to 100 GB, the digits are those of the command line. */
+/** In powers of 1000. From 1 MB on, the digits are those of the command line. */
 export function bytes(value: Known): string {
   if (value == null) return UNKNOWN;
   if (value < 1e3) return `${Math.round(value)} B`;
   if (value < 1e4) return `${(value / 1e3).toFixed(1)} KB`;
   if (value < 1e6) return `${Math.floor(value / 1e3)} KB`;
   if (value < 1e7) return `${(value / 1e6).toFixed(1)} MB`;
-  if (value < 1e11) return `${Math.floor(value / 1e6)} MB`;
+  if (value < 1e9) return `${Math.floor(value / 1e6)} MB`;
+  if (value < 1e11) return `${(value / 1e9).toFixed(1)} GB`;
   return `${Math.floor(value / 1e9)} GB`;
 }
 
@@ -52,8 +53,8 @@ function relative(distance: number, sign: 1 | -1): string {
 }
 
 /** A time in milliseconds since 1970, seen from now. The server's clock may be ahead. */
-export function ago(time: Known): string {
-  return time == null ? UNKNOWN : relative(Math.max(Date.now() - time, 0), -1);
+export function ago(time: Known, now = Date.now()): string {
+  return time == null ? UNKNOWN : relative(Math.max(now - time, 0), -1);
 }
 
 /** The same for the end of something, which may be over. */

@@ -57,7 +57,7 @@ export interface Unsent {
 
 const of = (prefix: string, { vhost, queue }: Source) => `/troika/${prefix}${path(vhost, queue)}`;
 
-function query(selection: Selection, more: Record<string, number> = {}): string {
+function query(selection: Selection, more: Record<string, string | number | undefined> = {}): string {
   const given = Object.entries({ ...selection, ...more }).filter(([, value]) => value !== undefined);
   return new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
 }
@@ -67,18 +67,41 @@ export interface FoundMessages {
   isComplete: boolean;
 }
 
-/** The first messages of a queue or a topic. */
-export async function peekMessages(source: Source, limit: number): Promise<FoundMessages> {
-  const wanted = query(source.selection, { limit, body_bytes: PREVIEW_BYTES_MAX });
+/** The part of a RocketMQ topic that is read. */
+export interface TopicRange {
+  partition: string | undefined;
+  offset: string | undefined;
+  isNewestFirst: boolean;
+}
+
+/** The oldest one of each queue, for the page that follows these. */
+const oldestOfEach = (newestFirst: StoredMessage[]): string =>
+  [...new Map(newestFirst.map(({ id }) => [id.split('.')[0], id])).values()].join();
+
+/** The messages of a queue or a topic that follow those shown. */
+export async function peekMessages(
+  source: Source,
+  limit: number,
+  range?: TopicRange,
+  shown: StoredMessage[] = [],
+): Promise<FoundMessages> {
+  const place = range?.isNewestFirst
+    ? { newest_first: 'true', before: oldestOfEach(shown) || undefined }
+    : { after: shown.at(-1)?.id };
+  const part = { partition: range?.partition, offset: range?.offset };
+  const wanted = query(source.selection, { ...place, ...part, limit, body_bytes: PREVIEW_BYTES_MAX });
   const messages = await get<StoredMessage[]>(`${of('messages', source)}?${wanted}`);
-  return { messages, isComplete: messages.length < limit };
+  return { messages: [...shown, ...messages], isComplete: messages.length < limit };
 }
 
 type ScheduledMessages = Omit<SearchResult, 'messages'> & { messages: StoredMessage[] };
 
 /** The messages that are due first. `examined` is the number of all. */
-export function listScheduled(limit: number, signal: AbortSignal): Promise<ScheduledMessages> {
-  return get(`/troika/scheduled?${query({}, { limit, body_bytes: PREVIEW_BYTES_MAX })}`, signal);
+export function listScheduled(
+  wanted: { limit: number; vhost: string | undefined; to: string | undefined; body_bytes?: number },
+  signal: AbortSignal,
+): Promise<ScheduledMessages> {
+  return get(`/troika/scheduled?${query({}, { body_bytes: PREVIEW_BYTES_MAX, ...wanted })}`, signal);
 }
 
 export const cancelScheduled = (id: string): Promise<unknown> =>

@@ -15,6 +15,7 @@ interface Place {
 
 export const NAVIGATION: readonly Place[] = [
   { word: 'page.overview', icon: 'overview', path: [], holds: [] },
+  { word: 'page.topology', icon: 'topology', path: ['topology'], holds: ['topology'] },
   {
     word: 'page.destinations',
     icon: 'queue',

@@ -6,6 +6,7 @@ import type {
   RabbitMember as Member,
   RabbitNode as Node,
 } from './answers';
+import { t } from './words.svelte';
 
 export type { Connection, Destination, Member, Node };
 export type {
@@ -56,6 +57,15 @@ export function subscriptionOf(queue: string): { client: string; name: string } 
 export function kindOfQueue(name: string, type: string | undefined): Kind {
   if (type === 'stream') return 'stream';
   return /^amq\.(sub|con)\./.test(name) ? 'subscription' : 'queue';
+}
+
+/** What an object is, in words of one kind: a protocol never stands in place of a type. */
+export function typeOf({ kind, type, protocol }: Pick<Destination, 'kind' | 'type' | 'protocol'>): string {
+  if (kind === 'topic') return t(protocol === 'RocketMQ' ? 'kind.topic.rocketmq' : 'kind.topic.jms');
+  if (kind === 'group') return t('kind.group.rocketmq');
+  return type && (kind === 'queue' || kind === 'exchange')
+    ? `${t(`kind.${kind}`)} · ${type}`
+    : t(`kind.${kind}`);
 }
 
 /** The part of the address that shows an object. */

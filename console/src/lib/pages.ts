@@ -11,6 +11,7 @@ type Page = Component<never>;
 /** The first part of the address, with a slash if others follow; the page; the names of the others. */
 const PAGES: Record<string, [Load<Page>, ...string[]]> = {
   '': [async () => ({ default: Overview })],
+  topology: [() => import('../pages/Topology.svelte')],
   queues: [() => import('../pages/Destinations.svelte')],
   'queues/': [() => import('../pages/Queue.svelte'), 'vhost', 'name'],
   'exchanges/': [() => import('../pages/Exchange.svelte'), 'vhost', 'name'],

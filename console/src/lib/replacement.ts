@@ -3,7 +3,7 @@
 // The stage follows from the cluster's status alone, so it is the same after a reload and on every node.
 
 import type { ClusterStatus, MemberRow, SettingRow } from './answers';
-import { hostOf, inOrder, shortName } from './cluster';
+import { DEFAULT_PORT, hostOf, inOrder } from './cluster';
 
 export interface Replacement {
   /** The name and the number of the old member. */
@@ -23,6 +23,10 @@ export function fullName(text: string): string | undefined {
   const [, host, port = '25672'] = form.exec(text.trim().toLowerCase()) ?? [];
   return host && Number(port) <= 65_535 ? `${host}:${port}` : undefined;
 }
+
+/** As an operator writes it in a file. */
+const shortName = (name: string): string =>
+  name.endsWith(DEFAULT_PORT) ? name.slice(0, -DEFAULT_PORT.length) : name;
 
 export const oldMember = (status: ClusterStatus, plan: Replacement): MemberRow | undefined =>
   status.members.find(({ name, number }) => name === plan.old && number === plan.number);

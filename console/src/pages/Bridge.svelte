@@ -3,12 +3,14 @@
   import { Action } from '../lib/action.svelte';
   import type { BridgeKind, BridgeRow } from '../lib/answers';
   import { get, request } from '../lib/api';
-  import { described, urlOf } from '../lib/bridges';
-  import { count, until } from '../lib/format';
+  import { urlOf } from '../lib/bridges';
+  import { count, rate, until } from '../lib/format';
   import { live } from '../lib/live.svelte';
   import { notify } from '../lib/notices.svelte';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
+  import BridgeEnd from '../parts/BridgeEnd.svelte';
+  import BridgeFault from '../parts/BridgeFault.svelte';
   import State from '../parts/BridgeState.svelte';
   import Command from '../parts/Command.svelte';
   import Confirm from '../parts/Confirm.svelte';
@@ -61,16 +63,22 @@
 
 <Failure error={action.error ?? found.error} />
 {#if bridge}
-  {#if bridge.state === 'paused' && bridge.reason}<p class="name">{bridge.reason}</p>{/if}
+  {#if bridge.state === 'paused' && bridge.reason}<section>
+      <BridgeFault of={bridge} hasDetail />
+    </section>{/if}
+  {#if bridge.state === 'idle'}<p class="none">{t(`bridge.idle.${bridge.kind}`)}</p>{/if}
   {#if bridge.links.length > 0}
     <section>
       <h2>{t('bridge.links')}</h2>
-      <div class="scroll">
+      <!-- svelte-ignore a11y_no_noninteractive_tabindex (a region that scrolls) -->
+      <div class="scroll" tabindex="0">
         <table>
           <thead>
             <tr>
-              <th scope="col">{t('bridge.ends')}</th>
+              <th scope="col">{t('bridge.source')}</th>
+              <th scope="col">{t('bridge.target')}</th>
               <th scope="col">{t('state')}</th>
+              <th scope="col" class="number wide">{t('bridge.rate')}</th>
               <th scope="col" class="number wide">{t('bridge.forwarded')}</th>
               <th scope="col" class="number wide">{t('bridge.unconfirmed')}</th>
               <th scope="col" class="number wide">{t('bridge.backlog')}</th>
@@ -79,14 +87,12 @@
           <tbody>
             {#each bridge.links as link, at (at)}
               <tr>
-                <th scope="row">
-                  <div class="name">{described(link.source)}</div>
-                  <div class="name">→ {described(link.target)}</div>
-                </th>
+                <th scope="row"><BridgeEnd end={link.source} /></th>
+                <td><BridgeEnd end={link.target} /></td>
                 <td>
                   <State state={link.state} />
                   <small><Time at={link.since_ms} /></small>
-                  {#if link.reason}<div class="name">{link.reason}</div>{/if}
+                  <BridgeFault of={link} hasDetail />
                   {#if link.refused_message}
                     <div>{t('bridge.refused')} <span class="name">{link.refused_message}</span></div>
                   {/if}
@@ -94,6 +100,7 @@
                     <div><small>{t('bridge.next', { time: until(link.next_attempt_ms) })}</small></div>
                   {/if}
                 </td>
+                <td class="number wide">{rate(link.rate)}</td>
                 <td class="number wide">{count(link.forwarded)}</td>
                 <td class="number wide">{count(link.unconfirmed)}</td>
                 <td class="number wide">{count(link.backlog)}</td>

@@ -2,12 +2,14 @@
 <script lang="ts">
   import type { BridgeRow } from '../lib/answers';
   import { get } from '../lib/api';
-  import { count } from '../lib/format';
+  import { count, rate } from '../lib/format';
   import { Listing, type Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
   import { to } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
+  import BridgeEnd from '../parts/BridgeEnd.svelte';
+  import BridgeFault from '../parts/BridgeFault.svelte';
   import State from '../parts/BridgeState.svelte';
   import EditBridge from '../parts/EditBridge.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -17,12 +19,9 @@
   import SortHeader from '../parts/SortHeader.svelte';
   import Title from '../parts/Title.svelte';
 
-  const COLUMNS = { columns: 'name,vhost,kind,state,reason,forwarded,unconfirmed' };
   const list = new Listing('name');
   const rows = live(async (signal) =>
-    session.isPolicymaker
-      ? get<Page<BridgeRow>>(`/troika/bridges?${list.parameters(COLUMNS)}`, signal)
-      : undefined,
+    session.isPolicymaker ? get<Page<BridgeRow>>(`/troika/bridges?${list.parameters()}`, signal) : undefined,
   );
   let isAdding = $state(false);
 </script>
@@ -50,8 +49,10 @@
         <thead>
           <tr>
             <SortHeader {list} field="name" label={t('name')} />
-            <SortHeader {list} field="kind" label={t('kind')} class="wide" />
+            <th scope="col" class="wide">{t('bridge.source')}</th>
+            <th scope="col" class="wide">{t('bridge.target')}</th>
             <SortHeader {list} field="state" label={t('state')} />
+            <SortHeader {list} field="rate" label={t('bridge.rate')} isNumber />
             <SortHeader {list} field="forwarded" label={t('bridge.forwarded')} isNumber class="wide" />
             <SortHeader {list} field="unconfirmed" label={t('bridge.unconfirmed')} isNumber class="wide" />
           </tr>
@@ -61,13 +62,21 @@
             <tr>
               <th scope="row">
                 <a class="name" href={to(['bridges', row.vhost, row.kind, row.name])}>{row.name}</a>
-                <small class="name">{row.vhost}</small>
+                <small>{t(`bridge.kind.${row.kind}`)} · <span class="name">{row.vhost}</span></small>
               </th>
-              <td class="wide">{t(`bridge.kind.${row.kind}`)}</td>
-              <td>
-                <State state={row.state} />
-                {#if row.reason}<div><small class="name">{row.reason}</small></div>{/if}
-              </td>
+              {#if row.links[0]}
+                <td class="wide"><BridgeEnd end={row.links[0].source} /></td>
+                <td class="wide">
+                  <BridgeEnd end={row.links[0].target} />
+                  {#if row.links.length > 1}<small>
+                      {t('bridge.links.more', { count: row.links.length - 1 })}
+                    </small>{/if}
+                </td>
+              {:else}
+                <td class="wide none" colspan="2">{t(`bridge.idle.${row.kind}`)}</td>
+              {/if}
+              <td><State state={row.state} /><BridgeFault of={row} /></td>
+              <td class="number">{rate(row.rate)}</td>
               <td class="number wide">{count(row.forwarded)}</td>
               <td class="number wide">{count(row.unconfirmed)}</td>
             </tr>

@@ -1,7 +1,7 @@
 <!-- Who leads, who lags and why, and what the next failure would do. It needs no leader. -->
 <script lang="ts">
   import { UNREACHABLE } from '../lib/api';
-  import { canTakeOver, hostOf, inOrder, leaderOf, type MemberRow, shortName } from '../lib/cluster';
+  import { canTakeOver, hostOf, inOrder, leaderOf, type MemberRow } from '../lib/cluster';
   import { changeMember, loadCluster } from '../lib/cluster-requests';
   import { count, milliseconds } from '../lib/format';
   import { polled } from '../lib/live.svelte';
@@ -48,7 +48,7 @@
 {#snippet about()}
   {#if view.data}
     {const { name, members_seen_by: leader } = $derived(view.data.status)}
-    {const values = $derived({ own: shortName(name), leader: shortName(leader ?? '') })}
+    {const values = $derived({ own: name, leader: leader ?? '' })}
     <span class="name">{t(leader ? 'cluster.view.leader' : 'cluster.view.own', values)}</span>
   {/if}
 {/snippet}
@@ -70,7 +70,7 @@
     <p class="elsewhere">
       {t('cluster.elsewhere')}
       {#each new Set(members.map(({ name }) => name).filter((name) => name !== status.name)) as name (name)}
-        <a class="name" href={consoleOf(name)}>{shortName(name)}</a>
+        <a class="name" href={consoleOf(name)}>{name}</a>
       {/each}
     </p>
   {/if}
@@ -89,7 +89,7 @@
       <h2>{t(isStale ? 'cluster.members.stale' : 'cluster.members')}</h2>
       <ul class={['members', { stale: isStale }]}>
         {#each members as member (member.number)}
-          <Member {status} {member} {mayChange} onask={(action) => (asked = { action, member })} />
+          <Member {status} {time} {member} {mayChange} onask={(action) => (asked = { action, member })} />
         {/each}
         {#each status.copies as copy, at (at)}<Newcomer {copy} />{/each}
       </ul>
@@ -130,7 +130,7 @@
 
   {#if asked}
     {const { action, member } = asked}
-    {const name = shortName(member.name)}
+    {const name = member.name}
     {#if action === 'replace'}
       <ChooseName {status} {member} {onclose} />
     {:else}

@@ -1,7 +1,7 @@
 <!-- One connection, with what the client says about itself: foreign text. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
-  import type { StreamConsumerRow, StreamPublisherRow } from '../lib/answers';
+  import type { ConsumerRow, StreamConsumerRow, StreamPublisherRow } from '../lib/answers';
   import { get, path, request } from '../lib/api';
   import { bytes, count, rate } from '../lib/format';
   import { live } from '../lib/live.svelte';
@@ -13,6 +13,7 @@
   import Consumers from '../parts/Consumers.svelte';
   import Dialog from '../parts/Dialog.svelte';
   import Failure from '../parts/Failure.svelte';
+  import GroupMembers from '../parts/GroupMembers.svelte';
   import Links from '../parts/SessionLinks.svelte';
   import StreamClients from '../parts/StreamClients.svelte';
   import Time from '../parts/Time.svelte';
@@ -25,6 +26,11 @@
   const channels = live((signal) => get<Channel[]>(`${url}/channels`, signal));
   const ofThis = new URLSearchParams({ connection: name }).toString();
   const consumers = live((signal) => get<Consumer[]>(`/consumers?${ofThis}`, signal));
+
+  const isRocketmq = $derived(connection.data?.protocol === 'RocketMQ');
+  const members = live(async (signal) =>
+    isRocketmq ? get<ConsumerRow[]>(`/troika${url}/members`, signal) : [],
+  );
 
   const streamVhost = $derived(connection.data?.protocol === 'stream' && connection.data.vhost);
   const streams = live(async (signal) => {
@@ -138,7 +144,11 @@
 
   <section>
     <h2>{t('consumers')}</h2>
-    <Consumers consumers={consumers.data ?? []} none={t('connection.consumers.none')} hasQueues />
+    {#if members.data?.length}
+      <GroupMembers vhost={data.vhost ?? '/'} members={members.data} hasGroups />
+    {:else}
+      <Consumers consumers={consumers.data ?? []} none={t('connection.consumers.none')} hasQueues />
+    {/if}
   </section>
   <section>
     <h2>{t('connection.properties')}</h2>

@@ -5,7 +5,7 @@
   import { count, rate } from '../lib/format';
   import { Listing, type Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
-  import { type Destination, type Kind, pageOf, type Vhost } from '../lib/objects';
+  import { type Destination, type Kind, pageOf, typeOf, type Vhost } from '../lib/objects';
   import { change, route, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Declare from '../parts/Declare.svelte';
@@ -85,7 +85,7 @@
           <tr>
             <SortHeader {list} field="name" label={t('name')} />
             {#if hasVhosts}<SortHeader {list} field="vhost" label={t('vhost')} class="wide" />{/if}
-            <SortHeader {list} field="type" label={t('type')} class="wide" />
+            <SortHeader {list} field="kind" label={t('type')} class="wide" />
             <SortHeader {list} field="messages_ready" label={t('ready')} isNumber />
             <SortHeader
               {list}
@@ -110,7 +110,7 @@
                 </span>
               </th>
               {#if hasVhosts}<td class="wide name">{row.vhost}</td>{/if}
-              <td class="wide">{row.type ?? row.protocol ?? ''}</td>
+              <td class="wide type">{typeOf(row)}</td>
               {#if retains(row) && row.messages !== undefined}
                 <td class="number none">{t('retained.count', { count: row.messages })}</td>
               {:else}
@@ -133,3 +133,10 @@
 {#if isDeclaring}
   <Declare vhosts={vhosts.data?.map(({ name }) => name) ?? ['/']} onclose={() => (isDeclaring = false)} />
 {/if}
+
+<style>
+  .type {
+    color: var(--ink-2);
+    white-space: nowrap;
+  }
+</style>

@@ -46,6 +46,12 @@
     {/if}
   {/snippet}
   {#snippet actions()}
+    {#if name !== 'amq.default'}<a
+        class="button"
+        href={to(['topology'], { vhost, focus: `exchange:${name}` })}
+      >
+        {t('page.topology')}
+      </a>{/if}
     <a class="button" href={to(['messages'], { view: 'explain', vhost, exchange: isDefault ? '' : name })}>
       {t('messages.explain')}
     </a>

@@ -11,6 +11,7 @@
   import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
   import FlowCharts from '../parts/FlowCharts.svelte';
+  import GroupMembers from '../parts/GroupMembers.svelte';
   import GroupQueues from '../parts/GroupQueues.svelte';
   import KindMark from '../parts/KindMark.svelte';
   import ResetGroup from '../parts/ResetGroup.svelte';
@@ -26,8 +27,9 @@
 
 <Title title={name} parent={{ label: t('page.destinations'), href: to(['queues'], { kind: 'group' }) }}>
   {#snippet mark()}<KindMark kind="group" />{/snippet}
-  {#snippet about()}<span class="name">{vhost}</span> · RocketMQ{/snippet}
+  {#snippet about()}<span class="name">{vhost}</span> · {t('kind.group.rocketmq')}{/snippet}
   {#snippet actions()}
+    <a class="button" href={to(['topology'], { vhost, focus: `group:${name}` })}>{t('page.topology')}</a>
     <button onclick={() => (dialog = 'change')} disabled={!group.data}>{t('change')}</button>
     <button onclick={() => (dialog = 'reset')} disabled={!group.data?.topics.length}>
       {t('group.reset')}
@@ -71,12 +73,9 @@
   </section>
   <section>
     <h2>{t('members')}</h2>
-    {#if consumers.length === 0}<p class="none">{t('group.members.none')}</p>{/if}
-    <ul class="plain">
-      {#each consumers as consumer, at (at)}
-        <li><span class="name">{consumer.name}</span></li>
-      {/each}
-    </ul>
+    {#if consumers.length === 0}<p class="none">{t('group.members.none')}</p>{:else}
+      <GroupMembers {vhost} members={consumers} />
+    {/if}
   </section>
 {/if}
 

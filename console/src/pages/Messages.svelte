@@ -3,7 +3,8 @@
   import { untrack } from 'svelte';
 
   import { Action } from '../lib/action.svelte';
-  import { get } from '../lib/api';
+  import type { PartitionRow, RatedTopic } from '../lib/answers';
+  import { get, path } from '../lib/api';
   import type { Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
   import {
@@ -13,6 +14,7 @@
     type Selection,
     type Source,
     type StoredMessage,
+    type TopicRange,
   } from '../lib/messages';
   import type { Destination, Vhost } from '../lib/objects';
   import { change, route } from '../lib/route.svelte';
@@ -41,6 +43,9 @@
     selector: given('selector'),
     since: given('since'),
     until: given('until'),
+    partition: given('partition'),
+    offset: given('offset'),
+    order: given('order'),
   });
   let asked = $state(ofAddress());
   /** The search in the address when this page last read or wrote it. */
@@ -51,6 +56,9 @@
   let suggested = $state.raw<string[]>([]);
   /** The queue or topic whose messages are shown, if they are from one. */
   let source = $state.raw<Source | undefined>();
+  let range: TopicRange | undefined;
+  /** Of the RocketMQ topic that the form names. */
+  let partitions = $state.raw<PartitionRow[] | undefined>();
   let found = $state.raw<FoundMessages | undefined>();
   let letter = $state.raw<Source | undefined>();
   const searching = new Action();
@@ -65,11 +73,28 @@
     suggested = [...new Set(page?.items.map((one) => one.name))];
   }
 
+  /** `undefined` unless it is a topic of RocketMQ. */
+  async function partitionsOf(vhost: string, name: string): Promise<PartitionRow[] | undefined> {
+    if (name === '') return undefined;
+    const query = new URLSearchParams({ kind: 'topic', name, page: '1', page_size: '500' });
+    const { items } = await get<Page<Destination>>(`/troika/destinations${path(vhost)}?${query}`);
+    if (!items.some((one) => one.name === name && one.partitions !== undefined)) return undefined;
+    return (await get<RatedTopic>(`/troika/topics${path(vhost, name)}`)).partitions;
+  }
+
+  /** The fields of a topic belong to one topic. */
+  async function placeChanged() {
+    const { vhost, queue } = asked;
+    asked.partition = asked.offset = '';
+    const found = await partitionsOf(vhost, queue).catch(() => undefined);
+    if (asked.vhost === vhost && asked.queue === queue) partitions = found;
+  }
+
   async function search() {
     change({ ...asked, searched: 'true' });
     followed = addressed();
     const own = ++searches;
-    const { vhost, queue, text, id, key, selector, since, until } = asked;
+    const { vhost, queue, text, id, key, selector, since, until, partition, offset, order } = asked;
     const selection: Selection = {
       text: text || undefined,
       id: id || undefined,
@@ -79,22 +104,30 @@
       until_ms: until ? Date.parse(until) : undefined,
     };
     await searching.run(async () => {
+      const ofTopic = await partitionsOf(vhost, queue);
+      // From an offset, one reads on.
+      const isNewestFirst = order === 'newest' || (order === '' && offset === '');
+      const wanted = ofTopic && {
+        partition: partition || undefined,
+        offset: offset || undefined,
+        isNewestFirst,
+      };
       const result =
         queue === ''
           ? await findMessages(selection, LIMIT)
-          : await peekMessages({ vhost, queue, selection }, LIMIT);
+          : await peekMessages({ vhost, queue, selection }, LIMIT, wanted);
       if (own !== searches) return;
+      [partitions, range] = [ofTopic, wanted];
       found = result;
       source = queue === '' ? undefined : { vhost, queue, selection };
     });
   }
 
-  async function more({ vhost, queue, selection }: Source, shown: StoredMessage[]) {
+  async function more(from: Source, shown: StoredMessage[]) {
     const own = searches;
     await searching.run(async () => {
-      const after = { ...selection, after: shown.at(-1)?.id };
-      const { messages, isComplete } = await peekMessages({ vhost, queue, selection: after }, LIMIT);
-      if (own === searches) found = { messages: [...shown, ...messages], isComplete };
+      const longer = await peekMessages(from, LIMIT, range, shown);
+      if (own === searches) found = longer;
     });
   }
 
@@ -108,7 +141,7 @@
     followed = addressed();
     searches++;
     asked = ofAddress();
-    found = source = searching.error = undefined;
+    found = source = partitions = searching.error = undefined;
     const { vhost: _, ...conditions } = asked;
     if (given('searched') || Object.values(conditions).some(Boolean)) search();
   }
@@ -145,6 +178,7 @@
           list="places"
           oninput={suggest}
           onfocus={suggest}
+          onchange={placeChanged}
           placeholder={t('messages.everywhere')}
           spellcheck="false"
         />
@@ -155,8 +189,34 @@
       {#if asked.queue !== '' && (vhosts.data?.length ?? 0) > 1}
         <label>
           <span>{t('vhost')}</span>
-          <select bind:value={asked.vhost}>
+          <select bind:value={asked.vhost} onchange={placeChanged}>
             {#each vhosts.data ?? [] as { name } (name)}<option value={name}>{name}</option>{/each}
+          </select>
+        </label>
+      {/if}
+      {#if partitions}
+        {const hasBrokers = $derived(new Set(partitions.map(({ broker }) => broker)).size > 1)}
+        <label>
+          <span>{t('messages.partition')}</span>
+          <select bind:value={asked.partition}>
+            <option value="">{t('kind.all')}</option>
+            {#each partitions as { number, broker, queue } (number)}
+              <option value={String(number)}>{hasBrokers ? `${broker} · ${queue}` : queue}</option>
+            {/each}
+          </select>
+        </label>
+        <label>
+          <span>{t('messages.offset')}</span>
+          <input bind:value={asked.offset} inputmode="numeric" pattern="[0-9]*" />
+        </label>
+        <label>
+          <span>{t('messages.order')}</span>
+          <select
+            value={asked.order || (asked.offset ? 'oldest' : 'newest')}
+            onchange={(event) => (asked.order = event.currentTarget.value)}
+          >
+            <option value="newest">{t('messages.order.newest')}</option>
+            <option value="oldest">{t('messages.order.oldest')}</option>
           </select>
         </label>
       {/if}

@@ -2,15 +2,15 @@
 <script lang="ts">
   import { get } from '../lib/api';
   import { splitReady } from '../lib/backlog';
-  import { count, duration, rate, short } from '../lib/format';
+  import { count, rate, short } from '../lib/format';
   import { levels, type Line, range, rates, timesOf } from '../lib/history';
   import { live } from '../lib/live.svelte';
-  import { type Member, type Overview, isOwn } from '../lib/objects';
+  import type { Overview } from '../lib/objects';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Chart from '../parts/Chart.svelte';
   import Failure from '../parts/Failure.svelte';
-  import NodeGauges from '../parts/NodeGauges.svelte';
+  import Nodes from '../parts/Nodes.svelte';
   import Snippets from '../parts/Snippets.svelte';
   import TestMessage from '../parts/TestMessage.svelte';
   import Title from '../parts/Title.svelte';
@@ -30,9 +30,6 @@
     const loaded = await get<Overview>(`/overview?${range(seconds, steps.get(seconds)!)}`, signal);
     return { ...loaded, ...(await splitReady(loaded.queue_totals.messages_ready, signal)) };
   });
-  const nodes = live(async (signal) =>
-    session.isMonitoring ? (await get<Member[]>('/nodes', signal)).filter(isOwn) : [],
-  );
   const stats = $derived(overview.data?.message_stats);
   const queued = $derived(overview.data?.queue_totals);
   const totals = $derived(overview.data?.object_totals);
@@ -66,7 +63,10 @@
 
 <Failure error={overview.error} />
 
-{#if session.isMonitoring}<Verdict />{/if}
+{#if session.isMonitoring}
+  <Nodes />
+  <Verdict />
+{/if}
 
 {#if overview.data}
   {#if isEmpty}
@@ -107,7 +107,7 @@
     </div>
     <div>
       <dt>{t('consumers')}</dt>
-      <dd>{count(totals?.consumers)}</dd>
+      <dd>{count(totals && totals.consumers + (totals.group_members ?? 0))}</dd>
     </div>
   </dl>
 
@@ -130,17 +130,11 @@
       value={(row) => count(row.messages)}
       hasGrowth
     />
-    <TopList title={t('top.busy')} query="{QUEUES}&sort=in_rate" value={(row) => rate(row.in_rate)} />
+    <TopList
+      title={t('top.busy')}
+      query="{QUEUES},topic&built_in=false&sort=in_rate"
+      value={(row) => rate(row.in_rate)}
+    />
     <TopList title={t('top.lag')} query="kind=group&sort=lag" value={(row) => count(row.lag)} />
   </div>
-
-  {#each nodes.data ?? [] as node (node.name)}
-    <section class="panel">
-      <h2 class="name">{nodes.data?.length === 1 ? t('node') : node.name}</h2>
-      <NodeGauges {node} />
-      <p class="none">
-        Troika {overview.data.product_version} · {t('uptime', { time: duration(node.uptime) })}
-      </p>
-    </section>
-  {/each}
 {/if}

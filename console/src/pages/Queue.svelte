@@ -5,7 +5,7 @@
   import { count, rate, short } from '../lib/format';
   import { levels, type Line, range, rates, timesOf, Watched } from '../lib/history';
   import { live } from '../lib/live.svelte';
-  import { type Binding, kindOfQueue, subscriptionOf } from '../lib/objects';
+  import { type Binding, kindOfQueue, subscriptionOf, typeOf } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Bind from '../parts/Bind.svelte';
@@ -17,6 +17,7 @@
   import Failure from '../parts/Failure.svelte';
   import KindMark from '../parts/KindMark.svelte';
   import Publish from '../parts/Publish.svelte';
+  import QueueElsewhere from '../parts/QueueElsewhere.svelte';
   import Settings from '../parts/EffectiveSettings.svelte';
   import StreamClients from '../parts/StreamClients.svelte';
   import Title from '../parts/Title.svelte';
@@ -25,6 +26,7 @@
 
   const { vhost, name }: { vhost: string; name: string } = $props();
   const url = `/queues${path(vhost, name)}`;
+  const SELECTORS_MAX = 5;
   const subscription = subscriptionOf(name);
 
   let seen = $state.raw(new Watched());
@@ -44,6 +46,12 @@
     isStream ? get<ShownStream>(`/troika/streams${path(vhost, name)}`, signal) : undefined,
   );
   const held = $derived(t(isStream ? 'retained' : 'ready'));
+
+  /** Those of the consumers, if each has one. */
+  const selectors = $derived.by(() => {
+    const all = (queue.data?.consumer_details ?? []).map(({ selector }) => selector ?? '');
+    return subscription || all.includes('') ? [] : [...new Set(all)].slice(0, SELECTORS_MAX);
+  });
 
   /** The samples of the server, or what this page has seen. */
   const stats = $derived(queue.data?.message_stats);
@@ -77,7 +85,10 @@
   {#snippet mark()}<KindMark kind={kindOfQueue(name, queue.data?.type)} />{/snippet}
   {#snippet about()}
     {#if queue.data}
-      <span class="name">{vhost}</span> · {queue.data.type} ·
+      <span class="name">{vhost}</span> · {typeOf({
+        kind: kindOfQueue(name, queue.data.type),
+        type: queue.data.type,
+      })} ·
       {t(queue.data.durable ? 'durable' : 'transient')}
       {#if queue.data.exclusive}· {t('exclusive')}{/if}
       {#if queue.data.auto_delete}· {t('auto_delete')}{/if}
@@ -86,6 +97,7 @@
     {/if}
   {/snippet}
   {#snippet actions()}
+    <a class="button" href={to(['topology'], { vhost, focus: `queue:${name}` })}>{t('page.topology')}</a>
     <a class="button" href={to(['messages'], { vhost, queue: name })}>{t('browse')}</a>
     <button onclick={() => (dialog = 'publish')}>{t('publish')}</button>
     <button onclick={() => (dialog = 'move')}>{t('move')}</button>
@@ -98,6 +110,12 @@
 {#if queue.data}
   {const data = $derived(queue.data)}
   <Trouble {vhost} kind="queue" {name} />
+  {#if selectors.length > 0 && data.messages_ready > 0}
+    <p class="verdict warning selectors" role="note">
+      {t('queue.selectors')}
+      {#each selectors as selector (selector)}<code class="name">{selector}</code>{/each}
+    </p>
+  {/if}
   <dl class="figures">
     <div>
       <dt>{held}</dt>
@@ -128,6 +146,8 @@
     <Chart title={t(isStream ? 'messages' : 'chart.backlog')} {times} lines={backlog} format={short} />
     <Chart title={t('chart.rates')} {times} lines={flow} format={rate} />
   </div>
+
+  {#if !isStream}<QueueElsewhere {vhost} {name} />{/if}
 
   <section>
     <header class="section">
@@ -192,3 +212,14 @@
     onclose={close}
   />
 {/if}
+
+<style>
+  .selectors {
+    max-width: none;
+    margin-top: 0;
+  }
+  .selectors code {
+    display: block;
+    margin-top: 0.25rem;
+  }
+</style>

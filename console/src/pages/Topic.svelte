@@ -5,7 +5,7 @@
   import { bytes, count, duration, rate } from '../lib/format';
   import { range } from '../lib/history';
   import { live } from '../lib/live.svelte';
-  import { kindOfQueue } from '../lib/objects';
+  import { kindOfQueue, typeOf } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import ChangeTopic from '../parts/ChangeTopic.svelte';
@@ -29,8 +29,17 @@
 
 <Title title={name} parent={{ label: t('page.destinations'), href: to(['queues'], { kind: 'topic' }) }}>
   {#snippet mark()}<KindMark kind="topic" />{/snippet}
-  {#snippet about()}<span class="name">{vhost}</span> · {topic.data?.topic.protocol ?? ''}{/snippet}
+  {#snippet about()}
+    <span class="name">{vhost}</span>
+    {#if topic.data}· {typeOf({ kind: 'topic', protocol: topic.data.topic.protocol })}{/if}
+  {/snippet}
   {#snippet actions()}
+    <a
+      class="button"
+      href={to(['topology'], { vhost, focus: `${isRocketmq ? 'topic' : 'jms-topic'}:${name}` })}
+    >
+      {t('page.topology')}
+    </a>
     {#if isRocketmq}<a class="button" href={to(['messages'], { vhost, queue: name })}>{t('browse')}</a>{/if}
     <button onclick={() => (dialog = 'publish')} disabled={!topic.data}>{t('publish')}</button>
     {#if isRocketmq}
@@ -111,7 +120,11 @@
             <tbody>
               {#each partitions as partition (partition.number)}
                 <tr>
-                  <th scope="row">{partition.queue}</th>
+                  <th scope="row">
+                    <a href={to(['messages'], { vhost, queue: name, partition: String(partition.number) })}>
+                      {partition.queue}
+                    </a>
+                  </th>
                   {#if hasBrokers}<td class="name">{partition.broker}</td>{/if}
                   <td class="number">{count(partition.first_offset)}</td>
                   <td class="number">{count(partition.next_offset)}</td>

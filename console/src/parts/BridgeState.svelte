@@ -9,6 +9,9 @@
 <span class={{ failing: FAILING.includes(state) }}>{t(`bridge.state.${state}`)}</span>
 
 <style>
+  span {
+    white-space: nowrap;
+  }
   .failing {
     padding: 0.05rem 0.4rem;
     border-radius: 4px;

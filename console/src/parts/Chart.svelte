@@ -4,9 +4,11 @@
   import uPlot from 'uplot';
   import 'uplot/dist/uPlot.min.css';
 
+  import { liveElections } from '../lib/elections';
   import { exactTime, type Known, short } from '../lib/format';
   import type { Line } from '../lib/history';
   import { isDark } from '../lib/theme.svelte';
+  import { t } from '../lib/words.svelte';
 
   interface Props {
     title: string;
@@ -35,6 +37,26 @@
   );
   /** The chart is drawn anew only if another one is wanted. */
   const names = $derived(lines.map((line) => line.label).join('\n'));
+
+  const elections = liveElections();
+  const marks = $derived((elections.data ?? []).filter(({ time }) => time > (times[0] ?? Infinity)));
+
+  function drawMarks({ ctx, bbox, scales }: uPlot, colour: string) {
+    const { min = 0, max = 0 } = scales.x ?? {};
+    ctx.save();
+    ctx.strokeStyle = colour;
+    ctx.lineWidth = uPlot.pxRatio;
+    ctx.setLineDash([4 * uPlot.pxRatio, 3 * uPlot.pxRatio]);
+    ctx.beginPath();
+    for (const { time } of marks) {
+      // The last sample may be older than the election.
+      const x = Math.round(bbox.left + bbox.width * Math.min((time - min) / (max - min), 1)) + 0.5;
+      ctx.moveTo(x, bbox.top);
+      ctx.lineTo(x, bbox.top + bbox.height);
+    }
+    ctx.stroke();
+    ctx.restore();
+  }
 
   /** The canvas knows no variables of the style sheet. */
   function colours(): { lines: string[]; text: string; grid: string } {
@@ -84,7 +106,10 @@
           points: { show: false },
         })),
       ],
-      hooks: { setCursor: [(self) => (pointed = self.cursor.idx ?? null)] },
+      hooks: {
+        setCursor: [(self) => (pointed = self.cursor.idx ?? null)],
+        draw: [(self) => drawMarks(self, colour.text)],
+      },
     };
   }
 
@@ -118,6 +143,7 @@
   $effect(() => {
     void isDark();
     void names;
+    void marks;
     plot?.setData(data);
   });
 </script>
@@ -133,6 +159,12 @@
           <strong>{format(line.values[shown])}</strong>
         </li>
       {/each}
+      {#if marks.length > 0}
+        {const each = $derived(
+          marks.map(({ time, leader }) => t('chart.elected', { time: exactTime(time * 1000), leader })),
+        )}
+        <li title={each.join('\n')}><span class="mark"></span>{t('chart.election')}</li>
+      {/if}
     </ul>
   </figcaption>
   <div class="plot" bind:this={place} aria-hidden="true"></div>
@@ -178,6 +210,13 @@
     margin: 0 0.4rem 0.25em 0;
     border-radius: 1px;
     background: currentColor;
+  }
+  .mark {
+    display: inline-block;
+    height: 0.9em;
+    margin-right: 0.4rem;
+    border-left: 1px dashed;
+    vertical-align: -0.1em;
   }
   [data-series='in'] {
     color: var(--series-in);

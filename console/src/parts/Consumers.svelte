@@ -11,6 +11,7 @@
     hasQueues?: boolean;
   }
   const { consumers, none, hasQueues = false }: Props = $props();
+  const hasSelectors = $derived(consumers.some(({ selector }) => selector));
 </script>
 
 {#if consumers.length === 0}
@@ -22,6 +23,7 @@
         <tr>
           <th scope="col">{t('consumer')}</th>
           <th scope="col">{hasQueues ? t('kind.queue') : t('client')}</th>
+          {#if hasSelectors}<th scope="col">{t('messages.selector')}</th>{/if}
           <th scope="col" class="wide">{t('user')}</th>
           <th scope="col" class="wide">{t('acknowledges')}</th>
           <th scope="col" class="number">{t('prefetch')}</th>
@@ -41,6 +43,7 @@
                 </a>
               {/if}
             </td>
+            {#if hasSelectors}<td class="name"><code>{consumer.selector ?? '–'}</code></td>{/if}
             <td class="wide name">{channel.user}</td>
             <td class="wide">{t(consumer.ack_required ? 'yes' : 'no')}</td>
             <td class="number">

@@ -2,6 +2,7 @@
 <script lang="ts" module>
   const PATHS = {
     overview: 'M3 12h4l2-7 4 14 2-7h6',
+    topology: 'M2 9h6v6H2zM16 3h6v6h-6zM16 15h6v6h-6zM8 12c5 0 3-6 8-6M8 12c5 0 3 6 8 6',
     queue: 'M4 6h16M4 12h16M4 18h10',
     stream: 'M3 8c3-3 6-3 9 0s6 3 9 0M3 16c3-3 6-3 9 0s6 3 9 0',
     subscription: 'M5 19a14 14 0 0 1 14-14M5 19a8 8 0 0 1 8-8M5 19h.01',

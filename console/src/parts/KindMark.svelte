@@ -4,7 +4,7 @@
   import { t } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
 
-  const { kind }: { kind: Kind } = $props();
+  const { kind }: { kind: Kind | 'bridge' | 'cluster' } = $props();
 </script>
 
 <span class="kind" data-kind={kind} title={t(`kind.${kind}`)}>
@@ -26,6 +26,9 @@
   [data-kind='topic'],
   [data-kind='group'] {
     color: var(--series-ack);
+  }
+  [data-kind='bridge'] {
+    color: var(--series-wait);
   }
   [data-kind='subscription'],
   [data-kind='stream'] {

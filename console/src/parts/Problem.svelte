@@ -1,5 +1,6 @@
 <!-- What is wrong, for how long, and what can be done. -->
 <script lang="ts">
+  import { now } from '../lib/clock';
   import { type Finding, problemOf, valuesOf } from '../lib/diagnosis';
   import { duration, exactTime } from '../lib/format';
   import { t } from '../lib/words.svelte';
@@ -14,11 +15,11 @@
     {problem ? t(`problem.${problem}`, valuesOf(finding)) : finding.text}
     {#if finding.since_ms}
       <time title={exactTime(finding.since_ms)}>
-        · {t('verdict.since', { time: duration(Date.now() - finding.since_ms, 1) })}
+        · {t('verdict.since', { time: duration(Math.max(now() - finding.since_ms, 0), 1) })}
       </time>
     {:else if finding.oldest_ms}
       <time title={exactTime(finding.oldest_ms)}>
-        · {t('verdict.oldest', { time: duration(Date.now() - finding.oldest_ms, 1) })}
+        · {t('verdict.oldest', { time: duration(Math.max(now() - finding.oldest_ms, 0), 1) })}
       </time>
     {/if}
   </span>

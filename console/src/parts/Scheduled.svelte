@@ -3,6 +3,7 @@
   import { duration, exactTime } from '../lib/format';
   import { polled } from '../lib/live.svelte';
   import { cancelScheduled, jmsDestination, listScheduled, type StoredMessage } from '../lib/messages';
+  import { change, route } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Failure from './Failure.svelte';
@@ -11,7 +12,10 @@
   const LIMIT = 50;
   /** Each list reads the index of all scheduled messages. */
   const PAUSE_MS = 10_000;
-  const found = polled((signal) => listScheduled(LIMIT, signal), PAUSE_MS);
+  /** The page of a queue links to its own. */
+  const only = $derived(route.query.get('to') ?? undefined);
+  const vhost = $derived(only && (route.query.get('vhost') ?? undefined));
+  const found = polled((signal) => listScheduled({ limit: LIMIT, vhost, to: only }, signal), PAUSE_MS);
   /** The id of the message that is shown whole. */
   let open = $state<string | undefined>();
   let chosen = $state.raw<StoredMessage | undefined>();
@@ -28,7 +32,13 @@
   }
 </script>
 
-<p class="none">{t('scheduled.about')}</p>
+<p class="none">
+  {t('scheduled.about')}
+  {#if only}
+    <span class="name">{t('scheduled.only', { name: only })}</span>
+    <button onclick={() => change({ to: undefined })}>{t('topology.all')}</button>
+  {/if}
+</p>
 <Failure error={found.error} />
 {#if found.data?.messages.length === 0}
   <p class="empty">{t('scheduled.none')}</p>
@@ -71,7 +81,7 @@
       </tbody>
     </table>
   </div>
-  {#if !found.data.complete}
+  {#if !found.data.complete && !only}
     <p class="none">{t('scheduled.more', { count: found.data.examined })}</p>
   {/if}
 {/if}

@@ -39,7 +39,7 @@
     {#each rows ?? [] as row, at (at)}
       <li>
         <KindMark kind={row.kind} />
-        <a class="name" href={to(pageOf(row))}>{row.name}</a>
+        <a class="name" href={to(pageOf(row))} title={row.name}>{row.name}</a>
         {#if hasGrowth && growth(row) >= GROWTH_MIN}
           <small class="number" title={t('top.growth')}>+{rate(growth(row))}</small>
         {/if}
@@ -68,6 +68,9 @@
   a {
     flex: 1;
     min-width: 0;
+    overflow: hidden;
+    text-overflow: ellipsis;
+    white-space: nowrap;
   }
   a:not(:hover) {
     color: var(--ink);

@@ -7,9 +7,10 @@
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
   import KindMark from './KindMark.svelte';
+  import Name from './Name.svelte';
   import Problem from './Problem.svelte';
 
-  const SHOWN_MAX = 5;
+  const SHOWN_MAX = 4;
 
   const diagnosis = live(diagnose);
   let isWhole = $state(false);
@@ -33,10 +34,8 @@
         <li class={{ whole: !subject }}>
           {#if subject}
             <a class="marked" href={subject.href}>
-              {#if subject.kind === 'cluster'}<Icon name="cluster" />{:else}<KindMark
-                  kind={subject.kind}
-                />{/if}
-              <span class="name">{subject.name}</span>
+              <KindMark kind={subject.kind} />
+              <Name text={subject.name} />
             </a>
           {/if}
           <Problem {finding} />

@@ -68,6 +68,7 @@ export const actions: Record<string, string> = {
   'set channel limit': '设置信道上限',
   'start tracing': '开始跟踪',
   'stop tracing': '停止跟踪',
+  'test bridge': '测试桥接',
   'close connection': '关闭连接',
 };
 

@@ -24,7 +24,9 @@ const errors = [];
 
 const button = (label, within = page) => within.getByRole('button', { name: label, exact: true });
 const heading = (name) => page.getByRole('heading', { name, exact: true });
-const member = (name) => page.getByRole('listitem', { name, exact: true });
+/** The one name of a node. */
+const named = (host) => `${host}:25672`;
+const member = (host) => page.getByRole('listitem', { name: named(host), exact: true });
 const dialog = () => page.getByRole('dialog');
 const step = (name) => page.locator('[aria-current=step]').filter({ hasText: name });
 
@@ -132,7 +134,12 @@ async function see_a_dead_member() {
   await member(own).getByText('The cluster stops until a node returns').waitFor();
   await check();
   await page.getByRole('link', { name: 'Overview' }).click();
-  await page.getByText(`The cluster is degraded: ${dead} is not connected`).waitFor();
+  await page.getByText(`The cluster is degraded: ${named(dead)} is not connected`).waitFor();
+  const node = (host) => page.getByRole('row').filter({ hasText: named(host) });
+  await node(dead).getByText('Not connected').waitFor();
+  for (const host of [own, second]) await node(host).getByText(/Leader|Follower/).waitFor();
+  await page.getByRole('figure').getByText('Election').first().waitFor({ state: 'attached' });
+  await check();
   await page.locator('main').getByRole('link', { name: 'Cluster' }).first().click();
 }
 
@@ -166,10 +173,10 @@ async function follow_its_copy() {
 }
 
 async function forget_the_old_member() {
-  await button(`Forget ${dead}`).click();
+  await button(`Forget ${named(dead)}`).click();
   assert.ok(await button('Forget', dialog()).isDisabled());
-  await dialog().getByRole('textbox').fill(dead);
-  const done = page.getByText(`${added} has taken over`);
+  await dialog().getByRole('textbox').fill(named(dead));
+  const done = page.getByText(`${named(added)} has taken over`);
   await until(
     () => done.isVisible(),
     () => button('Forget', dialog()).click(SOON),
@@ -184,7 +191,7 @@ async function forget_the_old_member() {
 async function see_a_refusal_and_the_loss_of_the_majority() {
   await operate('kill', 3);
   await button('Forget', member(added)).click();
-  await dialog().getByRole('textbox').fill(added);
+  await dialog().getByRole('textbox').fill(named(added));
   await operate('kill', 1);
   await page.getByText('No majority').waitFor();
   await button('Forget', dialog()).click();

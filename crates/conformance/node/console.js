@@ -191,7 +191,27 @@ async function operate_a_shovel() {
   await page.goto(at('bridges'));
   await button('New bridge').click();
   await field('Name').first().fill(shovel);
+  const [from, into] = ['Source', 'Target'].map((name) => dialog().getByRole('group', { name }));
+  await from.getByLabel('Name').fill(source);
+  await into.getByLabel('Name').fill(target);
+  await into.getByRole('combobox').first().selectOption('amqp091');
+  const peer = `${args.host || '127.0.0.1'}:${args.amqp || 5672}`;
+  await into.getByLabel(/^Address/).fill(peer);
+  await into.getByLabel('User').fill('guest');
+  for (const [password, result] of [
+    ['wrong', 'login'],
+    ['guest', 'Connected'],
+  ]) {
+    await into.getByLabel('Password').fill(password);
+    await button('Test connection').click();
+    await dialog().getByRole('status').filter({ hasText: result }).waitFor();
+  }
+  await into.getByRole('combobox').first().selectOption('local');
+  await button('Edit as JSON').click();
   const definition = { 'src-uri': 'amqp://', 'src-queue': source, 'dest-uri': 'amqp://', 'dest-queue': target };
+  assert.deepEqual(JSON.parse(await dialog().getByLabel('Definition').inputValue()), definition);
+  // The form has no field for it.
+  definition['dest-publish-properties'] = { priority: 3 };
   await dialog().getByLabel('Definition').fill(JSON.stringify(definition));
   await button('Create').click();
   await page.getByRole('heading', { name: shovel }).waitFor();
@@ -212,6 +232,45 @@ async function operate_a_shovel() {
   await dialog().getByRole('button', { name: 'Delete', exact: true }).click();
   await page.getByText(`${shovel} was deleted`).waitFor();
   await channel.close();
+  check();
+}
+
+async function follow_messages_in_the_topology() {
+  const [exchange, queue] = [name('console-flow'), name('console-flowing')];
+  const channel = await connection.createChannel();
+  await channel.assertExchange(exchange, 'direct');
+  await channel.assertQueue(queue);
+  await channel.bindQueue(queue, exchange, 'paid');
+  await channel.consume(queue, () => {}, { noAck: true });
+  const timer = setInterval(() => channel.publish(exchange, 'paid', Buffer.from('flows')), 50);
+  const card = (column, text) => page.getByRole('list', { name: column }).locator(`a[title="${text}"]`);
+  const flowing = { hasText: /[1-9][0-9.]*\/s/ };
+  await page.goto(at('topology', { name: queue }));
+  await card('Publishers', 'console-scenario').filter(flowing).waitFor();
+  await card('Consumers', 'console-scenario').filter(flowing).waitFor();
+  await card('Exchanges', exchange).press('ArrowRight');
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: `Open ${queue}` }).waitFor();
+  await page.getByText('paid', { exact: true }).waitFor();
+  await card('Queues', queue).press('Enter');
+  await page.getByRole('heading', { name: queue }).waitFor();
+  clearInterval(timer);
+  await channel.close();
+  check();
+}
+
+/** As after an upgrade of the server. */
+async function be_offered_a_reload_when_a_chunk_is_gone() {
+  await page.goto(at());
+  await page.reload();
+  await page.route('**/chunks/Policies-*', (route) => route.fulfill({ status: 404 }));
+  await page.goto(at('policies'));
+  await button('Reload').waitFor();
+  await page.unrouteAll();
+  // The browser reports the failed request itself.
+  errors = [];
+  await button('Reload').click();
+  await page.getByRole('heading', { name: 'Policies', exact: true }).first().waitFor();
   check();
 }
 
@@ -611,6 +670,8 @@ async function a_hidden_page_asks_nothing() {
 /** Pages with what the steps before have left. */
 const PAGES = [
   [],
+  ['topology'],
+  ['topology', { focus: `queue:${hostile}` }],
   ['queues'],
   ['queues', '/', hostile],
   ['exchanges', '/', 'amq.topic'],
@@ -696,6 +757,8 @@ run(
   watch_a_chart_move,
   preview_a_policy,
   operate_a_shovel,
+  follow_messages_in_the_topology,
+  be_offered_a_reload_when_a_chunk_is_gone,
   save_forms_unchanged,
   retry_a_dead_letter,
   cancel_a_scheduled_message,

@@ -125,8 +125,13 @@ async function see_the_rates() {
 async function see_the_member_of_each_queue() {
   await page.goto(`${address}/#/groups/%2F/${group}`);
   for (const line of [0, 1]) await legend('/s').nth(line).filter(NOT_ZERO).waitFor();
-  const member = await page.locator('section', { hasText: 'Members' }).getByRole('listitem').first().innerText();
-  const queues = page.getByRole('row').filter({ has: page.getByRole('link', { name: topic, exact: true }) });
+  const members = page.locator('section', { hasText: 'Members' });
+  const member = await members.getByRole('rowheader').first().innerText();
+  await members.getByRole('link', { name: topic, exact: true }).waitFor();
+  const queues = page
+    .locator('section', { hasNotText: 'Members' })
+    .getByRole('row')
+    .filter({ has: page.getByRole('link', { name: topic, exact: true }) });
   await queues.filter({ hasText: member, hasNotText: '–' }).nth(3).waitFor();
   await check('group-en');
   await consumer.close();

@@ -2,7 +2,7 @@
 <script lang="ts">
   import { untrack } from 'svelte';
 
-  import { type ClusterStatus, type MemberRow, shortName } from '../../lib/cluster';
+  import { type ClusterStatus, type MemberRow } from '../../lib/cluster';
   import { fullName } from '../../lib/replacement';
   import { change } from '../../lib/route.svelte';
   import { t } from '../../lib/words.svelte';
@@ -10,7 +10,7 @@
 
   const { status, member, onclose }: { status: ClusterStatus; member: MemberRow; onclose: () => void } =
     $props();
-  let typed = $state(untrack(() => shortName(member.name)));
+  let typed = $state(untrack(() => member.name));
   const name = $derived(fullName(typed));
   const hint = $derived.by(() => {
     if (!name) return 'invalid';
@@ -26,7 +26,7 @@
   }
 </script>
 
-<Dialog title={t('replace.title', { name: shortName(member.name) })} {onclose}>
+<Dialog title={t('replace.title', { name: member.name })} {onclose}>
   <form onsubmit={submit}>
     <p>{t('replace.about')}</p>
     <label>

@@ -5,7 +5,6 @@
     type ClusterStatus,
     conditionOf,
     severityOf,
-    shortName,
     spareOf,
     votesOf,
   } from '../../lib/cluster';
@@ -19,9 +18,9 @@
     ...votesOf(status.members),
     connected: status.members.filter((member) => member.is_voter && member.is_connected).length,
     count: spareOf(status.members),
-    leader: shortName(status.leader ?? ''),
-    own: shortName(status.name),
-    partner: shortName(status.pair?.partner ?? ''),
+    leader: status.leader ?? '',
+    own: status.name,
+    partner: status.pair?.partner ?? '',
   });
   const upgrade = $derived(status.upgrade_waits_for.map((reason) => t('cluster.upgrade', { reason })));
   const ofLeader = $derived(

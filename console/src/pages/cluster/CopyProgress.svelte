@@ -1,6 +1,5 @@
 <script lang="ts">
   import type { CopyRow } from '../../lib/answers';
-  import { shortName } from '../../lib/cluster';
   import { bytes } from '../../lib/format';
   import { t } from '../../lib/words.svelte';
   import Gauge from '../../parts/Gauge.svelte';
@@ -9,7 +8,7 @@
 </script>
 
 <Gauge
-  label={t('cluster.copy', { source: shortName(copy.from) })}
+  label={t('cluster.copy', { source: copy.from })}
   used={copy.sent_bytes}
   limit={copy.total_bytes}
   text={t('cluster.copy.of', { sent: bytes(copy.sent_bytes), total: bytes(copy.total_bytes) })}

@@ -1,7 +1,6 @@
 <!-- Who became the leader, and why. -->
 <script lang="ts">
   import type { LeaderChangeRow } from '../../lib/answers';
-  import { shortName } from '../../lib/cluster';
   import { count } from '../../lib/format';
   import { t, wordOr } from '../../lib/words.svelte';
   import Time from '../../parts/Time.svelte';
@@ -28,7 +27,7 @@
             <tr>
               <td><Time at={time - change.seconds_ago * 1000} /></td>
               <td class="wide">{count(change.term)}</td>
-              <td class="name">{shortName(change.leader ?? '–')}</td>
+              <td class="name">{change.leader ?? '–'}</td>
               <td>{wordOr(`election.${change.reason_code}`, change.reason)}</td>
             </tr>
           {/each}

@@ -4,38 +4,33 @@
     canLead,
     type ClusterStatus,
     consequenceOf,
-    fallsBehind,
     hasOtherDigest,
     hasWrongClock,
-    labelAndDomain,
+    isLeadersView,
     type MemberRow,
     roleOf,
     severityOfMember,
   } from '../../lib/cluster';
   import { count, offset } from '../../lib/format';
-  import { t, wordOr } from '../../lib/words.svelte';
+  import { t } from '../../lib/words.svelte';
   import Icon from '../../parts/Icon.svelte';
+  import MemberRole from '../../parts/MemberRole.svelte';
+  import MemberState from '../../parts/MemberState.svelte';
+  import Name from '../../parts/Name.svelte';
 
   interface Props {
     status: ClusterStatus;
+    /** That of the status. */
+    time: number;
     member: MemberRow;
     mayChange: boolean;
     onask: (action: 'lead' | 'replace' | 'forget') => void;
   }
-  const { status, member, mayChange, onask }: Props = $props();
+  const { status, time, member, mayChange, onask }: Props = $props();
   const id = $props.id();
-  const [label, domain] = $derived(labelAndDomain(member.name));
   const role = $derived(roleOf(status, member));
   const consequence = $derived(consequenceOf(status, member));
-  /** Only a leader knows how far the others are, and their clients. */
-  const isLeadersView = $derived(status.role === 'leader' || !!status.members_seen_by);
-  const isUnwell = $derived(!member.is_connected || fallsBehind(member));
-  const state = $derived.by(() => {
-    if (!member.is_connected) return t('lag.disconnected');
-    if (!isLeadersView) return t('member.connected');
-    if (member.lag_code) return wordOr(`lag.${member.lag_code}`, member.lag_reason ?? '');
-    return t(member.is_leader ? 'member.decides' : role === 'witness' ? 'member.votes' : 'member.current');
-  });
+  const isMeasured = $derived(isLeadersView(status) && role !== 'witness');
   /** What the server knows beyond "it is not connected". */
   const detail = $derived(
     member.is_connected ? undefined : member.lag_reason?.replace(/^it is not connected:? ?/, ''),
@@ -59,23 +54,19 @@
 
 <li class={['panel', severityOfMember(member), { leader: role === 'leader' }]} aria-labelledby={id}>
   <header>
-    <h3 class="name" {id}>{label}</h3>
-    <span class="role">{t(`role.${role}`)}</span>
-    {#if domain}<small class="name">{domain}</small>{/if}
+    <h3 {id} aria-label={member.name}><Name text={member.name} /></h3>
+    <MemberRole {role} />
   </header>
   <div class="states">
-    <p class={{ wrong: isUnwell }}><Icon name={isUnwell ? 'warning' : 'check'} /> {state}</p>
+    <MemberState {status} {time} {member} />
     {#if detail && !hasCopy}<small class="name" lang="en">{detail}</small>{/if}
-    {#each member.alarms as alarm (alarm)}
-      <p class="wrong"><Icon name="warning" /> {wordOr(`member.alarm.${alarm}`, alarm)}</p>
-    {/each}
   </div>
   <dl>
-    {const lag = $derived(isLeadersView && role !== 'witness' ? member.lag_entries : null)}
+    {const lag = $derived(isMeasured ? member.lag_entries : null)}
     {const file = $derived(
       member.file_differs === null ? undefined : member.file_differs ? 'differs' : 'same',
     )}
-    {@render fact(t('lag'), lag === null ? '–' : t('member.entries', { count: lag }))}
+    {@render fact(t('member.lag'), lag === null ? '–' : t('member.entries', { count: lag }))}
     {@render fact(
       t('member.clock'),
       known(
@@ -91,10 +82,7 @@
       known(role === 'witness' ? undefined : t(`member.digest.${member.digest}`)),
       member.is_connected && hasOtherDigest(member),
     )}
-    {@render fact(
-      t('member.relayed'),
-      known(isLeadersView && role !== 'witness' ? count(member.relayed_connections) : undefined),
-    )}
+    {@render fact(t('member.relayed'), known(isMeasured ? count(member.relayed_connections) : undefined))}
     {@render fact(t('version'), member.version ?? '–')}
     {@render fact(t('cluster.machine_version'), count(member.machine_version))}
   </dl>
@@ -145,37 +133,12 @@
     align-items: start;
     column-gap: 0.5rem;
   }
-  header small {
-    grid-column: 1 / -1;
-  }
   h3 {
     margin: 0;
     font-size: 1.05rem;
   }
-  .role {
-    padding: 0.15rem 0.6rem;
-    border-radius: 1rem;
-    background: var(--sunken);
-    color: var(--ink-2);
-    font-size: 0.8rem;
-    font-weight: 600;
-    white-space: nowrap;
-  }
-  .leader .role {
-    background: var(--accent);
-    color: var(--accent-ink);
-  }
   .states {
     margin: 0.35rem 0 0.75rem;
-  }
-  .states p {
-    display: flex;
-    gap: 0.4rem;
-    margin: 0;
-  }
-  .states :global(svg) {
-    margin-top: 0.12rem;
-    color: var(--good);
   }
   .states small {
     margin-left: 1.45rem;

@@ -1,7 +1,6 @@
 <!-- A node that copies the files of a member, and is none yet. -->
 <script lang="ts">
   import type { CopyRow } from '../../lib/answers';
-  import { shortName } from '../../lib/cluster';
   import { t } from '../../lib/words.svelte';
   import CopyProgress from './CopyProgress.svelte';
 
@@ -9,7 +8,7 @@
 </script>
 
 <li class="panel">
-  <h3 class="name">{shortName(copy.to)}</h3>
+  <h3 class="name">{copy.to}</h3>
   <p class="none">{t('cluster.newcomer')}</p>
   <CopyProgress {copy} />
 </li>

@@ -2,7 +2,7 @@
 <script lang="ts">
   import type { SettingRow } from '../../lib/answers';
   import { get } from '../../lib/api';
-  import { type ClusterStatus, leaderOf, type MemberRow, shortName, spareOf } from '../../lib/cluster';
+  import { type ClusterStatus, leaderOf, type MemberRow, spareOf } from '../../lib/cluster';
   import { polled } from '../../lib/live.svelte';
   import * as replacement from '../../lib/replacement';
   import { t } from '../../lib/words.svelte';
@@ -27,7 +27,7 @@
   const old = $derived(replacement.oldMember(status, plan));
   const added = $derived(replacement.newMember(status, plan));
   const copy = $derived(status.copies.find(({ to }) => to === plan.name));
-  const values = $derived({ old: shortName(plan.old), name: shortName(plan.name), own: shortName(own) });
+  const values = $derived({ old: plan.old, name: plan.name, own: own });
   const steps = $derived(
     isSame
       ? (['stop', 'start', 'copy', 'catch_up'] as const)

@@ -22,7 +22,7 @@
   <section>
     <h2 class="marked">
       <Icon name={node.being_drained ? 'warning' : 'check'} />
-      <span class="name">{node.name}</span>
+      {t('node')}
     </h2>
     <p>
       {t(node.being_drained ? 'cluster.drained' : 'cluster.leads')}

@@ -1,7 +1,7 @@
 <!-- Makes the node that serves the page lead in place of its silent leader. It first shows what the node knows. -->
 <script lang="ts">
   import { Action } from '../../lib/action.svelte';
-  import { type ClusterStatus, shortName } from '../../lib/cluster';
+  import { type ClusterStatus } from '../../lib/cluster';
   import { takeOver, type TakeOverReport } from '../../lib/cluster-requests';
   import { language, t } from '../../lib/words.svelte';
   import Confirm from '../../parts/Confirm.svelte';
@@ -12,7 +12,7 @@
   let report = $state.raw<TakeOverReport | undefined>();
 
   function warning({ leaders, contact_ended_ms: ended, was_in_step: wasInStep }: TakeOverReport): string {
-    const other = leaders.map(shortName).join(', ');
+    const other = leaders.join(', ');
     const time = ended ? new Date(ended).toLocaleString(language()) : t('take_over.no_contact');
     return [
       t('take_over.contact', { other, time }),
@@ -37,7 +37,7 @@
   <Confirm
     title={t('take_over')}
     loss={warning(report)}
-    name={shortName(status.name)}
+    name={status.name}
     verb={t('take_over')}
     run={() => takeOver({ dry_run: false })}
     onclose={() => (report = undefined)}

@@ -1,0 +1,32 @@
+// When the cluster has changed its leader, for the marks in charts.
+
+import { loadCluster } from './cluster-requests';
+import { type Live, live } from './live.svelte';
+import { session } from './session.svelte';
+
+export interface Election {
+  /** In seconds since 1970. */
+  time: number;
+  leader: string;
+}
+
+/** The charts of a page share one request. */
+let asking: Promise<Election[]> | undefined;
+let isSingleNode = false;
+
+async function ask(): Promise<Election[]> {
+  const view = await loadCluster();
+  isSingleNode = view === null;
+  if (!view) return [];
+  const changes = view.status.leader_changes;
+  return changes.flatMap(({ leader, seconds_ago: ago }) =>
+    leader ? [{ time: view.time / 1000 - ago, leader }] : [],
+  );
+}
+
+/** The oldest first. Must be called while a component is initialized. */
+export const liveElections = (): Live<Election[]> =>
+  live(async () => {
+    if (isSingleNode || !session.isMonitoring) return [];
+    return (asking ??= ask().finally(() => (asking = undefined)));
+  });

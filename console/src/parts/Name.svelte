@@ -1,0 +1,9 @@
+<!-- A name that may not fit its line. It breaks behind a separator, and within a word only if it must. -->
+<script lang="ts">
+  const { text }: { text: string } = $props();
+  const parts = $derived(text.split(/(?<=[._/:@])(?=\D)/));
+</script>
+
+<span class="name">
+  {#each parts as part, at (at)}{#if at > 0}<wbr />{/if}{part}{/each}
+</span>
