@@ -54,6 +54,7 @@ public class Company {
     private static void deliveries(String nameServer) throws Exception {
         DefaultMQProducer producer = new DefaultMQProducer("warehouse");
         producer.setNamesrvAddr(nameServer);
+        producer.setSendMsgTimeout(60_000);
         producer.start();
         producer.send(new Message("deliveries", "started".getBytes()));
         consumer(nameServer, "invoicing", 1);

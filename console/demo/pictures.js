@@ -20,6 +20,7 @@ const SIZES = {
 };
 const PAGES = {
   overview: '',
+  topology: 'topology',
   queues: 'queues',
   queue: 'queues/%2F/mails.outgoing',
   exchange: 'exchanges/%2F/shop',
@@ -77,7 +78,7 @@ await page.locator('h1').waitFor();
 for (const [name, path] of Object.entries(PAGES)) {
   if (chosen.length > 0 && !chosen.includes(name)) continue;
   await page.goto(`${address}/#/${path}`);
-  await page.waitForTimeout(SETTLED_MS);
+  await page.waitForTimeout(name === 'topology' ? 5 * SETTLED_MS : SETTLED_MS);
   if (name === 'explain')
     await page
       .locator('main button.primary')

@@ -22,8 +22,9 @@ export interface Card {
 export interface Wire {
   edge: FlowEdge;
   path: string;
-  /** For its label. */
+  /** For its label. The keys of bindings stand before their target, where a bundle of edges has parted. */
   middle: Point;
+  end: Point;
   /** It does not run from left to right, so it needs an arrow. */
   isBack: boolean;
 }
@@ -161,7 +162,7 @@ export function layOut({ nodes, edges }: Pick<FlowGraph, 'nodes' | 'edges'>, wid
       const [[x, y1], [, y2]] = way.map((slot) => side(slot, isRight, BACK_SHIFT)) as [Point, Point];
       const bulge = (isRight ? 1 : -1) * gap * 0.55;
       const path = `M${x} ${y1}C${x + bulge} ${y1} ${x + bulge} ${y2} ${x} ${y2}`;
-      return { edge, path, middle: [x + bulge * 0.75, (y1 + y2) / 2], isBack: true };
+      return { edge, path, middle: [x + bulge * 0.75, (y1 + y2) / 2], end: [x, y2], isBack: true };
     }
     let path = '';
     let middle: Point = [0, 0];
@@ -170,7 +171,7 @@ export function layOut({ nodes, edges }: Pick<FlowGraph, 'nodes' | 'edges'>, wid
       path += `${at === 0 ? 'M' : 'L'}${start.join(' ')}${curve(start, end)}`;
       if (at === 0) middle = [(start[0] + end[0]) / 2, (start[1] + end[1]) / 2];
     }
-    return { edge, path, middle, isBack: step < 0 };
+    return { edge, path, middle, end: side(way.at(-1)!, step < 0, 0), isBack: step < 0 };
   });
   const cardOf = ({ node, column, y }: Slot) =>
     node ? [{ node, x: lefts[column]!, y: Math.round(y) - CARD_HEIGHT / 2 }] : [];

@@ -6,9 +6,9 @@ use super::login::Permitted::{
 use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, bridges, connections, definitions, destinations, events, exchanges,
-    features, federation, flow_graph, health, limits, members, messages, mqtt, openapi, overview, parameters,
-    policies, queues, quorum, replays, rights, sessions, shovels, streams, timelines, topics,
-    troika, users, vhosts,
+    features, federation, flow_graph, health, limits, members, messages, mqtt, openapi, overview,
+    parameters, policies, queues, quorum, replays, rights, sessions, shovels, streams, timelines,
+    topics, troika, users, vhosts,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -22,7 +22,8 @@
   const trouble = $derived(
     ['blocked', 'retrying', 'stopped', 'paused'].includes(node.state ?? '') ? node.state : null,
   );
-  const waits = $derived(node.kind !== 'stream' && (node.backlog ?? 0) > 0);
+  /** The messages of one second are on their way. */
+  const waits = $derived(node.kind !== 'stream' && (node.backlog ?? 0) > node.rate);
 </script>
 
 <a

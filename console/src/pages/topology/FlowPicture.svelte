@@ -35,7 +35,16 @@
   const litNodes = $derived(lit && new Set([active, ...[...lit].flatMap(({ from, to }) => [from, to])]));
   const labelled = $derived.by(() => {
     const wires = picture.wires.filter(({ edge }) => (lit ? lit.has(edge) : focus !== ''));
-    return wires.length > LABELS_MAX ? [] : wires;
+    const labels: { text: string; isKey: boolean; x: number; y: number }[] = [];
+    for (const { edge, middle, end, isBack } of wires.length > LABELS_MAX ? [] : wires) {
+      const keys = edge.keys.join(' ').trim();
+      const isKey = keys !== '' && !isBack;
+      const text = keys || (edge.rate ? rate(edge.rate) : '');
+      const [x, y] = isKey ? end : middle;
+      const covers = labels.some((other) => Math.abs(other.x - x) < 70 && Math.abs(other.y - y) < 17);
+      if (text && !covers) labels.push({ text, isKey, x, y });
+    }
+    return labels;
   });
   /** The picture is one stop of the tab key. */
   const tabStop = $derived([lastEntered, focus].find((one) => byId.has(one ?? '')) ?? cards[0]?.node.id);
@@ -125,13 +134,8 @@
         {/each}
       </ul>
     {/each}
-    {#each labelled as { edge, middle }, at (at)}
-      {#if edge.is_dead_letter || edge.rate !== null || edge.keys.length > 0}
-        <span class="label" style:left="{middle[0]}px" style:top="{middle[1]}px">
-          {#if edge.keys.length > 0}<code>{edge.keys.join(' ')}</code>{/if}
-          {edge.is_dead_letter ? t('page.dead_letters') : edge.rate === null ? '' : rate(edge.rate)}
-        </span>
-      {/if}
+    {#each labelled as { text, isKey, x, y }, at (at)}
+      <span class={['label', { key: isKey }]} style:left="{x}px" style:top="{y}px">{text}</span>
     {/each}
   </div>
 </div>
@@ -185,6 +189,9 @@
     stroke: var(--bad);
     stroke-dasharray: 4 4;
   }
+  .dead:not(.flowing, .dim) {
+    opacity: 0.6;
+  }
   .dots {
     stroke: var(--accent);
     stroke-dasharray: 0 18;
@@ -207,13 +214,12 @@
     translate: -50% -50%;
     pointer-events: none;
   }
-  code {
-    display: block;
-    max-width: 7rem;
+  .key {
+    max-width: 6.5rem;
     overflow: hidden;
     color: var(--ink-2);
-    font-size: 0.68rem;
     text-overflow: ellipsis;
+    translate: calc(-100% - 3px) -50%;
   }
   @media (prefers-reduced-motion: no-preference) {
     /* Few steps, because each one paints the picture anew. */

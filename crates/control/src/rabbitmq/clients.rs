@@ -36,6 +36,15 @@ fn vhost(connection: &ConnectionDetails, topology: &Topology) -> Option<String> 
     Some(topology.namespace_name(connection.namespace?).to_owned())
 }
 
+/// The name that the application has given its connection, or else what the client calls itself.
+pub fn given_name(connection: &ConnectionDetails) -> Box<str> {
+    let amqp = connection.report.amqp.as_ref();
+    let properties = amqp.map(|amqp| arguments::to_shown_json(&amqp.client_properties));
+    let name = (properties.as_ref()).and_then(|all| all.get(CONNECTION_NAME)?.as_str());
+    let name = name.filter(|name| !name.is_empty());
+    name.unwrap_or(&connection.client).into()
+}
+
 pub fn connection(
     connection: &ConnectionDetails,
     topology: &Topology,

@@ -290,11 +290,14 @@ impl GraphBuilder<'_> {
         });
         let ends = Vec::from_iter(ends);
         let has_local_source = ends.iter().any(|(source, ..)| source.is_some());
-        let is_outward = has_local_source || bridge.kind == BridgeKind::Network;
-        let first = bridge.links.iter().take(1);
-        let uris = first.flat_map(|link| [&link.source.uri, &link.target.uri]);
-        let mut peers = uris.filter_map(|uri| BridgeUri::parse(uri.as_deref()?).ok());
-        let peer = peers.find_map(|uri| Some(format!("{}:{}", uri.host()?, uri.port())));
+        let peer_of = |end: &LinkEndReport| {
+            let uri = BridgeUri::parse(end.uri.as_deref()?).ok()?;
+            Some(format!("{}:{}", uri.host()?, uri.port()))
+        };
+        let first = bridge.links.first();
+        let target = first.and_then(|link| peer_of(&link.target));
+        let is_outward = has_local_source || target.is_some() || bridge.kind == BridgeKind::Network;
+        let peer = first.and_then(|link| peer_of(&link.source)).or(target);
         let column = if is_outward { DESTINATIONS } else { ORIGINS };
         let prefix = format!("bridge:{}", bridge.kind.name());
         let at = self.graph.add(FlowNode {

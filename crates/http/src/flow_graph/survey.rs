@@ -8,6 +8,7 @@ use broker::command_batch::TalliedSend;
 use broker::id::{QueueId, SessionId};
 use control::lists;
 use control::queries::{FindNamespace, TakePublishTally};
+use control::rabbitmq::clients::given_name;
 use gateway::frontend::Protocol;
 use gateway::report::GroupReport;
 use server::mailbox::{ControlHandle, LoopEnded};
@@ -156,10 +157,11 @@ impl FlowSurvey {
 fn clients(handle: &ControlHandle) -> Result<HashMap<SessionId, SurveyedClient>, LoopEnded> {
     let mut clients = HashMap::new();
     lists::each_connection(handle, &mut |connection| {
-        let has_own_name = !connection.client.is_empty();
+        let name = given_name(&connection);
+        let has_own_name = !name.is_empty();
         let client = SurveyedClient {
             name: match has_own_name {
-                true => connection.client,
+                true => name,
                 false => connection
                     .peer
                     .remote

@@ -3,7 +3,7 @@
 //!
 //! A link carries one request at a time, and is used again only after a whole answer. The thread that asks blocks;
 //! on the other member each link has a thread, up to [`links::FORWARDS_MAX`].
-//! No link and no thread exists until there is a request.
+//! No link and no thread exists until there is a request, such as the HTTP API's for the leader's samples.
 //!
 //! Invariant: a request is sent once. If its answer is lost, the caller learns that it may have taken effect.
 
