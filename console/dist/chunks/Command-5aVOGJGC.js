@@ -1,1 +1,0 @@
-import{D as e,Kt as t,Yt as n,_n as r,an as i,gn as a,ln as o,qt as s,sn as c,un as l,yn as u}from"../console.js";var d=n(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(n,f){r(f,!0);var p=d(),m=c(p),h=o(m,!0),g=l(m,2);e(g,{get text(){return f.text}}),u(p),i(e=>t(h,e),[()=>f.text.trimEnd()]),s(n,p),a()}export{f as t};
