@@ -29,6 +29,7 @@ pub(super) fn peek(request: &ApiRequest) -> ApiResult<FoundMessages> {
     let (vhost, name) = readable(request)?;
     let (limit, body_bytes_max) = limits(request)?;
     let found = request.ask(&replay::peek(PeekRequest {
+        range: None,
         vhost,
         name,
         selection: selection(request)?,
