@@ -1,4 +1,4 @@
-//! Asks a remote server through its HTTP API. A profile has its address and the user.
+//! Asks a remote server through its HTTP API. A profile has its address, and a user or a token.
 //!
 //! ```toml
 //! [prod]
@@ -6,12 +6,17 @@
 //! user = "ops"
 //! password_file = "/etc/troika/ops.password"
 //! ca = "/etc/troika/ca.pem"
+//!
+//! [cloud]
+//! url = "https://broker.example:15671"
+//! token_command = ["get-token", "--audience", "troika"]
 //! ```
 
 use std::collections::BTreeMap;
 use std::env;
-use std::io::{BufReader, Read};
+use std::io::{self, BufReader, IsTerminal, Read};
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +37,7 @@ use crate::password::read_password;
 
 /// Names another file with profiles.
 const FILE_VARIABLE: &str = "TROIKA_PROFILES";
+const BEARER: &str = "Bearer ";
 const CONNECT_MAX: Duration = Duration::from_secs(10);
 /// A search may take 20 s.
 const ANSWER_MAX: Duration = Duration::from_secs(120);
@@ -43,11 +49,15 @@ struct ServerProfile {
     /// The address of its console, with the prefix if it has one.
     url: String,
     /// An administrator.
-    user: String,
+    user: Option<String>,
     /// Without it and `password_file`, the command asks for the password.
     password: Option<String>,
     /// Its first line is the password.
     password_file: Option<PathBuf>,
+    /// Instead of a user: a file, a variable, or the output of a program has an access token.
+    token_file: Option<PathBuf>,
+    token_variable: Option<String>,
+    token_command: Option<Vec<String>>,
     /// The certificates to trust, in PEM. Default: those that browsers trust.
     ca: Option<PathBuf>,
     /// A client certificate in PEM, for a server that requires one.
@@ -94,6 +104,33 @@ impl ServerProfile {
         profiles?.remove(name).ok_or_else(missing)
     }
 
+    /// The value of the header.
+    fn authorization(&self) -> Result<String, CommandFailure> {
+        let has_password = self.password.is_some() || self.password_file.is_some();
+        let sources = (&self.token_file, &self.token_variable, &self.token_command);
+        let token = match (&self.user, sources) {
+            (Some(user), (None, None, None)) => {
+                return Ok(basic_authorization(user, &self.password()?));
+            }
+            (None, (Some(file), None, None)) if !has_password => read(file)?,
+            (None, (None, Some(name), None)) if !has_password => env::var(name)
+                .map_err(|_| usage(format!("the variable {name} has no token")))?,
+            (None, (None, None, Some(words))) if !has_password => output_of(words)?,
+            _ => {
+                return Err(usage(
+                    "a profile needs either a user with its password, or one of token_file, \
+                     token_variable and token_command"
+                        .into(),
+                ));
+            }
+        };
+        let token = token.trim();
+        match !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            true => Ok(format!("{BEARER}{token}")),
+            false => Err(usage("the profile's token must be one word".into())),
+        }
+    }
+
     fn password(&self) -> Result<String, CommandFailure> {
         if let Some(password) = &self.password {
             return Ok(password.clone());
@@ -116,6 +153,24 @@ impl ServerProfile {
             &certificates(certificate)?,
             key,
         )))
+    }
+}
+
+/// The program may ask the user: it has the terminal.
+fn output_of(words: &[String]) -> Result<String, CommandFailure> {
+    let failed = |reason: String| usage(format!("the profile's token_command {reason}"));
+    let (program, arguments) = words.split_first().ok_or_else(|| failed("is empty".into()))?;
+    let mut command = Command::new(program);
+    // The standard input may be meant for our own command.
+    let input = match io::stdin().is_terminal() {
+        true => Stdio::inherit(),
+        false => Stdio::null(),
+    };
+    let output = command.args(arguments).stdin(input).stderr(Stdio::inherit());
+    let output = (output.output()).map_err(|error| failed(format!("does not start: {error}")))?;
+    match output.status.success() {
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        false => Err(failed(format!("has failed: {}", output.status))),
     }
 }
 
@@ -177,7 +232,7 @@ impl RemoteServer {
         Ok(RemoteServer {
             url: profile.url.trim_end_matches('/').to_owned(),
             agent: agent_with(profile.ca.as_deref(), profile.identity()?)?,
-            authorization: basic_authorization(&profile.user, &profile.password()?),
+            authorization: profile.authorization()?,
         })
     }
 
@@ -207,6 +262,9 @@ impl RemoteServer {
         let text = match (status, answer["reason"].as_str()) {
             (401, Some(NOT_ADMINISTRATOR)) => {
                 "the profile's user is not an administrator".to_owned()
+            }
+            (401, _) if self.authorization.starts_with(BEARER) => {
+                "the profile's token is refused; the server's log says why".to_owned()
             }
             (401, _) => "user name or password of the profile is wrong".to_owned(),
             (404, _) => {
