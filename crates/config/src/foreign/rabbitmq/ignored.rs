@@ -18,10 +18,6 @@ const REFUSED: &ReasonedKeys = &[
         "auth_backends http_dispatch.auth_backends auth_cache.cached_backend",
     ),
     (
-        "Troika does not read this backend's settings",
-        "auth_oauth2",
-    ),
-    (
         "Troika has no list of single certificates; remove the key, and name their authority in ssl_options.cacertfile",
         "trust_store",
     ),
@@ -70,8 +66,8 @@ const FULFILLED: &ReasonedKeys = &[
         "password_hashing_module",
     ),
     (
-        "it applies only with OAuth 2, which is off",
-        "management.oauth_* management.uaa_* management.enable_uaa",
+        "it applies only with management.enable_uaa, which is off",
+        "management.uaa_* management.enable_uaa",
     ),
     (
         "the console keeps no password in the browser",

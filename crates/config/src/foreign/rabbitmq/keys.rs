@@ -8,6 +8,7 @@ mod limits;
 mod listeners;
 mod logins;
 mod mqtt;
+mod oauth;
 mod plugin_ports;
 mod stomp;
 mod stream;
@@ -107,6 +108,7 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
     translator.restrict_other_stomp_ports();
     translator.finish_mqtt();
     translator.finish_streams();
+    translator.finish_oauth();
     translator.close_ports();
     translator.add_http_ports();
     translator.add_vhosts(lines);
@@ -230,6 +232,8 @@ impl<'a> ConfTranslator<'a> {
         let parts: Vec<&str> = key.splitn(3, '.').collect();
         match parts[..] {
             ["listeners", _, ..] => self.take_listener(&key["listeners.".len()..], line),
+            ["auth_oauth2", _, ..] => self.take_oauth(line),
+            ["management", name, ..] if name.starts_with("oauth_") => self.take_sign_on(line),
             ["management" | "prometheus", _, ..] => self.take_http(line),
             ["stomp" | "web_stomp", _, ..] => self.take_stomp_safeguard(line),
             ["mqtt" | "web_mqtt", _, ..] => self.take_mqtt(line),

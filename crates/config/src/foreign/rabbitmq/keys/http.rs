@@ -31,7 +31,7 @@ const RESTRICTIONS: [(&str, HttpFeature); 3] = [
     ("management.restrictions.quorum_queue_replica_operations.disabled", HttpFeature::ReplicaChanges),
 ];
 
-const NO_OAUTH: &str = "Troika has no OAuth 2; remove the key, and create users with passwords";
+const NO_UAA: &str = "as in RabbitMQ 4, the console needs management.oauth_enabled and oauth_client_id instead";
 
 impl ConfTranslator<'_> {
     /// Whether `management.listener.*` describes a port with TLS.
@@ -70,11 +70,12 @@ impl ConfTranslator<'_> {
             "management.http.max_body_size" => {
                 self.set_at_most("http.max_body_size", number(value)?, HttpConfig::BODY_BYTES_MAX as i64, line)
             }
+            "management.disable_basic_auth" if self.takes_only_tokens() => Ok(KeyOutcome::Taken("logins.api_backends".into())),
             "management.disable_basic_auth" if is_on(value)? => Ok(KeyOutcome::Changed(
-                "Troika has no OAuth 2, so the ports of the HTTP APIs stay closed unless you set them".into(),
+                "no backend takes tokens, so the ports of the HTTP APIs stay closed unless you set them".into(),
             )),
             "management.disable_basic_auth" => as_it_is("the API takes passwords"),
-            "management.oauth_enabled" | "management.enable_uaa" if is_on(value)? => Err(NO_OAUTH.into()),
+            "management.enable_uaa" if is_on(value)? => Err(NO_UAA.into()),
             "management.cors.allow_origins" if value == "none" => as_it_is("no other site may use the API"),
             "prometheus.tcp.port" => self.copy("listeners.metrics", line),
             "prometheus.tcp.ip" => self.take_address(&["metrics"], line),
@@ -172,7 +173,7 @@ impl ConfTranslator<'_> {
         let is_set = |line: &&ConfLine| is_on(&line.value) == Ok(true);
         if let Some(line) = self
             .first_line("management.disable_basic_auth")
-            .filter(is_set)
+            .filter(|line| is_set(line) && !self.takes_only_tokens())
         {
             self.close(
                 &[
