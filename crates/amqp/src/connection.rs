@@ -116,6 +116,12 @@ impl AmqpMachine {
         }
     }
 
+    /// Raises the frame limit until [`AmqpMachine::tuned`], for a login with large credentials.
+    pub fn widen_handshake(&mut self, octets: u32) {
+        let octets = FrameMax::BEFORE_TUNE.octets().saturating_add(octets);
+        self.frame_max = FrameMax::new(octets).unwrap_or(FrameMax::BEFORE_TUNE);
+    }
+
     /// Applies the result of tune and tune-ok. A server calls it on tune-ok, a client when sending
     /// it.
     pub fn tuned(&mut self, tuning: &Tuning) {

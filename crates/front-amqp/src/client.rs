@@ -25,6 +25,8 @@ pub(crate) struct AmqpClientInfo {
     pub challenged: Option<ChallengedClient>,
     /// Set while the password is checked.
     pub awaited_login: Option<AwaitedLogin>,
+    /// Set while the token of update-secret is checked.
+    pub is_renewing: bool,
 }
 
 /// A client that was asked for its password.
@@ -60,6 +62,7 @@ impl AmqpClientInfo {
             capabilities: ClientCapabilities::default(),
             challenged: None,
             awaited_login: None,
+            is_renewing: false,
         }
     }
 
@@ -143,6 +146,10 @@ impl AmqpClientInfo {
 
     pub fn rights(&self) -> &Rights {
         &self.rights
+    }
+
+    pub fn rights_mut(&mut self) -> &mut Rights {
+        &mut self.rights
     }
 
     /// Checks the user id that a message claims.

@@ -105,12 +105,8 @@ impl AmqpConnection {
                 self.announce("connection.created", Self::connection_headers, scope);
                 Ok(())
             }
-            (AmqpConnectionPhase::Running, Method::ConnectionUpdateSecret { .. }) => {
-                // For its own users, RabbitMQ ignores the secret, too, but checks their rights again.
-                self.check_vhost(scope)?;
-                self.send(0, &Method::ConnectionUpdateSecretOk, scope);
-                self.cancel_unauthorized(scope);
-                Ok(())
+            (AmqpConnectionPhase::Running, Method::ConnectionUpdateSecret { new_secret, .. }) => {
+                self.update_secret(new_secret, scope)
             }
             (
                 AmqpConnectionPhase::Running
@@ -178,7 +174,7 @@ impl AmqpConnection {
     }
 
     /// Whether the user may still enter the virtual host.
-    fn check_vhost(&self, scope: &AmqpScope<'_, '_>) -> Result<(), AmqpError> {
+    pub fn check_vhost(&self, scope: &AmqpScope<'_, '_>) -> Result<(), AmqpError> {
         let (refusal, user) = (EntryRefusal::NoPermission, self.client.user_name());
         match self.client.rights().is_admitted(scope.cx) {
             true => Ok(()),
@@ -266,6 +262,11 @@ impl AmqpConnection {
 
     /// The password was checked.
     pub fn login_finished(&mut self, result: Result<User, Denied>, scope: &mut AmqpScope<'_, '_>) {
+        if std::mem::take(&mut self.client.is_renewing)
+            && self.phase() == AmqpConnectionPhase::Running
+        {
+            return self.renewal_finished(result, scope);
+        }
         let login = self.client.awaited_login.take();
         // The server may have closed the connection meanwhile.
         if let Some(AwaitedLogin { mechanism, name }) = login

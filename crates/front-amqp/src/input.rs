@@ -58,9 +58,11 @@ struct NextFrame<'a> {
 }
 
 impl AmqpInput {
-    pub fn new(limits: AmqpLimits) -> AmqpInput {
+    pub fn new(limits: AmqpLimits, token_bytes_max: usize) -> AmqpInput {
+        let mut machine = AmqpMachine::server(limits);
+        machine.widen_handshake(token_bytes_max as u32);
         AmqpInput {
-            machine: AmqpMachine::server(limits),
+            machine,
             parked: ParkedFrames::default(),
             answered: VecDeque::new(),
             hold: None,

@@ -48,6 +48,7 @@ mod publish;
 mod queue;
 mod refused_change;
 mod rehearsal;
+mod renewal;
 mod report;
 mod settings;
 mod settling;
@@ -201,10 +202,11 @@ impl Frontend for AmqpFrontend {
             message_size_max: settings.message_size_max,
             ..AmqpLimits::default()
         };
+        let token_bytes = cx.access.token_bytes_max();
         let slot = AmqpConnectionSlot {
-            input: AmqpInput::new(limits),
+            input: AmqpInput::new(limits, token_bytes),
             stomp: (peer.protocol == Protocol::Stomp)
-                .then(|| Box::new(StompAdapter::new(&self.shared.stomp, cx.now))),
+                .then(|| Box::new(StompAdapter::new(&self.shared.stomp, token_bytes, cx.now))),
             connection: AmqpConnection::new(session, peer, settings, cx.now),
             timer: None,
             is_collected: false,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use amqp10::MIN_MAX_FRAME_SIZE;
 use broker::counters::ClientCounters;
-use broker::id::{ConsumerId, Millis, NamespaceId, SessionId};
+use broker::id::{ConsumerId, Millis, NamespaceId, SessionId, Token};
 use broker::map::IdMap;
 use gateway::frontend::Peer;
 use gateway::guard::Rights;
@@ -41,6 +41,8 @@ pub(crate) struct Amqp10ClientState {
     pub backlog_bytes: usize,
     /// The rights of its consumers are checked again when the batch ends.
     pub has_renewed_token: bool,
+    /// Set while a new token is checked: its request waits for this one.
+    pub renewal: Option<Token>,
     pub jms: JmsClient,
     /// Closes the connection after the current frame or event.
     pub failure: Option<Amqp10Error>,
@@ -71,6 +73,7 @@ impl Amqp10ClientState {
             unfinished_bytes: 0,
             backlog_bytes: 0,
             has_renewed_token: false,
+            renewal: None,
             jms: JmsClient::new(namespace),
             failure: None,
         }

@@ -45,6 +45,7 @@ use broker::id::{Millis, QueueId, SessionId};
 use broker::map::IdMap;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
+use gateway::expiry::EXPIRED;
 use gateway::frontend::{Alarms, Context, Frontend, Peer};
 use jms::SharedJms;
 
@@ -185,6 +186,11 @@ impl Frontend for Amqp10Frontend {
             connection.rights_decided();
             connection.follow_undecided(scope);
         });
+    }
+
+    fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        let error = Amqp10Error::new(condition::UNAUTHORIZED_ACCESS, EXPIRED);
+        self.with(session, cx, |_, scope| scope.client.fail(error));
     }
 
     fn login_finished(

@@ -54,6 +54,7 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use broker::map::IdMap;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
+use gateway::expiry::EXPIRED;
 use gateway::frontend::{Alarms, Context, Frontend, Peer};
 use jms::SharedJms;
 use mqtt::MqttReason;
@@ -197,6 +198,12 @@ impl Frontend for MqttFrontend {
 
     fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
         self.with(session, cx, MqttConnection::rights_decided);
+    }
+
+    /// With RabbitMQ's reason code.
+    fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        let fault = MqttFault::new(MqttReason::MAXIMUM_CONNECT_TIME, EXPIRED);
+        self.with(session, cx, |_, _| Err(fault));
     }
 
     fn login_finished(

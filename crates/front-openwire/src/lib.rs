@@ -171,8 +171,11 @@ impl OpenwireFrontend {
 
 impl Frontend for OpenwireFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
-        let wire = ClientWire::new(&peer, self.shared.networks.dialled_peer(session), cx.now);
-        let stomp = (peer.protocol == Protocol::Stomp).then(|| Box::new(StompConnection::new()));
+        let mut wire = ClientWire::new(&peer, self.shared.networks.dialled_peer(session), cx.now);
+        let token_bytes = cx.access.token_bytes_max();
+        wire.codec.expect_token(token_bytes);
+        let stomp =
+            (peer.protocol == Protocol::Stomp).then(|| Box::new(StompConnection::new(token_bytes)));
         self.connections.insert(Box::new(ServedConnection {
             client: OpenwireClientInfo::new(session, peer),
             wire,
@@ -220,6 +223,10 @@ impl Frontend for OpenwireFrontend {
 
     fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
         self.with(session, cx, OpenwireConnection::rights_decided);
+    }
+
+    fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, |_, scope| scope.end_for_expiry());
     }
 
     fn login_finished(

@@ -236,9 +236,14 @@ impl StreamConnection {
             Err(Denied { remedy: Some(_) }) => StreamCode::LOOPBACK_ONLY,
             Err(Denied { remedy: None }) => StreamCode::AUTHENTICATION_FAILURE,
             Ok(user) if !self.is_open() => return self.admit(correlation, user, scope),
-            Ok(user) if **user.id() != *self.user_id() => StreamCode::CANNOT_CHANGE_USERNAME,
-            Ok(_) if !self.rights.is_admitted(scope.cx) => StreamCode::VHOST_ACCESS_FAILURE,
-            Ok(_) => return self.answer_sasl(correlation, StreamCode::OK, scope),
+            Ok(user) => match scope.cx.renew(self.session, &mut self.rights, user) {
+                false => StreamCode::CANNOT_CHANGE_USERNAME,
+                true if !self.rights.is_admitted(scope.cx) => StreamCode::VHOST_ACCESS_FAILURE,
+                true => {
+                    self.answer_sasl(correlation, StreamCode::OK, scope);
+                    return self.review_rights(scope);
+                }
+            },
         };
         self.refuse_login(correlation, code, scope);
     }

@@ -144,7 +144,10 @@ impl StreamConnection {
     fn frame_bytes_max(&self, scope: &StreamScope<'_, '_>) -> u32 {
         match self.is_open() {
             true => self.terms.frame_bytes_max,
-            false => scope.shared.settings.frame_bytes_before_open,
+            false => {
+                let token = scope.cx.access.token_bytes_max() as u32;
+                (scope.shared.settings.frame_bytes_before_open).saturating_add(token)
+            }
         }
     }
 

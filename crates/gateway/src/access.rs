@@ -19,6 +19,9 @@ pub(crate) use grants::{CLIENT_ID_VARIABLE, VhostGrants};
 pub use grants::{GRANTS_MAX, Grant, Grants};
 pub use user::{ADMINISTRATOR, ANONYMOUS, OutsideLogin, RightsSource, User, UserKind};
 
+/// Of an access token. Those of users in many groups have 8 KB and more.
+pub const TOKEN_BYTES_MAX: usize = 32 << 10;
+
 #[derive(Clone, Copy)]
 pub enum Credentials<'a> {
     /// None were sent.
@@ -141,6 +144,12 @@ pub trait Access {
     /// Whether any user can sign requests. Otherwise an unauthenticated peer's large request need
     /// not be buffered to check its signature.
     fn has_signing_users(&self) -> bool;
+
+    /// By how much a frame before the login may be larger than its protocol allows: [`TOKEN_BYTES_MAX`] if a backend
+    /// takes tokens.
+    fn token_bytes_max(&self) -> usize {
+        0
+    }
 
     /// Why the operator's rule for passwords refuses a new secret. Simulations have no rule.
     fn check_new_secret(&self, _secret: &str) -> Result<(), String> {

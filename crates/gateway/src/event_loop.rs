@@ -42,8 +42,12 @@ use broker::topology::Topology;
 
 use crate::access::{Access, RightsDecision, RightsQuestion};
 use crate::dial::DialFailure;
+use crate::expiry::Expiries;
 use crate::flow_watch::FlowWatch;
-use crate::frontend::{Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory};
+use crate::frontend::{
+    Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory,
+    UNAUTHENTICATED_BYTES_MAX,
+};
 use crate::frontends::Frontends;
 use crate::guard::{Decisions, GuardedCommands};
 use crate::input_shares::InputShares;
@@ -176,6 +180,7 @@ pub struct EventLoop<E, C, A> {
     alarms: Alarms,
     decisions: Decisions,
     shares: InputShares,
+    expiries: Expiries,
     /// Connections whose input waits for the next turn: see [`Context::is_turn_over`].
     interrupted: BTreeSet<SessionId>,
     /// Those that have gone on in this turn.
@@ -208,6 +213,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             alarms: Alarms::NONE,
             decisions: Decisions::default(),
             shares: InputShares::default(),
+            expiries: Expiries::default(),
             interrupted: BTreeSet::new(),
             continued: Vec::new(),
             entropy: Box::new(entropy),
@@ -224,6 +230,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.alarms = Alarms::NONE;
         self.decisions = Decisions::default();
         self.shares = InputShares::default();
+        self.expiries = Expiries::default();
         self.interrupted.clear();
         if let Some(budget) = self.connections.output_budget_mut() {
             budget.forget_all();
@@ -249,6 +256,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         let own = [
             self.engine.deadline(),
             self.shares.deadline(),
+            self.expiries.deadline(self.ahead_ms),
             self.decisions.deadline(),
             interrupted,
             output,
@@ -292,6 +300,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 frontend.tick(cx);
             }
         });
+        while let Some(session) = self.expiries.take_due(self.now, self.ahead_ms) {
+            self.with_frontend(session, |frontend, cx| frontend.grants_expired(session, cx));
+        }
         self.check_output();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
         while let Some(session) = self.decisions.take_overdue(self.now) {
@@ -398,6 +409,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             cx.topology.exhaustions().filter_steps().reset();
             (frontend.received(session, bytes, cx), cx.is_turn_over())
         });
+        if bytes.len() - consumed >= UNAUTHENTICATED_BYTES_MAX {
+            self.expect_token(session);
+        }
         if is_turn_over {
             self.interrupted.insert(session);
         }
@@ -413,6 +427,15 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             self.commands.mark_flood(earlier);
         }
         consumed
+    }
+
+    /// Before the login, the buffer of a connection grows only if a token may have filled it.
+    fn expect_token(&mut self, session: SessionId) {
+        let topology = self.engine.topology();
+        let token = self.access.access(topology, self.now).token_bytes_max();
+        if token > 0 {
+            (self.connections).expect_frame(session, UNAUTHENTICATED_BYTES_MAX + token);
+        }
     }
 
     /// Passes the unread bytes of a connection to its front end.
@@ -454,6 +477,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// A connection is closed. Must be called once for each.
     pub fn closed(&mut self, session: SessionId) {
         self.shares.closed(session);
+        self.expiries.set(session, None);
         self.interrupted.remove(&session);
         if let Some(recorder) = self.engine.timeline_recorder() {
             recorder.connection_closed(session);
@@ -587,6 +611,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             decisions: &self.decisions,
             entropy: &mut *self.entropy,
             next_consumer: &mut self.next_consumer,
+            expiries: &mut self.expiries,
         };
         let result = act(&mut self.frontends, &mut cx);
         self.frontends.end_call();

@@ -19,6 +19,7 @@ use broker::topology::{Namespace, Topology, TopologyChange, TopologyFact, Topolo
 
 use crate::access::{Access, Credentials, Denied, User};
 use crate::dial::{DialFailure, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
+use crate::expiry::{EXPIRED, Expiries};
 use crate::guard::{Decisions, Exception, GuardedCommands};
 use crate::operated::OperatedFrontend;
 use crate::output_budget::OutputBudget;
@@ -157,6 +158,7 @@ pub struct Context<'a> {
     pub entropy: &'a mut dyn FnMut() -> u64,
     /// Consumer ids are unique per process, across all front ends.
     pub next_consumer: &'a mut u64,
+    pub(crate) expiries: &'a mut Expiries,
 }
 
 impl<'a> Context<'a> {
@@ -249,10 +251,11 @@ impl<'a> Context<'a> {
         let max = known.and_then(|known| known.connections_max);
         let max = max.filter(|_| replaced != ReplacedConnection::OfSameUser);
         let max = max.unwrap_or(u64::MAX);
-        match self.connections.set_user(session, user.id(), max) {
-            true => Ok(()),
-            false => Err(EntryRefusal::UserLimit(max)),
+        if !self.connections.set_user(session, user.id(), max) {
+            return Err(EntryRefusal::UserLimit(max));
         }
+        self.expiries.set(session, user.expires());
+        Ok(())
     }
 
     /// Whether a login with a certificate for this name is worth a try.
@@ -320,7 +323,7 @@ impl<'a> Context<'a> {
 }
 
 /// Buffer limit of an unauthenticated connection: unread plus unsent bytes. Every frame that
-/// authentication needs is smaller.
+/// authentication needs is smaller, unless it has a token: see [`Access::token_bytes_max`].
 pub const UNAUTHENTICATED_BYTES_MAX: usize = 8 * 1024;
 /// A front end stops answering an unauthenticated peer while more than this is unsent. This limit,
 /// one more answer and the unread input together stay below [`UNAUTHENTICATED_BYTES_MAX`].
@@ -512,6 +515,11 @@ pub trait Frontend: OperatedFrontend {
     /// The decisions that a [rehearsal](crate::guard::Rehearsal) has waited for are known. The front end tries again
     /// what it has put aside. Its unread input is offered afterwards.
     fn rights_decided(&mut self, _session: SessionId, _cx: &mut Context<'_>) {}
+
+    /// The [grants](crate::expiry) of the connection's user have expired. The connection must end.
+    fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.disconnect(session, EXPIRED, cx);
+    }
 
     /// The topology changed. Every front end gets this before the client that made the change gets
     /// its answer.

@@ -22,6 +22,7 @@ pub mod access;
 pub mod bridges;
 pub mod dial;
 pub mod event_loop;
+pub mod expiry;
 pub mod first_bytes;
 mod flood_allowance;
 pub mod flow_watch;

@@ -75,6 +75,11 @@ impl OpenwireDecoder {
         };
     }
 
+    /// Raises the limit of a frame before the peer has authenticated, for a login with large credentials.
+    pub fn widen_handshake(&mut self, bytes: usize) {
+        self.frame_bytes_max = UNAUTHENTICATED_FRAME_BYTES_MAX + bytes;
+    }
+
     /// Sets the largest frame, without its size prefix, after the peer has authenticated. Also
     /// raises the cache limit to [`CACHE_BYTES_MAX`].
     pub fn allow_frames_of(&mut self, frame_bytes_max: usize) {

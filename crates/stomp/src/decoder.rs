@@ -26,6 +26,25 @@ pub struct StompLimits {
     pub frame_bytes_max: usize,
 }
 
+impl StompLimits {
+    /// One header may fill the frame, because it may have a token.
+    pub fn before_login(frame_bytes_max: usize) -> StompLimits {
+        let usual = StompLimits::default();
+        StompLimits {
+            line_bytes_max: usual.line_bytes_max.max(frame_bytes_max),
+            frame_bytes_max,
+            ..usual
+        }
+    }
+
+    pub fn log_in(&mut self, frame_bytes_max: usize) {
+        *self = StompLimits {
+            frame_bytes_max,
+            ..StompLimits::default()
+        };
+    }
+}
+
 impl Default for StompLimits {
     /// Those of ActiveMQ.
     fn default() -> StompLimits {

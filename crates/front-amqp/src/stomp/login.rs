@@ -181,7 +181,9 @@ impl StompAdapter {
         self.session_name = names::generated("session-", scope.cx.entropy);
         self.jms = JmsIdentity::open(&self.session_name, &login.client_id, conn, scope);
         self.decoder.version = login.version;
-        self.decoder.limits.frame_bytes_max = scope.shared.stomp.frame_bytes_max;
+        self.decoder
+            .limits
+            .log_in(scope.shared.stomp.frame_bytes_max);
         let beats = self.liveness.start(login.beats, scope.cx.now);
         if login.is_implicit {
             return;

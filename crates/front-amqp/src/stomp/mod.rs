@@ -114,12 +114,15 @@ enum FrameProgress {
 }
 
 impl StompAdapter {
-    pub fn new(settings: &RabbitmqStompSettings, now: Millis) -> StompAdapter {
+    pub fn new(
+        settings: &RabbitmqStompSettings,
+        token_bytes_max: usize,
+        now: Millis,
+    ) -> StompAdapter {
         StompAdapter {
-            decoder: StompDecoder::new(StompLimits {
-                frame_bytes_max: CONNECT_BYTES_MAX,
-                ..StompLimits::default()
-            }),
+            decoder: StompDecoder::new(StompLimits::before_login(
+                CONNECT_BYTES_MAX + token_bytes_max,
+            )),
             session_name: String::new(),
             jms: JmsIdentity::default(),
             liveness: StompLiveness::new(now, settings.login_limit_ms),

@@ -140,7 +140,12 @@ impl Amqp10Connection {
         }
     }
 
-    fn answered(&mut self, token: Token, answer: BrokerAnswer, scope: &mut Amqp10Scope<'_, '_>) {
+    pub(super) fn answered(
+        &mut self,
+        token: Token,
+        answer: BrokerAnswer,
+        scope: &mut Amqp10Scope<'_, '_>,
+    ) {
         match (Amqp10Token::from(token), answer) {
             (Amqp10Token::Publish { .. }, Ok(_)) => {
                 self.published(token, TransferVerdict::Accepted, scope)

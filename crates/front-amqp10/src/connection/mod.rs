@@ -125,7 +125,7 @@ impl Amqp10Connection {
         }
         let bytes_max = match scope.client.rights.user() {
             Some(_) => scope.shared.settings.frame_max,
-            None => UNAUTHENTICATED_BYTES_MAX as u32,
+            None => (UNAUTHENTICATED_BYTES_MAX + scope.cx.access.token_bytes_max()) as u32,
         };
         let frame = Frame::split(input, bytes_max).unwrap_or_else(|malformed| {
             self.lose_framing(&malformed.into(), scope);
@@ -264,7 +264,7 @@ impl Amqp10Connection {
     }
 
     pub fn has_work(&self, client: &Amqp10ClientState) -> bool {
-        !self.unfinished.is_empty() || !client.accepted.is_empty()
+        !self.unfinished.is_empty() || !client.accepted.is_empty() || client.has_renewed_token
     }
 
     /// Ends a batch: sends settlements, dispositions and credit.

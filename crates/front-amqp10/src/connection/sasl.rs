@@ -2,6 +2,7 @@
 
 use amqp::SaslMechanism;
 use amqp10::{SaslBody, SaslChallenge, SaslCode, SaslMechanisms, SaslOutcome, Symbols, condition};
+use broker::event::CommandAnswer;
 use gateway::access::{Credentials, Denied, Login, User};
 use gateway::frontend::TlsIdentity;
 use gateway::guard::Rights;
@@ -9,6 +10,7 @@ use gateway::guard::Rights;
 use super::{Amqp10Connection, Amqp10Phase};
 use crate::error::Amqp10Error;
 use crate::observation::events;
+use crate::rabbitmq::management::token;
 use crate::scope::Amqp10Scope;
 
 /// The server lets no user with this tag log in with AMQP 0-9-1.
@@ -108,6 +110,10 @@ impl Amqp10Connection {
         result: Result<User, Denied>,
         scope: &mut Amqp10Scope<'_, '_>,
     ) {
+        if let Some(awaited) = scope.client.renewal.take() {
+            token::use_login(result, scope);
+            return self.answered(awaited, Ok(CommandAnswer::Done), scope);
+        }
         // The server may have closed the connection meanwhile.
         if self.phase != Amqp10Phase::Authenticating {
             return;

@@ -56,7 +56,7 @@ impl StompConnection {
         }
         let settings = &scope.shared.settings;
         (self.decoder.version, scope.wire.stomp().version) = (version, version);
-        self.decoder.limits.frame_bytes_max = settings.accepted_frame_bytes();
+        self.decoder.limits.log_in(settings.accepted_frame_bytes());
         // Both sides get as much time again for the network.
         let (interval_ms, silence_ms) = (beats.sends_ms / 2, beats.wants_ms.saturating_mul(2));
         let keep_alive = &mut scope.wire.keep_alive;

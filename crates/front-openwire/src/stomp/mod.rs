@@ -105,12 +105,11 @@ impl StompOutput {
 }
 
 impl StompConnection {
-    pub fn new() -> StompConnection {
+    pub fn new(token_bytes_max: usize) -> StompConnection {
         StompConnection {
-            decoder: StompDecoder::new(StompLimits {
-                frame_bytes_max: CONNECT_BYTES_MAX,
-                ..StompLimits::default()
-            }),
+            decoder: StompDecoder::new(StompLimits::before_login(
+                CONNECT_BYTES_MAX + token_bytes_max,
+            )),
 
             id: JavaString::default(),
 

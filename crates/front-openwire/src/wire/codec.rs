@@ -28,6 +28,11 @@ impl OpenwireCodec {
         }
     }
 
+    /// Before the login.
+    pub fn expect_token(&mut self, bytes_max: usize) {
+        self.decoder.widen_handshake(bytes_max);
+    }
+
     /// Everything that follows has the agreed format.
     pub fn negotiated(&mut self, agreed: &Negotiated) {
         self.decoder.switch(agreed);

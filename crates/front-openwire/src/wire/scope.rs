@@ -9,10 +9,13 @@ use broker::topology::TopologyChange;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
 use declarations::forbidden::Forbidden;
+use gateway::expiry::EXPIRED;
 use gateway::frontend::{CloseMode, Context};
 use gateway::guard::{PermittedCommand, SessionCommand};
 use jms::JmsState;
-use openwire::{BaseCommand, ConnectionError, ExceptionResponse, OpenwireCommand, Response};
+use openwire::{
+    BaseCommand, ConnectionError, ExceptionClass, ExceptionResponse, OpenwireCommand, Response,
+};
 
 use super::ClientWire;
 use super::token::OpenwireToken;
@@ -99,6 +102,17 @@ impl OpenwireScope<'_, '_> {
     pub fn end_connection(&mut self, reason: &str, how: CloseMode) {
         self.cx.connections.set_end_reason(self.session, reason);
         self.close_connection(how);
+    }
+
+    /// A JMS client passes the error to its exception listener.
+    pub fn end_for_expiry(&mut self) {
+        if self.wire.stomp.is_some() {
+            self.explain_close(EXPIRED);
+        } else if !self.wire.lifecycle.is_closing() {
+            let error = OpenwireError::new(ExceptionClass::Security, EXPIRED);
+            self.fail(BaseCommand::default(), &error);
+        }
+        self.end_connection(EXPIRED, CloseMode::AfterFlush);
     }
 
     /// Closes the connection at once. If it is a bridge, the broker that has dialled it tries again.

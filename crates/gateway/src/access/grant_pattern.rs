@@ -105,6 +105,11 @@ impl GrantPattern {
         }
     }
 
+    /// Its variables are not replaced.
+    pub fn is_match(&self, name: &str) -> bool {
+        self.matches(name, &mut StepBudget::new(NamePattern::STEPS_MAX))
+    }
+
     /// Matches nothing when the budget is used up.
     pub(super) fn matches(&self, name: &str, budget: &mut StepBudget) -> bool {
         match &self.0.form {

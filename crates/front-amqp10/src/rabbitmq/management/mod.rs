@@ -272,6 +272,6 @@ fn execute(request: ManagementRequest, scope: &mut Amqp10Scope<'_, '_>) -> Manag
             bindings::bind(&binding, &arguments, scope)
         }
         ManagementRequest::Unbind { binding, digest } => bindings::unbind(&binding, &digest, scope),
-        ManagementRequest::RenewToken => token::renew(scope),
+        ManagementRequest::RenewToken(new) => token::renew(&new.0, scope),
     }
 }

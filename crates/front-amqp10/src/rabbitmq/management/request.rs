@@ -26,7 +26,15 @@ pub(super) enum ManagementRequest {
         binding: RequestedBinding,
         digest: String,
     },
-    RenewToken,
+    RenewToken(RenewedToken),
+}
+
+pub(super) struct RenewedToken(pub Box<[u8]>);
+
+impl std::fmt::Debug for RenewedToken {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("RenewedToken(…)")
+    }
 }
 
 /// The body of a declaration, with the defaults of what it omits.
@@ -108,8 +116,8 @@ impl ManagementRequest {
                     binding: RequestedBinding::parse(segment, ';')?,
                     digest: parameter(segment, ';', "args")?.ok_or_else(|| missing("'args'"))?,
                 },
-                ("PUT", ["", "auth", "tokens"], "") if body.as_binary().is_some() => {
-                    Self::RenewToken
+                ("PUT", ["", "auth", "tokens"], "") if let Some(token) = body.as_binary() => {
+                    Self::RenewToken(RenewedToken(token.into()))
                 }
                 _ => {
                     return Err(ManagementFailure::bad_request(format!(
@@ -142,7 +150,7 @@ impl ManagementRequest {
             Self::DeleteExchange(name) => (ChangeKind::DeleteAddress, name.clone()),
             Self::Bind { binding, .. } => (ChangeKind::Bind, named(binding)),
             Self::Unbind { binding, .. } => (ChangeKind::Unbind, named(binding)),
-            Self::ShowQueue(_) | Self::ListBindings(_) | Self::RenewToken => return None,
+            Self::ShowQueue(_) | Self::ListBindings(_) | Self::RenewToken(_) => return None,
         })
     }
 }
