@@ -113,8 +113,9 @@ impl ServerProfile {
                 return Ok(basic_authorization(user, &self.password()?));
             }
             (None, (Some(file), None, None)) if !has_password => read(file)?,
-            (None, (None, Some(name), None)) if !has_password => env::var(name)
-                .map_err(|_| usage(format!("the variable {name} has no token")))?,
+            (None, (None, Some(name), None)) if !has_password => {
+                env::var(name).map_err(|_| usage(format!("the variable {name} has no token")))?
+            }
             (None, (None, None, Some(words))) if !has_password => output_of(words)?,
             _ => {
                 return Err(usage(
@@ -159,14 +160,19 @@ impl ServerProfile {
 /// The program may ask the user: it has the terminal.
 fn output_of(words: &[String]) -> Result<String, CommandFailure> {
     let failed = |reason: String| usage(format!("the profile's token_command {reason}"));
-    let (program, arguments) = words.split_first().ok_or_else(|| failed("is empty".into()))?;
+    let (program, arguments) = words
+        .split_first()
+        .ok_or_else(|| failed("is empty".into()))?;
     let mut command = Command::new(program);
     // The standard input may be meant for our own command.
     let input = match io::stdin().is_terminal() {
         true => Stdio::inherit(),
         false => Stdio::null(),
     };
-    let output = command.args(arguments).stdin(input).stderr(Stdio::inherit());
+    let output = command
+        .args(arguments)
+        .stdin(input)
+        .stderr(Stdio::inherit());
     let output = (output.output()).map_err(|error| failed(format!("does not start: {error}")))?;
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),

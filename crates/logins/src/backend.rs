@@ -12,6 +12,7 @@ use config::logins::LoginTlsConfig;
 use gateway::access::{Grants, RightsQuestion};
 use rustls::ClientConfig;
 
+use crate::oauth::SignOn;
 use crate::{Secret, Steps};
 
 pub type Answering<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendFailure>> + Send + 'a>>;
@@ -37,6 +38,11 @@ pub trait LoginBackend: Send + Sync {
     /// backend is not asked. With `true`, no later one sees the password while this one is slow or down.
     fn recognizes(&self, _password: &Secret) -> Option<bool> {
         None
+    }
+
+    /// The ways in which the console can get a credential for it.
+    fn sign_ons(&self) -> &[Arc<SignOn>] {
+        &[]
     }
 }
 

@@ -23,6 +23,7 @@ mod health;
 mod http_backend;
 mod ldap;
 pub mod net;
+pub mod oauth;
 mod open;
 mod secret;
 mod service;

@@ -13,7 +13,7 @@ pub(crate) fn open(
     setup: &BackendSetup,
 ) -> Result<Arc<dyn LoginBackend>, String> {
     match kind {
-        BackendKind::Oauth => Err("this program has no such backend".into()),
+        BackendKind::Oauth => crate::oauth::open(&config.oauth, setup),
 
         BackendKind::Http => http_backend::open(config, setup),
 

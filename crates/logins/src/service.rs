@@ -8,6 +8,7 @@ use config::logins::{BackendKind, ChainStep, LoginsConfig};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::health::BackendHealth;
+use crate::oauth::SignOn;
 use crate::supervised::SupervisedBackend;
 use crate::{BackendReport, BackendSetup, Chain, LoginBackend, ReadTls, open};
 
@@ -90,6 +91,22 @@ impl LoginService {
         self.chains().api.clone()
     }
 
+    /// Whether the password of a client may be a token.
+    pub fn takes_tokens(&self) -> bool {
+        self.chains().clients.as_ref().is_some_and(has_oauth)
+    }
+
+    /// The console's single sign-ons.
+    pub fn sign_ons(&self) -> Vec<Arc<SignOn>> {
+        let chains = self.chains();
+        let api = chains.api.iter().filter(|chain| has_oauth(chain));
+        let backends = api.flat_map(|chain| chain.backends.iter());
+        backends
+            .flat_map(|it| it.backend.sign_ons())
+            .cloned()
+            .collect()
+    }
+
     /// One for each outside backend in use.
     pub fn reports(&self) -> Vec<BackendReport> {
         let chains = self.chains();
@@ -122,6 +139,10 @@ impl LoginService {
         let started = started.map_err(|error| format!("cannot start a thread: {error}"))?;
         Ok(runtime.insert(started).handle().clone())
     }
+}
+
+fn has_oauth(chain: &Chain) -> bool {
+    chain.steps.iter().any(|step| step.has(BackendKind::Oauth))
 }
 
 impl Drop for LoginService {

@@ -217,7 +217,9 @@ impl OauthConfig {
             ("console.issuer", &console.issuer),
             ("console.metadata_url", &console.metadata_url),
         ] {
-            let checked = url.as_ref().map(|it| check_provider_url(it, self.tls.verify));
+            let checked = url
+                .as_ref()
+                .map(|it| check_provider_url(it, self.tls.verify));
             checked.transpose().map_err(|why| format!("{key}: {why}"))?;
         }
         if let Some(name) = (self.algorithms.iter()).find(|it| !ALGORITHMS.contains(&it.as_str())) {
@@ -239,7 +241,11 @@ impl OauthConfig {
                 "issuer, jwks_uri, keys or secret must be set",
             ),
             (
-                !has_published_keys && self.default_key.as_ref().is_some_and(is_default_key_missing),
+                !has_published_keys
+                    && self
+                        .default_key
+                        .as_ref()
+                        .is_some_and(is_default_key_missing),
                 "default_key must be the id of one of the keys",
             ),
             (
@@ -297,15 +303,39 @@ mod tests {
         for (lines, expected) in [
             (issuer, ""),
             ("audience = 'a'\nissuer = 'http://[::1]:80/realm'", ""),
-            ("audience = 'a'\nissuer = 'http://id'\ntls.verify = false", ""),
-            ("audience = 'a'\nissuer = 'http://id'", "oauth.issuer: the address must begin"),
-            ("audience = 'a'\njwks_uri = 'http://localhost:1@id'", "must not have a user"),
-            ("audience = 'a'", "issuer, jwks_uri, keys or secret must be set"),
-            ("issuer = 'https://id.example'", "oauth.audience must be set"),
+            (
+                "audience = 'a'\nissuer = 'http://id'\ntls.verify = false",
+                "",
+            ),
+            (
+                "audience = 'a'\nissuer = 'http://id'",
+                "oauth.issuer: the address must begin",
+            ),
+            (
+                "audience = 'a'\njwks_uri = 'http://localhost:1@id'",
+                "must not have a user",
+            ),
+            (
+                "audience = 'a'",
+                "issuer, jwks_uri, keys or secret must be set",
+            ),
+            (
+                "issuer = 'https://id.example'",
+                "oauth.audience must be set",
+            ),
             ("audience = 'a'\nsecret = 'short'", "at least 32 bytes"),
-            (&format!("{issuer}\nalgorithms = ['none']"), "algorithms has \"none\""),
-            (&format!("{issuer}\nconsole.label = 'x'"), "client_id must be set"),
-            (&format!("{issuer}\nmore = [{{ audience = 'b' }}]"), "more, entry 1: issuer"),
+            (
+                &format!("{issuer}\nalgorithms = ['none']"),
+                "algorithms has \"none\"",
+            ),
+            (
+                &format!("{issuer}\nconsole.label = 'x'"),
+                "client_id must be set",
+            ),
+            (
+                &format!("{issuer}\nmore = [{{ audience = 'b' }}]"),
+                "more, entry 1: issuer",
+            ),
         ] {
             let text = format!("[logins.oauth]\n{lines}");
             let error = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).err();

@@ -31,7 +31,8 @@ const RESTRICTIONS: [(&str, HttpFeature); 3] = [
     ("management.restrictions.quorum_queue_replica_operations.disabled", HttpFeature::ReplicaChanges),
 ];
 
-const NO_UAA: &str = "as in RabbitMQ 4, the console needs management.oauth_enabled and oauth_client_id instead";
+const NO_UAA: &str =
+    "as in RabbitMQ 4, the console needs management.oauth_enabled and oauth_client_id instead";
 
 impl ConfTranslator<'_> {
     /// Whether `management.listener.*` describes a port with TLS.

@@ -49,7 +49,10 @@ const CONSOLE_TEXTS: [(&str, &str); 6] = [
     ("label", "label"),
 ];
 const CONSOLE_TABLES: [(&str, &str); 2] = [
-    ("oauth_authorization_endpoint_params", "authorization_params"),
+    (
+        "oauth_authorization_endpoint_params",
+        "authorization_params",
+    ),
     ("oauth_token_endpoint_params", "token_params"),
 ];
 
@@ -246,9 +249,13 @@ impl<'a> ConfTranslator<'a> {
         let path = match self.entries(own, "discovery_endpoint_params") {
             None => path,
             Some(entries) => {
-                let pairs = entries.iter().filter_map(|(name, it)| Some((name, it.as_str()?)));
+                let pairs = entries
+                    .iter()
+                    .filter_map(|(name, it)| Some((name, it.as_str()?)));
                 let mut query = form_urlencoded::Serializer::new(String::new());
-                let path = path.as_deref().unwrap_or(".well-known/openid-configuration");
+                let path = path
+                    .as_deref()
+                    .unwrap_or(".well-known/openid-configuration");
                 Some(format!("{path}?{}", query.extend_pairs(pairs).finish()))
             }
         };
@@ -257,7 +264,11 @@ impl<'a> ConfTranslator<'a> {
         let verify = verify.or(self.text(own, "https.peer_verification"));
         put(&mut tls, "verify", verify.map(|it| it != "verify_none"));
         let depth = self.text(own, "https.depth");
-        put(&mut tls, "chain_depth", depth.and_then(|it| it.parse::<u8>().ok()));
+        put(
+            &mut tls,
+            "chain_depth",
+            depth.and_then(|it| it.parse::<u8>().ok()),
+        );
         put(&mut tls, "ca", self.text(own, "https.cacertfile"));
         put(&mut table, "tls", (!tls.is_empty()).then_some(tls));
         table
@@ -353,8 +364,8 @@ fn provider_outcome(parts: &[&str], value: &str) -> KeyResult {
 mod tests {
     use std::path::Path;
 
-    use crate::foreign::TranslatedSettings;
     use crate::ServerConfig;
+    use crate::foreign::TranslatedSettings;
     use crate::logins::OauthConfig;
 
     /// Through the text that `troika import` prints.
@@ -419,7 +430,10 @@ mod tests {
         for (line, expected) in [
             ("auth_oauth2.algorithms.1 = none", "it must be one of RS256"),
             ("auth_oauth2.https.crl_check = true", "no revocation list"),
-            ("auth_oauth2.default_oauth_provider = x", "no key begins with"),
+            (
+                "auth_oauth2.default_oauth_provider = x",
+                "no key begins with",
+            ),
             ("auth_oauth2.verify_audience = true", "is refused"),
             ("management.oauth_response_type = token", "it must be code"),
         ] {

@@ -1,0 +1,79 @@
+//! Requests to a provider, and the document in which it names its endpoints (OpenID Connect Discovery 1.0).
+
+use std::time::Duration;
+
+use config::logins::OauthConfig;
+use http_types::Uri;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::BackendSetup;
+use crate::web::{WebClient, WebLimits, parse_url};
+
+const WELL_KNOWN: &str = ".well-known/openid-configuration";
+const LIMITS: WebLimits = WebLimits {
+    connect: Duration::from_secs(4),
+    request: Duration::from_secs(8),
+    body_bytes: 512 << 10,
+};
+
+#[derive(Clone, Default, Deserialize)]
+pub(super) struct ProviderMetadata {
+    pub issuer: Option<String>,
+    /// AD FS has another issuer in its access tokens.
+    pub access_token_issuer: Option<String>,
+    pub jwks_uri: Option<String>,
+    pub authorization_endpoint: Option<String>,
+    pub token_endpoint: Option<String>,
+    pub end_session_endpoint: Option<String>,
+}
+
+pub(super) struct ProviderClient {
+    pub web: WebClient,
+    /// Whether addresses without TLS are refused.
+    is_verifying: bool,
+}
+
+impl ProviderClient {
+    pub fn new(config: &OauthConfig, setup: &BackendSetup) -> Result<ProviderClient, String> {
+        Ok(ProviderClient {
+            web: WebClient::new(setup.tls(&config.tls)?, LIMITS)
+                .with_server_name(config.tls.server_name.clone()),
+            is_verifying: config.tls.verify,
+        })
+    }
+
+    /// Also for the addresses that a provider names.
+    pub fn address(&self, url: &str) -> Result<Uri, String> {
+        config::logins::oauth::check_provider_url(url, self.is_verifying)?;
+        parse_url(url)
+    }
+
+    pub async fn document(&self, url: &str) -> Result<Value, String> {
+        let shown = url.split('?').next().unwrap_or_default();
+        let fetch = async {
+            let answer = self.web.get(&self.address(url)?).await?;
+            if answer.status != 200 {
+                return Err(format!("the answer has the status {}", answer.status));
+            }
+            serde_json::from_slice(&answer.body).map_err(|_| "the answer is not JSON".to_owned())
+        };
+        fetch.await.map_err(|reason| format!("{shown}: {reason}"))
+    }
+
+    pub async fn metadata(&self, url: &str) -> Result<ProviderMetadata, String> {
+        let document = self.document(url).await?;
+        serde_json::from_value(document).map_err(|_| "the discovery document is malformed".into())
+    }
+}
+
+/// `path` may have a query.
+pub(super) fn discovery_url(issuer: &str, path: Option<&str>) -> String {
+    let path = path.unwrap_or(WELL_KNOWN).trim_start_matches('/');
+    format!("{}/{path}", issuer.trim_end_matches('/'))
+}
+
+/// Operators write an issuer with and without its last slash.
+pub(super) fn is_same_issuer(one: &str, other: &str) -> bool {
+    one.trim_end_matches('/') == other.trim_end_matches('/')
+}

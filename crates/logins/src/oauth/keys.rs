@@ -1,0 +1,157 @@
+//! The keys that verify signatures: from files, and from a provider's key set (RFC 7517).
+//!
+//! A key has one family of algorithms, so a public key is never used as a shared secret.
+
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use jsonwebtoken::{Algorithm, DecodingKey};
+use serde_json::Value;
+use x509_cert::Certificate;
+use x509_cert::der::Decode;
+use x509_cert::der::asn1::ObjectIdentifier;
+use x509_cert::spki::SubjectPublicKeyInfoOwned;
+
+/// Of one key set.
+pub(super) const KEYS_MAX: usize = 256;
+
+const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
+const ELLIPTIC_CURVE: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
+const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
+/// Of an uncompressed point on P-256 and on P-384.
+const POINT_BYTES: [usize; 2] = [65, 97];
+const UNSUPPORTED: &str = "the key must be of RSA, P-256, P-384 or Ed25519";
+
+pub(super) struct SigningKey {
+    pub id: Option<String>,
+    pub key: DecodingKey,
+    /// The only one that may be used with it, if it names one.
+    algorithm: Option<Algorithm>,
+}
+
+impl SigningKey {
+    pub fn of_secret(secret: &[u8]) -> Result<SigningKey, String> {
+        let key = DecodingKey::from_secret(secret).map_err(|_| "the secret is empty")?;
+        Ok(SigningKey::unnamed(key))
+    }
+
+    /// Reads a public key or a certificate in PEM, or a JSON Web Key.
+    pub fn of_file(id: &str, path: &Path) -> Result<SigningKey, String> {
+        let read = || {
+            let text = config::text_file::read(path);
+            match text.as_deref().map(str::trim_start) {
+                Ok(text) if text.starts_with('{') => {
+                    let jwk = serde_json::from_str(text).map_err(|_| "it is not valid JSON")?;
+                    SigningKey::of_jwk(&jwk)
+                }
+                _ => {
+                    let text = config::text_file::read_pem(path);
+                    SigningKey::of_pem(&text.map_err(|error| error.to_string())?)
+                }
+            }
+        };
+        let key = read().map_err(|reason| format!("{}: {reason}", path.display()))?;
+        let id = Some(id.to_owned());
+        Ok(SigningKey { id, ..key })
+    }
+
+    fn unnamed(key: DecodingKey) -> SigningKey {
+        SigningKey {
+            id: None,
+            key,
+            algorithm: None,
+        }
+    }
+
+    fn of_pem(text: &str) -> Result<SigningKey, String> {
+        let mut sections = text.split("-----BEGIN ").skip(1).filter_map(|section| {
+            let (label, rest) = section.split_once("-----")?;
+            let encoded: String = rest.split_once("-----END")?.0.split_whitespace().collect();
+            Some((label, STANDARD.decode(encoded).ok()?))
+        });
+        let key = sections.find_map(|(label, der)| match label {
+            "RSA PUBLIC KEY" => Some(Ok(DecodingKey::from_rsa_der(&der))),
+            "PUBLIC KEY" => Some(public_key(SubjectPublicKeyInfoOwned::from_der(&der).ok())),
+            "CERTIFICATE" => {
+                let certificate = Certificate::from_der(&der).ok();
+                let info = certificate.map(|it| it.tbs_certificate.subject_public_key_info);
+                Some(public_key(info))
+            }
+            _ => None,
+        });
+        let missing = "it has no public key or certificate in PEM, and is no JSON Web Key";
+        Ok(SigningKey::unnamed(key.ok_or(missing)??))
+    }
+
+    fn of_jwk(jwk: &Value) -> Result<SigningKey, String> {
+        let text = |name: &str| jwk[name].as_str();
+        let field = |name: &str| {
+            let value = text(name).map(|value| value.trim_end_matches('='));
+            value.ok_or_else(|| format!("the key has no field \"{name}\""))
+        };
+        if text("use").is_some_and(|purpose| purpose != "sig") {
+            return Err("the key is not for signatures".into());
+        }
+        let key = match (field("kty")?, text("crv")) {
+            ("RSA", _) => DecodingKey::from_rsa_components(field("n")?, field("e")?),
+            ("EC", Some("P-256" | "P-384")) => {
+                DecodingKey::from_ec_components(field("x")?, field("y")?)
+            }
+            ("OKP", Some("Ed25519")) => DecodingKey::from_ed_components(field("x")?),
+            ("oct", _) => {
+                DecodingKey::from_secret(&URL_SAFE_NO_PAD.decode(field("k")?).unwrap_or_default())
+            }
+            // The form of Cloud Foundry's UAA.
+            ("MAC", _) => DecodingKey::from_secret(text("value").unwrap_or_default().as_bytes()),
+            _ => return Err(UNSUPPORTED.into()),
+        };
+        Ok(SigningKey {
+            id: text("kid").map(str::to_owned),
+            key: key.map_err(|_| "the key is malformed")?,
+            algorithm: text("alg").map(algorithm_of_key).transpose()?,
+        })
+    }
+
+    pub fn suits(&self, algorithm: Algorithm) -> bool {
+        self.key.family() == algorithm.family() && self.algorithm.is_none_or(|it| it == algorithm)
+    }
+}
+
+/// The usable keys of a provider's key set. Shared secrets are left out, because anybody can read the set.
+pub(super) fn published_keys(set: &Value) -> Result<Vec<SigningKey>, String> {
+    let all = set["keys"].as_array().ok_or("the answer is no key set")?;
+    if all.len() > KEYS_MAX {
+        return Err(format!("the key set has more than {KEYS_MAX} keys"));
+    }
+    let is_public = |jwk: &&Value| !matches!(jwk["kty"].as_str(), Some("oct" | "MAC"));
+    let keys = all.iter().filter(is_public).flat_map(SigningKey::of_jwk);
+    let keys: Vec<_> = keys.collect();
+    match keys.is_empty() {
+        true => Err("the key set has no public key for signatures".into()),
+        false => Ok(keys),
+    }
+}
+
+fn public_key(info: Option<SubjectPublicKeyInfoOwned>) -> Result<DecodingKey, &'static str> {
+    let info = info.ok_or("the key is malformed")?;
+    let bytes = info.subject_public_key.raw_bytes();
+    match info.algorithm.oid {
+        RSA => Ok(DecodingKey::from_rsa_der(bytes)),
+        ELLIPTIC_CURVE if POINT_BYTES.contains(&bytes.len()) => Ok(DecodingKey::from_ec_der(bytes)),
+        ED25519 => Ok(DecodingKey::from_ed_der(bytes)),
+        _ => Err(UNSUPPORTED),
+    }
+}
+
+/// UAA has Java's names.
+fn algorithm_of_key(name: &str) -> Result<Algorithm, String> {
+    match name {
+        "HMACSHA256" => Ok(Algorithm::HS256),
+        "HMACSHA384" => Ok(Algorithm::HS384),
+        "HMACSHA512" => Ok(Algorithm::HS512),
+        "SHA256withRSA" => Ok(Algorithm::RS256),
+        "SHA512withRSA" => Ok(Algorithm::RS512),
+        _ => (name.parse()).map_err(|_| "the algorithm of the key is not supported".into()),
+    }
+}

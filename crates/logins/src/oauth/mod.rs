@@ -1,0 +1,226 @@
+//! OAuth 2: the password is an access token, and its scopes are the rights.
+//!
+//! The audience of a token chooses the settings. Their `provider` has the `keys`, which it finds by `discovery`. After
+//! the `token` is verified, `claims` finds its scopes, and `scopes` makes tags and grants of them. `sign_on` gets
+//! tokens for the console.
+//!
+//! # Invariants
+//!
+//! - A login with a known key makes no request.
+//! - A token never says where its key is: `jku`, `x5u` and `jwk` in its header are not read.
+//!
+//! # Caveats
+//!
+//! A token must be a signed JWT. Opaque and encrypted ones are refused, and a revoked one is valid until it expires.
+
+mod claims;
+mod discovery;
+mod keys;
+mod provider;
+mod scopes;
+mod sign_on;
+#[cfg(test)]
+mod tests;
+mod token;
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use config::logins::OauthConfig;
+
+use crate::{
+    Account, AccountRights, Answering, BackendFailure, BackendSetup, LoginAttempt, LoginBackend,
+    Secret, Steps,
+};
+use claims::ScopeFinder;
+use provider::Provider;
+use scopes::{ScopeRights, ScopeSyntax, rights_of};
+use token::{Claims, Token, shown};
+
+pub use sign_on::{CALLBACK, SignOn, SignOnCode, SignOnFailure, SignOnStart, SignOnTokens};
+
+/// They follow those of the configuration.
+const USER_CLAIMS: [&str; 2] = ["sub", "client_id"];
+/// RabbitMQ's name for a user whose token has none.
+const NAMELESS: &str = "unknown";
+
+struct OauthBackend {
+    audiences: Vec<Audience>,
+    sign_ons: Vec<Arc<SignOn>>,
+}
+
+/// What OAuth 2 calls a resource server.
+struct Audience {
+    name: String,
+    is_verified: bool,
+    requires_expiry: bool,
+    user_claims: Vec<String>,
+    provider: Arc<Provider>,
+    scopes: ScopeFinder,
+    syntax: ScopeSyntax,
+}
+
+pub(crate) fn open(
+    config: &OauthConfig,
+    setup: &BackendSetup,
+) -> Result<Arc<dyn LoginBackend>, String> {
+    let (mut audiences, mut sign_ons) = (Vec::new(), Vec::new());
+    for config in config.audiences() {
+        audiences.push(Audience::open(config, setup)?);
+        sign_ons.extend(SignOn::open(config, setup)?.map(Arc::new));
+    }
+    Ok(Arc::new(OauthBackend {
+        audiences,
+        sign_ons,
+    }))
+}
+
+impl LoginBackend for OauthBackend {
+    fn authenticate<'a>(
+        &'a self,
+        _attempt: &'a LoginAttempt,
+        password: &'a Secret,
+        steps: &'a Steps,
+    ) -> Answering<'a, Account> {
+        Box::pin(self.account(Some(password), steps))
+    }
+
+    /// Only a token has rights, and only for its own user.
+    fn authorize<'a>(
+        &'a self,
+        name: &'a str,
+        attempt: &'a LoginAttempt,
+        steps: &'a Steps,
+    ) -> Answering<'a, Account> {
+        Box::pin(async move {
+            let account = self.account(attempt.password.as_ref(), steps).await?;
+            match account.name == name {
+                true => Ok(account),
+                false => Err(BackendFailure::Invalid(
+                    "the token is another user's".into(),
+                )),
+            }
+        })
+    }
+
+    fn recognizes(&self, password: &Secret) -> Option<bool> {
+        Some(password.text().is_some_and(Token::has_form))
+    }
+
+    fn sign_ons(&self) -> &[Arc<SignOn>] {
+        &self.sign_ons
+    }
+}
+
+impl OauthBackend {
+    async fn account(
+        &self,
+        password: Option<&Secret>,
+        steps: &Steps,
+    ) -> Result<Account, BackendFailure> {
+        let token = Token::parse(password.and_then(Secret::text).unwrap_or_default());
+        let token = token.map_err(BackendFailure::Invalid)?;
+        let token =
+            token.ok_or_else(|| BackendFailure::Refused("the password is no JWT".into()))?;
+        let algorithm = token.algorithm().map_err(BackendFailure::Invalid)?;
+        let audience = self.audience_of(&token).map_err(BackendFailure::Invalid)?;
+        steps.note(|| format!("the token is for the audience \"{}\"", audience.name));
+        let key = audience.provider.key(token.key_id(), algorithm, steps);
+        let verified = token.verify(&key.await?.key);
+        verified.map_err(BackendFailure::Invalid)?;
+        steps.note(|| format!("its signature with {algorithm:?} is valid"));
+        (audience.account(&token, steps)).map_err(BackendFailure::Invalid)
+    }
+
+    fn audience_of(&self, token: &Token<'_>) -> Result<&Audience, String> {
+        let named = token.audiences();
+        let all = self.audiences.iter();
+        let mut found = Vec::from_iter(all.clone().filter(|it| named.contains(&&*it.name)));
+        if found.is_empty() {
+            found.extend(all.filter(|it| !it.is_verified));
+        }
+        // Several providers may use one name.
+        if found.len() > 1 {
+            found.retain(|it| it.provider.has_issuer(token.text_of("iss")));
+        }
+        match found[..] {
+            [one] => Ok(one),
+            [] => Err(format!(
+                "the token is for another audience, or from another issuer: {} from {}",
+                shown(&named.join(" ")),
+                shown(token.text_of("iss").unwrap_or_default())
+            )),
+            _ => Err("the token suits several of the configured audiences".into()),
+        }
+    }
+}
+
+impl Audience {
+    fn open(config: &OauthConfig, setup: &BackendSetup) -> Result<Audience, String> {
+        let syntax = syntax_of(config);
+        let user_claims = config.user_claims.iter().map(String::as_str);
+        Ok(Audience {
+            name: config.audience.clone().unwrap_or_default(),
+            is_verified: config.verify_audience,
+            requires_expiry: config.require_expiry,
+            user_claims: user_claims.chain(USER_CLAIMS).map(str::to_owned).collect(),
+            scopes: ScopeFinder::new(config, syntax)?,
+            syntax,
+            provider: Provider::open(config, setup)?,
+        })
+    }
+
+    /// The token's signature was verified.
+    fn account(&self, token: &Token<'_>, steps: &Steps) -> Result<Account, String> {
+        let issuer = token.text_of("iss");
+        if !self.provider.has_issuer(issuer) {
+            return Err(format!(
+                "the token's issuer {} is neither logins.oauth.issuer nor in other_issuers",
+                shown(issuer.unwrap_or_default())
+            ));
+        }
+        let expires = token.check_times(SystemTime::now())?;
+        if expires.is_none() && self.requires_expiry {
+            return Err("the token has no expiry".into());
+        }
+        let mut names = self.user_claims.iter().filter_map(|it| token.text_of(it));
+        let rights = rights_in(&token.claims, &self.scopes, self.syntax, steps)?;
+        Ok(Account {
+            name: names.find(|it| !it.is_empty()).unwrap_or(NAMELESS).into(),
+            tags: rights.tags,
+            rights: AccountRights::Granted(rights.grants),
+            expires,
+        })
+    }
+}
+
+fn syntax_of(config: &OauthConfig) -> ScopeSyntax {
+    match config.regex_scopes {
+        true => ScopeSyntax::Regex,
+        false => ScopeSyntax::Wildcard,
+    }
+}
+
+fn rights_in(
+    claims: &Claims,
+    finder: &ScopeFinder,
+    syntax: ScopeSyntax,
+    steps: &Steps,
+) -> Result<ScopeRights, String> {
+    let scopes = finder.find(claims)?;
+    steps.note(|| format!("it has {} scopes for this audience", scopes.len()));
+    let rights = rights_of(scopes.iter().map(String::as_str), syntax, claims)?;
+    for reason in &rights.ignored {
+        steps.note(|| format!("ignored the scope {reason}"));
+    }
+    Ok(rights)
+}
+
+/// The tags and the number of grants in the claims of a token, which are JSON. For fuzzing: it checks nothing else.
+pub fn read_scopes(config: &OauthConfig, claims: &[u8]) -> Result<(Vec<String>, usize), String> {
+    let claims = serde_json::from_slice(claims).map_err(|error| error.to_string())?;
+    let syntax = syntax_of(config);
+    let finder = ScopeFinder::new(config, syntax)?;
+    let rights = rights_in(&claims, &finder, syntax, &Steps::off())?;
+    Ok((rights.tags, rights.grants.iter().count()))
+}

@@ -1,0 +1,344 @@
+use std::net::Ipv4Addr;
+use std::sync::Mutex;
+use std::time::{Duration, UNIX_EPOCH};
+
+use aws_lc_rs::encoding::AsDer;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use gateway::access::Grants;
+use jsonwebtoken::{Algorithm, EncodingKey};
+use rustls::{ClientConfig, RootCertStore};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+
+use super::*;
+
+const ISSUER: &str = "https://id.example";
+
+struct TestKey {
+    pair: EcdsaKeyPair,
+    private: EncodingKey,
+}
+
+impl TestKey {
+    fn new() -> TestKey {
+        let curve = &ECDSA_P256_SHA256_FIXED_SIGNING;
+        let der = EcdsaKeyPair::generate_pkcs8(curve, &SystemRandom::new()).unwrap();
+        TestKey {
+            pair: EcdsaKeyPair::from_pkcs8(curve, der.as_ref()).unwrap(),
+            private: EncodingKey::from_ec_der(der.as_ref()),
+        }
+    }
+
+    fn pem(&self) -> String {
+        let der = STANDARD.encode(self.pair.public_key().as_der().unwrap().as_ref());
+        format!("\u{feff}-----BEGIN PUBLIC KEY-----\r\n{der}\r\n-----END PUBLIC KEY-----\r\n")
+    }
+
+    fn jwk(&self, id: &str) -> Value {
+        let (x, y) = self.pair.public_key().as_ref()[1..].split_at(32);
+        let [x, y] = [x, y].map(|it| URL_SAFE_NO_PAD.encode(it));
+        json!({"kty": "EC", "crv": "P-256", "kid": id, "x": x, "y": y})
+    }
+
+    fn token(&self, id: &str, changes: Value) -> String {
+        signed(json!({"alg": "ES256", "kid": id}), changes, &self.private)
+    }
+}
+
+fn now() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap().as_secs()
+}
+
+/// `changes` replace valid claims, and `null` removes one.
+fn signed(header: Value, changes: Value, key: &EncodingKey) -> String {
+    let valid = json!({"iss": ISSUER, "aud": "a", "sub": "ann", "exp": now() + 600});
+    let mut claims = valid.as_object().unwrap().clone();
+    claims.extend(changes.as_object().unwrap().clone());
+    claims.retain(|_, value| !value.is_null());
+    let parts = [header.to_string(), Value::from(claims).to_string()];
+    let message = parts.map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+    let algorithm = header["alg"].as_str().unwrap().parse::<Algorithm>();
+    let sign = |algorithm| jsonwebtoken::crypto::sign(message.as_bytes(), key, algorithm).unwrap();
+    format!("{message}.{}", algorithm.map(sign).unwrap_or_default())
+}
+
+fn settings(changes: Value) -> OauthConfig {
+    OauthConfig {
+        audience: Some("a".into()),
+        ..serde_json::from_value(changes).unwrap()
+    }
+}
+
+fn backend(config: &OauthConfig) -> Arc<dyn LoginBackend> {
+    let setup = BackendSetup {
+        read_tls: |_| {
+            let tls = ClientConfig::builder().with_root_certificates(RootCertStore::empty());
+            Ok(Arc::new(tls.with_no_client_auth()))
+        },
+    };
+    open(config, &setup).unwrap()
+}
+
+/// The user's name, or the kind of the failure with its reason.
+async fn outcome(backend: &Arc<dyn LoginBackend>, token: &str) -> String {
+    let (password, steps) = (Secret::new(token.as_bytes()), Steps::off());
+    let attempt = LoginAttempt {
+        name: "ignored".into(),
+        password: None,
+        address: Ipv4Addr::LOCALHOST.into(),
+        vhost: None,
+        client_id: None,
+    };
+    match backend.authenticate(&attempt, &password, &steps).await {
+        Ok(account) => format!("user {}", account.name),
+        Err(failure) => format!("{failure:?}"),
+    }
+}
+
+#[tokio::test]
+async fn only_a_valid_token_is_accepted() {
+    let (dir, key, other) = (tempfile::tempdir().unwrap(), TestKey::new(), TestKey::new());
+    let [pem, jwk, mac] = ["pem", "jwk", "mac"].map(|name| dir.path().join(name));
+    std::fs::write(&pem, key.pem()).unwrap();
+    std::fs::write(&jwk, key.jwk("").to_string()).unwrap();
+    std::fs::write(&mac, r#"{"kty":"MAC","alg":"HMACSHA256","value":"k"}"#).unwrap();
+    let backend = backend(&settings(json!({
+        "keys": {"pem": pem, "jwk": jwk, "mac": mac},
+        "default_key": "pem",
+        "other_issuers": ISSUER,
+        "algorithms": ["ES256", "HS256", "HS384"],
+        "user_claims": "email",
+        "more": [{"audience": "b", "keys": {"jwk": jwk}, "require_expiry": false}],
+    })));
+    let with = |changes| key.token("pem", changes);
+    let hmac = |algorithm, id, secret: &[u8]| {
+        let header = json!({"alg": algorithm, "kid": id});
+        signed(header, json!({}), &EncodingKey::from_secret(secret))
+    };
+    let headed = |header| signed(header, json!({}), &key.private);
+    #[rustfmt::skip]
+    let cases = [
+        (with(json!({})), "user ann"),
+        (with(json!({})) + "\r\n", "user ann"),
+        (key.token("jwk", json!({"email": "a@b"})), "user a@b"),
+        (with(json!({"sub": null, "client_id": "app"})), "user app"),
+        (with(json!({"aud": ["x", "a"], "nbf": now() + 30})), "user ann"),
+        (headed(json!({"alg": "ES256"})), "user ann"),
+        (hmac("HS256", "mac", b"k"), "user ann"),
+        (key.token("jwk", json!({"aud": "b", "iss": null, "exp": null})), "user ann"),
+        ("a.pass.word".into(), "Refused(\"the password is no JWT"),
+        (headed(json!({"alg": "none"})), "Invalid(\"the token is not signed"),
+        (headed(json!({"alg": "ES256", "crit": ["x"], "x": 1})), "header is not valid"),
+        (hmac("HS256", "pem", key.pem().as_bytes()), "not for the algorithm HS256"),
+        (hmac("HS256", "pem", key.pair.public_key().as_ref()), "not for the algorithm HS256"),
+        (hmac("HS384", "mac", b"k"), "not for the algorithm HS384"),
+        (hmac("HS512", "mac", b"k"), "HS512 is not allowed"),
+        (other.token("pem", json!({})), "signature or header is not valid"),
+        (key.token("x", json!({})), "is unknown"),
+        (with(json!({"aud": "b"})), "is unknown"),
+        (with(json!({"exp": now()})), "the token expired"),
+        (with(json!({"exp": -1})), "the token expired"),
+        (with(json!({"exp": null})), "has no expiry"),
+        (with(json!({"exp": "never"})), "exp is not a number"),
+        (with(json!({"nbf": now() + 600})), "is valid only in"),
+        (with(json!({"aud": "ab"})), "for another audience"),
+        (with(json!({"aud": null})), "for another audience"),
+        (with(json!({"aud": "a b"})), "suits several"),
+        (with(json!({"iss": "https://id.example.evil"})), "the token's issuer"),
+        (with(json!({"iss": null})), "the token's issuer"),
+        (with(json!({"x": "x".repeat(40_000)})), "more than 32768 bytes"),
+    ];
+    for (at, (token, expected)) in cases.iter().enumerate() {
+        let found = outcome(&backend, token).await;
+        assert!(found.contains(expected), "case {at}: {found}");
+    }
+}
+
+/// Its key set; `None` makes it hang.
+#[derive(Default)]
+struct TestProvider {
+    keys: Option<Value>,
+    requests: usize,
+}
+
+async fn serve(listener: TcpListener, provider: Arc<Mutex<TestProvider>>) {
+    let mut hanging = Vec::new();
+    while let Ok((mut socket, _)) = listener.accept().await {
+        assert_ne!(socket.read(&mut [0; 4096]).await.unwrap(), 0);
+        provider.lock().unwrap().requests += 1;
+        let keys = provider.lock().unwrap().keys.clone();
+        match keys {
+            Some(keys) => {
+                let answer = format!("HTTP/1.0 200 OK\r\n\r\n{}", json!({"keys": keys}));
+                socket.write_all(answer.as_bytes()).await.unwrap();
+            }
+            None => hanging.push(socket),
+        }
+    }
+}
+
+async fn provided(
+    keys: Value,
+    refresh_s: u64,
+) -> (Arc<dyn LoginBackend>, Arc<Mutex<TestProvider>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let uri = format!("http://{}/keys", listener.local_addr().unwrap());
+    let provider = Arc::new(Mutex::new(TestProvider::default()));
+    provider.lock().unwrap().keys = Some(keys);
+    tokio::spawn(serve(listener, Arc::clone(&provider)));
+    let config = settings(json!({"jwks_uri": uri, "key_refresh_seconds": refresh_s}));
+    (backend(&config), provider)
+}
+
+#[tokio::test]
+async fn a_withdrawn_key_stops_working_and_a_published_secret_never_works() {
+    let (old, new) = (TestKey::new(), TestKey::new());
+    let secret = json!({"kty": "oct", "kid": "s", "k": "aw"});
+    let (backend, provider) = provided(json!([old.jwk("old"), secret]), 1).await;
+    let token = old.token("old", json!({}));
+    assert_eq!(outcome(&backend, &token).await, "user ann");
+    let header = json!({"alg": "HS256", "kid": "s"});
+    let forged = signed(header, json!({}), &EncodingKey::from_secret(b"k"));
+    assert_ne!(outcome(&backend, &forged).await, "user ann");
+    provider.lock().unwrap().keys = Some(json!([new.jwk("new")]));
+    while outcome(&backend, &token).await == "user ann" {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    let token = new.token("new", json!({}));
+    assert_eq!(outcome(&backend, &token).await, "user ann");
+}
+
+#[tokio::test]
+async fn a_hanging_provider_gets_one_request_and_delays_no_known_key() {
+    let key = TestKey::new();
+    let (backend, provider) = provided(json!([key.jwk("k")]), 600).await;
+    let [known, unknown] = ["k", "x"].map(|id| key.token(id, json!({})));
+    assert_eq!(outcome(&backend, &known).await, "user ann");
+    provider.lock().unwrap().keys = None;
+    let (first, token) = (Arc::clone(&backend), unknown.clone());
+    let first = tokio::spawn(async move { outcome(&first, &token).await });
+    while provider.lock().unwrap().requests < 2 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    first.abort();
+    assert_eq!(outcome(&backend, &known).await, "user ann");
+    for _ in 0..20 {
+        assert!(outcome(&backend, &unknown).await.starts_with("Unavailable"));
+    }
+    assert_eq!(provider.lock().unwrap().requests, 2);
+}
+
+fn scopes_of(config: Value, claims: Value) -> Result<String, String> {
+    let finder = ScopeFinder::new(&settings(config), ScopeSyntax::Wildcard)?;
+    Ok(Vec::from_iter(finder.find(claims.as_object().unwrap())?).join(" "))
+}
+
+#[test]
+fn scopes_are_found_where_providers_put_them() {
+    let detail = |locations| json!({"authorization_details": [{"type": "t", "actions": ["read", "monitoring", "x"], "locations": locations}]});
+    #[rustfmt::skip]
+    let cases = [
+        (json!({}), json!({"scope": "openid a.x  b.y ab.z a.x"}), "x"),
+        (json!({"scope_prefix": ""}), json!({"scope": ["x", 7, "a.y"]}), "a.y x"),
+        (json!({}), json!({"authorization": {"permissions": [{"scopes": ["a.x"]}, {"scopes": "a.y"}]}}), "x y"),
+        (json!({"scope_claims": ["p.q", "https://x.example/r"]}), json!({"p": {"q": ["a.x"]}, "https://x.example/r": "a.y"}), "x y"),
+        (json!({"scope_claims": "p"}), json!({"p": {"a": "x y", "b": ["z"]}}), "x y"),
+        (json!({"aliases": {"one": "a.x two b.z", "two": "a.y"}}), json!({"scope": "one"}), "x"),
+        (json!({"roles": {"An admin": "tag:x", "r": "tag:y"}}), json!({"roles": "An admin", "scope": "r"}), "tag:x"),
+        (json!({"roles": {"r": "tag:y"}}), json!({"realm_access": {"roles": ["r", "a.z"]}}), "tag:y"),
+        (json!({}), detail(json!("cluster:a")), ""),
+        (json!({"details_type": "t"}), detail(json!("cluster:*/vhost:v/queue:q*")), "read:v/q*/* tag:monitoring"),
+        (json!({"details_type": "t"}), detail(json!(["cluster:a*a", "vhost:v", "cluster:a/queue:q/exchange:e"])), ""),
+    ];
+    for (config, claims, expected) in cases {
+        let case = format!("{config} {claims}");
+        assert_eq!(scopes_of(config, claims).as_deref(), Ok(expected), "{case}");
+    }
+    let mistake = scopes_of(json!({"roles": {"r": "reed:*/*"}}), json!({}));
+    assert!(mistake.unwrap_err().starts_with("role \"r\""));
+}
+
+#[test]
+fn the_work_for_scopes_has_limits() {
+    let read = |claims: Value| read_scopes(&settings(json!({})), claims.to_string().as_bytes());
+    let many = |scope: &str, count| Vec::from_iter((0..count).map(|at| format!("a.{scope}{at}")));
+    assert_eq!(
+        read(json!({"scope": many("read:*/", 1000)})).unwrap().1,
+        1000
+    );
+    for (claims, expected) in [
+        (json!({"scope": many("x", 3000)}), "more than 2048 scopes"),
+        (json!({"scope": many("tag:", 300)}), "more than 256 tags"),
+        (
+            json!({"scope": many("read:*/{c}", 200), "c": "c".repeat(1000)}),
+            "more than 131072 bytes",
+        ),
+    ] {
+        assert!(read(claims).unwrap_err().contains(expected), "{expected}");
+    }
+}
+
+fn matches(grants: &Grants, name: &str) -> bool {
+    grants.iter().any(|grant| grant.name.is_match(name))
+}
+
+/// Whatever characters a claim has, its variable matches that text and no other.
+#[test]
+fn a_claim_stays_text_in_a_scope() {
+    const PIECES: [&str; 20] = [
+        "a",
+        "b",
+        "*",
+        "/",
+        "%",
+        "%2A",
+        "+",
+        " ",
+        ".",
+        ".*",
+        "|",
+        ")",
+        "(",
+        "\\",
+        "\\E",
+        "{vhost}",
+        "{client_id}",
+        "[",
+        "$",
+        "订",
+    ];
+    let mut dice = 52_u64;
+    let mut text = || {
+        dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        let count = 1 + (dice >> 62);
+        String::from_iter((0..count).map(|at| PIECES[(dice >> (24 + 8 * at)) as usize % 20]))
+    };
+    for _ in 0..500 {
+        let (own, other) = (text(), text());
+        let claims = json!({"sub": own});
+        for syntax in [ScopeSyntax::Wildcard, ScopeSyntax::Regex] {
+            let rights = rights_of(["read:v/q-{sub}"], syntax, claims.as_object().unwrap());
+            let grants = rights.unwrap().grants;
+            let permits = |name: &str| matches(&grants, &format!("q-{name}"));
+            assert!(permits(&own), "{syntax:?} {own}");
+            let shown = String::from_iter(grants.iter().map(|it| it.name.to_string()));
+            assert!(!shown.contains("{vhost}") && !shown.contains("{client_id}"));
+            for other in [&*other, "v", "x", ""] {
+                assert_eq!(permits(other), other == own, "{syntax:?} {own} {other}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_regular_expression_must_match_the_whole_name() {
+    let scopes = ["read:v/a|b", "read:v/c)|(d"];
+    let rights = rights_of(scopes, ScopeSyntax::Regex, &Claims::new()).unwrap();
+    assert_eq!(rights.ignored.len(), 1);
+    let permitted = ["a", "b", "ab", "xb", "c"].map(|name| matches(&rights.grants, name));
+    assert_eq!(permitted, [true, true, false, false, false]);
+}
