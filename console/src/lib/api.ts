@@ -23,6 +23,9 @@ export const UNREACHABLE = 'unreachable';
 /** It answers, but cannot serve: in a cluster, there is no leader. */
 export const UNAVAILABLE = 'service_unavailable';
 
+/** The provider or the server has refused a single sign-on. */
+export const SIGN_ON_REFUSED = 'sign_on_refused';
+
 /** Any text. The server compares it with that of the session only if something changes. */
 let token = 'none';
 let onSessionEnded = () => {};

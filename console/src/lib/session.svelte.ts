@@ -1,7 +1,7 @@
 // Who uses the page. The session is a cookie that scripts cannot read.
 
-import type { ConsoleLogin as Session, ConsoleUser as User } from './answers';
-import { changesWaitFor, get, request, setToken } from './api';
+import type { ConsoleLogin as Session, ConsoleLogout, ConsoleUser as User } from './answers';
+import { changesWaitFor, get, request, RequestError, setToken } from './api';
 import { remember, remembered } from './preferences';
 
 export type { User };
@@ -12,11 +12,17 @@ function lastUser(): User | undefined {
   return user ? (JSON.parse(user) as User) : undefined;
 }
 
+function isSignOnAnswer(): boolean {
+  return new URLSearchParams(location.search).has('state');
+}
+
 /** `undefined` if only the server knows. */
-let current = $state.raw<User | null | undefined>(lastUser());
+let current = $state.raw<User | null | undefined>(isSignOnAnswer() ? undefined : lastUser());
+let signOnFailure = $state.raw<RequestError | undefined>();
 
 function setUser(user: User | null): void {
   current = user;
+  if (user) signOnFailure = undefined;
   remember('user', user ? JSON.stringify(user) : '');
 }
 
@@ -28,6 +34,9 @@ function use(session: Session): void {
 export const session = {
   get user(): User | null | undefined {
     return current;
+  },
+  get signOnFailure(): RequestError | undefined {
+    return signOnFailure;
   },
   get isAdministrator(): boolean {
     return has('administrator');
@@ -45,7 +54,15 @@ function has(tag: string): boolean {
   return current?.tags.includes(tag) ?? false;
 }
 
-export function resume(): Promise<void> {
+export async function resume(): Promise<void> {
+  if (isSignOnAnswer()) {
+    try {
+      await (await import('./sign-on')).finish();
+    } catch (error) {
+      if (!(error instanceof RequestError)) throw error;
+      signOnFailure = error;
+    }
+  }
   const resumed = get<Session>('/troika/session').then(use);
   changesWaitFor(resumed);
   return resumed;
@@ -62,6 +79,7 @@ export async function logIn(name: string, password: string): Promise<void> {
 }
 
 export async function logOut(): Promise<void> {
-  await request('DELETE', '/troika/session').catch(() => {});
+  const answer = await request<ConsoleLogout | undefined>('DELETE', '/troika/session').catch(() => undefined);
   setUser(null);
+  if (answer) location.assign(answer.url);
 }

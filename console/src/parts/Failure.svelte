@@ -1,6 +1,6 @@
 <!-- What was refused, and by which rule: our words for the code, and the text of the server. -->
 <script lang="ts">
-  import { EXISTS, type RequestError, UNAVAILABLE, UNREACHABLE } from '../lib/api';
+  import { EXISTS, type RequestError, SIGN_ON_REFUSED, UNAVAILABLE, UNREACHABLE } from '../lib/api';
   import { route, to } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
   import { t, type Word } from '../lib/words.svelte';
@@ -11,6 +11,7 @@
   const WORDS: Record<string, Word> = {
     [UNREACHABLE]: 'error.unreachable',
     [EXISTS]: 'error.exists',
+    [SIGN_ON_REFUSED]: 'sign_on.failed',
     session_ended: 'error.session_ended',
     not_authorized: 'error.wrong_login',
     not_authorised: 'error.not_permitted',

@@ -49,6 +49,9 @@ export const en = {
   // Frame
   login: 'Log in',
   logout: 'Log out',
+  sign_on: 'Single sign-on',
+  'sign_on.failed': 'The sign-on has failed.',
+  'sign_on.not_started': 'It was not started in this window.',
   password: 'Password',
   menu: 'Menu',
   guides: 'Documentation',

@@ -51,6 +51,9 @@ export const zh: Record<keyof typeof en, string> = {
   // Frame
   login: '登录',
   logout: '退出',
+  sign_on: '单点登录',
+  'sign_on.failed': '单点登录失败。',
+  'sign_on.not_started': '它不是在此窗口中发起的。',
   password: '密码',
   menu: '菜单',
   guides: '文档',

@@ -125,7 +125,8 @@ named! {
         RabbitStreamTracking, ShownStream, StreamConsumerRow, StreamPublisherRow,
     }
     rabbitmq::{
-        ConsoleLogin, HealthCheck, RabbitBinding, RabbitChannel, RabbitChannelDetails,
+        ConsoleLogin, ConsoleLogout, ConsoleSignOnStart, ConsoleSignOns,
+        HealthCheck, RabbitBinding, RabbitChannel, RabbitChannelDetails,
         RabbitClusterName, RabbitConnection, RabbitConsumer, RabbitDefinitions,
         RabbitDeprecatedFeature, RabbitError, RabbitExchange, RabbitExchangeDetails,
         RabbitFeatureFlag, RabbitFederationLink, RabbitIdentity, RabbitLogin, RabbitLoginAttempts, RabbitMemory,

@@ -81,6 +81,7 @@ mod routes;
 pub mod service;
 mod sessions;
 mod shovels;
+mod sign_on;
 mod slots;
 mod statistics;
 mod streams;

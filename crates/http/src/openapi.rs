@@ -75,7 +75,10 @@ fn whole_document(url: &str) -> OpenapiDocument {
         },
         "servers": [{ "url": url }],
         "components": {
-            "securitySchemes": { "basic": { "type": "http", "scheme": "basic" } },
+            "securitySchemes": {
+                "basic": { "type": "http", "scheme": "basic" },
+                "bearer": { "type": "http", "scheme": "bearer", "bearerFormat": "JWT" },
+            },
             "parameters": parameters.collect::<Map<_, _>>(),
             "schemas": schemas,
         },
@@ -118,7 +121,7 @@ fn describe(operation: &ApiOperation) -> Value {
         "x-role": operation.permitted.name(),
         "security": match operation.permitted {
             Permitted::Anyone => json!([]),
-            _ => json!([{ "basic": [] }]),
+            _ => json!([{ "basic": [] }, { "bearer": [] }]),
         },
         "responses": {
             status: done,

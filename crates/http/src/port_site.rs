@@ -104,7 +104,7 @@ impl PortSite {
     }
 }
 
-/// `path` does not have the prefix. It is our own text, never that of a request.
+/// `path` does not have the prefix. It is our own text; only its query may be that of a request.
 pub(super) fn redirect(path: &str) -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::FOUND;

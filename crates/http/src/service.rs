@@ -42,6 +42,7 @@ use super::reply::{ApiError, ApiReply, EncodedReply};
 use super::request::{HttpPeer, RequestHead};
 use super::requested_change::RequestedChange;
 use super::routes::{AnsweredBy, ApiMethod, ApiOperation, ApiRoute, ROUTES};
+use super::sign_on::{self, SIGN_ONS_MAX};
 use super::slots::{FairSlots, NetworkSlots};
 use super::{console, disabled, events, guides, members, probes, statistics};
 
@@ -100,6 +101,8 @@ pub(super) struct Api {
     /// [`NEW_LOGINS_MAX`]
     new_logins: NetworkSlots,
     pub forwards: ForwardSlots,
+    /// [`SIGN_ONS_MAX`]
+    pub sign_ons: NetworkSlots,
 }
 
 impl HttpService {
@@ -122,6 +125,7 @@ impl HttpService {
             lookups: FairSlots::new(LOOKUPS_MAX),
             new_logins: NetworkSlots::new(NEW_LOGINS_MAX),
             forwards: ForwardSlots::default(),
+            sign_ons: NetworkSlots::new(SIGN_ONS_MAX),
         });
         let tables = &api.node.control.tables;
         tables.add(api.bodies.table("http-changes"));
@@ -288,6 +292,7 @@ fn router(api: &Arc<Api>, pages: &WebPages) -> Router {
         router = router.route(&format!("/api{}", route.path), any(answer));
     }
     router
+        .merge(sign_on::router(api))
         .merge(console::router(pages.console))
         .merge(guides::router(pages.guides))
         .fallback(async || ApiError::no_object().into_reply().into_response())
@@ -315,6 +320,7 @@ impl Api {
         {
             self.await_own_lead().await;
         }
+        self.renew_sign_on(&parts).await;
         let mut check = UserCheck::Here;
         if parts.method != Method::OPTIONS
             && let Some(forwarding) = self.forwarding_of(&parts)
@@ -475,7 +481,7 @@ pub(super) async fn acquire(slots: &Arc<Semaphore>) -> OwnedSemaphorePermit {
 
 /// A browser sends the credentials that it has stored even if another site's page makes it change
 /// something. It says where the page is from. Tools do not.
-fn is_from_other_site(method: &Method, headers: &HeaderMap) -> bool {
+pub(super) fn is_from_other_site(method: &Method, headers: &HeaderMap) -> bool {
     if method.is_safe() {
         return false;
     }
@@ -517,7 +523,7 @@ impl FairSlots {
     }
 }
 
-async fn read(body: Body, bytes_max: usize) -> Result<Bytes, ApiError> {
+pub(super) async fn read(body: Body, bytes_max: usize) -> Result<Bytes, ApiError> {
     let too_large = || ApiError::bad_request("Exceeded HTTP request body size limit");
     if body.size_hint().lower() > REFUSED_AT_ONCE_BYTES {
         return Err(too_large());

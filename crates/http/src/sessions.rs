@@ -13,10 +13,10 @@
 //! Caveat: sessions end with the server.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use api::rabbitmq::{ConsoleLogin, ConsoleUser};
+use api::rabbitmq::{ConsoleLogin, ConsoleLogout, ConsoleUser};
 use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use base64::Engine;
@@ -31,6 +31,7 @@ use super::node::ApiNode;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::{ApiRequest, HttpPeer, RequestHead};
 use super::routes::ApiMethod;
+use super::sign_on::SignedOn;
 
 const IDLE_MAX: Duration = Duration::from_secs(3600);
 /// If there are more, the user with the most loses the one that was unused for longest.
@@ -85,6 +86,7 @@ impl SessionProof {
 
 struct ConsoleSession {
     login: SessionLogin,
+    signed_on: Option<Arc<SignedOn>>,
     opened: Instant,
     used: Instant,
 }
@@ -169,11 +171,45 @@ impl ConsoleSessions {
                 proof,
                 token: token.clone(),
             },
+            signed_on: None,
             opened: now,
             used: now,
         };
         sessions.insert(id.clone(), session);
         Ok([id, token])
+    }
+
+    /// Returns the id of a new session.
+    pub fn open_signed_on(
+        &self,
+        user: &str,
+        proof: SessionProof,
+        signed_on: SignedOn,
+    ) -> Result<String, ApiError> {
+        let [id, _] = self.open(user, proof)?;
+        if let Some(session) = self.locked().get_mut(&id) {
+            session.signed_on = Some(Arc::new(signed_on));
+        }
+        Ok(id)
+    }
+
+    /// The id and the sign-on of the session that a request has on this node.
+    pub fn signed_on(
+        &self,
+        headers: &HeaderMap,
+        peer: &HttpPeer,
+    ) -> Option<(String, Arc<SignedOn>)> {
+        let id = session_id(headers, peer)?;
+        let sessions = self.locked();
+        let session = sessions.get(id);
+        let session = session.filter(|it| it.is_valid(Instant::now(), self.age_max))?;
+        Some((id.to_owned(), session.signed_on.clone()?))
+    }
+
+    pub fn set_proof(&self, id: &str, proof: SessionProof) {
+        if let Some(session) = self.locked().get_mut(id) {
+            session.login.proof = proof;
+        }
     }
 
     pub fn find(&self, head: &RequestHead) -> Option<SessionLogin> {
@@ -243,8 +279,8 @@ fn session_id<'a>(headers: &'a HeaderMap, peer: &HttpPeer) -> Option<&'a str> {
 }
 
 /// `value` is empty to remove the cookie.
-fn cookie(request: &ApiRequest, value: &str) -> String {
-    let (peer, prefix) = (&request.head.peer, request.node.http.path_prefix.as_str());
+pub(super) fn cookie(node: &ApiNode, peer: &HttpPeer, value: &str) -> String {
+    let prefix = node.http.path_prefix.as_str();
     let secure = if peer.is_encrypted { "; Secure" } else { "" };
     let age = if value.is_empty() { "; Max-Age=0" } else { "" };
     let name = cookie_name(peer);
@@ -283,14 +319,17 @@ pub(super) fn open(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
     let sessions = &request.node.sessions;
     let [id, token] = sessions.open(request.user.identity.id(), request.proof.clone())?;
     let reply = ApiReply::json(&shown(&request.user, &token));
-    Ok(reply.with_cookie(&cookie(request, &id)))
+    Ok(reply.with_cookie(&cookie(&request.node, &request.head.peer, &id)))
 }
 
-pub(super) fn close(request: &ApiRequest) -> ApiResult {
-    if let Some(id) = session_id(&request.head.headers, &request.head.peer) {
-        request.node.sessions.locked().remove(id);
-    }
-    Ok(ApiReply::done().with_cookie(&cookie(request, "")))
+/// After a single sign-on, the answer says where the user logs out at the provider.
+pub(super) fn close(request: &ApiRequest) -> ApiResult<Option<ConsoleLogout>> {
+    let (node, peer) = (&request.node, &request.head.peer);
+    let id = session_id(&request.head.headers, peer);
+    let session = id.and_then(|id| node.sessions.locked().remove(id));
+    let url = session.and_then(|session| session.signed_on?.logout_url.clone());
+    let reply = ApiReply::optional(url.map(|url| ConsoleLogout { url }));
+    Ok(reply.with_cookie(&cookie(node, peer, "")))
 }
 
 #[cfg(test)]

@@ -144,6 +144,33 @@ pub struct ConsoleLogin {
     pub token: Option<String>,
 }
 
+/// The end of a single sign-on.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ConsoleLogout {
+    /// The provider's page that ends the session there.
+    pub url: String,
+}
+
+/// How one can log in at the console.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ConsoleSignOns {
+    /// The label of each single sign-on.
+    pub providers: Vec<String>,
+    pub passwords: bool,
+}
+
+/// The page sends the browser to `url`, and keeps the rest until it returns.
+#[derive(Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ConsoleSignOnStart {
+    pub url: String,
+    pub state: String,
+    pub nonce: String,
+    pub verifier: String,
+}
+
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConsoleUser {

@@ -28,6 +28,8 @@ const FAILURE_KEPT: Duration = Duration::from_secs(2);
 const RANDOM_BYTES: usize = 32;
 /// An access token is renewed this long before its expiry, or after half of a shorter life.
 const RENEWAL_LEAD: Duration = Duration::from_secs(60);
+/// After a renewal that the provider has not answered.
+const RENEWAL_PAUSE: Duration = Duration::from_secs(10);
 
 /// The console as a client of one provider.
 pub struct SignOn {
@@ -60,7 +62,6 @@ pub struct SignOnCode<'a> {
 }
 
 /// Must not be printed.
-#[derive(Clone)]
 pub struct SignOnTokens {
     pub access: String,
     refresh: Option<String>,
@@ -80,11 +81,6 @@ pub enum SignOnFailure {
 impl SignOnTokens {
     pub fn needs_renewal(&self) -> bool {
         self.refresh.is_some() && self.renewal_due.is_some_and(|due| due <= SystemTime::now())
-    }
-
-    /// After a refused renewal, the access token serves until it expires.
-    pub fn stop_renewing(&mut self) {
-        self.refresh = None;
     }
 }
 
@@ -189,17 +185,27 @@ impl SignOn {
         Ok(tokens)
     }
 
-    pub async fn renew(&self, old: &SignOnTokens) -> Result<SignOnTokens, SignOnFailure> {
+    /// After a refusal, the access token serves until it expires.
+    pub async fn renew(&self, tokens: &mut SignOnTokens) -> Result<(), SignOnFailure> {
         let grant = [
             ("grant_type", "refresh_token"),
-            ("refresh_token", old.refresh.as_deref().unwrap_or_default()),
+            (
+                "refresh_token",
+                tokens.refresh.as_deref().unwrap_or_default(),
+            ),
         ];
-        let new = self.ask_for_tokens(&old.home, &grant).await?;
-        Ok(SignOnTokens {
-            refresh: new.refresh.or_else(|| old.refresh.clone()),
-            identity: new.identity.or_else(|| old.identity.clone()),
+        let new = self.ask_for_tokens(&tokens.home, &grant).await;
+        let new = new.inspect_err(|failure| match failure {
+            SignOnFailure::Refused(_) => tokens.refresh = None,
+            SignOnFailure::Unavailable(_) => {
+                tokens.renewal_due = Some(SystemTime::now() + RENEWAL_PAUSE);
+            }
+        })?;
+        *tokens = SignOnTokens {
+            refresh: new.refresh.or(tokens.refresh.take()),
             ..new
-        })
+        };
+        Ok(())
     }
 
     /// The page that ends the user's session at the provider, if that has one.

@@ -10,7 +10,7 @@ use config::password;
 use config::trust::with_remedy;
 use gateway::access::{
     ANONYMOUS, Access, Credentials, Denied, Login, RightsAsker, RightsDecision, RightsQuestion,
-    User,
+    TOKEN_BYTES_MAX, User,
 };
 use gateway::frontend::{Peer, ProtocolFamily};
 use logins::Secret;
@@ -314,6 +314,14 @@ impl Access for Authenticator<'_> {
             client_id: client_id.to_owned(),
         });
         self.log_in_with(session, peer, credentials, device)
+    }
+
+    fn token_bytes_max(&self) -> usize {
+        let outside = self.rules.outside.as_ref();
+        match outside.is_some_and(|it| it.service.takes_tokens()) {
+            true => TOKEN_BYTES_MAX,
+            false => 0,
+        }
     }
 
     fn has_outside_users(&self) -> bool {

@@ -45,6 +45,6 @@ pub(super) fn rehearse(request: ManagementRequest, rehearsal: &Rehearsal<'_, '_>
             }
             rehearsal.needs_key(Action::Read, &binding.source, &binding.key)
         }
-        ManagementRequest::RenewToken => rehearsal.rights.is_admitted(rehearsal.cx),
+        ManagementRequest::RenewToken(_) => rehearsal.rights.is_admitted(rehearsal.cx),
     }
 }

@@ -1,0 +1,188 @@
+//! The console's single sign-on, on the node that the browser has dialled.
+//!
+//! ```text
+//! page → start      the provider's address, with state, nonce and verifier, which the tab keeps
+//! provider → page   a code; the page compares the state
+//! page → finish     the server redeems the code, and opens a session that has the tokens
+//! ```
+//!
+//! The session's access token is checked like that of a `Bearer` header, and renewed before it expires. These routes
+//! are not among the [operations](super::routes), which hold a thread while they wait.
+
+use std::sync::Arc;
+
+use api::rabbitmq::{ConsoleSignOnStart, ConsoleSignOns};
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{RawQuery, Request};
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Response};
+use axum::routing::{get, post};
+use logins::oauth::{CALLBACK, SignOn, SignOnCode, SignOnFailure, SignOnTokens};
+use serde::Deserialize;
+use server::mailbox::{InAnyRole, TakeTopology};
+use tokio::sync::{Mutex, OwnedSemaphorePermit};
+use tokio::task::spawn_blocking;
+
+use super::port_site::redirect;
+use super::reply::{ApiError, ApiReply, ApiResult};
+use super::request::HttpPeer;
+use super::service::{Api, failed, is_from_other_site, read};
+use super::sessions::{SessionProof, cookie};
+
+/// Requests that wait for a provider at the same time.
+pub(super) const SIGN_ONS_MAX: usize = 16;
+/// The codes of Entra ID have some KB.
+const STEP_BYTES_MAX: usize = 16 << 10;
+
+/// What a session has from its sign-on.
+pub(super) struct SignedOn {
+    provider: Arc<SignOn>,
+    /// Locked during a renewal, because a refresh token may be used only once.
+    tokens: Arc<Mutex<SignOnTokens>>,
+    pub logout_url: Option<String>,
+}
+
+/// The body of `start`, and with the other fields of `finish`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SignOnStep {
+    provider: usize,
+    /// The console's address as the browser sees it.
+    home: String,
+    code: String,
+    issuer: Option<String>,
+    nonce: String,
+    verifier: String,
+}
+
+pub(super) fn router(api: &Arc<Api>) -> Router {
+    let [choosing, starting, finishing] = [(); 3].map(|()| Arc::clone(api));
+    let choices = move || async move { respond(choosing.sign_on_choices()) };
+    let start = move |request: Request| async move { respond(starting.start(request).await) };
+    let finish = move |request: Request| async move { respond(finishing.finish(request).await) };
+    // Relative, so that it holds behind any prefix.
+    let callback =
+        async |RawQuery(query)| redirect(&format!("../../?{}", query.unwrap_or_default()));
+    Router::new()
+        .route("/api/troika/sign-on", get(choices))
+        .route("/api/troika/sign-on/start", post(start))
+        .route("/api/troika/sign-on/finish", post(finish))
+        .route(&format!("/{CALLBACK}"), get(callback))
+}
+
+fn respond<T>(result: ApiResult<T>) -> Response<Body> {
+    let reply = result.map_or_else(ApiError::into_reply, ApiReply::encoded);
+    reply.into_response()
+}
+
+fn bearer(tokens: &SignOnTokens) -> String {
+    format!("Bearer {}", tokens.access)
+}
+
+impl From<SignOnFailure> for ApiError {
+    fn from(failure: SignOnFailure) -> ApiError {
+        let (SignOnFailure::Refused(reason) | SignOnFailure::Unavailable(reason)) = failure;
+        refused(reason)
+    }
+}
+
+fn refused(reason: String) -> ApiError {
+    ApiError::invalid("sign_on_refused", reason)
+}
+
+impl Api {
+    fn sign_on_choices(&self) -> ApiResult<ConsoleSignOns> {
+        let all = self.node.control.logins.sign_ons();
+        Ok(ApiReply::json(&ConsoleSignOns {
+            providers: all.iter().map(|it| it.label().to_owned()).collect(),
+            passwords: all.iter().all(|it| it.offers_passwords()),
+        }))
+    }
+
+    async fn read_step(
+        &self,
+        request: Request,
+    ) -> Result<(SignOnStep, Arc<SignOn>, HttpPeer, [OwnedSemaphorePermit; 2]), ApiError> {
+        let (parts, body) = request.into_parts();
+        if is_from_other_site(&parts.method, &parts.headers) {
+            return Err(ApiError::other_site());
+        }
+        let step = serde_json::from_slice::<SignOnStep>(&read(body, STEP_BYTES_MAX).await?);
+        let step = step.map_err(|_| ApiError::bad_request("the body is no step of a sign-on"))?;
+        let all = self.node.control.logins.sign_ons();
+        let provider = all.get(step.provider).ok_or_else(ApiError::no_object)?;
+        let peer: HttpPeer = *parts.extensions.get().expect("added to every request");
+        let place = self.sign_ons.acquire(peer.remote.ip()).await;
+        Ok((step, Arc::clone(provider), peer, place))
+    }
+
+    async fn start(&self, request: Request) -> ApiResult<ConsoleSignOnStart> {
+        let (step, provider, _, _place) = self.read_step(request).await?;
+        let start = provider.start(&step.home).await?;
+        Ok(ApiReply::json(&ConsoleSignOnStart {
+            url: start.url,
+            state: start.state,
+            nonce: start.nonce,
+            verifier: start.verifier,
+        }))
+    }
+
+    async fn finish(&self, request: Request) -> ApiResult {
+        let (step, provider, peer, _place) = self.read_step(request).await?;
+        let code = SignOnCode {
+            code: &step.code,
+            issuer: step.issuer.as_deref(),
+            nonce: &step.nonce,
+            verifier: &step.verifier,
+        };
+        let tokens = provider.redeem(&step.home, &code).await?;
+        let user = self.user_of(&tokens, peer).await?;
+        let proof = SessionProof::by_header(bearer(&tokens));
+        let signed_on = SignedOn {
+            logout_url: provider.logout_url(&tokens).await,
+            tokens: Arc::new(Mutex::new(tokens)),
+            provider,
+        };
+        let id = self.node.sessions.open_signed_on(&user, proof, signed_on)?;
+        Ok(ApiReply::done().with_cookie(&cookie(&self.node, &peer, &id)))
+    }
+
+    /// The id of a user who may use the console. The leader checks each request of the session again.
+    async fn user_of(&self, tokens: &SignOnTokens, peer: HttpPeer) -> Result<Arc<str>, ApiError> {
+        let wrong = || refused("the provider's access token is refused; the log says why".into());
+        let header = bearer(tokens).parse().map_err(|_| wrong())?;
+        let headers = HeaderMap::from_iter([(AUTHORIZATION, header)]);
+        let turn = self.new_login(&headers, &peer).await;
+        let handle = self.node.control.handle.clone();
+        let topology = spawn_blocking(move || handle.ask(InAnyRole(TakeTopology)));
+        let (topology, logins) = (topology.await.map_err(failed)??, &self.node.logins);
+        let user = logins.authenticate(&turn, &headers, &topology, &peer);
+        let user = user.map_err(|_| wrong())?;
+        logins.admit(&user, &peer)?;
+        Ok(Arc::clone(user.identity.id()))
+    }
+
+    /// Gives the session of a request a new access token if its own is about to expire.
+    pub(super) async fn renew_sign_on(&self, parts: &Parts) {
+        let peer: HttpPeer = *parts.extensions.get().expect("added to every request");
+        let Some((id, signed_on)) = self.node.sessions.signed_on(&parts.headers, &peer) else {
+            return;
+        };
+        let mut tokens = Arc::clone(&signed_on.tokens).lock_owned().await;
+        if !tokens.needs_renewal() {
+            return;
+        }
+        let node = Arc::clone(&self.node);
+        // It goes on if the client leaves, or the new refresh token would be lost.
+        let renewal = tokio::spawn(async move {
+            match signed_on.provider.renew(&mut tokens).await {
+                Ok(()) => (node.sessions).set_proof(&id, SessionProof::by_header(bearer(&tokens))),
+                Err(failure) => tracing::info!(?failure, "a console's sign-on was not renewed"),
+            }
+        });
+        // Fails only if it panics, which is in the log.
+        let _ = renewal.await;
+    }
+}
