@@ -28,11 +28,13 @@ from bridge_brokers import free_ports, is_listening
 from logins_clients import all_clients, amqp
 from logins_http import HttpBackend
 from logins_ldap import LdapBackend
+from logins_oauth import OauthBackend
 from scenario import run
 from timeouts import ANSWER_S
 
 BACKENDS = [
     LdapBackend,
+    OauthBackend,
     HttpBackend,
 ]
 LISTENERS = ["amqp", "amqps", "openwire", "openwires", "nameserver", "remoting", "remoting_vip", "grpc", "management",

@@ -20,12 +20,14 @@ import json
 import logins_brokers
 from logins_http_tables import HttpByGet
 from logins_ldap_tables import Jaas, LdapByPattern, LdapBySearch
+from logins_oauth_tables import OauthByKeys
 from scenario import run
 
 # The tables of one list share a broker.
 CHAINS = [
     [LdapByPattern],
     [LdapBySearch, HttpByGet],
+    [OauthByKeys],
 ]
 
 

@@ -14,6 +14,7 @@ pub const QUICK: &[&str] = &[
     "amqp.Encrypted amqp-5",
     "openwire.AckModes openwire-5.18",
     "stream_go",
+    "token_clients",
     "suite amqp",
 ];
 
@@ -25,6 +26,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("logins by backends", OWN_SERVERS),
     ("otel_traces", OWN_SERVERS),
     ("logins_", OWN_SERVERS),
+    ("token_provider", OWN_SERVERS),
     ("networks.Networks", OWN_SERVERS),
     ("rocketmq.Migration", OWN_SERVERS),
     ("rocketmq.SeveralBrokers", OWN_SERVERS),

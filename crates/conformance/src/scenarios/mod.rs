@@ -17,6 +17,7 @@ pub mod stream;
 #[cfg(test)]
 mod tests;
 mod threaded;
+mod tokens;
 
 use crate::case::{
     Case, CaseKind, ClientLocation, Program, ProgramLanguage, ScarceResource, ServerSetup, java,
@@ -223,6 +224,7 @@ const LONGEST: &[&str] = &[
     "cluster of two",
     "networks.",
     "console",
+    "token_provider",
     "guides",
     "ansible",
     "guide README",
@@ -374,6 +376,7 @@ fn by_subject() -> Vec<Case> {
     cases.extend(suites::ALL.iter().map(suite));
     let guide = |page: &&'static str| Case::new(format!("guide {page}"), CaseKind::Guide(page));
     cases.extend(GUIDES.iter().map(guide));
+    cases.extend(tokens::cases());
     // These run in a browser.
     for program in [
         "console",

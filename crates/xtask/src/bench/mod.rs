@@ -28,6 +28,7 @@ mod foreign;
 mod instructions;
 mod limit;
 mod load;
+mod logins;
 mod masters;
 mod memory;
 mod mqtt;
@@ -46,13 +47,13 @@ mod traces;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::peers::brokers::ComparedBroker;
+use crate::peers::brokers::{ComparedBroker, troika_binary};
 pub use instructions::line as instructions_line;
 
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
-                         [operator] [instructions] [threads] [traces] [limit]
+                         [operator] [instructions] [logins] [threads] [traces] [limit]
                          [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--troika FILE]";
@@ -61,7 +62,7 @@ pub const HELP: &str =
     "bench   beside the real brokers, as a cluster, bridges, I/O threads, memory, the operator's jobs, beside a bare
         program (limit): all of these if none is named; writes their tables and charts in docs.
         Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
-        printed, amqp-features, routing and instructions
+        printed, amqp-features, routing, instructions and logins
         --address A  where the peer takes the user guest, and --pid N its process on this machine
         --name X     the peer's product and version; without it, its results are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
@@ -101,6 +102,8 @@ pub enum BenchSubject {
     Routing,
     Operator,
     Instructions,
+    /// With OAuth 2 tokens.
+    Logins,
     /// A program that makes only the unavoidable system calls.
     Limit,
     /// Any running AMQP broker.
@@ -108,7 +111,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 21] = [
+    const ALL: [BenchSubject; 22] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -128,6 +131,7 @@ impl BenchSubject {
         BenchSubject::Routing,
         BenchSubject::Operator,
         BenchSubject::Instructions,
+        BenchSubject::Logins,
         BenchSubject::Limit,
         BenchSubject::Peer,
     ];
@@ -136,7 +140,10 @@ impl BenchSubject {
     pub fn is_documented(self) -> bool {
         !matches!(
             self,
-            BenchSubject::AmqpFeatures | BenchSubject::Routing | BenchSubject::Instructions
+            BenchSubject::AmqpFeatures
+                | BenchSubject::Routing
+                | BenchSubject::Instructions
+                | BenchSubject::Logins
         )
     }
 
@@ -161,6 +168,7 @@ impl BenchSubject {
             BenchSubject::Routing => "routing",
             BenchSubject::Operator => "operator",
             BenchSubject::Instructions => "instructions",
+            BenchSubject::Logins => "logins",
             BenchSubject::Limit => "limit",
             BenchSubject::Peer => "peer",
         }
@@ -322,6 +330,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,
             BenchSubject::Instructions => println!("{}", instructions::line()?),
+            BenchSubject::Logins => logins::run(&troika_binary(plan.troika.as_deref())?)?,
             BenchSubject::Limit => limit::run(&plan)?,
             BenchSubject::Peer => peer::run(&plan)?,
         }
