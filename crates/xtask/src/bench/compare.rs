@@ -36,9 +36,8 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
     }
     let troika = troika_binary(plan.troika.as_deref())?;
     let compared = measure(subject, plan, &troika)?;
-    let text = report::comparison(&compared, plan);
     match plan.target {
-        ReportTarget::Printed => println!("{text}"),
+        ReportTarget::Printed => println!("{}", report::comparison(&compared, plan)),
         ReportTarget::Documents => {
             if let Some(one) = compared.first() {
                 let file = paths::docs()
@@ -46,7 +45,19 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
                     .join(format!("bench-{}.svg", one.scenario.name));
                 report::write(&file, &picture::draw(one))?;
             }
-            report::replace(subject.name(), &text)?;
+            let section = subject.name();
+            // The manual has the loads of the originals' clients, which come first.
+            let is_lean =
+                |one: &BrokerComparison| matches!(one.scenario.load, BenchLoad::Ours { .. });
+            let first_lean = compared.iter().position(is_lean);
+            let (shown, lean) = match first_lean.filter(|_| report::is_in_manual(section)) {
+                Some(first) => compared.split_at(first),
+                None => (&compared[..], &[][..]),
+            };
+            report::replace(section, &report::comparison(shown, plan))?;
+            if !lean.is_empty() {
+                report::replace(&format!("{section}-lean"), &report::tables(lean, plan))?;
+            }
         }
     }
     Ok(())

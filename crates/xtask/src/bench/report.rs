@@ -168,8 +168,12 @@ fn output_of(program: &str, words: &[&str]) -> String {
 }
 
 /// The document that has a section.
+pub fn is_in_manual(section: &str) -> bool {
+    IN_MANUAL.contains(&section)
+}
+
 fn document(section: &str) -> PathBuf {
-    paths::docs().join(match IN_MANUAL.contains(&section) {
+    paths::docs().join(match is_in_manual(section) {
         true => "reference/benchmarks.md",
         false => "decisions/measurements.md",
     })
@@ -238,7 +242,8 @@ mod tests {
                 subject.name()
             );
         }
-        for section in [AMQP10_HEADLINE, MQTT_HEADLINE] {
+        let lean = ["amqp-lean", "openwire-lean", "rocketmq-lean"];
+        for section in [AMQP10_HEADLINE, MQTT_HEADLINE].into_iter().chain(lean) {
             let page = fs::read_to_string(document(section)).unwrap();
             assert!(between(&page, section, "x").is_some(), "{section}");
         }
