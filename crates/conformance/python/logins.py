@@ -39,7 +39,7 @@ BACKENDS = [
 ]
 LISTENERS = ["amqp", "amqps", "openwire", "openwires", "nameserver", "remoting", "remoting_vip", "grpc", "management",
              "metrics", "activemq_api", "stomp", "stomps", "stomp_ws", "web_stomp", "mqtt", "mqtts", "web_mqtt",
-             "stream", "streams"]
+             "stream", "streams", "management_tls"]
 OPERATOR = ("ops", "stored-s3cret")
 # A stored user with all rights, and with the name of one that a backend has.
 NAMESAKE = (HttpBackend.user, "namesake-s3cret")
