@@ -39,9 +39,8 @@
 
   /** Where its console is, if all nodes use the same port. */
   function consoleOf(name: string): string {
-    const address = new URL(location.href);
-    address.hostname = hostOf(name);
-    return address.href;
+    const { protocol, port, pathname, hash } = location;
+    return `${protocol}//${hostOf(name)}${port && `:${port}`}${pathname}${hash}`;
   }
 </script>
 

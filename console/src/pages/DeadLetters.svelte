@@ -15,6 +15,7 @@
   import { t } from '../lib/words.svelte';
   import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
+  import Loading from '../parts/Loading.svelte';
   import MessageList from '../parts/MessageList.svelte';
   import Time from '../parts/Time.svelte';
   import Title from '../parts/Title.svelte';
@@ -57,7 +58,9 @@
 <p class="lead">{t('dead_letters.about')}</p>
 
 <Failure error={rows.error ?? looking.error} />
-{#if rows.data?.length === 0}
+{#if !rows.data && !rows.error}
+  <Loading />
+{:else if rows.data?.length === 0}
   <p class="empty">{t('dead_letters.none')}</p>
 {:else if rows.data}
   <div class="scroll">

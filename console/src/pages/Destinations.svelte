@@ -79,7 +79,7 @@
       {rows.data.total_count === 0 ? t('destinations.empty') : t('filter.empty')}
     </p>
   {:else}
-    <div class="scroll">
+    <div class="scroll" style:--name-width="16rem">
       <table>
         <thead>
           <tr>

@@ -142,8 +142,7 @@
     searches++;
     asked = ofAddress();
     found = source = partitions = searching.error = undefined;
-    const { vhost: _, ...conditions } = asked;
-    if (given('searched') || Object.values(conditions).some(Boolean)) search();
+    if (given('searched') || Object.values({ ...asked, vhost: '' }).some(Boolean)) search();
   }
 
   $effect(() => {

@@ -10,6 +10,7 @@
   import { t } from '../lib/words.svelte';
   import Chart from '../parts/Chart.svelte';
   import Failure from '../parts/Failure.svelte';
+  import Loading from '../parts/Loading.svelte';
   import Nodes from '../parts/Nodes.svelte';
   import Snippets from '../parts/Snippets.svelte';
   import TestMessage from '../parts/TestMessage.svelte';
@@ -68,7 +69,9 @@
   <Verdict />
 {/if}
 
-{#if overview.data}
+{#if !overview.data && !overview.error}
+  <Loading />
+{:else if overview.data}
   {#if isEmpty}
     <section>
       <h2>{t('start.title')}</h2>

@@ -7,6 +7,7 @@
   import { change, route, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Failure from '../parts/Failure.svelte';
+  import Loading from '../parts/Loading.svelte';
   import NameFilter from '../parts/NameFilter.svelte';
   import Title from '../parts/Title.svelte';
   import FlowPicture from './topology/FlowPicture.svelte';
@@ -89,6 +90,8 @@
 <Failure error={graph.error ?? vhosts.error} />
 {#if graph.data?.nodes.length === 0 || vhosts.data?.length === 0}
   <p class="empty">{t(name ? 'filter.empty' : focus ? 'topology.gone' : 'destinations.empty')}</p>
+{:else if !graph.data && !graph.error && !vhosts.error}
+  <Loading />
 {:else if graph.data}
   <section>
     <FlowPicture graph={graph.data} {focus} {hrefOf} />

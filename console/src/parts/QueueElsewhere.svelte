@@ -10,7 +10,7 @@
 
   const { vhost, name }: { vhost: string; name: string } = $props();
   /** Both lists read messages. */
-  const PAUSE_MS = 20_000;
+  const PAUSE_MS = 60_000;
   const COUNTED_MAX = 1000;
 
   const scheduled = polled(async (signal) => {

@@ -86,6 +86,7 @@ export const en = {
   'error.unreachable': 'The server is not responding. This page retries every few seconds.',
   'error.chunk':
     'This part of the console could not be loaded. The server was upgraded, or is not responding.',
+  loading: 'Loading…',
   reload: 'Reload',
   'error.session_ended': 'Your session has ended. Log in again.',
   'error.wrong_login': 'Wrong user name or password.',

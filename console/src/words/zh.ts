@@ -87,6 +87,7 @@ export const zh: Record<keyof typeof en, string> = {
   // Errors
   'error.unreachable': '服务器没有响应，页面会每隔几秒重试。',
   'error.chunk': '无法加载控制台的这一部分。服务器已升级，或者没有响应。',
+  loading: '正在加载…',
   reload: '重新加载',
   'error.session_ended': '会话已结束，请重新登录。',
   'error.wrong_login': '用户名或密码错误。',
