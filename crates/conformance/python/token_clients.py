@@ -60,7 +60,7 @@ def large_tokens(s):
         device = Device(s, "large", version, port, login=("any", large))
         s.equal(0, device.code, f"MQTT {version}")
         device.leave()
-    Peer(s, headers={"login": "any", "passcode": large}).connection.disconnect()
+    Peer(s, vhost="/", headers={"login": "any", "passcode": large}).connection.disconnect()
 
     async def create_stream():
         async with stream(s, large) as producer:
@@ -119,7 +119,7 @@ def expiry(s):
             channel = idle.channel()
             channel.basic_consume(channel.queue_declare("", exclusive=True).method.queue, lambda *_: None)
             devices = [Device(s, f"expiring-{version}", version, login=("any", short)) for version in ("5", "3.1.1")]
-            peer = Peer(s, headers={"login": "any", "passcode": short})
+            peer = Peer(s, vhost="/", headers={"login": "any", "passcode": short})
             if time.time() < int(begun) + seconds:
                 break
         except (pika.exceptions.AMQPError, stomp.exception.StompException, ConnectionError):

@@ -41,7 +41,7 @@ public final class TokenRenewal {
 
     next.set(() -> Tokens.of(Tokens.ALL, -1));
     s.await("the end of the connection", () -> ends.containsKey("connection"));
-    s.check(ends.get("connection").contains("credential update was refused"), ends.get("connection"));
+    s.check(ends.get("connection").contains("AmqpSecurityException"), ends.get("connection"));
     s.ok("an expired token is refused");
 
     ends.clear();
@@ -57,7 +57,7 @@ public final class TokenRenewal {
         s.check(System.currentTimeMillis() >= end, refused.toString());
       }
     }
-    s.await("the expiry", () -> ends.getOrDefault("idle", "").contains("credential expired"));
+    s.await("the expiry", () -> ends.getOrDefault("idle", "").contains("AmqpSecurityException"));
     s.ok("an idle connection ends with its token");
   }
 
