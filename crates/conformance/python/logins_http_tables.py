@@ -1,4 +1,8 @@
-"""The table of `logins_tables` for the HTTP backend: its answers, and the parameters of its requests."""
+"""The table of `logins_tables` for the HTTP backend: its answers, and the parameters of its requests.
+
+RabbitMQ 4.2 takes neither a line end after an answer nor a reason for a denied right. Its later source does, and so
+does Troika.
+"""
 
 import threading
 import urllib.parse
@@ -96,9 +100,9 @@ class HttpByGet:
             ("allow with the status 403", enters("web-forbidden"), "login refused"),
             ("another virtual host", enters("web", "shop"), "vhost refused"),
             ("a queue", declares("mine"), "allowed"),
-            ("a queue, in capitals", declares("loud"), "allowed"),
+            ("a queue, with a line end", declares("loud"), "error", "allowed"),
             ("another queue", declares("other"), "refused"),
-            ("a queue, with a reason", declares("reason"), "refused"),
+            ("a queue, with a reason", declares("reason"), "error", "refused"),
             ("a queue, with tags", declares("tagged"), "error", "refused"),
             ("the default exchange", publishes("", "mine"), "allowed"),
             ("another exchange", publishes("amq.direct", "web.a"), "refused"),
@@ -107,7 +111,7 @@ class HttpByGet:
             ("a binding key", binds("web.#"), "allowed"),
             ("another binding key", binds("#"), "refused"),
             ("tags", whoami("web"), "web management shop"),
-            ("tags in capitals", whoami("web-loud"), "web-loud monitoring"),
+            ("tags, with a line end", whoami("web-loud"), "401", "web-loud monitoring"),
             ("no tags", whoami("web-plain"), "401"),
             ("the request about a user", self.asked("user", enters("web")), [f"password={PASSWORD}, username=web"]),
             ("about a virtual host", self.asked("vhost", enters("web")), [f"ip=127.0.0.1, {own}, vhost=/"]),
