@@ -1,1 +1,0 @@
-import{An as e,Cn as t,Mn as n,Sn as r,an as i,bn as a,h as o,in as s,kn as c,sn as l,vn as u}from"../console.js";var d=l(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(l,f){e(f,!0);var p=d(),m=a(p),h=r(m,!0),g=t(m,2);o(g,{get text(){return f.text}}),n(p),u(e=>s(h,e),[()=>f.text.trimEnd()]),i(l,p),c()}export{f as t};
