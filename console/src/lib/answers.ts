@@ -721,6 +721,21 @@ export interface FoundMessages {
 /** Who has a message that was found. */
 export type FoundState = "ready" | "settled" | "delivered" | "returning" | "waiting_dead_letter" | "delayed";
 
+export interface FoundTimelines {
+  /** `false` if more may match. */
+  complete: boolean;
+  /** Why the timeline of a message may be missing. */
+  gaps: TimelineGap[];
+  /** The newest ones, the oldest of them first. */
+  timelines: TimelineRow[];
+}
+
+export interface GroupConsumption {
+  consumed: boolean;
+  group: string;
+  topic: string;
+}
+
 export interface GroupFields {
   retries?: number | null;
 }
@@ -797,6 +812,9 @@ export interface HealthCheck {
 }
 
 export type HealthStatus = "ok" | "failed";
+
+/** Why a queue keeps no history. */
+export type HistoryAbsence = "not_configured" | "not_durable" | "stream";
 
 /** A listener of the management API. */
 export interface HttpContext {
@@ -1073,6 +1091,8 @@ export interface MessageRow {
   routing_key: string;
   /** Of a message that ActiveMQ's scheduler holds. */
   schedule?: ScheduleRow;
+  /** Of a message in the history of its queue. */
+  settlement?: MessageSettlement;
   state?: FoundState;
   topic?: string;
   topics?: string[];
@@ -1106,6 +1126,13 @@ export interface MessageSelection {
   text?: string | null;
   /** Only messages that arrived before this time. */
   until_ms?: number | null;
+}
+
+/** How a message in a history has left its queue. */
+export interface MessageSettlement {
+  at_ms: number;
+  /** Otherwise it was acknowledged. */
+  rejected: boolean;
 }
 
 /** Messages since the start of the server. Queues have no counters of confirmed and unroutable ones. */
@@ -1331,6 +1358,14 @@ export interface QueueRow {
   expired: number;
   /** The queue is deleted if it is not used for this time. */
   expires_ms: number | null;
+  /** Only if a policy asks for a history that the queue cannot keep. */
+  history_absent?: HistoryAbsence;
+  history_bytes: number | null;
+  history_bytes_max: number | null;
+  /** `null` if the queue keeps no history. */
+  history_messages: number | null;
+  /** How long settled messages are kept, and how many bytes of them. */
+  history_ms: number | null;
   /** Dead letters stay until their target accepts them. */
   keeps_dead_letters: boolean;
   message_ttl_ms: number | null;
@@ -2235,6 +2270,64 @@ export interface ReleasedObjects {
 
 export type RemainingMessages = number | string;
 
+/** What a replay would do. */
+export interface ReplayPreview {
+  /** `false` if the selector was not tried on all: `messages` counts those among the first `examined`. */
+  complete: boolean;
+  examined: number;
+  /** Those that would be replayed. */
+  messages: number;
+  /** When the oldest message of the whole history was settled. */
+  oldest_ms: number | null;
+  to: string;
+  /** The messages between the two times. */
+  total: number;
+  /** With this time, a later request selects no newer message. */
+  until_ms: number;
+}
+
+/** Settled messages to store again. */
+export interface ReplayRequest {
+  queue?: string;
+  /** Copies per second. Default: no limit. */
+  rate?: number | null;
+  /** A JMS selector. It can be used for messages of all protocols. */
+  selector?: string | null;
+  /** Only messages that were settled at this time or later, in milliseconds since 1970. 0 for all. */
+  since_ms: number;
+  /** The queue that gets the copies. Default: the same. */
+  to?: string | null;
+  /** Only those that were settled before this time. Default: now. */
+  until_ms?: number | null;
+  vhost?: string;
+}
+
+export interface ReplayRow {
+  ended_ms: number | null;
+  examined: number;
+  /** Messages that had left the history before their turn. */
+  missed: number;
+  /** The copies have it in the header `TROIKA_REPLAY`. */
+  number: number;
+  queue: string;
+  rate: number | null;
+  selector: string | null;
+  /** The copies that are stored. */
+  sent: number;
+  since_ms: number;
+  started_ms: number;
+  state: ReplayState;
+  to: string;
+  /** The messages between the two times, and how many of them it has passed. */
+  total: number;
+  until_ms: number;
+  /** `null` for a command at the control socket. */
+  user: string | null;
+  vhost: string;
+}
+
+export type ReplayState = "running" | "finished" | "cancelled" | "target_deleted" | "target_full" | "alarm" | "history_deleted";
+
 export interface RetainedRow {
   expires_in_s: number | null;
   /** In milliseconds since 1970. */
@@ -2375,6 +2468,21 @@ export interface SettingRow {
 
 export type SettingSource = "default" | "file" | "environment" | "flag" | "command";
 
+export interface ShownHistory {
+  /** `null` if the queue keeps a history. */
+  absent: HistoryAbsence | null;
+  bytes: number;
+  /** Messages that were dropped early, because a disk was filling. */
+  dropped: number;
+  history_bytes_max: number | null;
+  history_ms: number | null;
+  messages: number;
+  /** When the oldest message was settled. */
+  oldest_ms: number | null;
+  /** Those from this queue, by number. */
+  replays: ReplayRow[];
+}
+
 export interface ShownMqttSession {
   session: MqttSessionRow;
   subscriptions: MqttSubscriptionRow[];
@@ -2493,6 +2601,89 @@ export interface TemporaryTarget {
   end: QueueEnd;
   messages: number;
   queue: string;
+}
+
+/** Without the tag `monitoring`, a user sees only the protocol of the connections of others. */
+export interface TimelineClient {
+  connection: string | null;
+  connection_name: string | null;
+  /** What the client calls itself, or the name of the bridge. */
+  name: string | null;
+  /** None for a bridge. */
+  protocol: string | null;
+  user: string | null;
+}
+
+/** What an answer lacks. */
+export interface TimelineGap {
+  at_ms?: number;
+  count?: number;
+  gap: TimelineGapKind;
+  node?: string;
+}
+
+export type TimelineGapKind = "not_recorded" | "began_later" | "evicted" | "lead_began" | "lead_ended" | "election" | "stopped" | "steps_omitted" | "places_omitted" | "hidden" | "node_silent";
+
+/** A queue, or a queue of a RocketMQ topic. */
+export interface TimelinePlace {
+  /** The queue belongs to a connection. */
+  is_exclusive: boolean;
+  is_topic: boolean;
+  name: string;
+  /** Only in a topic. */
+  queue_id?: number;
+  queue_offset?: number;
+  /** Only in [`TimelineRow::stored_in`]. */
+  state?: FoundState;
+}
+
+/** One message, with the dead letters, retries and replays that were made of it. */
+export interface TimelineRow {
+  correlation_id: string | null;
+  exchange: string;
+  /** Empty if the timeline is complete. */
+  gaps: TimelineGap[];
+  /** RocketMQ's groups, by their present offsets. */
+  groups: GroupConsumption[];
+  /** RocketMQ's keys. */
+  keys: string[];
+  message_id: string | null;
+  payload_bytes: number;
+  /** That of its stored format. */
+  protocol: string | null;
+  /** The broker's numbers for it and its copies, in hexadecimal. */
+  records: string[];
+  routing_key: string;
+  steps: TimelineStepRow[];
+  /** Where a search of the stored messages has found it. */
+  stored_in: TimelinePlace[];
+  trace_id: string | null;
+  vhost: string;
+}
+
+export type TimelineStepKind = "published" | "published_in_transaction" | "dead_lettered" | "moved" | "retried" | "committed" | "replayed" | "copied" | "routed" | "unroutable" | "refused" | "delayed" | "due" | "awaits_room" | "prepared" | "rolled_back" | "stored" | "delivered" | "redelivered" | "acknowledged" | "rejected" | "returned" | "timed_out" | "connection_lost" | "deleted" | "consumed" | "removed" | "dead_letter_waits" | "dropped" | "expired" | "taken";
+
+export interface TimelineStepRow {
+  at_ms: number;
+  /** None if the broker or an operator has acted. */
+  client?: TimelineClient;
+  /** It was not recorded, but follows from the stored message. */
+  derived: boolean;
+  /** Where the message is sent. */
+  exchange?: string;
+  group?: string;
+  /** Further ones that the timeline does not follow. */
+  more_places?: number;
+  /** For `dead_lettered` to `copied`, the place that the message comes from. */
+  places: TimelinePlace[];
+  /** For `unroutable`: `no_exchange`, `no_queue`, `no_bindings` or `no_match`. For `removed`, `dropped` and a derived `dead_lettered`: a reason of the metric of dropped messages. For `refused`: a text. */
+  reason?: string;
+  routing_key?: string;
+  step: TimelineStepKind;
+  /** How long it took to store the message, how long it has waited for a delivery, or how long a consumer had it. */
+  took_ms?: number;
+  /** For `delayed`. */
+  until_ms?: number;
 }
 
 /** What is missing stays as it is. */

@@ -57,7 +57,7 @@ export interface Unsent {
 
 const of = (prefix: string, { vhost, queue }: Source) => `/troika/${prefix}${path(vhost, queue)}`;
 
-function query(selection: Selection, more: Record<string, string | number | undefined> = {}): string {
+export function query(selection: Selection, more: Record<string, string | number | undefined> = {}): string {
   const given = Object.entries({ ...selection, ...more }).filter(([, value]) => value !== undefined);
   return new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
 }

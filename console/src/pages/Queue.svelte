@@ -16,6 +16,7 @@
   import Copy from '../parts/Copy.svelte';
   import Failure from '../parts/Failure.svelte';
   import KindMark from '../parts/KindMark.svelte';
+  import OnDemand from '../parts/OnDemand.svelte';
   import Publish from '../parts/Publish.svelte';
   import QueueElsewhere from '../parts/QueueElsewhere.svelte';
   import Settings from '../parts/EffectiveSettings.svelte';
@@ -161,6 +162,10 @@
     <h2>{t('consumers')}</h2>
     <Consumers consumers={data.consumer_details ?? []} none={t('consumers.none')} />
   </section>
+
+  <OnDemand load={() => import('../parts/QueueHistory.svelte')}>
+    {#snippet children(QueueHistory)}<QueueHistory {vhost} {name} />{/snippet}
+  </OnDemand>
 
   {#if stream.data}
     <StreamClients {...stream.data} />

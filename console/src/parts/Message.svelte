@@ -104,6 +104,11 @@
               {message.client || message.connection_name}
             </a>
           </li>
+        {:else if message.settlement}
+          <li>
+            <Time at={message.settlement.at_ms} />
+            {t(message.settlement.rejected ? 'kept.rejected' : 'kept.acknowledged')}
+          </li>
         {:else if message.state === 'delayed'}
           <li>{t('message.delayed', { time: exactTime(message.delayed_until_ms) })}</li>
         {:else if message.state}<li>{t(`message.state.${message.state}`)}</li>{/if}

@@ -23,6 +23,7 @@
   const BEGINNING = 160;
   /** Then the columns have RocketMQ's words. */
   const isRocketmq = $derived(messages.length > 0 && messages.every(({ rocketmq }) => rocketmq));
+  const isHistory = $derived(messages.every(({ settlement }) => settlement));
   /** The key of the message that is shown whole. */
   let open = $state<string | undefined>();
 
@@ -49,7 +50,7 @@
   <table>
     <thead>
       <tr>
-        <th scope="col">{t('received.at')}</th>
+        <th scope="col">{t(isHistory ? 'kept.at' : 'received.at')}</th>
         {#if hasPlaces}<th scope="col">{t('message.place')}</th>{/if}
         <th scope="col">{t('body')}</th>
         <th scope="col" class="wide">{t(isRocketmq ? 'rocketmq.tag' : 'routing_key')}</th>
@@ -73,7 +74,7 @@
               onclick={() => (open = open === key ? undefined : key)}
             >
               <Icon name={open === key ? 'down' : 'right'} />
-              <Time at={message.received_ms} />
+              <Time at={isHistory ? message.settlement?.at_ms : message.received_ms} />
             </button>
           </th>
           {#if hasPlaces}
@@ -90,7 +91,7 @@
           <td class="number wide">{bytes(message.payload_bytes)}</td>
         </tr>
         {#if open === key}
-          {const letter = $derived(asDeadLetter(message, vhost, queue))}
+          {const letter = $derived(message.settlement ? undefined : asDeadLetter(message, vhost, queue))}
           <tr class="whole">
             <td colspan={4 + (hasPlaces ? 1 : 0) + (isRocketmq ? 3 : 0)}>
               <Message {message} vhost={message.vhost ?? vhost} onretry={letter && (() => onretry(letter))} />

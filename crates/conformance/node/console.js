@@ -335,6 +335,28 @@ async function retry_a_dead_letter() {
   check();
 }
 
+async function replay_a_queue() {
+  const kept = name('console-kept');
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue(kept, { arguments: { 'x-history': '1h' } });
+  for (const body of ['first order', 'second order']) channel.sendToQueue(kept, Buffer.from(body));
+  await channel.waitForConfirms();
+  while (await channel.get(kept, { noAck: true }));
+  await page.goto(at('queues', '/', kept));
+  await field('Text in the body').fill('second');
+  await page.getByRole('button', { name: 'Search the history' }).click();
+  await page.getByText('second order').waitFor();
+  assert.equal(await page.getByText('first order').count(), 0);
+  await page.getByRole('button', { name: 'Replay', exact: true }).click();
+  await dialog().getByRole('button', { name: 'Count messages' }).click();
+  await dialog().getByText('2 messages will be replayed').waitFor();
+  await dialog().getByRole('button', { name: 'Replay', exact: true }).click();
+  await dialog().getByText('Finished').waitFor();
+  assert.ok((await channel.get(kept)).properties.headers.TROIKA_REPLAY > 0);
+  await channel.close();
+  check();
+}
+
 async function cancel_a_scheduled_message() {
   const later = name('console-later');
   const channel = await connection.createConfirmChannel();
@@ -761,6 +783,7 @@ run(
   be_offered_a_reload_when_a_chunk_is_gone,
   save_forms_unchanged,
   retry_a_dead_letter,
+  replay_a_queue,
   cancel_a_scheduled_message,
   send_one_message_again,
   bind_a_stream_and_remove_the_binding,
