@@ -32,6 +32,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         | BenchSubject::Backlog
         | BenchSubject::Limit
         | BenchSubject::Peer
+        | BenchSubject::Replay
         | BenchSubject::Instructions => {}
     }
     let troika = troika_binary(plan.troika.as_deref())?;

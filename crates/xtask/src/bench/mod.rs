@@ -36,6 +36,7 @@ mod operator;
 mod operator_jobs;
 mod peer;
 mod picture;
+mod replay;
 mod report;
 mod rocketmq_features;
 mod routing;
@@ -53,7 +54,7 @@ pub use instructions::line as instructions_line;
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
-                         [operator] [instructions] [logins] [threads] [traces] [limit]
+                         [operator] [instructions] [logins] [threads] [traces] [replay] [limit]
                          [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--troika FILE]";
@@ -62,7 +63,7 @@ pub const HELP: &str =
     "bench   beside the real brokers, as a cluster, bridges, I/O threads, memory, the operator's jobs, beside a bare
         program (limit): all of these if none is named; writes their tables and charts in docs.
         Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
-        printed, amqp-features, routing, instructions and logins
+        printed, amqp-features, replay, routing, instructions and logins
         --address A  where the peer takes the user guest, and --pid N its process on this machine
         --name X     the peer's product and version; without it, its results are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
@@ -101,6 +102,8 @@ pub enum BenchSubject {
     Backlog,
     Routing,
     Operator,
+    /// The history of a queue.
+    Replay,
     Instructions,
     /// With OAuth 2 tokens.
     Logins,
@@ -111,7 +114,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 22] = [
+    const ALL: [BenchSubject; 23] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -130,6 +133,7 @@ impl BenchSubject {
         BenchSubject::Backlog,
         BenchSubject::Routing,
         BenchSubject::Operator,
+        BenchSubject::Replay,
         BenchSubject::Instructions,
         BenchSubject::Logins,
         BenchSubject::Limit,
@@ -141,6 +145,7 @@ impl BenchSubject {
         !matches!(
             self,
             BenchSubject::AmqpFeatures
+                | BenchSubject::Replay
                 | BenchSubject::Routing
                 | BenchSubject::Instructions
                 | BenchSubject::Logins
@@ -167,6 +172,7 @@ impl BenchSubject {
             BenchSubject::Backlog => "backlog",
             BenchSubject::Routing => "routing",
             BenchSubject::Operator => "operator",
+            BenchSubject::Replay => "replay",
             BenchSubject::Instructions => "instructions",
             BenchSubject::Logins => "logins",
             BenchSubject::Limit => "limit",
@@ -329,6 +335,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Backlog => backlog::run(&plan)?,
             BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,
+            BenchSubject::Replay => replay::run(&plan)?,
             BenchSubject::Instructions => println!("{}", instructions::line()?),
             BenchSubject::Logins => logins::run(&troika_binary(plan.troika.as_deref())?)?,
             BenchSubject::Limit => limit::run(&plan)?,

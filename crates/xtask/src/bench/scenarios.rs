@@ -58,6 +58,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         | BenchSubject::Operator
         | BenchSubject::Backlog
         | BenchSubject::Limit
+        | BenchSubject::Replay
         | BenchSubject::Instructions => (LoadProtocol::Amqp, ComparedBroker::Troika),
     }
 }
@@ -284,6 +285,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Operator
         | BenchSubject::Backlog
         | BenchSubject::Limit
+        | BenchSubject::Replay
         | BenchSubject::Instructions => Vec::new(),
     }
 }
