@@ -152,3 +152,52 @@ fn write_rocketmq(record: &Record<'_>, replay: u64, out: &mut Vec<u8>) -> Option
     (unmarked.encode_appending(&[(REPLAY_PROPERTY, &number)], out)).ok()?;
     Some(body_range(out))
 }
+
+#[cfg(test)]
+mod tests {
+    use broker::record::Envelope;
+
+    use super::*;
+    use crate::samples::{NOW, RecordSample};
+    use crate::trace_context::tests::origins;
+
+    fn replayed(sample: &RecordSample, replay: u64) -> RecordSample {
+        let record = sample.record();
+        let copy = ReplayedCopy {
+            replay,
+            started: NOW,
+            sequence: 1,
+        };
+        let RewrittenMessage { native, body } = replayed_copy(&record, copy).unwrap();
+        let envelope = Envelope {
+            body,
+            ..record.envelope
+        };
+        RecordSample::new(&envelope, &[&native])
+    }
+
+    fn count(sample: &RecordSample, text: &str) -> usize {
+        let parts = sample.record().native.windows(text.len());
+        parts.filter(|part| *part == text.as_bytes()).count()
+    }
+
+    #[test]
+    fn consumers_of_all_protocols_see_one_mark() {
+        for (origin, original) in origins(&[("colour", "red")]) {
+            let copy = replayed(&replayed(&original, 1), 2);
+            assert_eq!(copy.record().body(), original.record().body(), "{origin}");
+            assert_eq!(count(&copy, "colour"), 1, "{origin}");
+            for (receiver, received) in [
+                ("AMQP", copy.through_amqp()),
+                ("STOMP", copy.through_stomp()),
+                ("OpenWire", copy.through_openwire()),
+                ("AMQP 1.0", copy.through_amqp10()),
+                ("MQTT", copy.through_mqtt()),
+                ("RocketMQ", copy.through_rocketmq()),
+            ] {
+                let marks = count(&received, REPLAY_PROPERTY);
+                assert_eq!(marks, 1, "from {origin} to {receiver}");
+            }
+        }
+    }
+}

@@ -148,8 +148,11 @@ impl TestedServer {
             let sockets = &event_loop.connections;
             let has_input =
                 sockets.has_ready() || sockets.has_resumed() || !event_loop.commands.is_empty();
+            // A replay may wait for the disk.
+            let mut replays = event_loop.engine.node().queue_replays();
+            let is_replaying = replays.any(|(it, wait)| it.end.is_none() && wait.is_none());
             (
-                has_input || event_loop.engine.has_work(),
+                has_input || is_replaying || event_loop.engine.has_work(),
                 log.applied < log.written,
             )
         });

@@ -39,6 +39,7 @@ mod proxy;
 mod rabbitmq_recipe;
 mod recalls;
 mod relays;
+mod replays;
 mod requirements;
 mod rounds;
 mod status;
@@ -93,6 +94,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         rabbitmq_recipe::SCENARIOS,
         pair_recipe::SCENARIOS,
         recalls::SCENARIOS,
+        replays::SCENARIOS,
         xa::SCENARIOS,
         pop::SCENARIOS,
         streams::SCENARIOS,

@@ -44,6 +44,7 @@ const GUIDES: &[&str] = &[
     "docs/bridges/shovels.md",
     "docs/bridges/federation.md",
     "docs/bridges/networks.md",
+    "docs/operate/replay.md",
     "docs/operate/ports.md",
     "docs/operate/access.md",
     "docs/operate/logins.md",

@@ -14,7 +14,7 @@
 pub(crate) mod carrying;
 mod parent;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::ops::Range;
 use std::sync::LazyLock;

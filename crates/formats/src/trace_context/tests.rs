@@ -88,7 +88,7 @@ fn rocketmq(texts: Texts<'_>, parent_name: &str) -> RecordSample {
 }
 
 /// Messages with these properties, in each place and type that is in use.
-fn origins(texts: Texts<'_>) -> Vec<(&'static str, RecordSample)> {
+pub(crate) fn origins(texts: Texts<'_>) -> Vec<(&'static str, RecordSample)> {
     let (properties, annotations) = (
         descriptor::APPLICATION_PROPERTIES,
         descriptor::MESSAGE_ANNOTATIONS,

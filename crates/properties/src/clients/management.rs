@@ -37,6 +37,7 @@ const LISTS: &[&str] = &[
     "/troika/bridges",
     "/troika/mqtt/retained",
     "/troika/diagnosis",
+    "/troika/replays",
     "/troika/dead-letters",
     "/troika/dead-letters/{v}",
 ];
@@ -116,6 +117,7 @@ impl ManagementActor {
         let declare =
             json!({"durable": true, "arguments": chance.pick(&[json!({}), dead_letters])});
         let (all, moved) = (json!({"all": true}), json!({"all": true, "to": to}));
+        let replayed = json!({"since_ms": 0, "to": to});
         let (kind, method, path, body) = chance.pick(&[
             ("get", "POST", "/queues/{}/get", &get),
             ("get", "POST", "/queues/{}/get", &get),
@@ -129,6 +131,13 @@ impl ManagementActor {
             ),
             ("move", "POST", "/troika/messages/{}/move", &moved),
             ("retry", "POST", "/troika/dead-letters/{}/retry", &all),
+            (
+                "history",
+                "GET",
+                "/troika/history/{}/messages",
+                &Value::Null,
+            ),
+            ("replay", "POST", "/troika/history/{}/replay", &replayed),
             ("declare a queue", "PUT", "/queues/{}", &declare),
             ("delete a queue", "DELETE", "/queues/{}", &Value::Null),
         ]);
@@ -139,7 +148,7 @@ impl ManagementActor {
         };
         self.attempt(kind, method, &path.replace("{}", &name), body.clone())
             .needs(verb, [Named::Queue(queue)])
-            .with(matches!(kind, "move" | "retry").then_some(Nature::Copies))
+            .with(matches!(kind, "move" | "retry" | "replay").then_some(Nature::Copies))
     }
 
     fn route(&mut self, vhost: &str, chance: &mut Chance) -> Attempt {

@@ -200,6 +200,9 @@ impl SetupClients {
         let policy =
             json!({"pattern": "federated", "definition": {"federation-upstream-set": "set"}});
         self.api.must("PUT", "/policies/%2F/federated", &policy);
+        let history = json!({"pattern": "", "apply-to": "queues", "definition": {"history": "1h"}});
+        self.api
+            .must("PUT", "/operator-policies/%2F/history", &history);
         let subscriptions = [
             ("keeper", SECRET_SUBSCRIPTION, SECRET_TOPIC),
             (CLIENT_IDS[0], SUBSCRIPTION, "bank.private"),

@@ -23,7 +23,7 @@ POST /troika/definitions/{vhost}/preview {"queues":[{"name":"new"}],"exchanges":
 PUT /exchanges/{vhost}/{exchange} {"type":"topic"}
 POST /bindings/{vhost}/e/{source}/{kind}/{destination} {"routing_key":"k"}
 PUT /policies/{vhost}/{name} {"pattern":"^s","definition":{"max-age":"1D"}}
-PUT /operator-policies/{vhost}/{name} {"pattern":"^q","definition":{"max-length":99}}
+PUT /operator-policies/{vhost}/{name} {"pattern":"^q","definition":{"max-length":99,"history":"1h"}}
 PUT /global-parameters/{name} {"value":[1]}
 PUT /parameters/vhost-limits/{vhost}/limits {"value":{"max-queues":99}}
 PUT /parameters/shovel/{vhost}/{name} {"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp://","dest-queue":"to"}}
@@ -44,6 +44,8 @@ POST /exchanges/{vhost}/{exchange}/publish {"routing_key":"k","properties":{},"p
 POST /queues/{vhost}/{queue}/get {"ackmode":"reject_requeue_false","count":2,"encoding":"auto"}
 POST /troika/explain/{vhost} {"destination":"x","key":"k","expected":"n"}
 POST /troika/explain/{vhost} {"destination":"t"}
+POST /troika/history/{vhost}/{name}/preview {"since_ms":0}
+POST /troika/history/{vhost}/{name}/replay {"since_ms":0,"selector":"a = 2"}
 POST /troika/policies/{vhost}/preview {"name":"p","pattern":".","definition":{"max-length":1},"priority":9}
 POST /troika/session {}
 POST /login username=guest&password=guest
@@ -82,9 +84,10 @@ impl DescribedApi {
             "{channel}" => &channel,
             "{properties}" => "k",
             "{component}" => "operator_policy",
-            "{within}" | "{port}" => "1",
+            "{within}" | "{port}" | "{number}" => "1",
             "{unit}" => "weeks",
             "{name}" if route.starts_with("/troika/topics") => "t",
+            "{name}" if route.starts_with("/troika/history") => "q",
             part if part.starts_with('{') => "n",
             part => part,
         };

@@ -64,6 +64,7 @@ mod released_members;
 mod reload;
 #[path = "../../../../fuzz/replay.rs"]
 mod replay;
+mod replay;
 mod requesters;
 mod routes;
 mod scheduled;

@@ -8,6 +8,7 @@ use crate::id::{AddressId, Index, Millis, ShardId};
 use crate::index_entry::EntryFlags;
 use crate::position_set::PositionSet;
 use crate::properties::Value;
+use crate::queue_history::ReplayProgress;
 
 /// The bytes of every fact in format 1. They never change; a new fact gets a new number.
 #[test]
@@ -167,6 +168,26 @@ fn facts_keep_their_bytes() {
             "090400",
         ),
         (Fact::Finished { transaction: 4 }, "0c04"),
+        (
+            QueueHistoryFact::Kept {
+                queue,
+                entries: vec![IndexEntry::from_bytes(7u128.to_le_bytes())],
+            }
+            .into(),
+            "4101ac0201070000000000000000000000",
+        ),
+        (
+            QueueHistoryFact::ReplayAdvanced {
+                number: 7,
+                progress: ReplayProgress {
+                    next: Position(3),
+                    sent: 2,
+                    missed: 1,
+                },
+            }
+            .into(),
+            "410407030201",
+        ),
         (
             Fact::Branched {
                 transaction: 4,

@@ -331,6 +331,9 @@ impl BrokerModel {
             );
         }
         self.check_limits(&present);
+        if super::history::keeps_history(self.seed) {
+            self.check_histories(&present);
+        }
         self.world.compare_with_replay();
     }
 

@@ -2,6 +2,7 @@
 //! It tracks which messages are confirmed, settled durably or delivered.
 
 mod checks;
+mod history;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,6 +84,8 @@ struct BrokerModel {
     /// The last message of each queue and priority that was delivered for the first time since the
     /// last crash.
     freshest: BTreeMap<(usize, u8), u64>,
+    /// The messages that a consumer has acknowledged or rejected, durably or not.
+    ever_settled: BTreeSet<ModelKey>,
 }
 
 /// The number of messages or the total size of their bodies is limited.
@@ -142,12 +145,14 @@ impl BrokerModel {
                 attempts_max: Some(-1),
                 ..ReturnOptions::default()
             };
+            spec.options.history_ms = history::keeps_history(seed).then_some(1 << 40);
             let change = TopologyChange::DeclareQueue(spec);
             let result = world.done(SessionId(1), |token| {
                 Command::change(token, NamespaceId::DEFAULT, change)
             });
             assert!(matches!(result, Some(Ok(_))));
         }
+        world.fill_queue(SessionId(1), queue(history::COPIES), 0, "");
         world.durability = SyncMode::OnRequest;
         world.set_settled_max(seed.is_multiple_of(2).then_some(1));
         if seed.is_multiple_of(3) {
@@ -166,6 +171,7 @@ impl BrokerModel {
             consumers: BTreeMap::new(),
             next_consumer: 1,
             freshest: BTreeMap::new(),
+            ever_settled: BTreeSet::new(),
         }
     }
 
@@ -174,6 +180,7 @@ impl BrokerModel {
             0..30 => self.publish(),
             30..36 => self.transaction(),
             36..46 => self.attach(),
+            46..50 if history::keeps_history(self.seed) => self.start_replay(),
             46..72 => self.settle(),
             72..77 => self.barrier(),
             77..87 => {
@@ -273,6 +280,7 @@ impl BrokerModel {
         if let Some((key, held)) = settled {
             let message = self.messages.get_mut(&key).expect("known");
             self.settled.insert(token, (key, held, message.state));
+            self.ever_settled.insert(key);
             message.held = None;
             message.state = ModelMessageState::Settled;
         }
@@ -355,7 +363,8 @@ impl BrokerModel {
             };
             match outcome {
                 DeliveryOutcome::Accept | DeliveryOutcome::Reject { .. } => {
-                    message.state = ModelMessageState::Settled
+                    message.state = ModelMessageState::Settled;
+                    self.ever_settled.insert(key);
                 }
                 DeliveryOutcome::ReleaseCounted => {
                     message.attempts = message.attempts.map(|attempts| attempts + 1);

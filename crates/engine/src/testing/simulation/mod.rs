@@ -54,6 +54,7 @@ mod partitions;
 mod publishers;
 mod queues;
 mod recovery;
+mod replays;
 mod retained;
 mod scenario;
 mod small_limits;
