@@ -182,11 +182,11 @@ struct RpcDetail {
 #[derive(Message)]
 struct RetryInfo {
     #[prost(message, optional, tag = "1")]
-    retry_delay: Option<RetryDelay>,
+    retry_delay: Option<RpcDuration>,
 }
 
 #[derive(Message)]
-struct RetryDelay {
+struct RpcDuration {
     #[prost(int64, tag = "1")]
     seconds: i64,
     #[prost(int32, tag = "2")]

@@ -22,7 +22,7 @@ use crate::ReadCollectorFiles;
 use crate::answer::{ANSWER_BYTES_MAX, CollectorAnswer, ExportOutcome, GRPC_PREFIX_BYTES};
 use crate::settings::{OtlpProtocol, SpanSettings};
 
-type RequestFailure = Box<dyn Error + Send + Sync>;
+type ExportFailure = Box<dyn Error + Send + Sync>;
 
 trait CollectorStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -33,7 +33,7 @@ enum RequestSender {
     Grpc(http2::SendRequest<Full<Bytes>>),
 }
 
-struct OpenConnection {
+struct CollectorConnection {
     sender: RequestSender,
     /// Dropping it closes the socket.
     _task: JoinSet<hyper::Result<()>>,
@@ -42,7 +42,7 @@ struct OpenConnection {
 pub(crate) struct Collector {
     settings: Arc<SpanSettings>,
     read_files: ReadCollectorFiles,
-    connection: Option<OpenConnection>,
+    connection: Option<CollectorConnection>,
 }
 
 impl Collector {
@@ -85,7 +85,7 @@ impl Collector {
         }
     }
 
-    async fn exchange(&mut self, body: &Bytes) -> Result<CollectorAnswer, RequestFailure> {
+    async fn exchange(&mut self, body: &Bytes) -> Result<CollectorAnswer, ExportFailure> {
         let mut kept = self.connection.take();
         if let Some(connection) = &mut kept {
             let ready = match &mut connection.sender {
@@ -117,7 +117,7 @@ impl Collector {
     }
 
     /// Reads the files of TLS each time, so that renewed certificates apply.
-    async fn connect(&self) -> Result<OpenConnection, RequestFailure> {
+    async fn connect(&self) -> Result<CollectorConnection, ExportFailure> {
         let (url, protocol) = (&self.settings.url, self.settings.protocol);
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
         let is_secure = url.scheme_str() == Some("https");
@@ -157,13 +157,13 @@ impl Collector {
                 RequestSender::Grpc(sender)
             }
         };
-        Ok(OpenConnection {
+        Ok(CollectorConnection {
             sender,
             _task: task,
         })
     }
 
-    fn request(&self, body: Bytes) -> Result<Request<Full<Bytes>>, RequestFailure> {
+    fn request(&self, body: Bytes) -> Result<Request<Full<Bytes>>, ExportFailure> {
         const AGENT: &str = concat!("Troika-OTLP-Exporter-Rust/", env!("CARGO_PKG_VERSION"));
         let (settings, text) = (&self.settings, HeaderValue::from_static);
         let mut request = Request::new(Full::new(body));

@@ -12,7 +12,7 @@ use crate::steps;
 pub(crate) type QueuedStep = (Arc<RecordedMessage>, TimelineStep);
 
 pub(crate) struct StepQueue {
-    state: Mutex<QueueState>,
+    state: Mutex<WaitingSteps>,
     /// Notified at the first step, at a full batch, and at the stop.
     changed: Notify,
     spans_max: usize,
@@ -20,7 +20,7 @@ pub(crate) struct StepQueue {
 }
 
 #[derive(Default)]
-pub(crate) struct QueueState {
+pub(crate) struct WaitingSteps {
     steps: VecDeque<QueuedStep>,
     /// Those that the steps will become.
     pub spans: usize,
@@ -39,7 +39,7 @@ impl StepQueue {
     }
 
     /// Nobody holds it for longer than it takes to move one batch.
-    pub fn state(&self) -> MutexGuard<'_, QueueState> {
+    pub fn state(&self) -> MutexGuard<'_, WaitingSteps> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -90,7 +90,7 @@ impl StepQueue {
     }
 
     /// Only one task may wait at a time.
-    pub async fn until(&self, holds: impl Fn(&QueueState) -> bool) {
+    pub async fn until(&self, holds: impl Fn(&WaitingSteps) -> bool) {
         while !holds(&self.state()) {
             self.changed.notified().await;
         }
