@@ -26,7 +26,7 @@ BY_SEARCH = f"""
 search_dn = "{SERVICE[0]}"
 search_password_file = "@CONF@/password"
 user_base = "{ROOT}"
-user_filter = "(&(objectClass=inetOrg*)(|(uid=${{username}})(mail=${{username}})(uid=${{ad_user}})))"
+user_filter = "(&(mail=*@example.*)(|(uid=${{username}})(mail=${{username}})(uid=${{ad_user}})))"
 """
 
 
