@@ -48,6 +48,12 @@ pub enum AmqpFailure {
 impl AmqpSession {
     /// Enters the user's virtual host.
     pub fn open(user: &LocalUser<'_>) -> Result<AmqpSession, AmqpFailure> {
+        // The login of a stored user refuses that itself.
+        let identity = user.identity;
+        if identity.backend().is_some() && identity.has_tag(config::activemq::ACTIVEMQ_ONLY_TAG) {
+            let text = "ACCESS_REFUSED - the user has the tag activemq-only".to_owned();
+            return Err(AmqpFailure::Refused { code: 403, text });
+        }
         let stream = local_client::connect(user.handle, user.peer, user.identity);
         let stream = stream.and_then(|stream| {
             stream.set_read_timeout(Some(ANSWER_WAIT))?;

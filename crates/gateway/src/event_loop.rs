@@ -465,6 +465,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.decisions.open_questions() > 0 || !self.interrupted.is_empty()
     }
 
+    /// For tests: the last right that a front end has checked without a [rehearsal](crate::guard::Rehearsal).
+    pub fn take_unrehearsed(&self) -> Option<RightsQuestion> {
+        self.decisions.take_unrehearsed()
+    }
+
     /// A connection waits no longer for decisions. Its input follows in the next turn.
     fn try_again(&mut self, session: SessionId) {
         self.interrupted.insert(session);

@@ -29,7 +29,8 @@ pub(super) fn find(request: &ApiRequest) -> ApiResult<FoundTimelines> {
     if !request.user.is_monitoring() {
         let steps = found.timelines.iter_mut().flat_map(|it| &mut it.steps);
         let clients = steps.filter_map(|step| step.client.as_mut());
-        for client in clients.filter(|it| it.user.as_ref() != Some(&request.user.name)) {
+        let own = control::tables::label(request.user.identity.id());
+        for client in clients.filter(|it| it.user.as_ref() != Some(&own)) {
             *client = TimelineClient {
                 protocol: client.protocol.take(),
                 ..TimelineClient::default()

@@ -44,7 +44,8 @@ impl LoginService {
         self.prepare_with(config, |kind| open::open(kind, config, &setup))
     }
 
-    pub(crate) fn prepare_with(
+    /// The same with backends that the caller opens, as tests do.
+    pub fn prepare_with(
         &self,
         config: &LoginsConfig,
         open: impl Fn(BackendKind) -> Result<Arc<dyn LoginBackend>, String>,

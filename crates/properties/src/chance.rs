@@ -100,6 +100,8 @@ pub struct Chance {
     pub ids: SharedIds,
     /// The operator makes the current request.
     pub is_operator: bool,
+    /// Whether an OpenWire client may be a network bridge.
+    pub has_bridges: bool,
     last_number: u32,
 }
 
@@ -109,6 +111,7 @@ impl Chance {
             rng: Rng(seed),
             ids: SharedIds::default(),
             is_operator: false,
+            has_bridges: true,
             last_number: 0,
         }
     }

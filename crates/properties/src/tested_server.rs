@@ -152,7 +152,10 @@ impl TestedServer {
             let mut replays = event_loop.engine.node().queue_replays();
             let is_replaying = replays.any(|(it, wait)| it.end.is_none() && wait.is_none());
             (
-                has_input || is_replaying || event_loop.engine.has_work(),
+                has_input
+                    || is_replaying
+                    || event_loop.engine.has_work()
+                    || event_loop.awaits_decisions(),
                 log.applied < log.written,
             )
         });

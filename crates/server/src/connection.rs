@@ -156,7 +156,14 @@ impl Connection {
         };
         ClientDescription {
             protocol: self.peer.protocol.name(),
-            user: text(KnownClient::user),
+            user: match self
+                .user
+                .as_deref()
+                .filter(|id| broker::topology::is_outside_user(id))
+            {
+                Some(id) => id.into(),
+                None => text(KnownClient::user),
+            },
             name: text(KnownClient::name),
             peer: Some((self.peer.remote, self.peer.local)),
         }

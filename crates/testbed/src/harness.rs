@@ -31,6 +31,7 @@ use gateway::refused_change::RefusedChange;
 use gateway::report::TrafficReport;
 
 use crate::harness_access::HarnessAccess;
+use crate::harness_backend::HarnessBackend;
 use crate::harness_connections::{HarnessConnection, HarnessConnections};
 
 /// More turns than this mean an endless loop.
@@ -140,6 +141,36 @@ impl GatewayHarness {
 
     pub fn admit_all(&mut self) {
         self.event_loop.access.admits_all = true;
+    }
+
+    /// For later logins.
+    pub fn set_backend(&mut self, backend: Option<HarnessBackend>) {
+        self.event_loop.access.backend = backend;
+    }
+
+    pub fn has_backend(&self) -> bool {
+        self.event_loop.access.backend.is_some()
+    }
+
+    pub fn backend(&mut self) -> &mut HarnessBackend {
+        self.event_loop.access.backend.as_mut().expect("it is set")
+    }
+
+    pub fn take_unrehearsed(&self) -> Option<gateway::access::RightsQuestion> {
+        self.event_loop.take_unrehearsed()
+    }
+
+    /// Returns whether the backend had any.
+    fn pass_decisions(&mut self) -> bool {
+        let backend = self.event_loop.access.backend.as_ref();
+        let answers = backend
+            .map(HarnessBackend::take_answers)
+            .unwrap_or_default();
+        for (session, question, decision) in &answers {
+            self.event_loop
+                .rights_decided(*session, question, *decision);
+        }
+        !answers.is_empty()
     }
 
     /// Lets all logins wait until [`GatewayHarness::finish_logins`].
@@ -649,7 +680,7 @@ impl GatewayHarness {
     pub fn run(&mut self) {
         for _ in 0..TURNS_MAX {
             let Ok(worked) = self.event_loop.turn(|_| self.alarms);
-            if !worked && !self.event_loop.connections.has_input() {
+            if !worked && !self.event_loop.connections.has_input() && !self.pass_decisions() {
                 return;
             }
         }

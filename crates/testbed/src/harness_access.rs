@@ -6,9 +6,13 @@ use std::sync::{Arc, LazyLock};
 use broker::exhaustion::Exhaustions;
 use broker::id::{Millis, SessionId};
 use broker::topology::{NamespaceAccess, Permission, PermissionSpec, Topology, TopologyScope};
-use gateway::access::{Access, Credentials, Denied, Login, User, UserKind};
+use gateway::access::{
+    Access, Credentials, Denied, Login, RightsAsker, RightsDecision, RightsQuestion, User, UserKind,
+};
 use gateway::event_loop::AccessControl;
 use gateway::frontend::{Peer, Protocol};
+
+use crate::harness_backend::HarnessBackend;
 
 /// Test users and permissions.
 #[derive(Default)]
@@ -19,6 +23,7 @@ pub struct HarnessAccess {
     pub permits_everything: bool,
     /// Logins that wait for their answer; `None` if they are answered at once.
     pub held_logins: RefCell<Option<Vec<HeldLogin>>>,
+    pub backend: Option<HarnessBackend>,
 }
 
 pub type HeldLogin = (SessionId, Result<User, Denied>);
@@ -38,6 +43,12 @@ pub const SIGNING_SECRET: &str = "signing secret";
 impl Access for &HarnessAccess {
     fn log_in(&self, session: SessionId, peer: &Peer, credentials: Credentials<'_>) -> Login {
         let result = self.authenticate(peer, credentials);
+        let result = result.map(|user| {
+            self.backend
+                .as_ref()
+                .map(|it| it.user(&user))
+                .unwrap_or(user)
+        });
         match &mut *self.held_logins.borrow_mut() {
             None => Login::Finished(result),
             Some(held) => {
@@ -79,6 +90,15 @@ impl Access for &HarnessAccess {
             user.kind = UserKind::Anonymous;
             user
         })
+    }
+
+    fn ask(
+        &self,
+        session: SessionId,
+        _: &Arc<dyn RightsAsker>,
+        question: RightsQuestion,
+    ) -> Option<RightsDecision> {
+        self.backend.as_ref()?.ask(session, question)
     }
 
     fn has_signing_users(&self) -> bool {

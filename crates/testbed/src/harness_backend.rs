@@ -82,7 +82,10 @@ impl HarnessBackend {
         let login = OutsideLogin {
             backend: "ldap".into(),
             tags: known.tags.to_vec(),
-            rights: self.grants.clone().map_or_else(asked, RightsSource::Granted),
+            rights: self
+                .grants
+                .clone()
+                .map_or_else(asked, RightsSource::Granted),
             expires: None,
         };
         if self.proves_users && known.is_proven() {
@@ -93,7 +96,11 @@ impl HarnessBackend {
         user
     }
 
-    pub(crate) fn ask(&self, session: SessionId, question: RightsQuestion) -> Option<RightsDecision> {
+    pub(crate) fn ask(
+        &self,
+        session: SessionId,
+        question: RightsQuestion,
+    ) -> Option<RightsDecision> {
         self.asked.borrow_mut().push(question.about.clone());
         if self.pace == BackendPace::AtOnce {
             return Some((self.decide)(&question.about));

@@ -6,6 +6,7 @@ pub mod broker_groups;
 pub mod broker_network;
 pub mod harness;
 pub mod harness_access;
+pub mod harness_backend;
 pub mod harness_connections;
 pub mod lookup;
 pub mod mqtt_client;

@@ -6,6 +6,8 @@
 //! The indented lines below a command are what the clients received; only those of other clients
 //! begin with a name.
 //!
+//! Each is also played with users whose rights an outside backend decides.
+//!
 //! `UPDATE_TRANSCRIPTS=1 cargo test transcripts` rewrites the indented lines.
 
 use std::collections::BTreeMap;
@@ -24,6 +26,7 @@ use gateway::frontend::{Alarms, CloseMode, Frontend, Protocol};
 use jms::{ActivemqSettings, SharedJms};
 
 use crate::harness::GatewayHarness;
+use crate::harness_backend::{BackendPace, HarnessBackend};
 use crate::stream_client::{self, StreamPeer};
 use crate::transcript_amqp::{self, AmqpTranscriptClient};
 use crate::transcript_openwire::OpenwireTranscriptClient;
@@ -33,6 +36,9 @@ use crate::transcript_words::{TranscriptLine, TranscriptWords, duration};
 use crate::{
     amqp_client, openwire_client, rocketmq_client, transcript_policies, transcript_virtual,
 };
+
+/// The comment in a conversation whose results a wait for a backend would change.
+const RACE: &str = "\n# The requests race.\n";
 
 /// A client whose commands and received lines are text.
 pub trait TranscriptClient {
@@ -328,7 +334,7 @@ impl Participant {
 }
 
 /// Plays a transcript and returns it with the lines that were received. A failure names the line.
-fn play(protocol: Protocol, text: &str) -> Result<String, String> {
+fn play(protocol: Protocol, text: &str, backend: Option<BackendPace>) -> Result<String, String> {
     let mut conversation = None;
     let mut played = Vec::new();
     for (at, line) in text.lines().enumerate() {
@@ -344,7 +350,17 @@ fn play(protocol: Protocol, text: &str) -> Result<String, String> {
             continue;
         }
         let received = catch_unwind(AssertUnwindSafe(|| {
-            conversation.as_mut().expect("== title").perform(line)
+            let conversation = conversation.as_mut().expect("== title");
+            if let Some(pace) = backend.filter(|_| !conversation.world.has_backend()) {
+                conversation
+                    .world
+                    .set_backend(Some(HarnessBackend::asked(pace)));
+            }
+            let mut received = conversation.perform(line);
+            let missed = conversation.world.take_unrehearsed();
+            let missed = missed.filter(|_| backend == Some(BackendPace::Late));
+            received.extend(missed.map(|it| format!("no rehearsal asks {:?}", it.about)));
+            received
         }));
         let received = received.map_err(|panic| {
             let message = panic.downcast_ref::<String>().map(String::as_str);
@@ -358,7 +374,32 @@ fn play(protocol: Protocol, text: &str) -> Result<String, String> {
 
 /// The first difference between a transcript and what was played.
 fn check(protocol: Protocol, text: &str) -> Result<(), String> {
-    let played = play(protocol, text)?;
+    compare(text, &play(protocol, text, None)?)
+}
+
+/// Users whose rights are asked have a conversation of their own, with the same lines if each request has to wait.
+fn check_waiting(protocol: Protocol, text: &str) -> Result<(), String> {
+    for conversation in format!("\n{text}").split("\n== ").skip(1) {
+        if conversation.contains(RACE) {
+            continue;
+        }
+        let text = format!("== {conversation}");
+        let [at_once, late] = [BackendPace::AtOnce, BackendPace::Late].map(|pace| {
+            // One that depends on stored rights may end early.
+            let played = play(protocol, &text, Some(pace)).unwrap_or_else(|end| end);
+            // A wait changes the order of lines that do not depend on each other, and with it their numbers.
+            let without_numbers = played.replace(|it: char| it.is_ascii_digit(), "");
+            let mut lines = Vec::from_iter(without_numbers.lines());
+            lines.sort_unstable();
+            lines.join("\n")
+        });
+        let title = conversation.lines().next().unwrap_or_default();
+        compare(&at_once, &late).map_err(|it| format!(" {title:?} with a slow backend: {it}"))?;
+    }
+    Ok(())
+}
+
+fn compare(text: &str, played: &str) -> Result<(), String> {
     let (mut expected, mut found) = (text.lines(), played.lines());
     for number in 1.. {
         match (expected.next(), found.next()) {
@@ -395,9 +436,13 @@ pub fn check_folder(protocol: Protocol, path: &str) {
     for path in paths {
         let text = fs::read_to_string(&path).expect("a transcript");
         let result = if env::var_os("UPDATE_TRANSCRIPTS").is_some() {
-            play(protocol, &text).map(|played| fs::write(&path, played).expect("written"))
+            play(protocol, &text, None).map(|played| fs::write(&path, played).expect("written"))
         } else {
-            check(protocol, &text)
+            check(protocol, &text).and_then(|()| match protocol {
+                // Its clients send no password.
+                Protocol::Rocketmq => Ok(()),
+                _ => check_waiting(protocol, &text),
+            })
         };
         failures.extend(result.err().map(|e| format!("{}:{e}", path.display())));
     }

@@ -127,8 +127,8 @@ pub(crate) fn word_for(kind: HolderKind) -> &'static str {
     }
 }
 
-/// How operators name a holder: an outside user has its backend in front, as in `ldap/ann`.
-pub(crate) fn label(id: &str) -> String {
+/// How operators name a holder, or the user in a timeline: an outside user has its backend in front, as in `ldap/ann`.
+pub fn label(id: &str) -> String {
     match outside_user_parts(id) {
         Some((backend, name)) => format!("{backend}/{name}"),
         None => id.to_owned(),

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use declarations::activemq::destination::DestinationName;
 use declarations::activemq::names::MANAGEMENT;
 use declarations::activemq::object::JmsObject;
 use declarations::resource::Resource;
 use gateway::access::Action;
 use gateway::guard::Rehearsal;
+use openwire::DestinationKind;
 use stomp::{StompCommand, StompFrame};
 
 use super::destination::{RabbitmqDestination, TEMP_QUEUE};
@@ -54,11 +56,13 @@ impl StompAdapter {
         let topic = JmsObject::Topic(route.1);
         if !is_jms_topic(route)
             || !rehearsal.needs_jms(Action::Write, &topic)
-            || route.1 != MANAGEMENT
+            || !jms::is_management(&DestinationName::new(DestinationKind::Topic, route.1))
         {
             return;
         }
-        rehearsal.needs_jms(Action::Configure, &topic);
+        for action in [Action::Write, Action::Configure] {
+            rehearsal.needs_jms(action, &JmsObject::Topic(MANAGEMENT));
+        }
         let reply = match frame.header("reply-to") {
             Some(id) if id.starts_with(TEMP_QUEUE) => {
                 let subscription = self.subscriptions.tagged(&tag_of(Some(id), ""));

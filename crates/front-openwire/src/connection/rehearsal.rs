@@ -1,7 +1,8 @@
 //! The [rehearsals](Rehearsal) of commands.
 
 use declarations::activemq::destination::{DestinationName, split_composite};
-use declarations::activemq::names::subscription_queue;
+use declarations::activemq::names::{MANAGEMENT, subscription_queue};
+use declarations::activemq::object::JmsObject;
 use gateway::access::Action;
 use gateway::guard::Rehearsal;
 use jms::{is_management, rehearse_consumer, rehearse_send, rehearse_subscription};
@@ -28,6 +29,11 @@ impl OpenwireScope<'_, '_> {
 impl OpenwireConnection {
     pub fn rights_decided(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         self.consumers.continue_undecided(scope);
+        for (token, branches) in self.transactions.take_undecided_branches() {
+            if (self.transactions).branches_listed(token, &branches, &mut self.consumers, scope) {
+                self.barrier_removed(scope);
+            }
+        }
         if scope.wire.waiting.take_rights_wait() {
             scope.client.awaits_login = false;
             self.barrier_removed(scope);
@@ -87,7 +93,10 @@ impl OpenwireConnection {
             return;
         };
         let is_service = if is_management(place) {
-            rehearsal.needs_jms(Action::Configure, &place.object())
+            // Whatever name the client has used.
+            let topic = JmsObject::Topic(MANAGEMENT);
+            rehearsal.needs_jms(Action::Write, &topic)
+                && rehearsal.needs_jms(Action::Configure, &topic)
         } else {
             scope.jms.settings.plugins.statistics
                 && (self.sessions).rehearse_statistics(place, message, &self.consumers, scope)

@@ -52,6 +52,8 @@ pub(crate) struct XaRequests {
     last: u64,
     /// The sum over all [`XaPart`]s.
     shown_bytes: usize,
+    /// Answers that wait until an outside backend has decided about the queues of their branches.
+    undecided: Vec<(Token, Vec<BranchReport>)>,
 }
 
 /// The answer to PREPARE.
@@ -500,6 +502,11 @@ impl OpenwireTransactions {
         }
     }
 
+    /// For [`OpenwireTransactions::branches_listed`].
+    pub fn take_undecided_branches(&mut self) -> Vec<(Token, Vec<BranchReport>)> {
+        std::mem::take(&mut self.xa.undecided)
+    }
+
     /// The broker has listed the prepared branches, or has answered a decision with the branch of another user.
     /// Returns whether the next command has waited for the answer.
     pub fn branches_listed(
@@ -510,6 +517,18 @@ impl OpenwireTransactions {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
         let (_, number) = OpenwireToken::of(token);
+        let (rights, cx) = (scope.client.rights(), &*scope.cx);
+        if rights.must_wait(cx, |_| {
+            let visible = rights.visible_branches(branches, cx);
+            if let (Some(&XaRequest::Decide { decision, .. }), [branch]) =
+                (self.xa.pending.get(&number), &visible[..])
+            {
+                drop(rights.permit_decision(token, branch, decision, cx));
+            }
+        }) {
+            self.xa.undecided.push((token, branches.to_vec()));
+            return false;
+        }
         let visible = scope.client.rights().visible_branches(branches, scope.cx);
         match (self.xa.pending.get(&number), &visible[..]) {
             (Some(&XaRequest::Recover(base)), _) => {

@@ -53,6 +53,8 @@ struct DecisionsState {
     deadlines: BTreeSet<(Millis, SessionId)>,
     /// For looking a right up without an allocation.
     key: Vec<u8>,
+    /// The last right that was refused only because no rehearsal had asked for it.
+    unrehearsed: Option<RightsQuestion>,
 }
 
 struct SessionDecisions {
@@ -265,7 +267,7 @@ impl Decisions {
             return false;
         };
         right.write_key(&mut state.key);
-        own.permits(asking, right, &state.key)
+        own.permits(asking, right, &state.key, &mut state.unrehearsed)
     }
 
     pub(super) fn lacks_answers(&self, session: SessionId) -> bool {
@@ -279,6 +281,10 @@ impl Decisions {
         let own = state.sessions.get(&session);
         let known = own.and_then(|own| own.tables[right.table()].entries.get(&*state.key));
         known.is_some_and(|it| it.is_permitted)
+    }
+
+    pub(crate) fn take_unrehearsed(&self) -> Option<RightsQuestion> {
+        self.0.borrow_mut().unrehearsed.take()
     }
 
     /// The questions of all connections that have no answer yet.
@@ -310,7 +316,13 @@ impl Decisions {
 }
 
 impl SessionDecisions {
-    fn permits(&mut self, asking: Asking<'_>, right: WantedRight<'_>, key: &[u8]) -> bool {
+    fn permits(
+        &mut self,
+        asking: Asking<'_>,
+        right: WantedRight<'_>,
+        key: &[u8],
+        unrehearsed: &mut Option<RightsQuestion>,
+    ) -> bool {
         let (now, waiting_since) = (asking.now, self.wait.as_ref().map(|wait| wait.since));
         let keeps = self.rehearsal.is_some_and(|it| it.keeps);
         self.uses += 1;
@@ -324,6 +336,8 @@ impl SessionDecisions {
                 return known.is_permitted;
             }
             (is_permitted, is_valid) = (known.is_permitted, now < known.expires);
+        } else if self.rehearsal.is_none() && !self.lacks_answers {
+            *unrehearsed = Some(right.question(&self.vhost, None));
         }
         if self.rehearsal.is_none() || is_valid {
             if !is_permitted && self.wait.is_none() && self.rehearsal.is_none() {

@@ -43,8 +43,8 @@ impl Rights {
         }
     }
 
-    /// Whether the user may learn of the connections of the user with the id `other`. With ActiveMQ's authorization, the right for the
-    /// advisory topic decides.
+    /// Whether the user may learn of the connections of the user with the id `other`. With ActiveMQ's authorization,
+    /// the right for the advisory topic decides.
     pub fn may_see_clients_of(&self, other: &str, cx: &Context<'_>) -> bool {
         self.user().is_some_and(|user| {
             **user.id() == *other

@@ -72,7 +72,7 @@ pub fn connect(
             vhost = chance.vhost();
             Box::new(amqp10::Amqp10Actor::open(server, user, vhost, &id))
         }
-        Interface::Openwire if chance.one_in(6) => {
+        Interface::Openwire if chance.one_in(6) && chance.has_bridges => {
             kind = CONNECT_BRIDGE;
             Box::new(openwire::OpenwireActor::open_bridge(server, user, &own))
         }

@@ -5,6 +5,8 @@
 //! Each body has a mark, and only the operator uses some names (`marks`). After each request, the `judge` compares
 //! the server's state (`observation`) and all received bytes with its own `model` of the rights.
 //!
+//! Users of an `outside` backend must get the answers that stored users with the same rights get.
+//!
 //! Caveat: the judge finds what is wrongly permitted. Of wrong refusals it notices only a kind of request that never
 //! succeeds.
 
@@ -12,6 +14,7 @@ mod judge;
 mod marks;
 mod model;
 mod observation;
+mod outside;
 mod run;
 mod setup;
 
@@ -23,6 +26,7 @@ use crate::interface::Interface;
 use crate::tested_server::{OPERATOR, share_process};
 use crate::{chosen_seeds, repetition};
 use judge::RightsRule;
+use outside::RightsOrigin;
 use run::RightsRun;
 use setup::PlantedRight;
 
@@ -149,6 +153,70 @@ fn a_seed_repeats_its_run() {
         .enumerate()
         .find(|(_, (a, b))| a != b);
     assert_eq!(difference, None);
+}
+
+/// Returns the steps, and what is wrong.
+fn run_with(
+    seed: u64,
+    origin: RightsOrigin,
+    interfaces: &[Interface],
+) -> (Vec<run::StepOutline>, Vec<String>) {
+    let mut run = RightsRun::begin_comparable(seed, origin, interfaces);
+    (0..STEPS / 2).for_each(|_| run.step());
+    run.finish();
+    let missed = run
+        .unrehearsed
+        .iter()
+        .map(|it| format!("no rehearsal in {it}"));
+    let failures = run.violations.values().cloned().chain(missed);
+    let failures = failures
+        .map(|text| format!("seed {seed}, {origin:?}: {text}\n"))
+        .collect();
+    (std::mem::take(&mut run.story), failures)
+}
+
+#[test]
+fn outside_users_get_the_answers_of_stored_ones() {
+    let _process = share_process();
+    let mut interfaces = Interface::all();
+    interfaces.retain(|it| !it.is_rocketmq() && !it.is_http());
+    let mut failures = Vec::new();
+    for seed in chosen_seeds().unwrap_or(1..3) {
+        let (expected, _) = run_with(seed, RightsOrigin::Stored, &interfaces);
+        for origin in [RightsOrigin::Granted, RightsOrigin::Asked] {
+            let (story, mut found) = run_with(seed, origin, &interfaces);
+            let mut steps = expected.iter().zip(&story).enumerate();
+            let difference = steps.find(|(_, (stored, outside))| stored != outside);
+            found.extend(difference.map(|it| format!("seed {seed}, {origin:?}: step {it:?}\n")));
+            failures.append(&mut found);
+        }
+    }
+    assert!(failures.is_empty(), "\n{}", failures.concat());
+}
+
+/// There, they cannot make bridges, so their answers differ.
+#[test]
+fn outside_users_do_not_exceed_their_rights_over_http() {
+    let _process = share_process();
+    let interfaces = [
+        Interface::Management,
+        Interface::ActivemqApi,
+        Interface::Amqp,
+    ];
+    for (seed, origin) in chosen_seeds().unwrap_or(0..2).zip(
+        [RightsOrigin::Asked, RightsOrigin::Granted]
+            .into_iter()
+            .cycle(),
+    ) {
+        let (story, failures) = run_with(seed, origin, &interfaces);
+        assert!(failures.is_empty(), "\n{}", failures.concat());
+        for answer in [true, false] {
+            let mut steps = story
+                .iter()
+                .filter(|it| it.user != OPERATOR && it.interface.is_http());
+            assert!(steps.any(|it| it.kind != "connect" && it.is_accepted == answer));
+        }
+    }
 }
 
 /// Makes requests over these interfaces until the judge has reported all the rules.

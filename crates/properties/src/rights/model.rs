@@ -123,6 +123,16 @@ impl ModelUser {
         user
     }
 
+    /// The same user without what an outside backend cannot say: it has no ACL, and whoever may use a wildcard may
+    /// use all its keys.
+    pub fn for_backends(mut self) -> ModelUser {
+        self.acl.clear();
+        let keys = self.topic_permission.iter_mut().flatten();
+        keys.filter(|it| it.0 == NO_BANK.0)
+            .for_each(|it| *it = SHOP);
+        self
+    }
+
     /// Replaces all that can change while the server runs.
     pub fn draw_permissions(&mut self, chance: &mut Chance) {
         let patterns = |all: &[KnownPattern], chance: &mut Chance| match chance.one_in(2) {

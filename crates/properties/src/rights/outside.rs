@@ -33,7 +33,9 @@ pub fn install(server: &TestedServer, users: &[ModelUser], origin: RightsOrigin)
     let users = users.iter().cloned().map(Arc::new).collect();
     let backend: Arc<dyn LoginBackend> = Arc::new(ModelBackend { users, origin });
     let config = LoginsConfig {
-        backends: [BackendKind::Http, BackendKind::Internal].map(ChainStep::alone).into(),
+        backends: [BackendKind::Http, BackendKind::Internal]
+            .map(ChainStep::alone)
+            .into(),
         ..LoginsConfig::default()
     };
     let service = &server.control.logins;
@@ -70,7 +72,12 @@ impl LoginBackend for ModelBackend {
         Box::pin(ready(self.account(&attempt.name)))
     }
 
-    fn authorize<'a>(&'a self, name: &'a str, _: &'a LoginAttempt, _: &'a Steps) -> Answering<'a, Account> {
+    fn authorize<'a>(
+        &'a self,
+        name: &'a str,
+        _: &'a LoginAttempt,
+        _: &'a Steps,
+    ) -> Answering<'a, Account> {
         Box::pin(ready(self.account(name)))
     }
 }
@@ -92,7 +99,10 @@ fn grants(user: &ModelUser) -> Grants {
             };
             let names = patterns[verb as usize];
             let applies = *vhost == MAIN_VHOST && verb != RightTo::Configure;
-            match user.topic_permission.filter(|_| applies && names.covers(TOPICS)) {
+            match user
+                .topic_permission
+                .filter(|_| applies && names.covers(TOPICS))
+            {
                 Some(keys) => all.extend([
                     grant(GrantPattern::exact(TOPICS), regex(keys[verb as usize].0)),
                     grant(
@@ -108,19 +118,35 @@ fn grants(user: &ModelUser) -> Grants {
 }
 
 impl Decider for ModelUser {
-    fn decide<'a>(&'a self, question: &'a RightsQuestion, _: &'a [String], _: &'a Steps) -> Answering<'a, bool> {
-        let place = |action| VERBS.iter().position(|verb| action_of(*verb) == action).unwrap();
+    fn decide<'a>(
+        &'a self,
+        question: &'a RightsQuestion,
+        _: &'a [String],
+        _: &'a Steps,
+    ) -> Answering<'a, bool> {
+        let place = |action| {
+            VERBS
+                .iter()
+                .position(|verb| action_of(*verb) == action)
+                .unwrap()
+        };
         let patterns = self.permissions.get(&*question.vhost);
-        Box::pin(ready(Ok(patterns.is_some_and(|patterns| match &question.about {
-            AskedRight::Vhost => true,
-            AskedRight::Queue { name, action } | AskedRight::Exchange { name, action } => {
-                patterns[place(*action)].covers(name)
-            }
-            AskedRight::Topic { exchange, key, action } => {
-                let applies = *question.vhost == *MAIN_VHOST && **exchange == *TOPICS;
-                let keys = self.topic_permission.filter(|_| applies);
-                keys.is_none_or(|keys| keys[place(*action)].covers(key))
-            }
-        }))))
+        Box::pin(ready(Ok(patterns.is_some_and(
+            |patterns| match &question.about {
+                AskedRight::Vhost => true,
+                AskedRight::Queue { name, action } | AskedRight::Exchange { name, action } => {
+                    patterns[place(*action)].covers(name)
+                }
+                AskedRight::Topic {
+                    exchange,
+                    key,
+                    action,
+                } => {
+                    let applies = *question.vhost == *MAIN_VHOST && **exchange == *TOPICS;
+                    let keys = self.topic_permission.filter(|_| applies);
+                    keys.is_none_or(|keys| keys[place(*action)].covers(key))
+                }
+            },
+        ))))
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::judge::{JudgedStep, Party, RightsJudge, RightsRule, Testimony};
 use super::model::ModelUser;
 use super::observation::{self, Observation};
+use super::outside::{self, RightsOrigin};
 use super::setup::{PlantedRight, SetupClients, configuration};
 use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo};
 use crate::chance::{Chance, DESTINATIONS, FEDERATED_QUEUE, SECRET_MARK, STREAMS};
@@ -68,12 +69,34 @@ pub struct RightsRun {
     steps: usize,
     pub judge: RightsJudge,
     pub story: Vec<StepOutline>,
+    /// The rights that were checked before a backend was asked for them.
+    pub unrehearsed: Vec<String>,
     /// The first of each rule, interface and kind of request.
     pub violations: BTreeMap<(RightsRule, Interface, &'static str), String>,
 }
 
 impl RightsRun {
     pub fn begin(seed: u64, fault: Option<PlantedRight>) -> RightsRun {
+        RightsRun::begin_with(seed, fault, None)
+    }
+
+    /// A run whose steps are the same for each origin. Rights do not change in it.
+    pub fn begin_comparable(
+        seed: u64,
+        origin: RightsOrigin,
+        interfaces: &[Interface],
+    ) -> RightsRun {
+        let mut run = RightsRun::begin_with(seed, None, Some(origin));
+        (run.interfaces, run.actors.1) = (weighted(interfaces), &[]);
+        run.chance.has_bridges = false;
+        run
+    }
+
+    fn begin_with(
+        seed: u64,
+        fault: Option<PlantedRight>,
+        origin: Option<RightsOrigin>,
+    ) -> RightsRun {
         let mut chance = Chance::new(seed);
         let has_entries = seed % 3 == 2;
         let mut users =
@@ -83,10 +106,25 @@ impl RightsRun {
             entries: users[0].entries,
             ..ModelUser::without_rights("nobody")
         });
-        let server = TestedServer::start(&configuration(&users, fault));
+        if origin.is_some() {
+            users = users.into_iter().map(ModelUser::for_backends).collect();
+        }
+        let outside = origin.filter(|origin| *origin != RightsOrigin::Stored);
+        let stored = Vec::from_iter(users.iter().map(|user| match outside {
+            Some(_) => ModelUser {
+                name: user.name,
+                entries: user.entries,
+                ..ModelUser::operator()
+            },
+            None => user.clone(),
+        }));
+        let server = TestedServer::start(&configuration(&stored, fault));
         let mut setup = SetupClients::open(&server);
         setup.furnish(&server);
-        users.iter().for_each(|user| setup.set_rights(user, fault));
+        stored.iter().for_each(|user| setup.set_rights(user, fault));
+        if let Some(origin) = outside {
+            outside::install(&server, &users, origin);
+        }
         users.insert(0, ModelUser::operator());
         let mut run = RightsRun {
             clients: Vec::new(),
@@ -102,6 +140,7 @@ impl RightsRun {
             steps: 0,
             judge: RightsJudge::default(),
             story: Vec::new(),
+            unrehearsed: Vec::new(),
             violations: BTreeMap::new(),
         };
         let is_accepted = run
@@ -156,7 +195,7 @@ impl RightsRun {
     }
 
     pub fn step(&mut self) {
-        if self.chance.one_in(60) {
+        if self.chance.one_in(60) && !self.actors.1.is_empty() {
             return self.change_rights();
         }
         let user = Rc::clone(&self.users[self.chance.pick(self.actors.0)]);
@@ -298,6 +337,12 @@ impl RightsRun {
             branches: is_about_branches.then(|| observation::prepared_branches(&self.server)),
         };
         let violations = self.judge.judge(&step);
+        let missed = self
+            .server
+            .inspect(|view| view.event_loop.take_unrehearsed());
+        let missed =
+            missed.map(|it| format!("{:?}, {}: {:?}", actor.interface, attempt.kind, it.about));
+        self.unrehearsed.extend(missed);
         self.record(actor, attempt, violations);
         self.share_names();
     }

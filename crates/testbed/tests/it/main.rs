@@ -7,6 +7,7 @@ mod exhaustions;
 mod floods;
 mod fuzz_corpus;
 mod openwire_interop;
+mod outside_users;
 mod permissions;
 mod resource_limits;
 mod rocketmq_and_amqp;

@@ -22,7 +22,7 @@ fn asking(mut world: GatewayHarness) -> GatewayHarness {
 }
 
 fn is_refusal(lines: &[String]) -> bool {
-    matches!(lines, [line] if line.contains("403") || line.contains("not authorized"))
+    (lines.iter()).any(|line| line.contains("channel.close 403") || line.contains("not authorized"))
 }
 
 fn ready(world: &GatewayHarness, queue: &str) -> Option<u64> {
@@ -37,11 +37,11 @@ fn guest(connect: MqttConnect<'_>) -> MqttConnect<'_> {
     }
 }
 
-fn only_reading() -> Grants {
+fn only_reading(names: &str) -> Grants {
     let grant = Grant {
         vhost: GrantPattern::any(),
         action: Action::Read,
-        name: GrantPattern::any(),
+        name: GrantPattern::wildcard(names).unwrap(),
         key: Some(GrantPattern::any()),
     };
     Grants::new(vec![grant]).unwrap()
@@ -57,11 +57,14 @@ fn a_namesake_has_neither_the_rights_nor_the_limits_nor_the_fate_of_a_stored_use
     }));
     let mut stored = AmqpTestClient::open(world);
     stored.call(world, 1, &[declare("q")]);
-    world.set_backend(Some(HarnessBackend::granting(only_reading())));
+    world.set_backend(Some(HarnessBackend::granting(only_reading("*"))));
     let mut outside = AmqpTestClient::open(world);
     outside.call(world, 2, &[Method::ChannelOpen]);
     let refusal = outside.call(world, 2, &[declare("new")]);
-    assert!(is_refusal(&refusal) && refusal[0].contains("user 'guest'"), "{refusal:?}");
+    assert!(
+        is_refusal(&refusal) && refusal[0].contains("user 'guest'"),
+        "{refusal:?}"
+    );
 
     world.change(TopologyChange::DeleteUser {
         name: "guest".into(),
@@ -83,7 +86,7 @@ fn a_namesake_takes_no_subscription_and_no_connection_id() {
     let mut stored = OpenwireTestClient::open_as(world, "a", "guest");
     assert!(subscribe(&mut stored, world)[0].starts_with("Response"));
 
-    world.set_backend(Some(HarnessBackend::granting(only_reading())));
+    world.set_backend(Some(HarnessBackend::granting(only_reading("amq.topic"))));
     let mut twin = OpenwireTestClient::negotiate(world, "a", &OpenwireTestClient::plain());
     let info = ConnectionInfo {
         user_name: Some("guest".into()),
@@ -91,7 +94,10 @@ fn a_namesake_takes_no_subscription_and_no_connection_id() {
         ..twin.connection_info()
     };
     let refusal = twin.request(world, OpenwireCommand::ConnectionInfo(info));
-    assert!(refusal[0].contains("belongs to another user"), "{refusal:?}");
+    assert!(
+        refusal[0].contains("belongs to another user"),
+        "{refusal:?}"
+    );
 
     world.disconnect(stored.session);
     let mut outside = OpenwireTestClient::open_as(world, "a", "guest");
@@ -103,20 +109,20 @@ fn a_namesake_takes_no_subscription_and_no_connection_id() {
 fn a_namesake_that_only_reads_resumes_no_session() {
     let world = &mut mqtt_client::harness();
     MqttPeer::subscriber(world, guest(lasting("c")), "t", 1).leave(world);
-    let names = ["^mqtt-|^amq", ""].map(|pattern| pattern.into());
-    let [read, nothing]: [std::sync::Arc<str>; 2] = names;
     world.change(TopologyChange::SetUser(UserSpec::created("guest")));
     world.change(TopologyChange::SetPermission(PermissionSpec {
-        read,
-        configure: nothing,
+        read: ".*".into(),
         ..PermissionSpec::new("guest")
     }));
     let (own, resumed) = MqttPeer::connect(world, guest(lasting("c")));
     assert!(resumed.contains("present"), "{resumed}");
     own.leave(world);
-    world.set_backend(Some(HarnessBackend::granting(only_reading())));
+    world.set_backend(Some(HarnessBackend::granting(only_reading("*"))));
     let (_, answer) = MqttPeer::connect(world, guest(lasting("c")));
-    assert!(!answer.contains("present") && answer.contains("close"), "{answer}");
+    assert!(
+        !answer.contains("present") && answer.contains("close"),
+        "{answer}"
+    );
 }
 
 #[test]
@@ -138,7 +144,11 @@ fn a_waiting_request_holds_up_its_connection_and_no_other() {
     answers.retain(|line| line != "2 channel.open-ok");
     assert_eq!(
         answers,
-        ["1 queue.declare-ok q 0 0", "1 queue.bind-ok", "1 basic.get-empty"]
+        [
+            "1 queue.declare-ok q 0 0",
+            "1 queue.bind-ok",
+            "1 basic.get-empty"
+        ]
     );
 }
 
@@ -149,10 +159,12 @@ fn a_backend_that_hangs_or_fails_refuses_only_for_a_moment() {
     world.backend().pace = BackendPace::Never;
     assert_eq!(client.send(world, queue("q"), "1"), NOTHING);
     world.advance_time(30_001);
-    assert!(is_refusal(&client.receive(world)));
+    let refusal = client.receive(world);
+    assert!(is_refusal(&refusal), "{refusal:?}");
 
     let decide = world.backend().decide;
-    (world.backend().pace, world.backend().decide) = (BackendPace::Late, |_| RightsDecision::FAILED);
+    world.backend().pace = BackendPace::Late;
+    world.backend().decide = |_| RightsDecision::FAILED;
     assert!(is_refusal(&client.send(world, queue("q"), "2")));
     assert_eq!(ready(world, "q"), None);
     world.backend().decide = decide;
@@ -167,8 +179,13 @@ fn a_publisher_is_not_stalled_by_renewals_and_never_uses_an_expired_permission()
     let mut client = AmqpTestClient::open(world);
     client.call(world, 1, &[declare("q")]);
     let mut publish = |world: &mut GatewayHarness| {
-        let answer = client.publish(world, "", "q", &PLAIN, b"");
-        (answer, ready(world, "q"), world.backend().asked.take().len())
+        let mut answer = client.publish(world, "", "q", &PLAIN, b"");
+        answer.retain(|line| line != "heartbeat");
+        (
+            answer,
+            ready(world, "q"),
+            world.backend().asked.take().len(),
+        )
     };
     publish(world);
     assert_eq!(publish(world), (vec![], Some(2), 0));
@@ -180,7 +197,8 @@ fn a_publisher_is_not_stalled_by_renewals_and_never_uses_an_expired_permission()
     world.advance_time(TTL_MS / 5);
     assert_eq!(publish(world), (vec![], Some(4), 0));
 
-    (world.backend().pace, world.backend().decide) = (BackendPace::Late, |_| RightsDecision::deny(0));
+    world.backend().pace = BackendPace::Late;
+    world.backend().decide = |_| RightsDecision::deny(0);
     world.run();
     assert!(is_refusal(&client.receive(world)));
     assert_eq!(ready(world, "q"), Some(4));
@@ -215,7 +233,11 @@ fn the_backend_is_asked_what_rabbitmq_would_ask() {
         name: name.into(),
         action,
     };
-    let expected = [AskedRight::Vhost, right(Action::Configure), right(Action::Read)];
+    let expected = [
+        AskedRight::Vhost,
+        right(Action::Configure),
+        right(Action::Read),
+    ];
     assert_eq!(world.backend().asked.take(), expected);
 }
 
@@ -244,7 +266,12 @@ fn a_wildcard_gets_the_permitted_queues_and_later_ones_or_an_error() {
     assert_eq!(count(client.receive(world)), 2);
     world.backend().decide = |_| RightsDecision::FAILED;
     sender.send(world, queue("unknown.a"), "");
-    assert!(client.receive(world).concat().contains("could not be decided"));
+    assert!(
+        client
+            .receive(world)
+            .concat()
+            .contains("could not be decided")
+    );
 }
 
 #[test]

@@ -194,7 +194,7 @@ fn client(client: &StepClient) -> Option<TimelineClient> {
     let protocol = Some(described.protocol).filter(|it| *it != ClientDescription::BRIDGE);
     Some(TimelineClient {
         protocol: protocol.map(str::to_owned),
-        user: text(&described.user),
+        user: text(&crate::tables::label(&described.user)),
         name: text(&described.name),
         connection: described.peer.map(|_| format!("{:x}", client.session.0)),
         connection_name: (described.peer).map(|(remote, local)| name_of_addresses(remote, local)),
