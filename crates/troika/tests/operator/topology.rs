@@ -81,5 +81,5 @@ fn a_user_sees_only_what_the_lists_show() {
     assert!(!consumers.is_empty() && !consumers.iter().any(is_named));
     assert!(!seen.to_string().contains("planted"), "{seen}");
     let hidden = call(api, &ann, "GET", "/troika/topology/hidden", "");
-    assert_eq!(hidden.status, 401, "{}", hidden.body);
+    assert_eq!(hidden.status, 404, "{}", hidden.body);
 }
