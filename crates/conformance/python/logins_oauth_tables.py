@@ -46,7 +46,7 @@ auth_oauth2.oauth_providers.other.algorithms.1 = RS512"""
         self.rows = [*self.validity(), *self.scopes(), *self.renewals()]
 
     def openssl(self, *words, data=None):
-        return subprocess.run(["openssl", *words], cwd=self.dir.name, input=data, capture_output=True, check=True).stdout
+        return subprocess.check_output(["openssl", *words], cwd=self.dir.name, input=data, stderr=subprocess.DEVNULL)
 
     def token(self, scope=ALL, alg="RS256", key="key", kid="k", **changes):
         claims = {"sub": "ann", "aud": "rabbitmq", "exp": int(time.time()) + 3600, "scope": scope, **changes}
@@ -125,9 +125,9 @@ auth_oauth2.oauth_providers.other.algorithms.1 = RS512"""
             ("an alias with a dot, in a role", claims(shop, realm_access={"roles": ["api://shop.all"]}), "allowed"),
             ("scopes by resource server", claims(shop, extra={"rabbitmq": ["read:*/*"]}), "allowed"),
             ("those of another", claims(shop, extra={"other": ["read:*/*"]}), "vhost refused"),
-            ("Keycloak's permissions", claims(shop, authorization={"permissions": [{"scopes": [ALL[-17:]]}]}), "allowed"),
+            ("Keycloak's", claims(shop, authorization={"permissions": [{"scopes": ["rabbitmq.read:*/*"]}]}), "allowed"),
             ("details", claims(shop, authorization_details=detail("cluster:rabbit*/vhost:shop", "read")), "allowed"),
-            ("their tag", claims(who, authorization_details=detail("cluster:rabbitmq", "management")), "ann management"),
+            ("a tag", claims(who, authorization_details=detail("cluster:rabbitmq", "management")), "ann management"),
             ("their cluster", claims(shop, authorization_details=detail("cluster:other", "read")), "vhost refused"),
             ("their type", claims(shop, authorization_details=detail("cluster:*", "read", kind="x")), "vhost refused"),
         ]
@@ -140,9 +140,9 @@ auth_oauth2.oauth_providers.other.algorithms.1 = RS512"""
                 channel.connection.update_secret(new, "renewal")
                 channel.queue_declare("renewed", durable=True)
 
-            return lambda broker: broker.amqp(("any", first), "/", action).split(") ")[-1][:40]
+            return lambda broker: broker.amqp(("any", first), "/", action)
 
-        refused = "NOT_ALLOWED - New secret was refused by "
+        refused = "ConnectionClosedByBroker: (530) 'NOT_ALLOWED - New secret was refused by one of the backends'"
         return [
             ("a renewal", renews(), "allowed"),
             ("a narrower one", renews(scope="rabbitmq.read:*/*"), "refused"),

@@ -1,7 +1,7 @@
 //! Clients of all protocols log in by outside backends.
 
 use crate::case::{Case, CaseKind, Program, ProgramLanguage, ServerSetup, plain};
-use crate::toolchain::{QPID_JMS, ScenarioNeed};
+use crate::toolchain::{QPID_JMS, ScenarioNeed, system};
 
 pub fn case() -> Case {
     let programs = [
@@ -25,7 +25,10 @@ pub fn case() -> Case {
 pub fn with_directory() -> [Case; 2] {
     ["logins_directory", "logins_tables"].map(|program| Case {
         setup: ServerSetup::Asked,
-        needs: &[ScenarioNeed::Slapd],
+        needs: &[
+            ScenarioNeed::Slapd,
+            ScenarioNeed::Tool(system::OPENSSL_COMMAND),
+        ],
         ..plain(ProgramLanguage::Python, program)
     })
 }

@@ -33,11 +33,11 @@ pub(super) struct Provider {
     algorithms: Vec<Algorithm>,
     own_keys: Vec<Arc<SigningKey>>,
     default_key: Option<String>,
-    source: Option<KeySource>,
+    source: Option<KeyPublisher>,
     published: Mutex<PublishedKeys>,
 }
 
-struct KeySource {
+struct KeyPublisher {
     client: ProviderClient,
     discovery_url: Option<String>,
     jwks_uri: Option<String>,
@@ -80,7 +80,7 @@ impl Provider {
         let issuer = config.issuer.as_ref().filter(|_| config.jwks_uri.is_none());
         let discovery_url = issuer.map(|it| discovery_url(it, config.discovery_path.as_deref()));
         let source = match discovery_url.is_some() || config.jwks_uri.is_some() {
-            true => Some(KeySource {
+            true => Some(KeyPublisher {
                 client: ProviderClient::new(config, setup)?,
                 discovery_url,
                 jwks_uri: config.jwks_uri.clone(),
@@ -231,7 +231,7 @@ impl PublishedKeys {
     }
 }
 
-impl KeySource {
+impl KeyPublisher {
     async fn fetch(&self) -> Result<FetchedKeys, String> {
         let metadata = match &self.discovery_url {
             Some(url) => self.client.metadata(url).await?,

@@ -239,13 +239,16 @@ fn scopes_of(config: Value, claims: Value) -> Result<String, String> {
 
 #[test]
 fn scopes_are_found_where_providers_put_them() {
-    let detail = |locations| json!({"authorization_details": [{"type": "t", "actions": ["read", "monitoring", "x"], "locations": locations}]});
+    let detail = |locations| {
+        let actions = ["read", "monitoring", "x"];
+        json!({"authorization_details": [{"type": "t", "actions": actions, "locations": locations}]})
+    };
     #[rustfmt::skip]
     let cases = [
         (json!({}), json!({"scope": "openid a.x  b.y ab.z a.x"}), "x"),
         (json!({"scope_prefix": ""}), json!({"scope": ["x", 7, "a.y"]}), "a.y x"),
         (json!({}), json!({"authorization": {"permissions": [{"scopes": ["a.x"]}, {"scopes": "a.y"}]}}), "x y"),
-        (json!({"scope_claims": ["p.q", "https://x.example/r"]}), json!({"p": {"q": ["a.x"]}, "https://x.example/r": "a.y"}), "x y"),
+        (json!({"scope_claims": ["p.q", "urn:x.y/r"]}), json!({"p": {"q": ["a.x"]}, "urn:x.y/r": "a.y"}), "x y"),
         (json!({"scope_claims": "p"}), json!({"p": {"a": "x y", "b": ["z"]}}), "x y"),
         (json!({"aliases": {"one": "a.x two b.z", "two": "a.y"}}), json!({"scope": "one"}), "x"),
         (json!({"roles": {"An admin": "tag:x", "r": "tag:y"}}), json!({"roles": "An admin", "scope": "r"}), "tag:x"),

@@ -71,7 +71,9 @@ impl ConfTranslator<'_> {
             "management.http.max_body_size" => {
                 self.set_at_most("http.max_body_size", number(value)?, HttpConfig::BODY_BYTES_MAX as i64, line)
             }
-            "management.disable_basic_auth" if self.takes_only_tokens() => Ok(KeyOutcome::Taken("logins.api_backends".into())),
+            "management.disable_basic_auth" if self.takes_only_tokens() => {
+                Ok(KeyOutcome::Taken("logins.api_backends".into()))
+            }
             "management.disable_basic_auth" if is_on(value)? => Ok(KeyOutcome::Changed(
                 "no backend takes tokens, so the ports of the HTTP APIs stay closed unless you set them".into(),
             )),
