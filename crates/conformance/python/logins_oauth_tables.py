@@ -140,7 +140,7 @@ auth_oauth2.oauth_providers.other.algorithms.1 = RS512"""
                 channel.connection.update_secret(new, "renewal")
                 channel.queue_declare("renewed", durable=True)
 
-            return lambda broker: broker.amqp(("any", first), "/", action)
+            return lambda broker: broker.amqp(("any", first), "/", action).partition(" (host=")[0]
 
         refused = "ConnectionClosedByBroker: (530) 'NOT_ALLOWED - New secret was refused by one of the backends'"
         return [
