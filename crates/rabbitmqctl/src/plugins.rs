@@ -31,8 +31,12 @@ const SWITCHES: [Switch; 3] = [
 ];
 
 /// The plugins whose functions this server has, sorted by name.
-const BUILT_IN: [&str; 29] = [
+const BUILT_IN: [&str; 33] = [
     "rabbitmq_amqp1_0",
+    "rabbitmq_auth_backend_cache",
+    "rabbitmq_auth_backend_http",
+    "rabbitmq_auth_backend_ldap",
+    "rabbitmq_auth_backend_oauth2",
     "rabbitmq_auth_mechanism_ssl",
     "rabbitmq_consistent_hash_exchange",
     "rabbitmq_delayed_message_exchange",

@@ -36,7 +36,7 @@ fn the_files_of_a_container_are_read_and_reported() {
          [stomp]\ndefault_password = \"guest\"\ndefault_user = \"guest\"\nssl_cert_login = false\n\n"
     );
     server.process.end();
-    write("rabbitmq.conf", "auth_backends.1 = ldap");
+    write("rabbitmq.conf", "auth_backends.1 = amqp");
     let mut command = command(dir.path());
     command.args(["--config", "rabbitmq.conf"]);
     assert!(refusal(command).contains("rabbitmq.conf:1: auth_backends.1 is refused"));

@@ -240,7 +240,7 @@ fn a_disabled_plugin_is_implicitly_enabled() {
     assert_eq!(answer("list -e -m ^rabbitmq_man.*t$"), both);
     assert!(succeeds("set rabbitmq_management") && succeeds("enable rabbitmq_management_agent"));
     assert_eq!(answer("list -E -m"), both);
-    assert!(!succeeds("set rabbitmq_auth_backend_ldap") && !succeeds("list ("));
+    assert!(!succeeds("set rabbitmq_trust_store") && !succeeds("list ("));
     assert_eq!(answer("list -E -m"), both);
 }
 
