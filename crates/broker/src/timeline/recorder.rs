@@ -378,15 +378,18 @@ impl TimelineRecorder {
     fn forget(&mut self, evicted: &Timeline) {
         let began = evicted.steps.first().map(|step| step.at);
         self.evicted_until = self.evicted_until.max(began);
-        // Those of an interrupted timeline can belong to a later one.
-        if evicted.end.is_some() {
-            return;
-        }
         for place in &evicted.places {
             self.tracked.places.remove(*place);
         }
-        for record in &evicted.records {
-            self.forget_record(*record);
+        for key @ RecordKey(record, at) in &evicted.records {
+            let owner = match at {
+                None => self.tracked.records.get(record),
+                Some(at) => self.tracked.packed.get(&(*record, *at)),
+            };
+            // After an interruption, the record belongs to no timeline or to a later one.
+            if owner.is_some_and(|id| self.store.find(*id).is_none()) {
+                self.forget_record(*key);
+            }
         }
     }
 

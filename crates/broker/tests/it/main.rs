@@ -42,5 +42,6 @@ mod subscriptions;
 mod sweep;
 mod test_node;
 mod test_records;
+mod timelines;
 mod timers;
 mod volatile;

@@ -63,6 +63,9 @@ impl ScriptWorld {
                 (None, _) => self.route(&envelope, &native, &mut holds),
             };
             if destinations.is_empty() && holds.is_empty() {
+                let commands = &mut self.world.commands;
+                commands.set_recorded(self.world.node.recorder().is_on());
+                commands.note_unrouted(session, &envelope, &[native.as_bytes()]);
                 continue;
             }
             let token = self.world.token();

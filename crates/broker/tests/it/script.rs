@@ -4,6 +4,8 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
+use broker::timeline::TimelineSettings;
+
 use super::script_world::ScriptWorld;
 
 #[test]
@@ -18,7 +20,17 @@ fn scripts() {
     let mut differing = Vec::new();
     for path in paths {
         let text = fs::read_to_string(&path).expect("a script");
-        let played = std::panic::catch_unwind(|| play(&text));
+        let played = std::panic::catch_unwind(|| {
+            let played = play(&text, ScriptWorld::new());
+            if !text.contains("\ntimeline ") {
+                assert_eq!(
+                    play(&text, recording_all()),
+                    played,
+                    "timelines change nothing"
+                );
+            }
+            played
+        });
         let Ok(played) = played else {
             differing.push(format!("{} panics", path.display()));
             continue;
@@ -39,6 +51,17 @@ fn scripts() {
     assert!(differing.is_empty(), "{}", differing.join("\n"));
 }
 
+/// Its memory holds a few timelines, so that they are evicted at every stage.
+fn recording_all() -> ScriptWorld {
+    let mut script_world = ScriptWorld::new();
+    script_world.world.records.samples_all = true;
+    script_world.world.record(TimelineSettings {
+        bytes_max: 6000,
+        records_sampled: true,
+    });
+    script_world
+}
+
 fn first_difference(expected: &str, played: &str) -> String {
     let mut lines = expected
         .lines()
@@ -52,8 +75,7 @@ fn first_difference(expected: &str, played: &str) -> String {
 }
 
 /// Runs a script and returns it with the actual results.
-fn play(text: &str) -> String {
-    let mut script_world = ScriptWorld::new();
+fn play(text: &str, mut script_world: ScriptWorld) -> String {
     let mut out = String::new();
     for block in text.trim_end().split("\n\n") {
         let mut lines = String::new();

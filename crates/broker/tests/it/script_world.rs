@@ -9,9 +9,11 @@ use broker::command_batch::{
 };
 use broker::event::CommandAnswer;
 use broker::id::{
-    ConsumerGroupId, ConsumerId, Durability, NamespaceId, PartitionId, Position, SessionId, Token,
+    ConsumerGroupId, ConsumerId, Durability, NamespaceId, PartitionId, Position, ReactorId,
+    SessionId, Token,
 };
 use broker::node::Retention;
+use broker::timeline::TimelineSettings;
 use broker::topology::{
     AddressSpec, BindingTargetName, ConsumerGroupSpec, DeadLetter, DeadLetterStrategy,
     DeduplicationSpec, DelayedReturns, HistorySpec, KeyRetention, KeyWindowSpec, NamespaceSpec,
@@ -20,9 +22,9 @@ use broker::topology::{
     UnusedCondition,
 };
 
-use super::render;
 use super::script_words::{ScriptWords, duration, equals, mode, number};
 use super::test_node::{HeldMessage, START, SyncMode, TestNode, address, partitioned};
+use super::{render, timelines};
 
 /// The state of one script.
 pub struct ScriptWorld {
@@ -61,7 +63,13 @@ impl ScriptWorld {
 
     fn session(&mut self, words: &ScriptWords<'_>) -> SessionId {
         let name = words.value("session").unwrap_or("s1");
-        SessionId(number(&mut self.sessions, name))
+        // Reads count for timelines only if they come from a protocol.
+        let protocol = u8::from(name == "client");
+        SessionId::new(
+            protocol,
+            ReactorId::SINGLE,
+            number(&mut self.sessions, name),
+        )
     }
 
     fn consumer(&mut self, name: &str) -> ConsumerId {
@@ -287,6 +295,13 @@ impl ScriptWorld {
                 let report = self.world.node.queue_report(queue);
                 self.reports.push(render::counters(report));
             }
+            "timeline" => self
+                .reports
+                .extend(timelines::render(&self.world, plain[1])),
+            "timelines" => self.world.record(TimelineSettings {
+                records_sampled: words.has("sampled"),
+                ..TimelineSettings::default()
+            }),
             "drops" => self.reports.push(render::drops(&self.world.node)),
             "skip" => {
                 let ms = duration(plain[1]);
@@ -566,6 +581,7 @@ impl ScriptWorld {
                 dead_letter_key: name("dead-letter-key"),
                 dead_letter_strategy: dead_letter_strategy(words),
                 alternate: name("alternate"),
+                timeline: words.has("timeline"),
                 attempts_max: words.number("max-attempts").map(|max| max as i64),
                 ..PolicyOptions::default()
             },

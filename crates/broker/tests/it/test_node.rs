@@ -15,6 +15,7 @@ use broker::id::{
 use broker::node::{Node, NodeConfig, Retention};
 use broker::record::{Envelope, Language, Record};
 use broker::refusal::Refusal;
+use broker::timeline::TimelineSettings;
 use broker::topology::{
     AddressSpec, ImplicitBinding, PartitionsSpec, QueueOptions, QueueSpec, Router, TopologyChange,
     TopologyLimits,
@@ -39,6 +40,7 @@ pub struct TestNode {
     pages: BTreeMap<PageSlot, Vec<u8>>,
     checkpoint: Option<(Vec<u8>, Index)>,
     retention: Option<Retention>,
+    timelines: TimelineSettings,
     pub rules: Option<broker::topology::RoutingRules>,
     next_token: u64,
     pub events: Vec<Event>,
@@ -149,6 +151,7 @@ impl TestNode {
             pages: BTreeMap::new(),
             checkpoint: None,
             retention: None,
+            timelines: TimelineSettings::default(),
             rules: None,
             next_token: 0,
             events: Vec::new(),
@@ -173,6 +176,12 @@ impl TestNode {
         if let Some(settled_max) = settled_max {
             self.node.set_slice_limits(settled_max, usize::MAX);
         }
+    }
+
+    /// Also for the node after a crash.
+    pub fn record(&mut self, settings: TimelineSettings) {
+        self.timelines = settings;
+        self.node.recorder_mut().configure(settings);
     }
 
     pub fn token(&mut self) -> Token {
@@ -525,6 +534,7 @@ impl TestNode {
         if let Some(retention) = self.retention {
             self.node.set_retention(retention);
         }
+        self.record(self.timelines);
         self.set_settled_max(self.settled_max);
         self.node.begin_lead(self.now);
         self.use_rules();

@@ -10,6 +10,7 @@ use broker::id::{Index, MessageRef, Millis};
 use broker::properties::{Properties, Value};
 use broker::record::Record;
 use broker::schedule::CronRule;
+use broker::timeline::MessageIdentity;
 
 use super::script_words::duration;
 use super::test_node::START;
@@ -26,6 +27,8 @@ pub struct TestRecords {
     pub cold_until: Option<Index>,
     /// How often a filter has read a message.
     pub filter_reads: Cell<u64>,
+    /// Otherwise only messages with the property `trace` are sampled.
+    pub samples_all: bool,
 }
 
 struct BodyProperties<'a>(&'a str);
@@ -74,6 +77,18 @@ impl Records for TestRecords {
         look(&BodyProperties(
             std::str::from_utf8(record.native).expect("names are text"),
         ));
+    }
+
+    fn sampled_trace(&self, record: &Record<'_>) -> Option<[u8; 16]> {
+        let has_trace = record.native.windows(7).any(|part| part == b" trace=");
+        (self.samples_all || has_trace).then_some([1; 16])
+    }
+
+    fn identity(&self, record: &Record<'_>) -> MessageIdentity {
+        MessageIdentity {
+            id: Some(name_of(record.native).into()),
+            ..MessageIdentity::default()
+        }
     }
 
     /// The expression is a duration, and the times are its multiples.

@@ -140,12 +140,14 @@ impl Node {
         let reason = match reason {
             SettleReason::Accepted => return self.note_accepted(keys),
             SettleReason::Purged => DropReason::Purged,
-            SettleReason::Dropped if self.shard(queue).state.is_stream(queue) => {
-                DropReason::Retention
-            }
+            // Without a dead-letter target, no removal precedes these.
+            SettleReason::Dropped => match self.shard(queue).state.queue(queue) {
+                Some(known) if known.is_stream() => DropReason::Retention,
+                Some(known) if known.length_limits().is_some() => DropReason::LengthLimit,
+                Some(_) | None => DropReason::Damaged,
+            },
             // Their removals have told why.
-            SettleReason::Dropped
-            | SettleReason::Rejected
+            SettleReason::Rejected
             | SettleReason::Expired
             | SettleReason::Moved
             | SettleReason::InTransit => {
