@@ -22,6 +22,7 @@
   import Explain from '../parts/Explain.svelte';
   import Failure from '../parts/Failure.svelte';
   import MessageList from '../parts/MessageList.svelte';
+  import OnDemand from '../parts/OnDemand.svelte';
   import Scheduled from '../parts/Scheduled.svelte';
   import Title from '../parts/Title.svelte';
   import TransferDialog from '../parts/TransferDialog.svelte';
@@ -30,7 +31,8 @@
   const SUGGESTED_MAX = 20;
   const isExplaining = $derived(route.query.get('view') === 'explain');
   const isScheduled = $derived(route.query.get('view') === 'scheduled');
-  const isFinding = $derived(!isExplaining && !isScheduled);
+  const isTimeline = $derived(route.query.get('view') === 'timeline');
+  const isFinding = $derived(!isExplaining && !isScheduled && !isTimeline);
 
   const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
   const given = (name: string) => route.query.get(name) ?? '';
@@ -155,6 +157,9 @@
   <button aria-pressed={isFinding} onclick={() => change({ view: undefined })}>
     {t('messages.find')}
   </button>
+  <button aria-pressed={isTimeline} onclick={() => change({ view: 'timeline' })}>
+    {t('timeline')}
+  </button>
   <button aria-pressed={isExplaining} onclick={() => change({ view: 'explain' })}>
     {t('messages.explain')}
   </button>
@@ -165,6 +170,10 @@
 
 {#if isExplaining}
   <Explain vhosts={vhosts.data?.map(({ name }) => name) ?? ['/']} />
+{:else if isTimeline}
+  <OnDemand load={() => import('../parts/TimelineSearch.svelte')}>
+    {#snippet children(TimelineSearch)}<TimelineSearch />{/snippet}
+  </OnDemand>
 {:else if isScheduled}
   <Scheduled />
 {:else}

@@ -26,6 +26,7 @@
     'alternate-exchange',
     'consumer-timeout',
     'max-age',
+    'timeline',
     'delayed-retry-type',
     'delayed-retry-min',
     'delayed-retry-max',

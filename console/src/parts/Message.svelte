@@ -18,10 +18,12 @@
   interface Props {
     message: StoredMessage;
     vhost: string;
+    /** The queue or topic that has it. */
+    queue: string | undefined;
     /** Only for a dead letter. */
     onretry: (() => void) | undefined;
   }
-  const { message, vhost, onretry }: Props = $props();
+  const { message, vhost, queue, onretry }: Props = $props();
   const body = $derived(bytesOf(message.payload, message.payload_encoding));
   let chosen = $state<BodyForm | undefined>();
   const forms = $derived(formsOf(body));
@@ -51,6 +53,12 @@
   const showsEntries = $derived(hasEntries && chosen === undefined);
   /** The ids of messages in topics begin with the number of their queue: `@3.1f`. */
   const isInQueue = $derived(message.state !== 'delayed' && !message.id.includes('.'));
+  /** A message that is in no queue is found by its id. */
+  const ofTimeline = $derived(
+    queue !== undefined && message.id.startsWith('@')
+      ? { vhost, queue, row: message.id }
+      : { id: message.properties.message_id },
+  );
   let isResending = $state(false);
 
   function download() {
@@ -114,6 +122,9 @@
         {:else if message.state}<li>{t(`message.state.${message.state}`)}</li>{/if}
         {#if message.redelivered}<li>{t('message.redelivered')}</li>{/if}
       </ol>
+      {#if ofTimeline.row || ofTimeline.id}
+        <a href={to(['messages'], { view: 'timeline', ...ofTimeline })}>{t('timeline.show')}</a>
+      {/if}
     </section>
     {#if message.mqtt}
       <section>
