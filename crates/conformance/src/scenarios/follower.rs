@@ -14,6 +14,7 @@ pub const QUICK: &[&str] = &[
     "amqp.Encrypted amqp-5",
     "openwire.AckModes openwire-5.18",
     "stream_go",
+    "timelines",
     "token_clients",
     "suite amqp",
 ];

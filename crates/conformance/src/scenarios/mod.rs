@@ -526,6 +526,7 @@ fn by_subject() -> Vec<Case> {
     cross_protocol::declared_queues(&mut cases);
     cross_protocol::matrix(&mut cases);
     cross_protocol::counters(&mut cases);
+    cases.push(plain(ProgramLanguage::Python, "timelines"));
     for (label, what, machine, environment) in [
         (
             "full disk",

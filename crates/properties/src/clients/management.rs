@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::http::{HttpCaller, segment};
 use super::{RandomClient, RecordedWire};
 use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo};
-use crate::chance::{ABSENT_USER, Chance, DESTINATIONS};
+use crate::chance::{ABSENT_USER, BODY_MARK, Chance, DESTINATIONS};
 use crate::interface::Interface;
 use crate::tested_server::{OPERATOR, TestedServer};
 
@@ -298,6 +298,18 @@ impl RandomClient for ManagementActor {
             24 if !chance.is_operator => {
                 let path = format!("/connections/username/{OPERATOR}");
                 self.attempt("close connections", "DELETE", &path, Value::Null)
+            }
+            25 => {
+                // A routing key, or the beginning of every body.
+                let queue = chance.known_queue();
+                let id = segment(chance.pick(&[&*queue, BODY_MARK]));
+                self.attempt(
+                    "timelines",
+                    "GET",
+                    &format!("/troika/timelines?id={id}"),
+                    Value::Null,
+                )
+                .with([Nature::Surveys])
             }
             _ => {
                 let path = chance.pick(LISTS).replace("{v}", &segment(vhost));

@@ -200,9 +200,10 @@ impl SetupClients {
         let policy =
             json!({"pattern": "federated", "definition": {"federation-upstream-set": "set"}});
         self.api.must("PUT", "/policies/%2F/federated", &policy);
-        let history = json!({"pattern": "", "apply-to": "queues", "definition": {"history": "1h"}});
+        let keys = json!({"history": "1h", "timeline": true});
+        let recorded = json!({"pattern": "", "apply-to": "queues", "definition": keys});
         self.api
-            .must("PUT", "/operator-policies/%2F/history", &history);
+            .must("PUT", "/operator-policies/%2F/recorded", &recorded);
         let subscriptions = [
             ("keeper", SECRET_SUBSCRIPTION, SECRET_TOPIC),
             (CLIENT_IDS[0], SUBSCRIPTION, "bank.private"),

@@ -14,6 +14,7 @@ use socket2::{Domain, Socket, Type};
 use crate::console::browse;
 use crate::http::{GUEST, call, send};
 use crate::server::OperatorProcess;
+use crate::timelines::outline;
 
 use members::{SeenMember, ThreeMembers, expect, require, soon};
 
@@ -59,6 +60,30 @@ fn a_follower_answers_like_the_leader() {
             require!(cluster["leader"] == follower.name, cluster);
             Ok(())
         })
+    });
+}
+
+#[test]
+fn a_timeline_has_the_steps_of_the_former_leader() {
+    let members = ThreeMembers::start();
+    let mut attempts = 0..;
+    members.step(|_, follower| {
+        let name = format!("watched-{}", attempts.next().unwrap());
+        follower.run(r#"policy set watched ^watched {"timeline":true}"#)?;
+        follower.run(&format!("queue declare {name}"))?;
+        follower.run(&format!("send queue://{name} --body a"))?;
+        let tells = |expected: &str| {
+            let found = follower.get(&format!("/troika/timelines?id={name}"))?;
+            let steps = outline(&found["timelines"][0]).replace(&name, "q");
+            require!(steps == expected && count(&found["timelines"]) == 1, found);
+            Ok(())
+        };
+        tells("published, routed q, stored q")?;
+        follower.run(&format!("cluster lead {}", follower.name))?;
+        soon(|| tells("published, routed q, stored q, (lead_ended)"))?;
+        let get = r#"{"ackmode": "ack_requeue_false", "count": 1, "encoding": "auto"}"#;
+        soon(|| follower.api(&format!("POST /queues/%2F/{name}/get"), get, 200))?;
+        tells("published, routed q, stored q, delivered q, acknowledged q, (election)")
     });
 }
 

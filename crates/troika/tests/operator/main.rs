@@ -81,6 +81,7 @@ mod surface;
 mod surprises;
 mod tables;
 mod take_over;
+mod timelines;
 mod topology;
 mod transactions;
 mod trust;
