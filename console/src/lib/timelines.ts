@@ -50,7 +50,14 @@ export function toneOf({ step }: TimelineStepRow): 'good' | 'warning' | 'bad' | 
 }
 
 /** What a step says beside its places and its client. */
-export function details({ exchange, routing_key: key, reason, until_ms, group, step }: TimelineStepRow): string[] {
+export function details({
+  exchange,
+  routing_key: key,
+  reason,
+  until_ms,
+  group,
+  step,
+}: TimelineStepRow): string[] {
   const texts = [];
   // The copy of a replay keeps the address of its original.
   if (exchange !== undefined && step !== 'replayed') {

@@ -19,7 +19,7 @@
     message: StoredMessage;
     vhost: string;
     /** The queue or topic that has it. */
-    queue: string | undefined;
+    queue?: string | undefined;
     /** Only for a dead letter. */
     onretry: (() => void) | undefined;
   }

@@ -94,7 +94,12 @@
           {const letter = $derived(message.settlement ? undefined : asDeadLetter(message, vhost, queue))}
           <tr class="whole">
             <td colspan={4 + (hasPlaces ? 1 : 0) + (isRocketmq ? 3 : 0)}>
-              <Message {message} queue={message.queue ?? message.topic ?? queue} vhost={message.vhost ?? vhost} onretry={letter && (() => onretry(letter))} />
+              <Message
+                {message}
+                queue={message.queue ?? message.topic ?? queue}
+                vhost={message.vhost ?? vhost}
+                onretry={letter && (() => onretry(letter))}
+              />
             </td>
           </tr>
         {/if}

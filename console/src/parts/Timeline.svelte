@@ -25,7 +25,9 @@
   <span class="place">
     <a class="name" href={placeLink(timeline.vhost, place)}>{place.name}</a>
     {#if place.queue_offset !== undefined}
-      <span class="none">{t('timeline.offset', { queue: place.queue_id ?? 0, offset: place.queue_offset })}</span>
+      <span class="none">
+        {t('timeline.offset', { queue: place.queue_id ?? 0, offset: place.queue_offset })}
+      </span>
     {/if}
   </span>
 {/snippet}
@@ -34,12 +36,19 @@
   <h2 class="name">{name || t('timeline.unnamed')}</h2>
   <dl>
     {#each facts as [word, value] (word)}
-      <div><dt>{word}</dt><dd class="name">{value}</dd></div>
+      <div>
+        <dt>{word}</dt>
+        <dd class="name">{value}</dd>
+      </div>
     {/each}
     {#if timeline.trace_id}
       <div>
         <dt>{t('timeline.trace')}</dt>
-        <dd><a class="name" href={to(['messages'], { view: 'timeline', id: timeline.trace_id })}>{timeline.trace_id}</a></dd>
+        <dd>
+          <a class="name" href={to(['messages'], { view: 'timeline', id: timeline.trace_id })}>
+            {timeline.trace_id}
+          </a>
+        </dd>
       </div>
     {/if}
   </dl>
@@ -49,9 +58,11 @@
   <ol>
     {#each timeline.steps as step, at (at)}
       {const client = $derived(step.client)}
-      <li class={toneOf(step)} class:derived={step.derived}>
+      <li class={[toneOf(step), { derived: step.derived }]}>
         <time datetime={new Date(step.at_ms).toISOString()} title={exactTime(step.at_ms)}>
-          {day(step.at_ms) === day(timeline.steps[at - 1]?.at_ms) ? '' : new Date(step.at_ms).toLocaleDateString()}
+          {day(step.at_ms) === day(timeline.steps[at - 1]?.at_ms)
+            ? ''
+            : new Date(step.at_ms).toLocaleDateString()}
           {clockTime(step.at_ms)}
         </time>
         <div>
@@ -65,7 +76,9 @@
               {#if client.protocol === null}
                 {t('timeline.bridge', { name: client.name ?? '' })}
               {:else}
-                {[client.protocol, client.user, client.name, client.connection_name].filter(Boolean).join(' · ')}
+                {[client.protocol, client.user, client.name, client.connection_name]
+                  .filter(Boolean)
+                  .join(' · ')}
               {/if}
             </p>
           {/if}
@@ -80,7 +93,12 @@
     </p>
   {/each}
   {#if timeline.groups.length > 0}
-    <h3>{t('timeline.groups', { done: count(timeline.groups.filter((one) => one.consumed).length), all: count(timeline.groups.length) })}</h3>
+    <h3>
+      {t('timeline.groups', {
+        done: count(timeline.groups.filter((one) => one.consumed).length),
+        all: count(timeline.groups.length),
+      })}
+    </h3>
     <ul class="plain">
       {#each timeline.groups as { group, topic, consumed }, at (at)}
         <li>

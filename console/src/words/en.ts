@@ -446,7 +446,8 @@ export const en = {
   timeline: 'Timeline',
   'timeline.show': 'Show its timeline',
   'timeline.id': 'Message id, correlation id, key or trace id',
-  'timeline.about': 'Steps are recorded for the queues, exchanges and topics of a policy with “timeline”, and for sampled traces.',
+  'timeline.about':
+    'Steps are recorded for the queues, exchanges and topics of a policy with “timeline”, and for sampled traces.',
   'timeline.none': 'No timeline and no stored message matches.',
   'timeline.unnamed': 'A message without an id',
   'timeline.correlation': 'Correlation id',
@@ -517,7 +518,8 @@ export const en = {
   'timeline.gap.not_recorded': 'Not recorded: no policy with “timeline” names its queue or exchange.',
   'timeline.gap.began_later': 'The recording began after the message was published.',
   'timeline.gap.evicted': 'Earlier steps were evicted. The setting timeline.bytes keeps more.',
-  'timeline.gap.evicted_until': 'Timelines that began until {time} were evicted. The setting timeline.bytes keeps more.',
+  'timeline.gap.evicted_until':
+    'Timelines that began until {time} were evicted. The setting timeline.bytes keeps more.',
   'timeline.gap.lead_began': 'Steps before the restart or election at {time} may be lost.',
   'timeline.gap.lead_ended': 'No steps are known since the election at {time}.',
   'timeline.gap.election': 'Steps around the election at {time} may be lost.',
