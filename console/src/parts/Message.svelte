@@ -53,9 +53,9 @@
   const showsEntries = $derived(hasEntries && chosen === undefined);
   /** The ids of messages in topics begin with the number of their queue: `@3.1f`. */
   const isInQueue = $derived(message.state !== 'delayed' && !message.id.includes('.'));
-  /** A message that is in no queue is found by its id. */
+  /** A message that is delayed or in a history is found by its id. */
   const ofTimeline = $derived(
-    queue !== undefined && message.id.startsWith('@')
+    queue !== undefined && /^@[\da-f]/.test(message.id)
       ? { vhost, queue, row: message.id }
       : { id: message.properties.message_id },
   );

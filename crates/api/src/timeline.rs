@@ -33,10 +33,12 @@ pub struct StoredMessageId {
 impl StoredMessageId {
     /// `None` unless a search has found the message in a queue or topic.
     pub fn of(row: &MessageRow) -> Option<StoredMessageId> {
+        // The ids of delayed messages and of those in a history name no position.
+        let is_position = |id: &String| id.starts_with('@') && !id.starts_with("@h");
         Some(StoredMessageId {
             vhost: row.vhost.clone().flatten()?,
             name: row.queue.as_ref().or(row.topic.as_ref())?.clone(),
-            id: row.id.clone().filter(|id| id.starts_with('@'))?,
+            id: row.id.clone().filter(is_position)?,
         })
     }
 }

@@ -100,6 +100,30 @@ fn a_consumed_message_has_its_timeline() {
 }
 
 #[test]
+fn a_replay_continues_the_timeline() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    declare(dir);
+    let keys = r#"{"timeline":true,"history":"1h"}"#;
+    done(dir, &format!("policy set watched ^orders$ {keys}"));
+    publish(api, "order.created", "m1");
+    take(api, "orders");
+    let text = done(dir, "trace m1");
+    assert!(
+        text.contains("Z  acknowledged in queue orders by"),
+        "{text}"
+    );
+    done(dir, "queue replay orders --since 1h --to archive");
+    assert_eq!(
+        outline(&timeline(dir, "m1")),
+        "published, routed orders, stored orders, delivered orders, acknowledged orders, \
+         replayed orders, routed archive, stored archive"
+    );
+    server.process.end();
+}
+
+#[test]
 fn a_stored_message_says_why_it_has_no_recording() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
