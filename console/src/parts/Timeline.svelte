@@ -4,7 +4,7 @@
   import { bytes, count, exactTime } from '../lib/format';
   import { to } from '../lib/route.svelte';
   import { clockTime, details, gapText, placeLink, toneOf, took } from '../lib/timelines';
-  import { t } from '../lib/words.svelte';
+  import { language, t } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
 
   const { timeline }: { timeline: TimelineRow } = $props();
@@ -62,7 +62,7 @@
         <time datetime={new Date(step.at_ms).toISOString()} title={exactTime(step.at_ms)}>
           {day(step.at_ms) === day(timeline.steps[at - 1]?.at_ms)
             ? ''
-            : new Date(step.at_ms).toLocaleDateString()}
+            : new Date(step.at_ms).toLocaleDateString(language())}
           {clockTime(step.at_ms)}
         </time>
         <div>

@@ -69,6 +69,8 @@ pub struct ControlState {
     pub handle: ControlHandle,
     /// `None` if requests do not go to another member.
     pub forwarding: Option<Arc<Forwarding>>,
+    /// The same links, for questions that every member answers itself. `None` on a single node.
+    pub members: Option<Arc<Forwarding>>,
     pub data_dir: PathBuf,
     /// `None` outside the container image.
     pub image: Option<ImageData>,
@@ -156,6 +158,7 @@ impl ControlState {
         ControlState {
             handle: context.handle.clone(),
             forwarding: context.forwarding.clone(),
+            members: context.forwarding.clone(),
             data_dir: std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone()),
             image: config.image.clone(),
             activemq_store: config.foreign.activemq_store.clone(),

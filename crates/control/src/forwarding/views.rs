@@ -35,7 +35,7 @@ impl ControlState {
         patience: Duration,
     ) -> Option<Done> {
         let payload = encode_request(&question.request, self.handle.author());
-        let forwarding = self.forwarding.as_deref()?;
+        let forwarding = self.members.as_deref()?;
         let asked = forwarding.ask_member(member, ExchangeFrame::Control, &payload, patience);
         (question.read_result(read_answer(asked.ok()?, &mut |_| {}).ok()?)).ok()
     }
