@@ -252,6 +252,7 @@ fn answers_are_as_described() {
             api.check("GET", route, query, "");
         }
     }
+    assert_eq!(api.check("GET", "/troika/timelines", "?id=a", ""), 200);
     let with_channels = api.connection.clone();
     let stream = dial(listener(dir.path(), "amqp"));
     let mut client = BlockingAmqp10::log_in(stream, password("guest", "guest")).unwrap();
