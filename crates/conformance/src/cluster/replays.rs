@@ -68,6 +68,9 @@ fn replays(trial: &mut ClusterTrial) -> Result<String, String> {
             expect(cluster.messages(queue)? == 0, "some are in the queue")
         })?;
     }
+    // On a slow machine, the replays would end before the leader does.
+    let limit = r#"{"max-length": 100}"#;
+    cluster.operate(&["policy", "set", "room", "^replayed-", limit, "--operator"])?;
     cluster.wait("both replays have begun", |cluster| {
         let [first, second] = QUEUES.map(|queue| replay_of(cluster, queue));
         let has_begun = |replay: Value| replay["sent"].as_u64() > Some(10);
@@ -76,6 +79,9 @@ fn replays(trial: &mut ClusterTrial) -> Result<String, String> {
     let leader = cluster.wait_for_leader()?;
     cluster.kill(leader);
     let after = cluster.wait("a new leader", |cluster| replay_of(cluster, QUEUES[1]))?;
+    expect(after["ended_ms"].is_null(), &after)?;
+    let limit = r#"{"max-length": 1000}"#;
+    cluster.operate(&["policy", "set", "room", "^replayed-", limit, "--operator"])?;
     for (client, queue) in clients.iter_mut().zip(QUEUES) {
         let (replay, counts) = cluster.wait("the replay has finished", |cluster| {
             let replay = replay_of(cluster, queue)?;
@@ -90,7 +96,7 @@ fn replays(trial: &mut ClusterTrial) -> Result<String, String> {
     cluster.start(leader)?;
     cluster.wait_until_whole()?;
     fill_a_follower(cluster)?;
-    Ok(format!("{} of {MESSAGES} at the election", after["sent"]))
+    Ok(format!(", election at {} of {MESSAGES}", after["sent"]))
 }
 
 /// Its disk has 120 MB, of which it wants a quarter free.
