@@ -4,8 +4,8 @@
 //! - [`deliveries`]: consumers get it and settle it, or its queue removes it.
 //! - [`applied`]: a log entry stores it, or ends it.
 //!
-//! The other modules of the node call the `record_…` methods while the recorder is on, and the `note_…` methods while
-//! it has a subject. None is inlined there.
+//! The other modules of the node call the `record_…` methods while the recorder is on, and the `note_…` methods
+//! while it has a subject. None is inlined there.
 
 mod applied;
 mod arrivals;
