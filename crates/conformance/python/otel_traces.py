@@ -184,6 +184,18 @@ def bad_ends(s, collector, edge, _):
     s.ok("dead letters, delays, drops and a message without a route")
 
 
+def replay(s, collector, edge, _):
+    edge.declare("kept", x_history="1h")
+    trace, headers = context()
+    publish(edge, "kept", headers)
+    check_arrivals(edge, "kept", [headers])
+    done = edge.run(s.args["troika"], "queue", "replay", "kept", "--since", "1h", *edge.place)
+    s.equal(0, done.returncode, done.stderr)
+    check_arrivals(edge, "kept", [headers])
+    collector.store.find(trace, "edge", "replay kept")
+    s.ok("a replay")
+
+
 def bridges(s, _, edge, core):
     login = f"{USER}:{PASSWORD}@127.0.0.1"
     targets = {
@@ -339,7 +351,7 @@ def traces(s):
         collector = stack.enter_context(contextlib.closing(Collector(s)))
         core = start_core(s, stack, collector)
         edge = start_edge(s, stack, collector, core)
-        for step in [from_mqtt_to_jms, bad_ends, bridges, rocketmq_retry, flood_and_outage, tls_and_stop]:
+        for step in [from_mqtt_to_jms, bad_ends, replay, bridges, rocketmq_retry, flood_and_outage, tls_and_stop]:
             try:
                 if s.args.get("only", "") in step.__name__:
                     step(s, collector, edge, core)
