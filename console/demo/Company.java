@@ -56,7 +56,17 @@ public class Company {
         producer.setNamesrvAddr(nameServer);
         producer.setSendMsgTimeout(60_000);
         producer.start();
-        producer.send(new Message("deliveries", "started".getBytes()));
+        // On a busy machine, the first request for a route can take longer than the client waits.
+        for (int attempts = 5; ; attempts--) {
+            try {
+                producer.send(new Message("deliveries", "started".getBytes()));
+                break;
+            } catch (IllegalStateException timedOut) {
+                if (attempts == 0) {
+                    throw timedOut;
+                }
+            }
+        }
         consumer(nameServer, "invoicing", 1);
         consumer(nameServer, "tracking", 400);
         DefaultMQPushConsumer left = consumer(nameServer, "forecast", 1);
