@@ -1,1 +1,0 @@
-import{Mn as e,Pn as t,Sn as n,Tn as r,bn as i,h as a,jn as o,ln as s,on as c,sn as l,wn as u}from"../console.js";var d=s(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(s,f){e(f,!0);var p=d(),m=n(p),h=u(m,!0),g=r(m,2);a(g,{get text(){return f.text}}),t(p),i(e=>c(h,e),[()=>f.text.trimEnd()]),l(s,p),o()}export{f as t};
