@@ -20,7 +20,7 @@ pub(crate) struct UndecidedEvent {
     pub channel: ChannelNumber,
     frame: Vec<u8>,
     /// The properties and the body.
-    content: Option<(Box<[u8]>, Box<[u8]>)>,
+    content: Option<[Box<[u8]>; 2]>,
 }
 
 impl UndecidedEvent {
@@ -29,7 +29,7 @@ impl UndecidedEvent {
         let mut frame = Vec::new();
         encode::method(&mut frame, channel, method);
         let content = match event {
-            AmqpEvent::Content(it) => Some((it.properties.as_bytes().into(), it.body.into())),
+            AmqpEvent::Content(it) => Some([it.properties.as_bytes().into(), it.body.into()]),
             _ => None,
         };
         Some(Box::new(UndecidedEvent {
@@ -47,7 +47,7 @@ impl UndecidedEvent {
         let channel = self.channel;
         match &self.content {
             None => AmqpEvent::Method { channel, method },
-            Some((properties, body)) => AmqpEvent::Content(Content {
+            Some([properties, body]) => AmqpEvent::Content(Content {
                 channel,
                 method,
                 properties: PropertiesRef::trusted(properties),

@@ -260,8 +260,8 @@ impl Demo {
             .take()
             .map(|killed| format!(", {:.1} s after the kill", killed.elapsed().as_secs_f32()));
         say!(
-            "node {} leads{}: console at http://{}:{}, commands with --data-dir {}",
-            node.number,
+            "node {} leads{}: console at http://{}:{}, data in {}",
+            node.name(),
             after.unwrap_or_default(),
             node.address,
             node.ports.management,
@@ -276,7 +276,7 @@ impl Demo {
             let counts = self.traffic.counts();
             say!(
                 "killed node {} with SIGKILL; messages: {counts}",
-                node.number
+                node.name()
             );
             self.awaited = Some(counts.confirmed);
             (self.killed, self.is_complete) = (Some(Instant::now()), false);
@@ -288,9 +288,9 @@ impl Demo {
         for node in &mut self.nodes {
             match node.take_exit() {
                 Some(log) if !self.was_complete => {
-                    return Err(format!("node {} has ended:\n{log}", node.number));
+                    return Err(format!("node {} has ended:\n{log}", node.name()));
                 }
-                Some(log) => say!("node {} has ended:\n{log}", node.number),
+                Some(log) => say!("node {} has ended:\n{log}", node.name()),
                 None => {}
             }
         }
@@ -306,9 +306,9 @@ impl Demo {
         {
             self.restart_at = None;
             for node in self.nodes.iter_mut().filter(|node| !node.is_running()) {
-                say!("starting node {} again", node.number);
+                say!("starting node {} again", node.name());
                 node.start()
-                    .map_err(|error| format!("cannot start node {}: {error}", node.number))?;
+                    .map_err(|error| format!("cannot start node {}: {error}", node.name()))?;
             }
         }
         Ok(())

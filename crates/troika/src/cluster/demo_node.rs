@@ -39,7 +39,7 @@ pub struct DemoNodeOptions {
 
 pub(super) struct DemoNode {
     /// From 1 on.
-    pub number: usize,
+    number: usize,
     pub address: Ipv4Addr,
     pub ports: ListenersConfig,
     link_port: u16,

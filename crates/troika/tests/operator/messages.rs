@@ -397,7 +397,7 @@ fn a_profile_names_a_remote_server() {
     };
     assert_eq!(
         troika("queue declare far --profile prod"),
-        (0, String::new())
+        (0, "declared the queue \"far\"\n".to_owned())
     );
     assert_eq!(ready(dir, "far"), 0);
     let (code, listed) = troika("list queues --profile prod -o json");
