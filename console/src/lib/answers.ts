@@ -284,6 +284,27 @@ export interface ConsoleLogin {
   user: ConsoleUser | null;
 }
 
+/** The end of a single sign-on. */
+export interface ConsoleLogout {
+  /** The provider's page that ends the session there. */
+  url: string;
+}
+
+/** The page sends the browser to `url`, and keeps the rest until it returns. */
+export interface ConsoleSignOnStart {
+  nonce: string;
+  state: string;
+  url: string;
+  verifier: string;
+}
+
+/** How one can log in at the console. */
+export interface ConsoleSignOns {
+  passwords: boolean;
+  /** The label of each single sign-on. */
+  providers: string[];
+}
+
 export interface ConsoleUser {
   name: string;
   tags: string[];
