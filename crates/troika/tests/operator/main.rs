@@ -64,7 +64,7 @@ mod released_members;
 mod reload;
 #[path = "../../../../fuzz/replay.rs"]
 mod replay;
-mod replay;
+mod replays;
 mod requesters;
 mod routes;
 mod scheduled;

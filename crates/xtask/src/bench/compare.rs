@@ -48,8 +48,12 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
             }
             let section = subject.name();
             // The manual has the loads of the originals' clients, which come first.
-            let is_lean =
-                |one: &BrokerComparison| matches!(one.scenario.load, BenchLoad::Ours { .. });
+            let is_lean = |one: &BrokerComparison| {
+                matches!(
+                    one.scenario.load,
+                    ScenarioLoad::Full(BenchLoad::Ours { .. })
+                )
+            };
             let first_lean = compared.iter().position(is_lean);
             let (shown, lean) = match first_lean.filter(|_| report::is_in_manual(section)) {
                 Some(first) => compared.split_at(first),

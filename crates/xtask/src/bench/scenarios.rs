@@ -53,6 +53,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         | BenchSubject::Bridges
         | BenchSubject::Threads
         | BenchSubject::Traces
+        | BenchSubject::Logins
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
@@ -280,6 +281,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Bridges
         | BenchSubject::Threads
         | BenchSubject::Traces
+        | BenchSubject::Logins
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
