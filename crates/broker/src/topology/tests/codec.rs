@@ -106,6 +106,8 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
         excluded: vec![QueueType::Quorum],
         priority: -1,
         options: PolicyOptions {
+            history_ms: Some(6),
+            history_bytes_max: Some(7),
             message_ttl_ms: Some(1),
             idle_ms: Some(2),
             messages_max: Some(3),
