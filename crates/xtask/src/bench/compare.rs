@@ -26,6 +26,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         | BenchSubject::Bridges
         | BenchSubject::Threads
         | BenchSubject::Traces
+        | BenchSubject::Logins
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
