@@ -76,7 +76,10 @@ fn settings(changes: Value) -> OauthConfig {
 fn backend(config: &OauthConfig) -> Arc<dyn LoginBackend> {
     let setup = BackendSetup {
         read_tls: |_| {
-            let tls = ClientConfig::builder().with_root_certificates(RootCertStore::empty());
+            let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+            let tls = ClientConfig::builder_with_provider(provider);
+            let tls = tls.with_safe_default_protocol_versions().unwrap();
+            let tls = tls.with_root_certificates(RootCertStore::empty());
             Ok(Arc::new(tls.with_no_client_auth()))
         },
     };
@@ -117,7 +120,11 @@ async fn only_a_valid_token_is_accepted() {
     let with = |changes| key.token("pem", changes);
     let hmac = |algorithm, id, secret: &[u8]| {
         let header = json!({"alg": algorithm, "kid": id});
-        signed(header, json!({}), &EncodingKey::from_secret(secret))
+        signed(
+            header,
+            json!({}),
+            &EncodingKey::from_secret(secret).unwrap(),
+        )
     };
     let headed = |header| signed(header, json!({}), &key.private);
     #[rustfmt::skip]
@@ -202,7 +209,7 @@ async fn a_withdrawn_key_stops_working_and_a_published_secret_never_works() {
     let token = old.token("old", json!({}));
     assert_eq!(outcome(&backend, &token).await, "user ann");
     let header = json!({"alg": "HS256", "kid": "s"});
-    let forged = signed(header, json!({}), &EncodingKey::from_secret(b"k"));
+    let forged = signed(header, json!({}), &EncodingKey::from_secret(b"k").unwrap());
     assert_ne!(outcome(&backend, &forged).await, "user ann");
     provider.lock().unwrap().keys = Some(json!([new.jwk("new")]));
     while outcome(&backend, &token).await == "user ann" {
