@@ -104,7 +104,7 @@ pub struct ReplayProgress {
     pub next: Position,
     /// The copies that are stored.
     pub sent: u64,
-    /// The messages that had left the history before their turn, or are damaged.
+    /// The messages that had left the history before their turn, are damaged, or can never fit the target.
     pub missed: u64,
 }
 

@@ -160,7 +160,8 @@ fn shortfall(replay: &ReplayRow) -> Option<String> {
         ));
     }
     let missed = count(replay.missed, "message");
-    (replay.missed > 0).then(|| format!("{missed} left the history before replay {number} came"))
+    let why = "no longer in the history, or beyond the limits of the target";
+    (replay.missed > 0).then(|| format!("replay {number} missed {missed}: {why}"))
 }
 
 fn state(state: ReplayState) -> &'static str {

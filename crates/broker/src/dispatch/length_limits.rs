@@ -52,11 +52,33 @@ impl MessageTotals {
 }
 
 impl LengthLimits {
+    /// The limits within which a queue keeps messages that no consumer takes.
+    fn for_moved(known: &QueueState) -> LengthLimits {
+        let mut limits = known.length_limits().copied().unwrap_or_default();
+        let expires_at_once = known.message_ttl_ms() == Some(0);
+        let counts = [
+            limits.messages_max,
+            limits.pending_max,
+            expires_at_once.then_some(0),
+        ];
+        limits.messages_max = counts.into_iter().flatten().min();
+        limits
+    }
+
     fn is_exceeded_by(&self, totals: MessageTotals) -> bool {
         self.messages_max.is_some_and(|max| totals.messages > max)
             || self
                 .body_bytes_max
                 .is_some_and(|max| totals.body_bytes > max)
+    }
+}
+
+impl QueueState {
+    /// Whether [`Dispatch::has_room`] is false even while the queue is empty.
+    pub(crate) fn never_has_room(&self, body_size: u32) -> bool {
+        let mut alone = MessageTotals::default();
+        alone.add(body_size);
+        LengthLimits::for_moved(self).is_exceeded_by(alone)
     }
 }
 
@@ -164,14 +186,7 @@ impl Dispatch {
         let Some(known) = shard_state.queue(id) else {
             return true;
         };
-        let mut limits = known.length_limits().copied().unwrap_or_default();
-        let expires_at_once = known.message_ttl_ms() == Some(0);
-        let counts = [
-            limits.messages_max,
-            limits.pending_max,
-            expires_at_once.then_some(0),
-        ];
-        limits.messages_max = counts.into_iter().flatten().min();
+        let limits = LengthLimits::for_moved(known);
         let incoming = match self.refusing.get_mut(&id) {
             Some(incoming) => incoming.totals(known.stored(), shard_state.applied()),
             None => self.moved.totals(id, shard_state.applied()),

@@ -14,7 +14,7 @@ use broker::queue_history::{
     DESCRIPTION_BYTES_MAX, QueueHistoryCommand, QueueReplay, ReplayEnd, ReplayOrder, ReplayWait,
 };
 use broker::record::Record;
-use broker::topology::Topology;
+use broker::topology::{QueueSpec, QueueType, Topology};
 use gateway::access::name_of_user;
 use serde::{Deserialize, Serialize};
 use server::mailbox::session::ControlSession;
@@ -64,6 +64,7 @@ fn plan(handle: &ControlHandle, request: &ReplayRequest) -> Result<PlannedReplay
     let source = find_readable(scope, &request.queue, &rights)?;
     let target = find(scope, request.to.as_deref().unwrap_or(&request.queue))?;
     rights.check_writing(target)?;
+    check_keeps_messages(&target.spec)?;
     let invalid = |text: String| Err(ControlError::Invalid(text));
     let selector = request.selector.as_deref().unwrap_or_default();
     if selector.len() > SELECTOR_BYTES_MAX {
@@ -98,6 +99,25 @@ fn plan(handle: &ControlHandle, request: &ReplayRequest) -> Result<PlannedReplay
         filter,
         browser: HistoryBrowser::open(handle, source.id, settled, Position(0))?,
     })
+}
+
+/// A replay would miss every message of such a target.
+fn check_keeps_messages(target: &QueueSpec) -> Result<(), ControlError> {
+    let options = target.enforced_options();
+    let limits = [
+        ("message-ttl", options.message_ttl_ms),
+        ("max-length", options.messages_max),
+        ("limit of pending messages", options.pending_max),
+    ];
+    match limits.into_iter().find(|(_, limit)| *limit == Some(0)) {
+        Some((limit, _)) if target.queue_type != QueueType::Stream => {
+            let name = &target.name;
+            Err(ControlError::Refused(format!(
+                "queue \"{name}\" keeps no messages, because its {limit} is 0: replay to another queue"
+            )))
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 pub(super) fn preview(

@@ -77,6 +77,15 @@ fn settled_messages_are_shown_and_replayed() {
     assert_eq!(ids(&shown(dir, "queue peek archive")), ["a", "c"]);
     assert!(fails(dir, "queue cancel-replay 2", 1).contains("has already ended"));
     assert!(fails(dir, "queue replay orders --since 1h --to none", 1).contains("none"));
+    for limit in ["message-ttl", "max-length"] {
+        done(
+            dir,
+            &format!("queue declare {limit} --argument x-{limit}=0"),
+        );
+        let words = format!("queue replay orders --since 1h --to {limit}");
+        let refusal = fails(dir, &words, 1);
+        assert!(refusal.contains(&format!("its {limit} is 0")), "{refusal}");
+    }
 
     let temporary = call(
         api,

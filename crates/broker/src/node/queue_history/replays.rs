@@ -79,7 +79,7 @@ impl RunningReplay {
         (self.order.source == queue).then_some(self.progress.next)
     }
 
-    /// Counts the messages before this position that were not there.
+    /// Counts the messages before this position as missed.
     fn skip_to(&mut self, position: Position) {
         self.progress.missed += position.0 - self.progress.next.0;
         self.progress.next = position;
@@ -211,11 +211,12 @@ impl Node {
         effects: &mut Effects,
     ) {
         let count = self.histories.replays.len();
+        let steps_before = self.shards[ShardId::LOG].dispatch.filters.spent();
         for _ in 0..count {
             let replay = self.histories.replays.pop_front();
             let mut replay = replay.expect("each has one turn");
             let (number, before) = (replay.number, replay.progress);
-            let turn = self.replay_turn(&mut replay, count, now, records, effects);
+            let turn = self.replay_turn(&mut replay, (count, steps_before), now, records, effects);
             let progress = replay.progress;
             if progress != before {
                 let fact = QueueHistoryFact::ReplayAdvanced { number, progress }.into();
@@ -243,17 +244,17 @@ impl Node {
             work.resumes = work.resumes.into_iter().chain(resumes).min();
             work.replays.push_back(replay);
         }
-        // The first one can fill the log entry.
+        // The first one can fill the log entry, or spend all filter steps.
         if !self.histories.replays.is_empty() {
             self.histories.replays.rotate_left(1);
         }
     }
 
-    /// `sharing` replays have a turn in this step.
+    /// `sharing` replays have a turn in this step. They share the filter steps since `steps_before`.
     fn replay_turn(
         &mut self,
         replay: &mut RunningReplay,
-        sharing: usize,
+        (sharing, steps_before): (usize, u64),
         now: Millis,
         records: &dyn Records,
         effects: &mut Effects,
@@ -265,7 +266,6 @@ impl Node {
         if now < replay.paused_until {
             return ReplayTurn::Paced;
         }
-        let steps_before = self.shards[ShardId::LOG].dispatch.filters.spent();
         for _ in 0..EXAMINED_MAX / sharing {
             if replay.progress.next == order.positions.end {
                 return ReplayTurn::Ends(ReplayEnd::Finished);
@@ -316,7 +316,13 @@ impl Node {
             let (filters, of) = (&shard.dispatch.filters, Destination::Queue(order.source));
             let filter = order.filter.as_deref();
             if filter.is_none_or(|it| filters.matches_decoded(it, of, &record, records)) {
-                if !self.reserve_room(order.target, record.body().len() as u32) {
+                let body_size = record.body().len() as u32;
+                if !self.reserve_room(order.target, body_size) {
+                    let target = self.shard(order.target).state.queue(order.target);
+                    if target.is_some_and(|it| it.never_has_room(body_size)) {
+                        replay.skip_to(settled.position.next());
+                        continue;
+                    }
                     return ReplayTurn::Waits(ReplayWait::TargetFull);
                 }
                 replay.count_copy(now);
