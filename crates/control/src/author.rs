@@ -3,7 +3,11 @@
 //! An operation asks about the object that it has found, not about the name in its request. The control socket has no
 //! user, and an administrator can grant itself every right: neither is restricted.
 
-use broker::topology::{Action, Queue, TopologyScope};
+use std::collections::BTreeMap;
+
+use broker::id::NamespaceId;
+use broker::record::Envelope;
+use broker::topology::{Action, Queue, Topology, TopologyScope};
 use declarations::resource::Resource;
 use gateway::guard::StoredRights;
 use server::mailbox::ControlHandle;
@@ -43,5 +47,58 @@ impl<'t> AuthorRights<'t> {
         let as_queue = |rights: &StoredRights<'_>| rights.check_queue(Action::Write, queue);
         let by_exchange = self.check(Action::Write, Resource::Address(""));
         by_exchange.or_else(|_| Ok(self.0.iter().try_for_each(as_queue)?))
+    }
+}
+
+/// The rights of the author for a search that meets the messages of all virtual hosts. The search must check them
+/// before it counts a message: otherwise its limit tells what the hidden ones contain.
+pub(crate) struct SearchRights<'t> {
+    handle: &'t ControlHandle,
+    pub topology: &'t Topology,
+    pub is_restricted: bool,
+    known: BTreeMap<NamespaceId, AuthorRights<'t>>,
+}
+
+impl<'t> SearchRights<'t> {
+    pub fn of(handle: &'t ControlHandle, topology: &'t Topology) -> SearchRights<'t> {
+        let anywhere = AuthorRights::of(handle, topology.scope(NamespaceId::DEFAULT));
+        SearchRights {
+            handle,
+            topology,
+            is_restricted: anywhere.restricted().is_some(),
+            known: BTreeMap::new(),
+        }
+    }
+
+    /// Whether a virtual host is deleted, and its permissions with it. A new one with the same name has another id.
+    pub fn hides(&self, namespace: NamespaceId) -> bool {
+        let name = self.topology.namespace_name(namespace);
+        let present = self.topology.namespace(name).map(|it| it.id);
+        self.is_restricted && present != Some(namespace)
+    }
+
+    /// `None` if nothing is forbidden.
+    pub fn restricted(&mut self, namespace: NamespaceId) -> Option<&StoredRights<'t>> {
+        let (handle, scope) = (self.handle, self.topology.scope(namespace));
+        let rights = self.known.entry(namespace);
+        (rights.or_insert_with(|| AuthorRights::of(handle, scope))).restricted()
+    }
+
+    pub fn reads_delayed(&mut self, envelope: &Envelope<'_>) -> bool {
+        !self.hides(envelope.namespace)
+            && (self.restricted(envelope.namespace))
+                .is_none_or(|rights| reads_destination(rights, envelope.address, envelope.key))
+    }
+}
+
+/// A message that is in no queue needs the right to read what it was sent to.
+pub(crate) fn reads_destination(rights: &StoredRights<'_>, address: &str, key: &str) -> bool {
+    let reads = |resource| rights.check(Action::Read, resource).is_ok();
+    match address {
+        "" => reads(Resource::Queue(key)),
+        _ => {
+            reads(Resource::Address(address))
+                && rights.check_key(Action::Read, address, key).is_ok()
+        }
     }
 }

@@ -353,7 +353,7 @@ impl ControlState {
             }
             ControlRequest::Find(request) => result(show::find(&self.handle, request, emit)),
             ControlRequest::Timelines(request) => result(timelines::find(self, request)),
-            ControlRequest::TimelinePart(part) => result(timelines::part(&self.handle, part)),
+            ControlRequest::TimelinePart(part) => result(timelines::part(&self.handle, part, emit)),
             ControlRequest::OpenTap(request) => result(follow::open(&self.handle, request)),
             ControlRequest::ReadTap {
                 tap,

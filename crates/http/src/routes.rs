@@ -462,7 +462,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/messages/{vhost}/{name}/move":
         post(Vhost, troika::move_messages, "Moves messages to another queue; 409 if some stay, as it is full");
     "/troika/timelines":
-        get(Vhost, timelines::find, "What has happened to the messages with an id, or to a row of a queue") by Node;
+        get(Vhost, timelines::find, "What has happened to the messages with an id, or to a row of a queue");
     "/troika/history/{vhost}/{name}":
         get(Vhost, replays::history, "The size of a queue's history, and its replays");
     "/troika/history/{vhost}/{name}/messages":

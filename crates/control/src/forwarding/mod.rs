@@ -45,7 +45,7 @@ enum ControlHead {
 }
 
 /// What an outside backend has said about an author. Grants stay on the node of the login: only an administrator
-/// sends requests that need rights from there, and can grant itself all.
+/// sends requests that need rights from there, and can grant itself all. That node restricts timelines itself.
 #[derive(Serialize, Deserialize)]
 struct ForwardedLogin {
     backend: String,

@@ -13,6 +13,7 @@ use server::forwarding::{ExchangeFrame, encode_head};
 use super::{ControlHead, encode_request, read_answer};
 use crate::diagnosis::LeadFindings;
 use crate::error::ControlError;
+use crate::page::EmitRow;
 use crate::service::ControlState;
 
 /// Health checks wait 5 seconds for a status.
@@ -33,11 +34,12 @@ impl ControlState {
         member: &str,
         question: &Question<NoRow, Done>,
         patience: Duration,
+        emit: EmitRow<'_>,
     ) -> Option<Done> {
         let payload = encode_request(&question.request, self.handle.author());
         let forwarding = self.members.as_deref()?;
         let asked = forwarding.ask_member(member, ExchangeFrame::Control, &payload, patience);
-        (question.read_result(read_answer(asked.ok()?, &mut |_| {}).ok()?)).ok()
+        (question.read_result(read_answer(asked.ok()?, emit).ok()?)).ok()
     }
 
     /// `None` on a single node.

@@ -30,7 +30,7 @@ use super::delayed::DelayedBrowser;
 use super::scheduled::delayed_row;
 use super::selection::{MessageFilter, MessagePlace};
 use super::topic_range;
-use crate::author::AuthorRights;
+use crate::author::{AuthorRights, SearchRights};
 use crate::error::ControlError;
 use crate::lists;
 use crate::page::EmitRow;
@@ -112,7 +112,7 @@ pub(super) fn no_store(name: &str) -> ControlError {
 }
 
 /// Emits messages that match, with the queue or topic that has them, or with the time until which they
-/// are delayed. Other copies of a message have rows of their own.
+/// are delayed. Other copies of a message have rows of their own. It examines only those that the author may read.
 pub(crate) fn find(
     handle: &ControlHandle,
     request: &FindRequest,
@@ -159,20 +159,21 @@ pub(crate) fn find(
         None => Some(DelayedBrowser::open(handle)?),
         Some(_) => None,
     };
+    let mut rights = SearchRights::of(handle, &topology);
     while let Some(browser) = &mut delayed
         && let Some((message, record)) = browser.next()?
     {
-        if count == request.limit || Instant::now() >= end {
+        let record = Record::decode(&record).ok();
+        let record = record.filter(|record| rights.reads_delayed(&record.envelope));
+        if (record.is_some() && count == request.limit) || Instant::now() >= end {
             return Ok(SearchExtent {
                 messages: count,
                 examined: Some(examined),
                 complete: false,
             });
         }
+        let Some(record) = record else { continue };
         examined += 1;
-        let Ok(record) = Record::decode(&record) else {
-            continue;
-        };
         let vhost = topology.namespace_by_id(record.envelope.namespace);
         let vhost = vhost.map(|vhost| &*vhost.spec.name);
         if request

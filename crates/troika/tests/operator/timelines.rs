@@ -184,6 +184,103 @@ fn a_user_sees_only_the_steps_of_its_queues() {
     server.process.end();
 }
 
+/// Adds the user `ann`, who may read `orders`. Returns its search.
+fn search_of_ann(dir: &Path, api: SocketAddr) -> impl Fn(&str) -> Value {
+    done(dir, "user add ann --password=secret-word");
+    done(dir, "user tags ann management");
+    done(dir, "permission set ann .* .* ^orders$");
+    let login = BASE64.encode("ann:secret-word");
+    move |query: &str| {
+        let path = format!("/troika/timelines?{query}");
+        call(api, &login, "GET", &path, "").json()
+    }
+}
+
+/// The number of timelines, and whether they are all.
+fn extent(found: &Value) -> (usize, bool) {
+    let count = found["timelines"].as_array().unwrap().len();
+    (count, found["complete"] == true)
+}
+
+#[test]
+fn delayed_messages_that_a_user_may_not_read_do_not_affect_its_search() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    declare(dir);
+    done(dir, "vhost add other");
+    let search = search_of_ann(dir, api);
+    for vhost in ["/", "other"] {
+        let kind = "--type x-delayed-message --argument x-delayed-type=direct";
+        done(
+            dir,
+            &format!("exchange declare later {kind} --vhost {vhost}"),
+        );
+        let message = "--body body-pin-4711 -H x-delay=3600000";
+        done(dir, &format!("send later k {message} --vhost {vhost}"));
+    }
+    assert_eq!(extent(&search("id=pin-4&limit=1")), (0, true));
+    assert_eq!(search("id=pin-4&limit=1"), search("id=pin-5&limit=1"));
+    // Queues are searched before the delayed messages, and histories after them.
+    done(dir, r#"policy set keep ^orders$ {"history":"1h"}"#);
+    publish(api, "order.created", "m1");
+    assert_eq!(extent(&search("id=body&limit=1")), (1, true));
+    take(api, "orders");
+    assert_eq!(extent(&search("id=body&limit=1")), (1, true));
+    done(dir, "permission set ann .* .* ^later$");
+    let found = search("id=pin-4&limit=1");
+    assert_eq!(extent(&found), (1, true));
+    assert_eq!(found["timelines"][0]["vhost"], "/");
+    server.process.end();
+}
+
+#[test]
+fn timelines_that_a_user_may_not_read_do_not_affect_its_search() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    declare(dir);
+    done(dir, "binding add events archive --key #");
+    done(dir, WATCH);
+    let search = search_of_ann(dir, api);
+    publish(api, "order.created", "m1");
+    take(api, "orders");
+    // More than one answer has.
+    for _ in 0..101 {
+        publish(api, "secret", "m1");
+    }
+    assert_eq!(extent(&search("id=m1")), (1, true));
+    assert_eq!(extent(&search("id=secret")), (0, true));
+    assert_eq!(extent(&search("id=m1&queue=orders")), (1, true));
+    assert_eq!(extent(&search("id=m1&queue=archive")), (0, true));
+    server.process.end();
+}
+
+#[test]
+fn a_new_virtual_host_does_not_inherit_timelines() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    let search = search_of_ann(dir, api);
+    // The recorder stays on.
+    done(dir, WATCH);
+    let create = || {
+        done(dir, "vhost add tenant");
+        done(dir, "permission set ann .* .* ^orders$ --vhost tenant");
+    };
+    create();
+    done(dir, &format!("{WATCH} --vhost tenant"));
+    done(dir, "queue declare orders --vhost tenant");
+    done(dir, "send queue://orders --body a --vhost tenant");
+    assert_eq!(extent(&search("id=orders")), (1, true));
+    done(dir, "queue purge orders --vhost tenant");
+    done(dir, "vhost delete tenant");
+    create();
+    assert_eq!(extent(&search("id=orders")), (0, true));
+    assert_eq!(timeline(dir, "orders")["vhost"], "tenant");
+    server.process.end();
+}
+
 #[test]
 fn a_shovel_is_named_where_it_takes_and_brings_a_message() {
     let dir = tempfile::tempdir().unwrap();

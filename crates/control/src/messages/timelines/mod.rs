@@ -2,7 +2,8 @@
 //!
 //! The node that is asked collects what each member has [`recorded`], since any of them may have led, and what the
 //! leader derives from [`stored`] messages. It [`join`]s the parts of each message. Every node leaves out what is not
-//! [`visible`] to the user.
+//! [`visible`] to the user, before it counts. Rights from an outside backend stay on the node of the login, so the
+//! other members send it all their matches.
 
 mod join;
 mod recorded;
@@ -18,9 +19,13 @@ use api::question;
 use api::timeline::{
     FoundTimelines, TimelineGap, TimelineGapKind, TimelinePart, TimelineRequest, TimelineRow,
 };
-use server::mailbox::ControlHandle;
+use gateway::access::{ADMINISTRATOR, User};
+use serde_json::Value;
+use server::mailbox::{ControlHandle, InAnyRole, TakeTopology};
 
+use crate::author::SearchRights;
 use crate::error::ControlError;
+use crate::page::EmitRow;
 use crate::service::ControlState;
 
 /// The timelines of one answer.
@@ -80,12 +85,18 @@ fn has_unknown_end(timeline: &TimelineRow) -> bool {
     })
 }
 
-/// What this node knows.
+/// What this node knows, for the member that was asked.
 pub(crate) fn part(
     handle: &ControlHandle,
     part: &TimelinePart,
+    emit: EmitRow<'_>,
 ) -> Result<FoundTimelines, ControlError> {
+    let has_grants = |user: &User| !user.has_stored_rights() && !user.has_tag(ADMINISTRATOR);
+    let lacks_rights = handle.author().is_some_and(|it| has_grants(&it.user));
     match part {
+        TimelinePart::Recorded { request, records } if lacks_rights => {
+            recorded::emit_all(handle, request, records, emit)
+        }
         TimelinePart::Recorded { request, records } => recorded::find(handle, request, records),
         TimelinePart::Stored(request) => stored::find(handle, request),
     }
@@ -97,11 +108,8 @@ fn of_all_members(
     request: &TimelineRequest,
     stored: &[TimelineRow],
 ) -> Result<FoundTimelines, ControlError> {
-    let question = question::timeline_part(TimelinePart::Recorded {
-        request: request.clone(),
-        records: stored.iter().flat_map(|it| it.records.clone()).collect(),
-    });
-    let mut found = state.ask(&question)?.result;
+    let records = Vec::from_iter(stored.iter().flat_map(|it| it.records.clone()));
+    let mut found = recorded::find(&state.handle, request, &records)?;
     let cluster = state.handle.cluster_status()?.unwrap_or_default();
     let members = cluster.others();
     let mut members = Vec::from_iter(members.filter(|it| it.kind == MemberRowKind::Data));
@@ -109,7 +117,7 @@ fn of_all_members(
     members.dedup_by_key(|member| &member.name);
     let answers = thread::scope(|scope| {
         let asking = Vec::from_iter(members.iter().map(|member| {
-            let ask = || state.ask_member(&member.name, &question, MEMBER_PATIENCE);
+            let ask = || of_member(state, &member.name, request, &records);
             let thread = member.is_connected.then(thread::Builder::new);
             thread.and_then(|thread| thread.spawn_scoped(scope, ask).ok())
         }));
@@ -128,4 +136,29 @@ fn of_all_members(
         found.complete &= answer.complete;
     }
     Ok(found)
+}
+
+/// `None` if the member does not answer in time.
+fn of_member(
+    state: &ControlState,
+    member: &str,
+    request: &TimelineRequest,
+    records: &[String],
+) -> Option<FoundTimelines> {
+    let question = question::timeline_part(TimelinePart::Recorded {
+        request: request.clone(),
+        records: records.to_vec(),
+    });
+    let topology = state.handle.ask(InAnyRole(TakeTopology)).ok()?;
+    let mut rights = SearchRights::of(&state.handle, &topology);
+    let (mut kept, mut is_decoded) = (Vec::<TimelineRow>::new(), true);
+    let mut keep = |row: Value| match serde_json::from_value(row) {
+        Ok(_) if kept.len() > FOUND_MAX => {}
+        Ok(row) => kept.extend(visible::restrict_match(&mut rights, request, row)),
+        Err(_) => is_decoded = false,
+    };
+    let mut found = state.ask_member(member, &question, MEMBER_PATIENCE, &mut keep)?;
+    found.complete &= kept.len() <= FOUND_MAX;
+    found.timelines.append(&mut kept);
+    is_decoded.then_some(found)
 }

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use api::json::to_json;
 use api::timeline::{
-    FoundTimelines, GroupConsumption, TimelineGap, TimelineGapKind, TimelineRequest,
+    FoundTimelines, GroupConsumption, TimelineGap, TimelineGapKind, TimelineRequest, TimelineRow,
 };
 use broker::id::{MessageRef, PartitionId, Position};
 use broker::timeline::{MessageIdentity, PlaceStore, RecordingReport, Timeline, TimelineCursor};
@@ -13,8 +14,10 @@ use remoting::message::{OffsetMessageId, UniqueKey};
 use server::mailbox::{ControlHandle, InAnyRole, LoopQuery, LoopView, TakeTopology};
 
 use super::{FOUND_MAX, rows, visible};
+use crate::author::SearchRights;
 use crate::error::ControlError;
 use crate::messages::selection::trace_id;
+use crate::page::EmitRow;
 
 /// The groups that one answer lists for a partition.
 const GROUPS_MAX: usize = 1000;
@@ -25,27 +28,72 @@ pub(super) fn find(
     records: &[String],
 ) -> Result<FoundTimelines, ControlError> {
     let topology = handle.ask(InAnyRole(TakeTopology))?;
-    let wanted = Arc::new(WantedTimelines::of(request, records));
+    let mut rights = SearchRights::of(handle, &topology);
+    let wanted = Arc::new(WantedTimelines::of(request, records, &rights));
     let (mut timelines, mut cursor) = (Vec::new(), TimelineCursor::NEWEST);
     let mut complete = true;
     while !cursor.is_at_end() && timelines.len() <= request.limit.min(FOUND_MAX) {
         let found;
         (found, cursor) = handle.ask(InAnyRole(ScanTimelines(Arc::clone(&wanted), cursor)))?;
+        let found = found.iter().filter(|it| {
+            !rights.hides(it.message.namespace)
+                && visible::restrict_match(&mut rights, request, rows::timeline(it)).is_some()
+        });
+        let found = Vec::from_iter(found.take(FOUND_MAX + 1));
         complete &= found.len() <= FOUND_MAX;
         for timeline in found {
-            let mut row = rows::timeline(&timeline);
-            for (partition, position) in partitions(&timeline) {
-                row.groups.extend(groups(handle, partition, position)?);
-            }
-            timelines.extend(visible::restrict(handle, &topology, row));
+            let row = row_with_groups(handle, timeline)?;
+            timelines.extend(visible::restrict(&mut rights, row));
         }
     }
+    answer(handle, timelines, complete && cursor.is_at_end())
+}
+
+/// Emits all matches unrestricted, for the member that has the rights of the author. The result has no timelines.
+pub(super) fn emit_all(
+    handle: &ControlHandle,
+    request: &TimelineRequest,
+    records: &[String],
+    emit: EmitRow<'_>,
+) -> Result<FoundTimelines, ControlError> {
+    let topology = handle.ask(InAnyRole(TakeTopology))?;
+    let rights = SearchRights::of(handle, &topology);
+    let wanted = Arc::new(WantedTimelines::of(request, records, &rights));
+    let mut cursor = TimelineCursor::NEWEST;
+    while !cursor.is_at_end() {
+        let found;
+        (found, cursor) = handle.ask(InAnyRole(ScanTimelines(Arc::clone(&wanted), cursor)))?;
+        for timeline in found {
+            if !rights.hides(timeline.message.namespace) {
+                emit(to_json(&row_with_groups(handle, &timeline)?));
+            }
+        }
+    }
+    answer(handle, Vec::new(), true)
+}
+
+fn answer(
+    handle: &ControlHandle,
+    timelines: Vec<TimelineRow>,
+    complete: bool,
+) -> Result<FoundTimelines, ControlError> {
     let report = handle.ask(InAnyRole(ReportRecording))?;
     Ok(FoundTimelines {
         timelines,
-        complete: complete && cursor.is_at_end(),
+        complete,
         gaps: gaps(&report, handle.lead().is_ok()),
     })
+}
+
+fn row_with_groups(
+    handle: &ControlHandle,
+    timeline: &Timeline,
+) -> Result<TimelineRow, ControlError> {
+    let mut row = rows::timeline(timeline);
+    for (partition, position) in partitions(timeline) {
+        row.groups.extend(groups(handle, partition, position)?);
+    }
+    Ok(row)
 }
 
 /// Where the message was stored in topics.
@@ -99,10 +147,16 @@ struct WantedTimelines {
     records: Vec<MessageRef>,
     vhost: Option<String>,
     queue: Option<String>,
+    /// The matches that one slice of a scan returns.
+    count_max: usize,
 }
 
 impl WantedTimelines {
-    fn of(request: &TimelineRequest, records: &[String]) -> WantedTimelines {
+    fn of(
+        request: &TimelineRequest,
+        records: &[String],
+        rights: &SearchRights<'_>,
+    ) -> WantedTimelines {
         let id = request.id.as_deref().filter(|id| !id.is_empty());
         let records = records.iter().filter_map(|it| rows::parse_record(it));
         let mut records = Vec::from_iter(records.chain(id.into_iter().flat_map(named_records)));
@@ -113,6 +167,11 @@ impl WantedTimelines {
             records,
             vhost: request.vhost.clone(),
             queue: request.queue.clone(),
+            // A check of rights can block, so the event loop cannot tell which matches count.
+            count_max: match rights.is_restricted {
+                true => usize::MAX,
+                false => FOUND_MAX + 1,
+            },
         }
     }
 
@@ -148,7 +207,7 @@ impl LoopQuery for ScanTimelines {
     fn answer(mut self, view: &mut LoopView<'_>) -> Self::Answer {
         let timelines = view.event_loop.engine.node().recorder().scan(&mut self.1);
         let found = timelines.filter(|timeline| self.0.matches(timeline));
-        (found.take(FOUND_MAX + 1).cloned().collect(), self.1)
+        (found.take(self.0.count_max).cloned().collect(), self.1)
     }
 }
 

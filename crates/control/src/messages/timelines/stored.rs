@@ -19,6 +19,7 @@ use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
 use super::{FOUND_MAX, recorded, rows, visible};
+use crate::author::SearchRights;
 use crate::error::ControlError;
 use crate::lists;
 use crate::messages::browse::{MessageBrowser, MessageStore};
@@ -62,7 +63,8 @@ pub(super) fn find(
     for (store, position) in places {
         found.extend(read(handle, &topology, store, position)?);
     }
-    let restrict = |row| visible::restrict(handle, &topology, row);
+    let mut rights = SearchRights::of(handle, &topology);
+    let restrict = |row| visible::restrict(&mut rights, row);
     Ok(FoundTimelines {
         timelines: found.into_iter().filter_map(restrict).collect(),
         complete,

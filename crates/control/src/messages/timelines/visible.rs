@@ -4,36 +4,42 @@
 //! as that of an unroutable message, needs the right to read what the message was sent to.
 
 use api::timeline::{
-    TimelineGapKind, TimelinePlace, TimelineRow, TimelineStepKind, TimelineStepRow,
+    TimelineGapKind, TimelinePlace, TimelineRequest, TimelineRow, TimelineStepKind, TimelineStepRow,
 };
-use broker::topology::{Action, Topology};
+use broker::topology::Action;
 use declarations::resource::Resource;
 use gateway::guard::StoredRights;
-use server::mailbox::ControlHandle;
 
-use crate::author::AuthorRights;
-use crate::lists;
+use crate::author::{SearchRights, reads_destination};
 
 /// `None` if the author may see nothing of it.
-pub(super) fn restrict(
-    handle: &ControlHandle,
-    topology: &Topology,
-    row: TimelineRow,
-) -> Option<TimelineRow> {
-    let Ok(scope) = lists::scope(topology, &row.vhost) else {
+pub(super) fn restrict(rights: &mut SearchRights<'_>, row: TimelineRow) -> Option<TimelineRow> {
+    let Some(namespace) = rights.topology.namespace(&row.vhost).map(|it| it.id) else {
         // Its permissions were deleted with it.
-        let scope = topology.scope(Default::default());
-        let is_unrestricted = AuthorRights::of(handle, scope).restricted().is_none();
-        return is_unrestricted.then_some(row);
+        return (!rights.is_restricted).then_some(row);
     };
-    match AuthorRights::of(handle, scope).restricted() {
+    match rights.restricted(namespace) {
         None => Some(row),
         Some(rights) => restrict_to(rights, row),
     }
 }
 
+/// The same for a recorded timeline that a request has matched. A hidden queue is no match.
+pub(super) fn restrict_match(
+    rights: &mut SearchRights<'_>,
+    request: &TimelineRequest,
+    row: TimelineRow,
+) -> Option<TimelineRow> {
+    let row = restrict(rights, row)?;
+    let is_in = |queue: &String| {
+        let mut places = row.steps.iter().flat_map(|step| &step.places);
+        places.any(|place| place.name == *queue)
+            || [&row.exchange, &row.routing_key].contains(&queue)
+    };
+    request.queue.as_ref().is_none_or(is_in).then_some(row)
+}
+
 fn restrict_to(rights: &StoredRights<'_>, mut row: TimelineRow) -> Option<TimelineRow> {
-    let reads = |resource| rights.check(Action::Read, resource).is_ok();
     let is_readable = |place: &TimelinePlace| match place.is_topic {
         true => rights
             .check(Action::Read, Resource::Address(&place.name))
@@ -50,11 +56,7 @@ fn restrict_to(rights: &StoredRights<'_>, mut row: TimelineRow) -> Option<Timeli
     let mut places = reached.flat_map(|step| &step.places).chain(&row.stored_in);
     let is_visible = match places.clone().next() {
         Some(_) => places.any(is_readable),
-        None if row.exchange.is_empty() => reads(Resource::Queue(&row.routing_key)),
-        None => {
-            reads(Resource::Address(&row.exchange))
-                && (rights.check_key(Action::Read, &row.exchange, &row.routing_key)).is_ok()
-        }
+        None => reads_destination(rights, &row.exchange, &row.routing_key),
     };
     if !is_visible {
         return None;
