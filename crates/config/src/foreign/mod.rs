@@ -292,6 +292,15 @@ fn names_of(entries: &[Value]) -> HashSet<String> {
     tables.map(|entry| name_of(entry).to_owned()).collect()
 }
 
+/// A key of an inline table, which may be any text.
+fn inline_key(key: &str) -> String {
+    let is_bare = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    match !key.is_empty() && key.chars().all(is_bare) {
+        true => key.to_owned(),
+        false => inline(&Value::String(key.to_owned())),
+    }
+}
+
 /// A value in TOML, on one line.
 fn inline(value: &Value) -> String {
     match value {
@@ -299,7 +308,7 @@ fn inline(value: &Value) -> String {
         Value::Table(table) => {
             let pairs = table
                 .iter()
-                .map(|(key, it)| format!("{key} = {}", inline(it)));
+                .map(|(key, it)| format!("{} = {}", inline_key(key), inline(it)));
             format!("{{ {} }}", Vec::from_iter(pairs).join(", "))
         }
         Value::Array(list) => format!("[{}]", Vec::from_iter(list.iter().map(inline)).join(",")),

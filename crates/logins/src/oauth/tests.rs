@@ -198,7 +198,12 @@ async fn provided(
     provider.lock().unwrap().keys = Some(keys);
     tokio::spawn(serve(listener, Arc::clone(&provider)));
     let config = settings(json!({"jwks_uri": uri, "key_refresh_seconds": refresh_s}));
-    (backend(&config), provider)
+    let backend = backend(&config);
+    // A login that started the first fetch would make the next one pause.
+    while provider.lock().unwrap().requests == 0 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    (backend, provider)
 }
 
 #[tokio::test]

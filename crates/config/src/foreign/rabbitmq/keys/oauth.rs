@@ -9,7 +9,6 @@ use toml::{Table, Value};
 
 use super::{
     ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, clear_text, ignored, is_on, omitted,
-    without_effect,
 };
 use crate::logins::oauth::{ALGORITHMS, check_provider_url};
 use crate::logins::{self, BackendKind};
@@ -155,7 +154,7 @@ impl<'a> ConfTranslator<'a> {
         };
         match self.is_set_to_on("management.oauth_enabled") {
             true => outcome,
-            false => without_effect("management.oauth_enabled is not true"),
+            false => as_it_is("as in RabbitMQ, it applies only with management.oauth_enabled"),
         }
     }
 
