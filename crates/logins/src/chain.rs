@@ -127,9 +127,15 @@ impl Chain {
             return Err(ChainRefusal::because("no backend takes tokens"));
         }
         let (mut refusal, mut hanging) = (ChainRefusal::default(), Vec::new());
+        // After a backend has recognized the password, no other outside one is asked to check it.
+        let mut owner = None;
         for (at, step) in steps.iter().copied().enumerate() {
+            if owner.is_some_and(|owner| step.login != owner && step.login.is_outside()) {
+                continue;
+            }
             let mut task = tokio::spawn(self.clone().try_step(step, Arc::clone(&request)));
             let is_own = self.recognizes(step.login, &request.attempt) == Some(true);
+            owner = owner.or(is_own.then_some(step.login));
             if !is_own && at + 1 < steps.len() {
                 match self.unless_hanging(step, &mut task).await {
                     Some(Ok(admission)) => return Ok(admission),

@@ -58,6 +58,8 @@ impl LoginBackend for Planted {
                 }
                 (BackendKind::Ldap, "panic") => panic!("planted"),
                 (BackendKind::Oauth, "token") => self.account("ann"),
+                (BackendKind::Oauth, "token-guest") => self.account("guest"),
+                (BackendKind::Oauth, "token-ended") => self.account("expired"),
                 (BackendKind::Oauth, "token-down") => {
                     Err(BackendFailure::Unavailable("down".into()))
                 }
@@ -163,6 +165,9 @@ fn the_first_step_that_admits_decides_and_later_ones_see_no_password() {
         ("oauth ldap", "", "token", "oauth outside ann of-oauth", "oauth"),
         ("oauth ldap", "", "token-old", "refused", "oauth"),
         ("oauth ldap", "", "token-down", "refused", "oauth"),
+        ("oauth http", "", "token-ended", "refused", "oauth"),
+        ("oauth+internal ldap", "", "token-guest", "refused", "oauth"),
+        ("oauth+internal ldap oauth", "", "token-guest", "oauth outside guest of-oauth", "oauth oauth"),
         ("oauth ldap", "ann", "ldap", "ldap outside ann of-ldap", "ldap"),
     ];
     for (chain, name, password, expected, asked) in rows {
