@@ -81,6 +81,8 @@ impl XmlTranslator<'_> {
                 ),
                 LDAP_MODULE => {
                     self.set("logins.backends", backends.to_vec(), plugin);
+                    // The module demands a password, also of a client with a certificate.
+                    self.set("tls.cert_login_listeners", Vec::<&str>::new(), plugin);
                     self.read_ldap_module(plugin, module)
                 }
                 PROPERTIES_MODULE => match self.property_users(plugin, module, folder) {

@@ -43,6 +43,12 @@ fn the_options_of_the_module_become_settings() {
 }
 
 #[test]
+fn a_certificate_replaces_no_password_of_the_directory() {
+    let found = config(&with_plugins(PLUGIN), &files(&domain(LDAP, "required")));
+    assert_eq!(found.tls.cert_login_listeners, Some(Vec::new()));
+}
+
+#[test]
 fn modules_are_a_chain_if_any_of_them_suffices() {
     for (modules, flag, expected) in [
         (LDAP.to_owned(), "required", ["internal", "ldap"]),
