@@ -40,6 +40,11 @@ pub trait LoginBackend: Send + Sync {
         None
     }
 
+    /// Why it cannot admit clients, if it knows that without being asked. Any thread may call this.
+    fn outage(&self) -> Option<String> {
+        None
+    }
+
     /// The ways in which the console can get a credential for it.
     fn sign_ons(&self) -> &[Arc<SignOn>] {
         &[]

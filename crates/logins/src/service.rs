@@ -9,8 +9,9 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::health::BackendHealth;
 use crate::oauth::SignOn;
+use crate::steps::printable;
 use crate::supervised::SupervisedBackend;
-use crate::{BackendReport, BackendSetup, Chain, LoginBackend, ReadTls, open};
+use crate::{BackendCondition, BackendReport, BackendSetup, Chain, LoginBackend, ReadTls, open};
 
 /// They resolve names, and end when they are idle.
 const BLOCKING_THREADS_MAX: usize = 32;
@@ -112,7 +113,7 @@ impl LoginService {
     pub fn reports(&self) -> Vec<BackendReport> {
         let chains = self.chains();
         let backends = chains.backends.iter();
-        backends.map(|backend| backend.health.report()).collect()
+        backends.map(|backend| report_of(backend)).collect()
     }
 
     fn chains(&self) -> RwLockReadGuard<'_, PreparedChains> {
@@ -140,6 +141,14 @@ impl LoginService {
         let started = started.map_err(|error| format!("cannot start a thread: {error}"))?;
         Ok(runtime.insert(started).handle().clone())
     }
+}
+
+fn report_of(supervised: &SupervisedBackend) -> BackendReport {
+    let mut report = supervised.health.report();
+    if let Some(reason) = supervised.backend.outage() {
+        report.condition = BackendCondition::Down(printable(&reason));
+    }
+    report
 }
 
 fn has_oauth(chain: &Chain) -> bool {

@@ -1,8 +1,9 @@
 //! `[logins.oauth]`: whose tokens are accepted, and which rights they give.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
@@ -72,8 +73,8 @@ pub struct OauthConfig {
     pub token_endpoint: Option<String>,
     pub end_session_endpoint: Option<String>,
     pub key_refresh_seconds: u64,
-    /// By key id: files with a public key or a certificate in PEM, or with a JSON Web Key.
-    pub keys: BTreeMap<String, PathBuf>,
+    /// By key id.
+    pub keys: BTreeMap<String, TokenKey>,
     /// The key id for tokens without one.
     pub default_key: Option<String>,
     /// For HMAC.
@@ -107,6 +108,36 @@ pub struct OauthConfig {
     pub console: OauthConsoleConfig,
     /// Further audiences or providers. They inherit nothing.
     pub more: Vec<OauthConfig>,
+}
+
+/// A public key or a certificate in PEM, a JSON Web Key, or the path of a file with one of them.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[serde(transparent)]
+pub struct TokenKey(pub String);
+
+impl TokenKey {
+    /// `None` if the text is the key itself.
+    pub fn path(&self) -> Option<&Path> {
+        let is_key = self.0.trim_start().starts_with('{') || self.0.contains("-----BEGIN ");
+        (!is_key).then(|| Path::new(&self.0))
+    }
+
+    /// A JSON Web Key may be a secret.
+    fn shown(&self) -> &str {
+        self.path().map_or("…", |_| &self.0)
+    }
+}
+
+impl fmt::Debug for TokenKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "TokenKey({})", self.shown())
+    }
+}
+
+impl Serialize for TokenKey {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(self.shown())
+    }
 }
 
 /// Single sign-on, which `client_id` turns on.

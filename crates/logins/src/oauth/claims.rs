@@ -7,7 +7,8 @@ use gateway::access::GrantPattern;
 use serde_json::Value;
 
 use super::scopes::{ScopeSyntax, check_scope};
-use super::token::Claims;
+use super::token::{Claims, shown};
+use crate::Steps;
 
 /// Of a token, after the prefix has selected them. RabbitMQ has the same limit.
 const SCOPES_MAX: usize = 2048;
@@ -69,7 +70,7 @@ impl ScopeFinder {
         })
     }
 
-    pub fn find(&self, claims: &Claims) -> Result<BTreeSet<String>, String> {
+    pub fn find(&self, claims: &Claims, steps: &Steps) -> Result<BTreeSet<String>, String> {
         let mut found = FoundScopes::default();
         let mut written = BTreeSet::new();
         for value in values_at(claims, &self.scope_paths) {
@@ -84,17 +85,28 @@ impl ScopeFinder {
             }
         }
         let aliased = written.iter().filter_map(|it| self.aliases.get(it));
-        for scope in written.iter().chain(aliased.flatten()) {
-            if let Some(scope) = scope.strip_prefix(&self.prefix) {
-                found.add(scope)?;
-            }
+        let scopes = written.iter().chain(aliased.flatten());
+        for scope in scopes
+            .clone()
+            .filter_map(|it| it.strip_prefix(&self.prefix))
+        {
+            found.add(scope)?;
         }
+        let others = scopes.filter(|it| !it.starts_with(&self.prefix));
+        let others = others.filter(|it| !self.aliases.contains_key(*it));
+        note_ignored(steps, others.map(String::as_str), || {
+            format!("scopes that do not begin with {:?}", self.prefix)
+        });
         // The name of a role may have blanks.
         let roles = values_at(claims, &self.role_paths).into_iter();
         let roles: BTreeSet<&str> = roles.flat_map(texts).collect();
         for scope in roles.iter().filter_map(|it| self.roles.get(*it)).flatten() {
             found.add(scope)?;
         }
+        let others = roles.into_iter().filter(|it| !self.roles.contains_key(*it));
+        note_ignored(steps, others, || {
+            "roles that are not in logins.oauth.roles".into()
+        });
         let details = claims.get("authorization_details");
         for detail in details.and_then(Value::as_array).into_iter().flatten() {
             self.add_detail(detail, &mut found)?;
@@ -136,6 +148,20 @@ impl ScopeFinder {
         };
         let parts = [attribute("vhost"), name, attribute("routing-key")];
         Some(parts.map(|part| part.unwrap_or("*")).join("/"))
+    }
+}
+
+fn note_ignored<'a>(
+    steps: &Steps,
+    names: impl Iterator<Item = &'a str>,
+    what: impl FnOnce() -> String,
+) {
+    if !steps.is_recorded() {
+        return;
+    }
+    let names = Vec::from_iter(names.map(shown));
+    if !names.is_empty() {
+        steps.note(|| format!("ignored the {}: {}", what(), names.join(", ")));
     }
 }
 

@@ -1,4 +1,4 @@
-//! The keys that verify signatures: from files, and from a provider's key set (RFC 7517).
+//! The keys that verify signatures: from the settings, and from a provider's key set (RFC 7517).
 //!
 //! A key has one family of algorithms, so a public key is never used as a shared secret.
 
@@ -6,6 +6,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use config::logins::oauth::TokenKey;
 use jsonwebtoken::{Algorithm, DecodingKey};
 use serde_json::Value;
 use x509_cert::Certificate;
@@ -36,24 +37,31 @@ impl SigningKey {
         Ok(SigningKey::unnamed(key))
     }
 
-    /// Reads a public key or a certificate in PEM, or a JSON Web Key.
-    pub fn of_file(id: &str, path: &Path) -> Result<SigningKey, String> {
-        let read = || {
-            let text = config::text_file::read(path);
-            match text.as_deref().map(str::trim_start) {
-                Ok(text) if text.starts_with('{') => {
-                    let jwk = serde_json::from_str(text).map_err(|_| "it is not valid JSON")?;
-                    SigningKey::of_jwk(&jwk)
-                }
-                _ => {
-                    let text = config::text_file::read_pem(path);
-                    SigningKey::of_pem(&text.map_err(|error| error.to_string())?)
-                }
+    pub fn of_setting(id: &str, setting: &TokenKey) -> Result<SigningKey, String> {
+        let key = match setting.path() {
+            Some(path) => {
+                SigningKey::of_file(path).map_err(|reason| format!("{}: {reason}", path.display()))
             }
+            None => SigningKey::of_text(&setting.0)
+                .map_err(|reason| format!("the key \"{id}\": {reason}")),
         };
-        let key = read().map_err(|reason| format!("{}: {reason}", path.display()))?;
         let id = Some(id.to_owned());
-        Ok(SigningKey { id, ..key })
+        Ok(SigningKey { id, ..key? })
+    }
+
+    fn of_file(path: &Path) -> Result<SigningKey, String> {
+        let json = config::text_file::read(path).ok().filter(|it| is_json(it));
+        let text = json.map_or_else(|| config::text_file::read_pem(path), Ok);
+        SigningKey::of_text(&text.map_err(|error| error.to_string())?)
+    }
+
+    /// Reads a public key or a certificate in PEM, or a JSON Web Key.
+    fn of_text(text: &str) -> Result<SigningKey, String> {
+        if !is_json(text) {
+            return SigningKey::of_pem(text);
+        }
+        let jwk = serde_json::from_str(text).map_err(|_| "it is not valid JSON")?;
+        SigningKey::of_jwk(&jwk)
     }
 
     fn unnamed(key: DecodingKey) -> SigningKey {
@@ -131,6 +139,10 @@ pub(super) fn published_keys(set: &Value) -> Result<Vec<SigningKey>, String> {
         true => Err("the key set has no public key for signatures".into()),
         false => Ok(keys),
     }
+}
+
+fn is_json(text: &str) -> bool {
+    text.trim_start().starts_with('{')
 }
 
 fn public_key(info: Option<SubjectPublicKeyInfoOwned>) -> Result<DecodingKey, &'static str> {

@@ -41,7 +41,7 @@ pub use sign_on::{CALLBACK, SignOn, SignOnCode, SignOnFailure, SignOnStart, Sign
 
 /// They follow those of the configuration.
 const USER_CLAIMS: [&str; 2] = ["sub", "client_id"];
-/// RabbitMQ's name for a user whose token has none.
+/// RabbitMQ's name for a user whose token has none. The tokens of its tutorial are such.
 const NAMELESS: &str = "unknown";
 
 struct OauthBackend {
@@ -105,6 +105,10 @@ impl LoginBackend for OauthBackend {
 
     fn recognizes(&self, password: &Secret) -> Option<bool> {
         Some(password.text().is_some_and(Token::has_form))
+    }
+
+    fn outage(&self) -> Option<String> {
+        (self.audiences.iter()).find_map(|it| it.provider.lack_of_keys())
     }
 
     fn sign_ons(&self) -> &[Arc<SignOn>] {
@@ -183,14 +187,30 @@ impl Audience {
         if expires.is_none() && self.requires_expiry {
             return Err("the token has no expiry".into());
         }
-        let mut names = self.user_claims.iter().filter_map(|it| token.text_of(it));
+        let name = self.user_name(token, steps)?;
         let rights = rights_in(&token.claims, &self.scopes, self.syntax, steps)?;
         Ok(Account {
-            name: names.find(|it| !it.is_empty()).unwrap_or(NAMELESS).into(),
+            name: name.into(),
             tags: rights.tags,
             rights: AccountRights::Granted(rights.grants),
             expires,
         })
+    }
+
+    /// A provider that fails to fill a claim must not make one user of all whom that concerns.
+    fn user_name<'t>(&self, token: &'t Token<'_>, steps: &Steps) -> Result<&'t str, String> {
+        let mut claims = self.user_claims.iter();
+        let mut names = claims.clone().filter_map(|it| token.text_of(it));
+        if let Some(name) = names.find(|it| !it.is_empty()) {
+            return Ok(name);
+        }
+        if let Some(claim) = claims.find(|it| token.claims.contains_key(*it)) {
+            return Err(format!(
+                "the token's {claim} is empty or no text, so it names no user"
+            ));
+        }
+        steps.note(|| format!("it has none of the claims {}", self.user_claims.join(", ")));
+        Ok(NAMELESS)
     }
 }
 
@@ -207,7 +227,7 @@ fn rights_in(
     syntax: ScopeSyntax,
     steps: &Steps,
 ) -> Result<ScopeRights, String> {
-    let scopes = finder.find(claims)?;
+    let scopes = finder.find(claims, steps)?;
     steps.note(|| format!("it has {} scopes for this audience", scopes.len()));
     let rights = rights_of(scopes.iter().map(String::as_str), syntax, claims)?;
     for reason in &rights.ignored {

@@ -71,11 +71,11 @@ impl KeyFetch {
 
 impl Provider {
     pub fn open(config: &OauthConfig, setup: &BackendSetup) -> Result<Arc<Provider>, String> {
-        let files = config.keys.iter();
-        let files = files.map(|(id, path)| SigningKey::of_file(id, path));
+        let named = config.keys.iter();
+        let named = named.map(|(id, key)| SigningKey::of_setting(id, key));
         let secret = config.secret.iter();
         let secret = secret.map(|secret| SigningKey::of_secret(secret.0.as_bytes()));
-        let own_keys = files.chain(secret).map(|key| key.map(Arc::new));
+        let own_keys = named.chain(secret).map(|key| key.map(Arc::new));
         let algorithms = config.algorithms.iter().map(|name| name.parse());
         let issuer = config.issuer.as_ref().filter(|_| config.jwks_uri.is_none());
         let discovery_url = issuer.map(|it| discovery_url(it, config.discovery_path.as_deref()));
@@ -154,6 +154,13 @@ impl Provider {
             (Some(_), named) if named.is_empty() && self.source.is_none() => with_id(None),
             (Some(_), named) => named,
         }
+    }
+
+    /// Why no token can be verified, if there is no key and the last fetch has failed.
+    pub fn lack_of_keys(&self) -> Option<String> {
+        let published = self.published();
+        let has_none = published.keys.is_empty() && self.own_keys.is_empty();
+        published.failure.clone().filter(|_| has_none)
     }
 
     fn outage(&self) -> Option<String> {

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! `{CLAIM}` in a pattern stands for the text of that claim, and `{vhost}` for the virtual host. Unlike in RabbitMQ,
-//! a claim stays text: a user named `*` gets no wildcard.
+//! a claim stays text: a user named `*` gets no wildcard. A scope with an empty claim gives nothing, because
+//! `{team}*` would be every name.
 
 use gateway::access::{Action, Grant, GrantPattern, Grants};
 use serde_json::Value;
@@ -127,6 +128,7 @@ impl ScopeReader<'_> {
             self.spend(value.len())?;
             pattern += &match self.syntax {
                 _ if name == "vhost" => VHOST.to_owned(),
+                _ if value.is_empty() => return Err(format!("the claim {} is empty", shown(name))),
                 ScopeSyntax::Wildcard => GrantPattern::wildcard_literal(value),
                 ScopeSyntax::Regex => patterns::with_literal(VHOST, VHOST, value),
             };

@@ -15,6 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::BackendCondition;
 
 const ISSUER: &str = "https://id.example";
 
@@ -110,7 +111,7 @@ async fn only_a_valid_token_is_accepted() {
     std::fs::write(&jwk, key.jwk("").to_string()).unwrap();
     std::fs::write(&mac, r#"{"kty":"MAC","alg":"HMACSHA256","value":"k"}"#).unwrap();
     let backend = backend(&settings(json!({
-        "keys": {"pem": pem, "jwk": jwk, "mac": mac},
+        "keys": {"pem": pem, "jwk": jwk, "mac": mac, "own pem": key.pem(), "own jwk": key.jwk("").to_string()},
         "default_key": "pem",
         "other_issuers": ISSUER,
         "algorithms": ["ES256", "HS256", "HS384"],
@@ -133,6 +134,12 @@ async fn only_a_valid_token_is_accepted() {
         (with(json!({})) + "\r\n", "user ann"),
         (key.token("jwk", json!({"email": "a@b"})), "user a@b"),
         (with(json!({"sub": null, "client_id": "app"})), "user app"),
+        (with(json!({"sub": "", "client_id": "app"})), "user app"),
+        (with(json!({"sub": null})), "user unknown"),
+        (with(json!({"sub": ""})), "names no user"),
+        (with(json!({"sub": 7})), "names no user"),
+        (key.token("own pem", json!({})), "user ann"),
+        (key.token("own jwk", json!({})), "user ann"),
         (with(json!({"aud": ["x", "a"], "nbf": now() + 30})), "user ann"),
         (headed(json!({"alg": "ES256"})), "user ann"),
         (hmac("HS256", "mac", b"k"), "user ann"),
@@ -244,9 +251,50 @@ async fn a_hanging_provider_gets_one_request_and_delays_no_known_key() {
     assert_eq!(provider.lock().unwrap().requests, 2);
 }
 
+#[tokio::test]
+async fn a_provider_that_has_sent_no_keys_is_down_before_any_login() {
+    let (backend, provider) = provided(json!([]), 1).await;
+    let mut config = config::logins::LoginsConfig::default();
+    config.oauth.audience = Some("a".into());
+    let service = crate::LoginService::default();
+    let chains = service.prepare_with(&config, |_| Ok(Arc::clone(&backend)));
+    service.install(chains.unwrap());
+    let condition = || service.reports().remove(0).condition;
+    while condition() == BackendCondition::Up {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    assert!(matches!(condition(), BackendCondition::Down(why) if why.contains("no public key")));
+    provider.lock().unwrap().keys = Some(json!([TestKey::new().jwk("k")]));
+    while condition() != BackendCondition::Up {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[test]
+fn a_check_names_what_gives_no_rights() {
+    let config = settings(json!({"aliases": {"all": "b.y"}, "roles": {"r": "tag:x"}}));
+    let claims = json!({"scope": "all b.x a.read:v/{team}.*", "roles": ["r", "s"], "team": ""});
+    for syntax in [ScopeSyntax::Wildcard, ScopeSyntax::Regex] {
+        let (finder, steps) = (
+            ScopeFinder::new(&config, syntax).unwrap(),
+            Steps::recorded(),
+        );
+        let rights = rights_in(claims.as_object().unwrap(), &finder, syntax, &steps);
+        assert_eq!(rights.unwrap().grants.iter().count(), 0);
+        let notes = Vec::from_iter(steps.take().into_iter().map(|(_, note)| note));
+        let expected = [
+            r#"ignored the scopes that do not begin with "a.": "b.x", "b.y""#,
+            r#"ignored the roles that are not in logins.oauth.roles: "s""#,
+            "it has 2 scopes for this audience",
+            r#"ignored the scope "read:v/{team}.*": the claim "team" is empty"#,
+        ];
+        assert_eq!(notes, expected);
+    }
+}
+
 fn scopes_of(config: Value, claims: Value) -> Result<String, String> {
     let finder = ScopeFinder::new(&settings(config), ScopeSyntax::Wildcard)?;
-    Ok(Vec::from_iter(finder.find(claims.as_object().unwrap())?).join(" "))
+    Ok(Vec::from_iter(finder.find(claims.as_object().unwrap(), &Steps::off())?).join(" "))
 }
 
 #[test]

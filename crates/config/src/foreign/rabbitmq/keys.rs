@@ -131,12 +131,10 @@ fn successors(lines: &[ConfLine]) -> Vec<Option<&ConfLine>> {
         let replacing = groups.chain([key]).find_map(|name| settings.get(name));
         found.push(replacing.or(keys.get(key)).copied());
         keys.entry(key).or_insert(line);
-        if let LineSyntax::Erlang {
-            replaces: Some(name),
-            ..
-        } = &line.syntax
-        {
-            settings.entry(&**name).or_insert(line);
+        if let LineSyntax::Erlang { replaces, .. } = &line.syntax {
+            for name in replaces {
+                settings.entry(&**name).or_insert(line);
+            }
         }
     }
     found.reverse();

@@ -22,8 +22,8 @@ pub(super) struct ConfLine {
 pub(super) enum LineSyntax {
     Conf,
     Erlang {
-        /// At the first line of a setting: the key below which earlier lines do not count.
-        replaces: Option<String>,
+        /// At the first line of a setting: the keys below which earlier lines do not count.
+        replaces: Vec<String>,
         /// A `rabbitmq.conf` could have such a value. Otherwise the value is empty.
         is_plain: bool,
     },

@@ -4,6 +4,7 @@
 //! all that earlier sources have for it.
 
 mod ldap;
+pub(super) mod oauth;
 pub(crate) mod terms;
 
 use std::net::Ipv6Addr;
@@ -37,7 +38,7 @@ const APPLICATIONS: [(&str, &str); 13] = [
 
 /// Keys that `rabbitmq.conf` spells differently.
 #[rustfmt::skip]
-const RENAMED: [(&str, &str); 41] = [
+const RENAMED: [(&str, &str); 42] = [
     ("tcp_listeners", "listeners.tcp"),
     ("ssl_listeners", "listeners.ssl"),
     ("disk_free_limit.mem_relative", "disk_free_limit.relative"),
@@ -45,6 +46,7 @@ const RENAMED: [(&str, &str); 41] = [
     ("cluster_nodes", LISTED_NODES),
     ("cluster_formation.peer_discovery_dns", "cluster_formation.dns"),
     ("cluster_formation.peer_discovery_k8s", "cluster_formation.k8s"),
+    ("auth_oauth2.extra_scopes_source", "auth_oauth2.additional_scopes_key"),
     ("management.tcp_config", "management.tcp"),
     ("management.ssl_config", "management.ssl"),
     ("management.ssl.ssl_opts", "management.ssl"),
@@ -198,6 +200,7 @@ fn add_setting(
     let mut found = Vec::new();
     match known {
         _ if is_of_ldap => ldap::flatten(&key, term, &mut found),
+        _ if oauth::has(&key) => oauth::flatten(&key, term, &mut found),
         // `{Nodes, disc}`, or only the list.
         Some(_) if key == LISTED_NODES => {
             flatten(&key, term.fields().first().unwrap_or(term), &mut found)
@@ -205,13 +208,14 @@ fn add_setting(
         Some(_) => flatten(&key, term, &mut found),
         None => found.push((key.clone(), term.line, term.scalar())),
     }
+    let mut replaces = oauth::replaced_by(&key).unwrap_or_else(|| vec![key]);
     // The listed nodes are no part of that setting.
-    let mut replaces = Some(key).filter(|key| key != "cluster_formation");
+    replaces.retain(|key| key != "cluster_formation");
     lines.extend(found.into_iter().map(|(key, line, value)| ConfLine {
         place: place(line),
         key,
         syntax: LineSyntax::Erlang {
-            replaces: replaces.take(),
+            replaces: std::mem::take(&mut replaces),
             is_plain: value.is_some(),
         },
         value: value.unwrap_or_default(),

@@ -108,6 +108,15 @@ impl<'a> ConfTranslator<'a> {
         chains.flatten().any(|step| step.has(kind))
     }
 
+    /// The steps of the HTTP APIs' chain that take a token.
+    pub(super) fn api_token_steps(&self) -> Vec<String> {
+        let [clients, api] = &self.chains.steps;
+        let chain = api.as_ref().or(clients.as_ref());
+        let steps = chain.and_then(|it| it.as_ref().ok()).into_iter().flatten();
+        let steps = steps.filter(|step| step.login == BackendKind::Oauth);
+        steps.map(ToString::to_string).collect()
+    }
+
     /// The outcome of the keys of a backend that no chain has.
     pub(super) fn unused_backend(kind: BackendKind) -> KeyResult {
         as_it_is(&format!(

@@ -3,6 +3,9 @@
 //! RabbitMQ's resource servers inherit from the keys without a name, and refer to a provider. Ours do neither. So each
 //! line is checked alone, and [`ConfTranslator::finish_oauth`] makes one whole table for each resource server.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
 
 use toml::{Table, Value};
@@ -10,6 +13,7 @@ use toml::{Table, Value};
 use super::{
     ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, clear_text, ignored, is_on, omitted,
 };
+use crate::foreign::rabbitmq::erlang::oauth::{is_empty_group, key_part};
 use crate::logins::oauth::{ALGORITHMS, check_provider_url};
 use crate::logins::{self, BackendKind};
 
@@ -64,6 +68,10 @@ fn taken(key: &str) -> KeyResult {
     Ok(KeyOutcome::Taken(format!("logins.oauth.{key}")))
 }
 
+fn provider_prefix(id: &str) -> String {
+    format!("{PROVIDERS}{}.", key_part(id))
+}
+
 /// `''` is the empty text.
 fn unquoted(value: &str) -> &str {
     let inner = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
@@ -75,9 +83,10 @@ impl<'a> ConfTranslator<'a> {
         let parts: Vec<&str> = line.key.split('.').skip(1).collect();
         let value = unquoted(&line.value);
         let outcome = match parts[..] {
+            _ if is_empty_group(line) => as_it_is("it is empty"),
             ["resource_server_id"] | ["resource_servers", _, "id"] => taken("audience"),
             ["default_oauth_provider"] | ["resource_servers", _, "oauth_provider_id"] => {
-                match self.has_keys(&format!("{PROVIDERS}{value}.")) {
+                match self.has_keys(&provider_prefix(value)) {
                     true => Ok(KeyOutcome::Taken("the provider in logins.oauth".into())),
                     false => Err(format!("no key begins with {PROVIDERS}{value}")),
                 }
@@ -129,11 +138,13 @@ impl<'a> ConfTranslator<'a> {
             ref all => all,
         };
         let outcome = match *own {
+            _ if is_empty_group(line) => as_it_is("it is empty"),
             ["oauth_enabled"] if is_on(value)? && !self.uses_backend(BackendKind::Oauth) => {
                 return Err("it needs oauth2 in auth_backends".into());
             }
             ["oauth_enabled" | "disabled"] => is_on(value).and(taken("console")),
             ["id"] => taken("console"),
+            ["index"] => omitted("the buttons are in the order of the resource servers"),
             ["oauth_disable_basic_auth"] => is_on(value).and(taken("console.passwords")),
             ["oauth_response_type"] if value == "code" => as_it_is("the console asks for a code"),
             ["oauth_response_type"] => Err("it must be code: the console uses PKCE".into()),
@@ -147,7 +158,7 @@ impl<'a> ConfTranslator<'a> {
             [name] if let Some(key) = ours(&CONSOLE_TEXTS, name) => {
                 clear_text(value).and(taken(&format!("console.{key}")))
             }
-            [name, _] if let Some(key) = ours(&CONSOLE_TABLES, name) => {
+            [name, _, ..] if let Some(key) = ours(&CONSOLE_TABLES, name) => {
                 taken(&format!("console.{key}"))
             }
             _ => return Ok(ignored::unknown()),
@@ -160,7 +171,7 @@ impl<'a> ConfTranslator<'a> {
 
     /// Whether the HTTP APIs stay open although they take no password.
     pub(super) fn takes_only_tokens(&self) -> bool {
-        self.is_set_to_on("management.disable_basic_auth") && self.uses_backend(BackendKind::Oauth)
+        self.is_set_to_on("management.disable_basic_auth") && !self.api_token_steps().is_empty()
     }
 
     pub(super) fn finish_oauth(&mut self) {
@@ -182,7 +193,7 @@ impl<'a> ConfTranslator<'a> {
         });
         let mut tables: Vec<Table> = root.into_iter().chain(named).collect();
         if self.takes_only_tokens() {
-            let backends = vec![BackendKind::Oauth.name()].into();
+            let backends = self.api_token_steps().into();
             (self.translation).set("logins.api_backends", backends, &first.place);
         }
         let mut main = tables.remove(0);
@@ -202,7 +213,7 @@ impl<'a> ConfTranslator<'a> {
     fn audience(&self, id: Option<&str>, prefixes: &[&str]) -> Table {
         let provider = self.text(prefixes, "oauth_provider_id");
         let provider = provider.or(self.text(&[ROOT], "default_oauth_provider"));
-        let provider = provider.map_or(ROOT.to_owned(), |name| format!("{PROVIDERS}{name}."));
+        let provider = provider.map_or(ROOT.to_owned(), provider_prefix);
         let mut table = self.provider(&provider);
         put(&mut table, "audience", id);
         for (theirs, ours) in SERVER_TEXTS {
@@ -245,7 +256,8 @@ impl<'a> ConfTranslator<'a> {
         let algorithms = self.list(own, "algorithms");
         put(&mut table, "algorithms", algorithms);
         let path = self.text(own, "discovery_endpoint_path").map(str::to_owned);
-        let path = match self.entries(own, "discovery_endpoint_params") {
+        let params = self.entries(own, "discovery_endpoint_params");
+        let path = match params.filter(|it| !it.is_empty()) {
             None => path,
             Some(entries) => {
                 let pairs = entries
@@ -308,7 +320,8 @@ impl<'a> ConfTranslator<'a> {
 
     fn entries(&self, prefixes: &[&str], name: &str) -> Option<Table> {
         let mut groups = prefixes.iter().map(|prefix| format!("{prefix}{name}."));
-        let group = groups.find(|group| self.has_keys(group))?;
+        let is_empty = |group: &str| self.value(group.trim_end_matches('.')).is_some();
+        let group = groups.find(|group| self.has_keys(group) || is_empty(group))?;
         let entries = self.lines_under(&group).map(|line| {
             let name = line.key[group.len()..].to_owned();
             (name, unquoted(&line.value).into())
@@ -334,10 +347,12 @@ fn provider_outcome(parts: &[&str], value: &str) -> KeyResult {
             check_provider_url(value, false).and(taken(key))
         }
         ["default_key"] => taken("default_key"),
-        ["signing_keys", _] => taken("keys"),
+        ["signing_keys", _, ..] => taken("keys"),
         ["algorithms", _] if ALGORITHMS.contains(&value) => taken("algorithms"),
         ["algorithms", _] => Err(format!("it must be one of {}", ALGORITHMS.join(", "))),
-        ["discovery_endpoint_path"] | ["discovery_endpoint_params", _] => taken("discovery_path"),
+        ["discovery_endpoint_path"] | ["discovery_endpoint_params", _, ..] => {
+            taken("discovery_path")
+        }
         ["https", "cacertfile"] => taken("tls.ca"),
         ["https", "verify" | "peer_verification"] => match value {
             "verify_peer" | "verify_none" => taken("tls.verify"),
@@ -356,91 +371,5 @@ fn provider_outcome(parts: &[&str], value: &str) -> KeyResult {
             Err("Troika reads no revocation list for a provider; remove the key".into())
         }
         _ => Ok(ignored::unknown()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use crate::ServerConfig;
-    use crate::foreign::TranslatedSettings;
-    use crate::logins::OauthConfig;
-
-    /// Through the text that `troika import` prints.
-    fn translated(lines: &str) -> Result<OauthConfig, String> {
-        let text = format!("auth_backends.1 = oauth2\n{lines}");
-        let settings = TranslatedSettings::of_text(Path::new("rabbitmq.conf"), &text, |_| None);
-        let toml = settings.and_then(|it| it.check().map(|()| it.to_toml()));
-        let config = toml.and_then(|it| ServerConfig::parse(Path::new("troika.toml"), &it, [], []));
-        (config.map(|it| it.logins.oauth)).map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn resource_servers_get_their_provider_and_what_they_inherit() {
-        let found = translated(
-            "auth_oauth2.resource_server_id = rabbitmq
-            auth_oauth2.issuer = https://id.example/realms/shop
-            auth_oauth2.https.peer_verification = verify_none
-            auth_oauth2.discovery_endpoint_params.appid = a b
-            auth_oauth2.scope_prefix = ''
-            auth_oauth2.additional_scopes_key = roles realm_access.roles
-            auth_oauth2.preferred_username_claims.10 = email
-            auth_oauth2.preferred_username_claims.2 = user_name
-            auth_oauth2.scope_aliases.admin = tag:administrator read:*/*
-            auth_oauth2.scope_aliases.1.alias = api://dev.all
-            auth_oauth2.scope_aliases.1.scope = write:*/*
-            auth_oauth2.resource_servers.1.id = billing
-            auth_oauth2.resource_servers.1.oauth_provider_id = uaa
-            auth_oauth2.resource_servers.1.scope_aliases.audit = read:*/*
-            auth_oauth2.resource_servers.1.verify_aud = false
-            auth_oauth2.oauth_providers.uaa.signing_keys.k1 = /keys/k1.pem
-            auth_oauth2.oauth_providers.uaa.algorithms.1 = RS256
-            management.oauth_enabled = true
-            management.oauth_client_id = console
-            management.oauth_authorization_endpoint_params.audience = rabbitmq
-            management.oauth_resource_servers.x.id = billing
-            management.oauth_resource_servers.x.disabled = true",
-        );
-        let expected = r#"
-            audience = "rabbitmq"
-            issuer = "https://id.example/realms/shop"
-            tls.verify = false
-            discovery_path = ".well-known/openid-configuration?appid=a+b"
-            scope_prefix = ""
-            scope_claims = ["roles", "realm_access.roles"]
-            user_claims = ["user_name", "email"]
-            aliases = { admin = "tag:administrator read:*/*", "api://dev.all" = "write:*/*" }
-            console = { client_id = "console", passwords = false, authorization_params.audience = "rabbitmq" }
-            [[more]]
-            audience = "billing"
-            verify_audience = false
-            keys.k1 = "/keys/k1.pem"
-            algorithms = ["RS256"]
-            scope_prefix = ""
-            scope_claims = ["roles", "realm_access.roles"]
-            user_claims = ["user_name", "email"]
-            aliases.audit = "read:*/*""#;
-        assert_eq!(found, Ok(toml::from_str(expected).unwrap()));
-    }
-
-    #[test]
-    fn what_cannot_be_done_is_refused() {
-        for (line, expected) in [
-            ("auth_oauth2.algorithms.1 = none", "it must be one of RS256"),
-            ("auth_oauth2.https.crl_check = true", "no revocation list"),
-            (
-                "auth_oauth2.default_oauth_provider = x",
-                "no key begins with",
-            ),
-            ("auth_oauth2.verify_audience = true", "is refused"),
-            ("management.oauth_response_type = token", "it must be code"),
-        ] {
-            let error = translated(&format!(
-                "auth_oauth2.resource_server_id = a\nauth_oauth2.issuer = https://id.example\n\
-                 management.oauth_enabled = true\n{line}"
-            ));
-            assert!(error.clone().unwrap_err().contains(expected), "{error:?}");
-        }
     }
 }
