@@ -136,8 +136,7 @@ def operators(s, node, backend):
     s.equal(backend.user, json.loads(node.http("/api/troika/session", **session)[1])["user"]["name"], "a session")
     queues = [f"/api/queues/%2F/{start}.{backend.name}.console" for start in ("allowed", "refused")]
     s.equal([201, 401], [node.http(path, None, "PUT", body=b"{}", **session)[0] for path in queues], "its rights")
-    parameters = pika.ConnectionParameters(node.host, node.ports["amqp"], "/", pika.PlainCredentials(*backend.login))
-    with pika.BlockingConnection(parameters):
+    with connect(node, backend.login):
         for rows in (node.json("list", "connections"), json.loads(node.http("/api/connections", OPERATOR)[1])):
             s.check((backend.user, backend.name) in [(row["user"], row.get("backend")) for row in rows], f"in {rows}")
     s.ok(f"{backend.name} for operators")
@@ -165,12 +164,73 @@ def stored_users(s, node, service):
     s.ok("stored users and certificates")
 
 
+def connect(node, login):
+    credentials = pika.PlainCredentials(*login)
+    return pika.BlockingConnection(pika.ConnectionParameters(node.host, node.ports["amqp"], "/", credentials))
+
+
+def user_ids(s, node, backends):
+    found = {}
+    for name, login, user in [("stored", NAMESAKE, NAMESAKE[0]), *((it.name, it.login, it.user) for it in backends)]:
+        with connect(node, login) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            try:
+                channel.basic_publish("amq.topic", "allowed.id", b"", pika.BasicProperties(user_id=user))
+                found[name] = "sent"
+            except pika.exceptions.ChannelClosedByBroker as closed:
+                found[name] = closed.reply_code
+    s.equal({"stored": "sent", "ldap": "sent", "oauth": "sent", "http": 406}, found, "its own name as the user id")
+    s.ok("an outside namesake sends no user id")
+
+
+def names_in_errors(s, node, service):
+    _, text = node.troika("explain", "amq.topic", "--user", "nobody")
+    s.check("troika user check" in text, f"explain: {text}")
+    upstream = json.dumps({"value": {"uri": "amqp:///other"}}).encode()
+    status, text, _ = node.http("/api/parameters/federation-upstream/%2F/any", OPERATOR, "PUT", body=upstream)
+    s.equal(201, status, text)
+    usual = service.answer
+    service.answer = lambda kind, _: "allow policymaker" if kind == "user" else "allow"
+    policy = json.dumps({"pattern": "^allowed.f$", "definition": {"federation-upstream": "any"}}).encode()
+    _, text, _ = node.http("/api/policies/%2F/f", service.login, "PUT", body=policy)
+    service.answer = usual
+    s.check(f'user "{service.user}" may not connect' in json.loads(text)["reason"], f"a policy: {text}")
+    s.ok("errors about outside users")
+
+
+def reload(s, node, settings):
+    before = node.log().count("configuration loaded")
+    node.configure(settings)
+    node.process.send_signal(signal.SIGHUP)
+    s.until("the reload", lambda: node.log().count("configuration loaded") > before)
+
+
+def changed_settings(s, node, backends):
+    """The last section of the settings is that of the service."""
+    connections = {it.name: connect(node, it.login) for it in backends} | {"stored": connect(node, NAMESAKE)}
+
+    def is_open(name):
+        try:
+            connections[name].channel().close()
+        except pika.exceptions.AMQPError:
+            return False
+        return True
+
+    reload(s, node, node.settings)
+    s.check(all(map(is_open, connections)), "a connection has ended with the same settings")
+    reload(s, node, f"{node.settings}connect_timeout_ms = 600000\n")
+    s.until("the end of the service's connection", lambda: not is_open("http"))
+    for name in connections.keys() - {"http"}:
+        s.check(is_open(name), f"the connection of {name} has ended")
+        connections[name].close()
+    s.ok("a reload ends the connections of a changed backend")
+
+
 def hanging_service(s, node, service, others):
     """It is first in the chain, and the time limit is longer than the scenario may take."""
     names = json.dumps([backend.name for backend in (service, *others)] + ["internal"])
-    node.configure(f"[logins]\nbackends = {names}\ntimeout_ms = 600000\n{node.settings}")
-    node.process.send_signal(signal.SIGHUP)
-    s.until("the reload", lambda: "configuration loaded" in node.log())
+    reload(s, node, f"[logins]\nbackends = {names}\ntimeout_ms = 600000\n{node.settings}")
 
     def findings():
         return [finding["code"] for finding in node.json()["findings"] if finding.get("target") == "http"]
@@ -227,6 +287,9 @@ def logins(s):
             devices = [asked for kind, asked in service.requests if kind == "user" and "client_id" in asked]
             s.equal({("device-7", "/")}, {(it["client_id"], it["vhost"]) for it in devices}, "the logins of MQTT")
             stored_users(s, node, service)
+        user_ids(s, single, backends)
+        names_in_errors(s, single, service)
+        changed_settings(s, single, backends)
         hanging_service(s, single, service, [backend for backend in backends if backend is not service])
         logs(s, [single], backends)
         logs(s, cluster, backends)

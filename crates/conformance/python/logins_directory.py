@@ -38,9 +38,9 @@ def server(s, urls, settings, password=SERVICE[1], timeout_ms=30_000):
         s.check("s3cret" not in broker.output(), "a password is in the log")
 
 
-def check(s, broker, name="ann"):
+def check(s, broker, *options):
     """What `troika user check` prints."""
-    command = [s.args["troika"], "user", "check", name, "--data-dir", broker.dir / "data"]
+    command = [s.args["troika"], "user", "check", "ann", *options, "--data-dir", broker.dir / "data"]
     done = subprocess.run(command, input=f"{PASSWORD}\n", text=True, capture_output=True, check=False)
     return done.stdout + done.stderr
 
@@ -81,6 +81,15 @@ def mistakes(s, slapd):
     s.ok("an unknown authority, another name, and a wrong password of the account")
 
 
+def rules_of_activemq(s, slapd):
+    rule = "[[activemq.authorization]]\nqueue = 'ann-1'\nadmin = ['developers']\n"
+    with server(s, [f"ldap://localhost:{slapd.port}"], f"{BY_PATTERN}\n{rule}") as broker:
+        for queue, expected in [("ann-1", "may configure"), ("ann-2", "may not configure")]:
+            text = check(s, broker, "--queue", queue)
+            s.check("activemq: " in text and expected in text, f"user check: {text}")
+    s.ok("user check with ActiveMQ's rules")
+
+
 def failing_servers(s, first):
     with contextlib.closing(Slapd(s)) as second:
         urls = [f"ldap://127.0.0.1:{it.port}" for it in (first, second)]
@@ -101,7 +110,7 @@ def failing_servers(s, first):
 
 def directory(s):
     with contextlib.closing(Slapd(s)) as slapd:
-        for part in (groups_and_spellings, mistakes, failing_servers):
+        for part in (groups_and_spellings, mistakes, rules_of_activemq, failing_servers):
             part(s, slapd)
 
 

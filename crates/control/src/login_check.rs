@@ -1,21 +1,27 @@
 //! Tries a login for an operator. It uses no cache, and a wrong password does not count against the user's clients.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use api::login_check::{CheckedRight, CheckedUser, LoginCheck, LoginCheckRequest, LoginCheckStep};
+use api::missing::ObjectKind;
 use broker::topology::{Action, NamespaceAccess, Topology};
+use config::activemq::ACTIVEMQ_ONLY_TAG;
 use config::logins::{BackendKind, ChainStep};
 use config::password;
 use config::trust::with_remedy;
+use declarations::activemq::names::TOPICS;
+use declarations::activemq::object::JmsObject;
 use declarations::resource::Resource;
 use gateway::access::{RightsSource, User, UserKind};
-use gateway::guard::StoredRights;
+use gateway::guard::{AuthorizationEntry, StoredRights};
 use logins::{ChainAdmission, ChainRefusal, ChainRequest, LoginAttempt, Secret, Steps};
 use server::access::chained;
 use server::mailbox::TakeTopology;
 
 use crate::error::ControlError;
 use crate::lists;
+use crate::queries::ReportActivemq;
 use crate::service::ControlState;
 
 const ACTIONS: [(Action, &str); 3] = [
@@ -35,12 +41,13 @@ pub(crate) fn check(
     match log_in(state, request, &topology, &steps) {
         Ok(admission) => {
             check.user = Some(described(&admission, &topology));
+            let entries = state.handle.ask(ReportActivemq)?.0.authorization;
+            if entries.is_some() {
+                steps.of("activemq").note(|| about_entries(&admission.user));
+            }
             if let Some((vhost, scope)) = vhost.zip(scope) {
-                check.rights = ask(
-                    request,
-                    vhost,
-                    &StoredRights::of_user(scope, admission.user),
-                );
+                let rights = StoredRights::of_user(scope, admission.user);
+                check.rights = ask(request, vhost, &rights, entries.as_ref());
             }
         }
         Err(reason) => check.refused = Some(reason),
@@ -51,6 +58,27 @@ pub(crate) fn check(
         text,
     }));
     Ok(check)
+}
+
+fn about_entries(user: &User) -> String {
+    let others = match user.has_tag(ACTIVEMQ_ONLY_TAG) {
+        true => "this user has no other protocol",
+        false => "AMQP 0-9-1 and RocketMQ need only the rights",
+    };
+    format!(
+        "its rules limit the rights below for JMS, STOMP, AMQP 1.0 and MQTT, and count in each \"may\"; {others}"
+    )
+}
+
+/// For a command that knows only stored users.
+pub(crate) fn with_hint(state: &ControlState, mut error: ControlError) -> ControlError {
+    if let ControlError::Missing(missing) = &mut error
+        && missing.kind == ObjectKind::User
+        && state.logins.chain().is_some()
+    {
+        missing.text += "; `troika user check` shows the rights of a user of an outside backend";
+    }
+    error
 }
 
 /// The error is the reason for the refusal.
@@ -95,6 +123,7 @@ fn by_stored_users(request: &ChainRequest) -> Result<ChainAdmission, &'static st
     Ok(ChainAdmission {
         user: User::stored(user.ok_or("no such user")?),
         step: ChainStep::alone(BackendKind::Internal),
+        outside_tags: Vec::new(),
     })
 }
 
@@ -138,7 +167,13 @@ fn permissions(user: &str, topology: &Topology) -> Vec<String> {
     lines.collect()
 }
 
-fn ask(request: &LoginCheckRequest, vhost: &str, rights: &StoredRights<'_>) -> Vec<CheckedRight> {
+/// `entries` are those of ActiveMQ's authorization. They give no right on an exchange but that of the topics.
+fn ask(
+    request: &LoginCheckRequest,
+    vhost: &str,
+    rights: &StoredRights<'_>,
+    entries: Option<&Arc<[AuthorizationEntry]>>,
+) -> Vec<CheckedRight> {
     let right = |action: &str, kind: &str, name: &str, allowed| CheckedRight {
         action: action.into(),
         object: format!("{kind} {name:?}"),
@@ -153,14 +188,26 @@ fn ask(request: &LoginCheckRequest, vhost: &str, rights: &StoredRights<'_>) -> V
     for (kind, resource) in [("queue", queue), ("exchange", exchange)] {
         let Some(resource) = resource else { continue };
         found.extend(ACTIONS.map(|(action, word)| {
-            let allowed = rights.check(action, resource).is_ok();
+            let by_entries = match resource {
+                Resource::Queue(name) => {
+                    rights.entries_permit(action, &JmsObject::Queue(name), entries)
+                }
+                _ => entries.is_none() || resource.name() == TOPICS,
+            };
+            let allowed = by_entries && rights.check(action, resource).is_ok();
             right(word, kind, resource.name(), allowed)
         }));
     }
     if let Some((exchange, key)) = request.exchange.as_ref().zip(request.key.as_ref()) {
         found.extend(ACTIONS[1..].iter().map(|(action, word)| {
-            let allowed = rights.check(*action, Resource::Address(exchange)).is_ok()
-                && rights.check_key(*action, exchange, key).is_ok();
+            let object = match exchange == TOPICS {
+                true => JmsObject::Topic(key),
+                false => JmsObject::Exchange {
+                    name: exchange.into(),
+                    key: key.into(),
+                },
+            };
+            let allowed = rights.permits_jms(*action, &object, entries);
             right(word, "key", key, allowed)
         }));
     }

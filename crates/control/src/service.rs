@@ -345,7 +345,10 @@ impl ControlState {
             ControlRequest::PreviewTableFreeing { table, user } => {
                 result(tables::preview(self, table, user))
             }
-            ControlRequest::Explain(request) => result(explain::explain(&self.handle, request)),
+            ControlRequest::Explain(request) => {
+                let explained = explain::explain(&self.handle, request);
+                result(explained.map_err(|error| crate::login_check::with_hint(self, error)))
+            }
             ControlRequest::Peek(request) => result(show::peek(&self.handle, request, emit)),
             ControlRequest::HashMessages(request) => result(hashes::hash(&self.handle, request)),
             ControlRequest::Scheduled(request) => {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use amqp::{SaslMechanism, Table, TableRef};
 use broker::id::SessionId;
+use broker::topology::Topology;
 use declarations::rabbitmq::error::AmqpError;
 use declarations::rabbitmq::observation::address_headers;
 use gateway::access::User;
@@ -153,18 +154,13 @@ impl AmqpClientInfo {
     }
 
     /// Checks the user id that a message claims.
-    pub fn check_user_id(&self, claimed: &[u8]) -> Result<(), AmqpError> {
-        let Some(user) = self.user() else {
-            return Ok(());
-        };
-        if MessageSender(user).may_claim(claimed) {
-            return Ok(());
+    pub fn check_user_id(&self, claimed: &[u8], users: &Topology) -> Result<(), AmqpError> {
+        match self.user().map(MessageSender) {
+            Some(sender) if !sender.may_claim(claimed, users) => {
+                Err(AmqpError::precondition(sender.refusal(claimed)))
+            }
+            Some(_) | None => Ok(()),
         }
-        Err(AmqpError::precondition(format!(
-            "user_id property set to '{}' but authenticated user was '{}'",
-            String::from_utf8_lossy(claimed),
-            user.name()
-        )))
     }
 }
 

@@ -141,7 +141,7 @@ impl AmqpConnection {
             Some(permit) => permit,
         };
         if let Some(claimed) = properties.user_id {
-            self.client.check_user_id(claimed)?;
+            self.client.check_user_id(claimed, scope.cx.topology)?;
         }
         let view = AmqpView::new(content.properties, &envelope);
         if let Some(header) = &address.spec.delay_property {

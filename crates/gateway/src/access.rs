@@ -3,6 +3,7 @@
 mod asker;
 mod grant_pattern;
 mod grants;
+mod lease;
 mod user;
 
 use std::sync::Arc;
@@ -17,6 +18,7 @@ pub use broker::topology::{Action, NamespaceAccess, name_of_user};
 pub use grant_pattern::GrantPattern;
 pub(crate) use grants::{CLIENT_ID_VARIABLE, VhostGrants};
 pub use grants::{GRANTS_MAX, Grant, Grants};
+pub use lease::LoginLease;
 pub use user::{ADMINISTRATOR, ANONYMOUS, OutsideLogin, RightsSource, User, UserKind};
 
 /// Of an access token. Those of users in many groups have 8 KB and more.

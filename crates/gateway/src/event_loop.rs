@@ -479,10 +479,16 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         });
     }
 
+    /// The connections whose [lease](crate::access::LoginLease) is revoked end in the next turn, as if their grants had
+    /// expired. Returns their number.
+    pub fn end_revoked_logins(&mut self) -> usize {
+        self.expiries.expire_revoked()
+    }
+
     /// A connection is closed. Must be called once for each.
     pub fn closed(&mut self, session: SessionId) {
         self.shares.closed(session);
-        self.expiries.set(session, None);
+        self.expiries.leave(session);
         self.interrupted.remove(&session);
         if let Some(recorder) = self.engine.timeline_recorder() {
             recorder.connection_closed(session);

@@ -1,4 +1,4 @@
-//! Ends each connection whose user's grants expire, whatever its protocol, and whether or not it is active.
+//! Ends each connection whose user's grants expire or are revoked, whatever its protocol, even if it is idle.
 //!
 //! A connection is entered here when it enters its namespace. A front end that offers a renewal logs the client in
 //! again ([`Context::begin_renewal`]), and passes the result to [`Context::renew`]. Other users cost nothing.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker::id::{Millis, SessionId};
 
-use crate::access::{Credentials, Login, User};
+use crate::access::{Credentials, Login, LoginLease, User};
 use crate::frontend::{Context, Peer};
 use crate::guard::Rights;
 
@@ -19,10 +19,37 @@ pub const EXPIRED: &str = "credential expired";
 pub struct Expiries {
     by_time: BTreeSet<(Millis, SessionId)>,
     by_session: BTreeMap<SessionId, Millis>,
+    leases: BTreeMap<SessionId, LoginLease>,
 }
 
 impl Expiries {
-    pub(crate) fn set(&mut self, session: SessionId, expires: Option<Millis>) {
+    pub(crate) fn enter(&mut self, session: SessionId, user: &User) {
+        self.leave(session);
+        match user.lease() {
+            // A reload has overtaken the login.
+            Some(lease) if lease.is_revoked() => return self.set(session, Some(Millis(0))),
+            Some(lease) => _ = self.leases.insert(session, lease.clone()),
+            None => {}
+        }
+        self.set(session, user.expires());
+    }
+
+    pub(crate) fn leave(&mut self, session: SessionId) {
+        self.leases.remove(&session);
+        self.set(session, None);
+    }
+
+    /// Makes the connections with a revoked lease due, and returns their number.
+    pub(crate) fn expire_revoked(&mut self) -> usize {
+        let revoked = self.leases.extract_if(.., |_, lease| lease.is_revoked());
+        let revoked = Vec::from_iter(revoked.map(|(session, _)| session));
+        for session in &revoked {
+            self.set(*session, Some(Millis(0)));
+        }
+        revoked.len()
+    }
+
+    fn set(&mut self, session: SessionId, expires: Option<Millis>) {
         if let Some(earlier) = self.by_session.remove(&session) {
             self.by_time.remove(&(earlier, session));
         }
@@ -67,10 +94,9 @@ impl Context<'_> {
     /// Gives a connection the grants and the expiry of a later login. `false`, and no change, if that is another
     /// user's. The front end must then check again what the connection has been permitted.
     pub fn renew(&mut self, session: SessionId, rights: &mut Rights, user: User) -> bool {
-        let expires = user.expires();
-        let is_same = rights.renew(user);
+        let is_same = rights.renew(user.clone());
         if is_same {
-            self.expiries.set(session, expires);
+            self.expiries.enter(session, &user);
         }
         is_same
     }

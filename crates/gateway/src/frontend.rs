@@ -254,7 +254,7 @@ impl<'a> Context<'a> {
         if !self.connections.set_user(session, user.id(), max) {
             return Err(EntryRefusal::UserLimit(max));
         }
-        self.expiries.set(session, user.expires());
+        self.expiries.enter(session, user);
         Ok(())
     }
 

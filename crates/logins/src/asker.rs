@@ -9,7 +9,7 @@ use gateway::access::{RightsAsker, RightsDecision, RightsQuestion};
 use tokio::runtime::Handle;
 
 use crate::Steps;
-use crate::health::SLOW;
+use crate::health::{BackendCallKind, SLOW};
 use crate::supervised::{DecidedLogin, SupervisedBackend};
 
 /// The threads that keep waiting for a backend that hangs. Other users of the HTTP API need the rest.
@@ -50,7 +50,8 @@ impl RightsAsker for BackendAsker {
                 Err(RecvTimeoutError::Disconnected) => break RightsDecision::FAILED,
                 Err(RecvTimeoutError::Timeout) => {}
             }
-            if health.silence() >= SLOW && blocked.fetch_update(Relaxed, Relaxed, surplus).is_ok() {
+            let is_silent = health.silence(BackendCallKind::Question) >= SLOW;
+            if is_silent && blocked.fetch_update(Relaxed, Relaxed, surplus).is_ok() {
                 return RightsDecision::FAILED;
             }
         };

@@ -1,36 +1,36 @@
 //! Tries the steps of a chain in turn, until one admits the client.
 //!
-//! As in RabbitMQ, a step that refuses or fails is followed by the next. A step whose backend hangs is not waited for
-//! either: the later ones are tried meanwhile, and its answer counts if they all refuse.
+//! As in RabbitMQ, a step that refuses or fails is followed by the next. A slow step is waited for. One whose backend
+//! hangs is not: the later ones are tried meanwhile, and its answer counts if they all refuse.
 
 use std::collections::HashSet;
 use std::sync::{Arc, mpsc};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use broker::id::Millis;
 use broker::topology::{Topology, UserSpec};
 use config::logins::{BackendKind, ChainStep};
-use gateway::access::{OutsideLogin, RightsSource, User};
+use gateway::access::{LoginLease, OutsideLogin, RightsSource, User, UserKind};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::asker::BackendAsker;
-use crate::health::SLOW;
 use crate::steps::printable;
 use crate::supervised::{DecidedLogin, FoundAccount, SupervisedBackend};
 use crate::{AccountRights, BackendFailure, LoginAttempt, Steps};
 
 const NAME_BYTES_MAX: usize = 1024;
 const PASSWORD_BYTES_MAX: usize = 64 << 10;
-/// Even the step of a backend that hangs gets this long, because the cache may have its answer.
-const PATIENCE_MIN: Duration = Duration::from_millis(20);
+const HANG_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const STOPPED: &str = "the check has ended without a result";
 
 /// The steps for one kind of client. Clones share them.
 #[derive(Clone)]
 pub struct Chain {
     pub(crate) steps: Arc<[ChainStep]>,
+    /// One for each step.
+    pub(crate) leases: Arc<[LoginLease]>,
     pub(crate) backends: Arc<[Arc<SupervisedBackend>]>,
     pub(crate) runtime: Handle,
 }
@@ -56,6 +56,8 @@ pub type ChainResult = Result<ChainAdmission, ChainRefusal>;
 pub struct ChainAdmission {
     pub user: User,
     pub step: ChainStep,
+    /// The user's tags that come from outside backends.
+    pub outside_tags: Vec<Box<str>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -168,6 +170,11 @@ impl Chain {
         self.backends.iter().find(|backend| backend.kind == kind)
     }
 
+    pub(crate) fn lease(&self, step: ChainStep) -> Option<&LoginLease> {
+        let at = self.steps.iter().position(|own| *own == step)?;
+        self.leases.get(at)
+    }
+
     fn recognizes(&self, kind: BackendKind, attempt: &LoginAttempt) -> Option<bool> {
         let password = attempt.password.as_ref()?;
         self.backend(kind)?.backend.recognizes(password)
@@ -179,16 +186,15 @@ impl Chain {
         step: ChainStep,
         task: &mut JoinHandle<StepResult>,
     ) -> Option<StepResult> {
-        let silence = || {
-            let backends = self.backends.iter().filter(|it| step.has(it.kind));
-            let silences = backends.map(|backend| backend.health.silence());
-            silences.max().unwrap_or_default()
+        let begun = Instant::now();
+        let hangs = || {
+            let mut backends = self.backends.iter().filter(|it| step.has(it.kind));
+            backends.any(|backend| backend.is_given_up(begun.elapsed()))
         };
         loop {
-            let patience = SLOW.saturating_sub(silence()).max(PATIENCE_MIN);
-            match timeout(patience, &mut *task).await {
+            match timeout(HANG_CHECK_INTERVAL, &mut *task).await {
                 Ok(result) => return Some(result.unwrap_or_else(|_| panicked(step))),
-                Err(_) if silence() >= SLOW => return None,
+                Err(_) if hangs() => return None,
                 Err(_) => {}
             }
         }
@@ -283,7 +289,11 @@ impl Chain {
     ) -> Result<ChainAdmission, &'static str> {
         // As in RabbitMQ, an HTTP service that only gives rights gives no tags.
         let tagged = rights.filter(|_| step.rights != BackendKind::Http);
-        let mut tags = Vec::from_iter([login].into_iter().chain(tagged).flat_map(Known::tags));
+        // As in RabbitMQ, the user has the tags of both backends.
+        let tagged = [login].into_iter().chain(tagged);
+        let from_outside = tagged.clone().filter(|it| matches!(it, Known::Outside(..)));
+        let outside_tags = from_outside.flat_map(Known::tags).map(Box::from).collect();
+        let mut tags = Vec::from_iter(tagged.flat_map(Known::tags));
         let mut seen = HashSet::new();
         tags.retain(|tag| seen.insert(tag.clone()));
         let expires = [login].into_iter().chain(rights).filter_map(Known::expires);
@@ -306,7 +316,11 @@ impl Chain {
             (Known::Stored(user), _) | (_, Known::Stored(user)) => User::stored_with(user, outside),
             (Known::Outside(..), Known::Outside(..)) => User::outside(login.name(), outside)?,
         };
-        Ok(ChainAdmission { user, step })
+        Ok(ChainAdmission {
+            user: user.with_lease(self.lease(step).expect("it is a step of this chain")),
+            step,
+            outside_tags,
+        })
     }
 
     fn rights_source(
@@ -325,6 +339,7 @@ impl Chain {
                 backend: Arc::clone(backend),
                 login: Arc::new(DecidedLogin {
                     decider: Arc::clone(decider),
+                    name: account.name.clone(),
                     key: *key,
                     tags: tags.to_vec(),
                     address: request.attempt.address,
@@ -332,6 +347,23 @@ impl Chain {
                 steps: request.steps.of(backend.kind.name()),
             })),
         }
+    }
+}
+
+impl ChainAdmission {
+    /// For an admission that is used again: a stored user has the stored tags that it has now.
+    pub fn current_user(&self, users: &Topology) -> User {
+        let mut user = self.user.clone();
+        if user.kind == UserKind::Stored
+            && let Some(stored) = users.user(user.id())
+        {
+            let stored = stored.tags.iter().map(|tag| Box::from(&**tag));
+            let mut tags = Vec::from_iter(stored.chain(self.outside_tags.iter().cloned()));
+            let mut seen = HashSet::new();
+            tags.retain(|tag| seen.insert(tag.clone()));
+            user.tags = tags.into();
+        }
+        user
     }
 }
 

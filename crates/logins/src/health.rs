@@ -1,28 +1,23 @@
-//! The queue of one backend, and how its calls have gone. Both outlast a reload.
+//! The queues of one backend, and how its calls have gone. Both outlast a reload.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::pin::pin;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use config::logins::BackendKind;
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::timeout;
 
 use crate::steps::printable;
 
-/// Calls that a backend works on at once.
-pub(crate) const IN_FLIGHT_MAX: usize = 64;
-/// Of the calls that wait or are in flight. One network has at most half of it.
+/// Of the calls of one kind that wait or are in flight. One network has at most half of it.
 pub(crate) const WAITING_BYTES_MAX: usize = 32 << 20;
 /// What a call counts as without its password.
 pub(crate) const CALL_BYTES: usize = 2048;
-/// A backend is slow if it needs this long on average, and hangs if it has been asked and has been silent for as long.
+/// A backend is slow if it needs this long on average, or has been asked and has been silent for as long.
 pub(crate) const SLOW: Duration = Duration::from_secs(1);
-/// After this much silence, calls no longer wait for a turn. Their clients hold places that other logins need.
-pub(crate) const QUEUE_PATIENCE: Duration = Duration::from_secs(3);
+/// A backend that has not been asked for this long may have recovered, so its silence begins anew.
+const SILENCE_KEPT: Duration = Duration::from_secs(60);
 /// Nothing is known about a backend that has not been asked for this long.
 const CONDITION_KEPT: Duration = Duration::from_secs(600);
 /// Between two lines of the log about one backend's failures.
@@ -52,6 +47,14 @@ pub struct BackendReport {
     pub waiting: usize,
 }
 
+/// Each has its own queue and turns, because a login needs no valid password to take a place.
+#[derive(Clone, Copy)]
+pub(crate) enum BackendCallKind {
+    Login,
+    /// About a right of a user who has logged in.
+    Question,
+}
+
 /// How a call has ended.
 pub(crate) enum BackendOutcome<'a> {
     Allowed,
@@ -62,7 +65,6 @@ pub(crate) enum BackendOutcome<'a> {
 }
 
 pub(crate) struct BackendHealth {
-    turns: Semaphore,
     /// Threads of the server that wait for an answer.
     pub blocked_threads: AtomicUsize,
     state: Mutex<HealthState>,
@@ -70,10 +72,8 @@ pub(crate) struct BackendHealth {
 
 struct HealthState {
     report: BackendReport,
-    waiting_bytes: usize,
-    bytes_by_network: HashMap<IpAddr, usize>,
-    /// The first call since the last answer.
-    silent_since: Option<Instant>,
+    /// By [`BackendCallKind`].
+    queues: [BackendQueue; 2],
     /// Of recent calls.
     average: Duration,
     failure: Option<String>,
@@ -83,10 +83,21 @@ struct HealthState {
     is_logged_as_down: bool,
 }
 
-/// A place in the queue, until it is dropped.
+#[derive(Default)]
+struct BackendQueue {
+    bytes: usize,
+    bytes_by_network: HashMap<IpAddr, usize>,
+    /// The first call since the last answer.
+    silent_since: Option<Instant>,
+    /// When a call has last ended.
+    left: Option<Instant>,
+}
+
+/// A place in a queue, until it is dropped.
 pub(crate) struct QueuePlace<'a> {
     health: &'a BackendHealth,
-    network: IpAddr,
+    kind: BackendCallKind,
+    pub network: IpAddr,
     bytes: usize,
     begun: Instant,
 }
@@ -105,9 +116,7 @@ impl BackendHealth {
         };
         let state = HealthState {
             report,
-            waiting_bytes: 0,
-            bytes_by_network: HashMap::new(),
-            silent_since: None,
+            queues: Default::default(),
             average: Duration::ZERO,
             failure: None,
             last_call: None,
@@ -115,7 +124,6 @@ impl BackendHealth {
             is_logged_as_down: false,
         };
         BackendHealth {
-            turns: Semaphore::new(IN_FLIGHT_MAX),
             blocked_threads: AtomicUsize::new(0),
             state: Mutex::new(state),
         }
@@ -126,52 +134,56 @@ impl BackendHealth {
     }
 
     /// `None` if the queue is full for this client. That counts as a failed call.
-    pub fn enter(&self, client: IpAddr, password_bytes: usize) -> Option<QueuePlace<'_>> {
+    pub fn enter(
+        &self,
+        kind: BackendCallKind,
+        client: IpAddr,
+        password_bytes: usize,
+    ) -> Option<QueuePlace<'_>> {
         let (network, bytes) = (network(client), CALL_BYTES + password_bytes);
         let mut state = self.state();
-        let own = state.bytes_by_network.get(&network).copied().unwrap_or(0);
-        if state.waiting_bytes + bytes > WAITING_BYTES_MAX || own + bytes > WAITING_BYTES_MAX / 2 {
+        let queue = &mut state.queues[kind as usize];
+        let own = queue.bytes_by_network.get(&network).copied().unwrap_or(0);
+        if queue.bytes + bytes > WAITING_BYTES_MAX || own + bytes > WAITING_BYTES_MAX / 2 {
             state.report.failed += 1;
             return None;
         }
         let begun = Instant::now();
-        state.bytes_by_network.insert(network, own + bytes);
-        state.waiting_bytes += bytes;
+        if queue.bytes == 0 && queue.left.is_some_and(|at| at.elapsed() >= SILENCE_KEPT) {
+            queue.silent_since = None;
+        }
+        queue.silent_since.get_or_insert(begun);
+        queue.bytes_by_network.insert(network, own + bytes);
+        queue.bytes += bytes;
         state.report.waiting += 1;
-        state.silent_since.get_or_insert(begun);
         state.last_call = Some(begun);
         Some(QueuePlace {
             health: self,
+            kind,
             network,
             bytes,
             begun,
         })
     }
 
-    /// Waits until fewer than [`IN_FLIGHT_MAX`] calls are in flight. `None` if the backend hangs.
-    pub async fn turn(&self) -> Option<SemaphorePermit<'_>> {
-        let mut turn = pin!(self.turns.acquire());
-        loop {
-            match timeout(QUEUE_PATIENCE.saturating_sub(self.silence()), &mut turn).await {
-                Ok(turn) => return turn.ok(),
-                Err(_) if self.silence() >= QUEUE_PATIENCE => return None,
-                Err(_) => {}
-            }
-        }
+    /// How long recent answers have taken.
+    pub fn average(&self) -> Duration {
+        self.state().average
     }
 
     pub fn count_cached(&self) {
         self.state().report.cached += 1;
     }
 
-    /// For how long the backend has been asked, and has answered nobody.
-    pub fn silence(&self) -> Duration {
-        let since = self.state().silent_since;
+    /// For how long the backend has had calls of this kind, and has answered none.
+    pub fn silence(&self, kind: BackendCallKind) -> Duration {
+        let since = self.state().queues[kind as usize].silent_since;
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     pub fn report(&self) -> BackendReport {
-        let time = self.silence();
+        let time = self.silence(BackendCallKind::Login);
+        let time = time.max(self.silence(BackendCallKind::Question));
         let state = self.state();
         let time = time.max(state.average);
         let is_recent = (state.last_call).is_some_and(|at| at.elapsed() < CONDITION_KEPT);
@@ -193,7 +205,11 @@ impl QueuePlace<'_> {
         let mut state = self.health.state();
         state.report.time += time;
         if !matches!(outcome, BackendOutcome::Late(_)) {
-            state.silent_since = (state.report.waiting > 1).then(Instant::now);
+            let queue = &mut state.queues[self.kind as usize];
+            queue.silent_since = (queue.bytes > self.bytes).then(Instant::now);
+            // The other kind may not be asked again for long.
+            let idle = state.queues.iter_mut().filter(|queue| queue.bytes == 0);
+            idle.for_each(|queue| queue.silent_since = None);
         }
         match outcome {
             BackendOutcome::Allowed => state.report.allowed += 1,
@@ -214,10 +230,12 @@ impl Drop for QueuePlace<'_> {
     fn drop(&mut self) {
         let mut state = self.health.state();
         state.report.waiting -= 1;
-        state.waiting_bytes -= self.bytes;
-        let own = state.bytes_by_network.remove(&self.network).unwrap_or(0);
+        let queue = &mut state.queues[self.kind as usize];
+        queue.bytes -= self.bytes;
+        queue.left = Some(Instant::now());
+        let own = queue.bytes_by_network.remove(&self.network).unwrap_or(0);
         if own > self.bytes {
-            (state.bytes_by_network).insert(self.network, own - self.bytes);
+            (queue.bytes_by_network).insert(self.network, own - self.bytes);
         }
     }
 }

@@ -8,8 +8,9 @@
 //! - Each call of a backend has a time limit and a place in that backend's own queue, so it delays no other one.
 //! - Only an answer that is understood admits a client or gives a right.
 //! - A password is a [`Secret`], which cannot be printed. The cache has only MACs of passwords as its keys.
+//! - A reload that changes a backend's settings, or removes its step, revokes the logins of that step.
 //!
-//! Caveat: after a reload, open connections keep asking the backend with the settings of their login.
+//! Caveat: new content in a file that the settings name is no change of the settings.
 
 // For the fuzz targets that its tests include.
 #[cfg(test)]
@@ -31,6 +32,7 @@ mod steps;
 mod supervised;
 #[cfg(test)]
 mod tests;
+mod turns;
 pub mod web;
 
 pub use backend::{

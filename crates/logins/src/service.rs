@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use config::logins::{BackendKind, ChainStep, LoginsConfig};
+use gateway::access::LoginLease;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::health::BackendHealth;
@@ -32,6 +33,7 @@ pub struct PreparedChains {
     clients: Option<Chain>,
     api: Option<Chain>,
     backends: Arc<[Arc<SupervisedBackend>]>,
+    config: Option<Box<LoginsConfig>>,
 }
 
 impl LoginService {
@@ -64,23 +66,37 @@ impl LoginService {
             SupervisedBackend::new(kind, backend, self.health_of(kind), config).map(Arc::new)
         });
         let backends: Arc<[_]> = backends.collect::<Result<_, _>>()?;
-        let [clients, api] = steps.map(|steps| {
-            steps.map(|steps| Chain {
+        let former = self.chains();
+        let chain = |steps: Option<Vec<ChainStep>>, earlier: &Option<Chain>| {
+            let steps = steps?;
+            let lease = |step: &ChainStep| {
+                let kept = earlier.as_ref().filter(|_| former.is_same(*step, config));
+                let kept = kept.and_then(|chain| chain.lease(*step));
+                kept.cloned().unwrap_or_default()
+            };
+            Some(Chain {
+                leases: steps.iter().map(lease).collect(),
                 steps: steps.into(),
                 backends: Arc::clone(&backends),
                 runtime: runtime.clone(),
             })
-        });
+        };
+        let [clients, api] = steps;
         Ok(PreparedChains {
-            clients,
-            api,
+            clients: chain(clients, &former.clients),
+            api: chain(api, &former.api),
             backends,
+            config: Some(Box::new(config.clone())),
         })
     }
 
-    /// Logins that have begun end with the former chains.
+    /// Revokes the leases of the steps that have changed. Logins that have begun end with the former chains.
     pub fn install(&self, chains: PreparedChains) {
-        *self.chains.write().unwrap_or_else(PoisonError::into_inner) = chains;
+        let mut current = self.chains.write().unwrap_or_else(PoisonError::into_inner);
+        let is_kept = |lease: &&LoginLease| chains.leases().any(|kept| kept == *lease);
+        let ended = current.leases().filter(|lease| !is_kept(lease));
+        ended.for_each(LoginLease::revoke);
+        *current = chains;
     }
 
     /// For the clients of all protocols. `None`: the stored users alone.
@@ -149,6 +165,26 @@ fn report_of(supervised: &SupervisedBackend) -> BackendReport {
         report.condition = BackendCondition::Down(printable(&reason));
     }
     report
+}
+
+impl PreparedChains {
+    fn leases(&self) -> impl Iterator<Item = &LoginLease> {
+        let chains = self.clients.iter().chain(&self.api);
+        chains.flat_map(|chain| chain.leases.iter())
+    }
+
+    /// Whether the backends of a step have the same settings in `new`.
+    fn is_same(&self, step: ChainStep, new: &LoginsConfig) -> bool {
+        let Some(old) = &self.config else {
+            return false;
+        };
+        [step.login, step.rights].iter().all(|kind| match kind {
+            BackendKind::Internal | BackendKind::InternalLoopback => true,
+            BackendKind::Oauth => old.oauth == new.oauth,
+            BackendKind::Ldap => old.ldap == new.ldap,
+            BackendKind::Http => old.http == new.http,
+        })
+    }
 }
 
 fn has_oauth(chain: &Chain) -> bool {

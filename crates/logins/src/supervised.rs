@@ -1,6 +1,7 @@
 //! A backend behind its cache, its queue and its time limit. All calls pass here.
 
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,18 +10,31 @@ use gateway::access::{AskedRight, RightsDecision, RightsQuestion};
 use tokio::time::timeout;
 
 use crate::cache::{CacheKey, CacheKeys, CacheTable};
-use crate::health::{BackendHealth, BackendOutcome, SLOW};
+use crate::health::{BackendCallKind, BackendHealth, BackendOutcome, SLOW};
+use crate::turns::{IN_FLIGHT_MAX, Turn, Turns};
 use crate::{Account, Answering, BackendFailure, Decider, LoginAttempt, LoginBackend, Steps};
 
 /// How long a connection keeps a permission if there is no cache. RabbitMQ's channels keep theirs, too.
 const PERMISSION_KEPT: Duration = Duration::from_secs(60);
+/// A backend hangs after this much silence, or after its time limit. Most clients wait 10 s for a login.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct SupervisedBackend {
     pub kind: BackendKind,
     pub backend: Arc<dyn LoginBackend>,
     pub health: Arc<BackendHealth>,
     pub time_max: Duration,
+    /// By [`BackendCallKind`].
+    turns: [Turns; 2],
     cache: Option<BackendCache>,
+}
+
+/// Who causes a call.
+struct BackendCaller<'a> {
+    kind: BackendCallKind,
+    name: &'a str,
+    address: IpAddr,
+    password_bytes: usize,
 }
 
 /// Refusals have tables of their own, so that wrong passwords displace no right one.
@@ -44,6 +58,7 @@ pub(crate) struct FoundAccount {
 /// The login that a question is about.
 pub(crate) struct DecidedLogin {
     pub decider: Arc<dyn Decider>,
+    pub name: String,
     pub key: Option<CacheKey>,
     pub tags: Vec<String>,
     pub address: IpAddr,
@@ -64,6 +79,7 @@ impl SupervisedBackend {
             backend,
             health,
             time_max: Duration::from_millis(own_ms.unwrap_or(config.timeout_ms)),
+            turns: [logins_max(kind, config), IN_FLIGHT_MAX].map(Turns::new),
             cache: keys.map(|keys| BackendCache {
                 keys,
                 lifetime,
@@ -86,6 +102,14 @@ impl SupervisedBackend {
         let password = attempt.password.as_ref();
         // An operator's check shows what the backend says now.
         let cache = self.cache.as_ref().filter(|_| !steps.is_recorded());
+        if let Some(lifetime) = self.cache.as_ref().map(|cache| cache.lifetime) {
+            steps.note(|| {
+                let ms = lifetime.as_millis();
+                format!(
+                    "is asked anew; clients may get a cached answer for {ms} ms, or until a reload"
+                )
+            });
+        }
         let key = cache.map(|cache| cache.login_key(attempt, proven));
         if let Some(known) = cache.zip(key).and_then(|(cache, key)| cache.login(key)) {
             self.health.count_cached();
@@ -95,8 +119,13 @@ impl SupervisedBackend {
             (None, Some(password)) => self.backend.authenticate(attempt, password, steps),
             (name, _) => (self.backend).authorize(name.unwrap_or(&attempt.name), attempt, steps),
         };
-        let bytes = password.map_or(0, |password| password.reveal().len());
-        let answer = self.call(attempt.address, bytes, call, |_| true).await;
+        let caller = BackendCaller {
+            kind: BackendCallKind::Login,
+            name: proven.unwrap_or(&attempt.name),
+            address: attempt.address,
+            password_bytes: password.map_or(0, |password| password.reveal().len()),
+        };
+        let answer = self.call(caller, call, |_| true).await;
         if let Some((cache, key)) = cache.zip(key) {
             cache.keep_login(key, &answer);
         }
@@ -120,7 +149,13 @@ impl SupervisedBackend {
             return decision(is_allowed, left);
         }
         let call = || login.decider.decide(question, &login.tags, steps);
-        let answer = self.call(login.address, 0, call, |is_allowed| *is_allowed);
+        let caller = BackendCaller {
+            kind: BackendCallKind::Question,
+            name: &login.name,
+            address: login.address,
+            password_bytes: 0,
+        };
+        let answer = self.call(caller, call, |is_allowed| *is_allowed);
         let is_allowed = match answer.await {
             Ok(is_allowed) => is_allowed,
             Err(failure) => {
@@ -139,21 +174,45 @@ impl SupervisedBackend {
         decision(is_allowed, time)
     }
 
+    /// Whether a login that has `waited` should go on to the next step. A backend that hangs still gets more than
+    /// its usual time, because it may hang only for other names.
+    pub fn is_given_up(&self, waited: Duration) -> bool {
+        let usual = (3 * self.health.average()).min(SILENCE_MAX);
+        waited >= usual && self.patience(BackendCallKind::Login).is_zero()
+    }
+
+    /// The further silence after which the backend hangs.
+    fn patience(&self, kind: BackendCallKind) -> Duration {
+        (self.time_max.min(SILENCE_MAX)).saturating_sub(self.health.silence(kind))
+    }
+
+    /// `None` if none is free and the backend hangs: a waiting client holds a place that other logins need.
+    async fn turn(&self, caller: &BackendCaller<'_>, network: IpAddr) -> Option<Turn<'_>> {
+        let mut turn = pin!(self.turns[caller.kind as usize].take(caller.name, network));
+        loop {
+            match timeout(self.patience(caller.kind), &mut turn).await {
+                Ok(turn) => return Some(turn),
+                Err(_) if self.patience(caller.kind).is_zero() => return None,
+                Err(_) => {}
+            }
+        }
+    }
+
     async fn call<'a, T>(
         &self,
-        client: IpAddr,
-        password_bytes: usize,
+        caller: BackendCaller<'_>,
         call: impl FnOnce() -> Answering<'a, T>,
         is_allowed: fn(&T) -> bool,
     ) -> Result<T, BackendFailure> {
-        let Some(place) = self.health.enter(client, password_bytes) else {
+        let Some(place) = (self.health).enter(caller.kind, caller.address, caller.password_bytes)
+        else {
             let reason = "too many questions wait for this backend";
             return Err(BackendFailure::Unavailable(reason.into()));
         };
         let mut had_turn = false;
         let in_turn = async {
             let hangs = || BackendFailure::Unavailable("it does not answer".into());
-            let _turn = self.health.turn().await.ok_or_else(hangs)?;
+            let _turn = self.turn(&caller, place.network).await.ok_or_else(hangs)?;
             had_turn = true;
             call().await
         };
@@ -177,6 +236,17 @@ impl SupervisedBackend {
         });
         answer
     }
+}
+
+/// The logins in flight. Those of LDAP leave a quarter of its connections to the questions of its queries.
+fn logins_max(kind: BackendKind, config: &LoginsConfig) -> usize {
+    let connections = config.ldap.connections;
+    let count = match kind == BackendKind::Ldap {
+        true if config.ldap.has_queries() => connections - connections.div_ceil(4),
+        true => connections,
+        false => IN_FLIGHT_MAX,
+    };
+    count.clamp(1, IN_FLIGHT_MAX)
 }
 
 impl BackendCache {

@@ -17,8 +17,9 @@ use gateway::access::{
 
 use crate::asker::BLOCKED_THREADS_MAX;
 use crate::cache::{CacheKeys, CacheTable, ENTRIES_MAX};
-use crate::health::{BackendHealth, CALL_BYTES, IN_FLIGHT_MAX, WAITING_BYTES_MAX};
+use crate::health::{BackendCallKind, BackendHealth, CALL_BYTES, SLOW, WAITING_BYTES_MAX};
 use crate::http_backend::Verdict;
+use crate::turns::IN_FLIGHT_MAX;
 use crate::*;
 
 type Seen = Arc<Mutex<Vec<String>>>;
@@ -34,7 +35,10 @@ impl Planted {
         let account = Account {
             name: name.into(),
             tags: vec![format!("of-{}", self.kind)],
-            rights: AccountRights::Granted(Grants::new(Vec::new()).unwrap()),
+            rights: match self.kind {
+                BackendKind::Ldap => AccountRights::OnDemand(Arc::new(AllowAll)),
+                _ => AccountRights::Granted(Grants::new(Vec::new()).unwrap()),
+            },
             expires: (name == "expired").then_some(SystemTime::UNIX_EPOCH),
         };
         let is_known = ["ann", "guest", "expired"].contains(&name);
@@ -55,6 +59,10 @@ impl LoginBackend for Planted {
             match (self.kind, password.text().unwrap()) {
                 (BackendKind::Ldap, _) if attempt.client_id.is_some() => {
                     std::future::pending().await
+                }
+                (BackendKind::Ldap, "slow") => {
+                    tokio::time::sleep(SLOW + SLOW / 2).await;
+                    self.account(&attempt.name)
                 }
                 (BackendKind::Ldap, "panic") => panic!("planted"),
                 (BackendKind::Oauth, "token") => self.account("ann"),
@@ -85,15 +93,21 @@ impl LoginBackend for Planted {
 }
 
 fn planted(backends: &str, config: LoginsConfig) -> (LoginService, Seen) {
+    let service = LoginService::default();
+    let seen = reload(&service, backends, config);
+    (service, seen)
+}
+
+fn reload(service: &LoginService, backends: &str, config: LoginsConfig) -> Seen {
     let backends = backends.split(' ').map(|it| it.parse().unwrap()).collect();
-    let (service, seen) = (LoginService::default(), Seen::default());
+    let seen = Seen::default();
     let open = |kind| {
         let seen = Arc::clone(&seen);
         Ok(Arc::new(Planted { kind, seen }) as Arc<dyn LoginBackend>)
     };
     let prepared = service.prepare_with(&LoginsConfig { backends, ..config }, open);
     service.install(prepared.unwrap());
-    (service, seen)
+    seen
 }
 
 /// The stored users `ann` and `guest` have the password `internal`. `-` stands for a certificate.
@@ -203,6 +217,7 @@ fn a_backend_that_hangs_holds_few_logins_and_delays_no_other_step() {
         timeout_ms: 600_000,
         ..LoginsConfig::default()
     };
+    let in_flight = config.ldap.connections / 2;
     let (service, seen) = planted("ldap internal http", config);
     let (sender, results) = mpsc::channel();
     let chain = service.chain().unwrap();
@@ -216,15 +231,12 @@ fn a_backend_that_hangs_holds_few_logins_and_delays_no_other_step() {
         });
     }
     let next = |_| results.recv_timeout(Duration::from_secs(120)).unwrap();
-    let mut found = Vec::from_iter((0..2 * IN_FLIGHT_MAX + 2).map(next));
+    let mut found = Vec::from_iter((0..3 * IN_FLIGHT_MAX - in_flight + 2).map(next));
     found.retain(|it| it != "refused");
     found.sort();
     assert_eq!(found, ["http outside ann of-http", "internal stored ann"]);
     let seen = seen.lock().unwrap();
-    assert_eq!(
-        seen.iter().filter(|it| *it == "ldap").count(),
-        IN_FLIGHT_MAX
-    );
+    assert_eq!(seen.iter().filter(|it| *it == "ldap").count(), in_flight);
     let conditions = service.reports().into_iter().map(|it| it.condition);
     assert_eq!(
         Vec::from_iter(conditions),
@@ -236,15 +248,133 @@ fn a_backend_that_hangs_holds_few_logins_and_delays_no_other_step() {
 }
 
 #[test]
+fn a_slow_step_is_waited_for() {
+    let (service, _) = planted("ldap internal", LoginsConfig::default());
+    let known_to_both = ChainRequest {
+        stored: Ok(()),
+        ..request("ann", "slow")
+    };
+    assert_eq!(
+        shown(run(&service, known_to_both)),
+        "ldap outside ann of-ldap"
+    );
+}
+
+struct AllowAll;
+
+impl Decider for AllowAll {
+    fn decide<'a>(
+        &'a self,
+        _: &'a RightsQuestion,
+        _: &'a [String],
+        _: &'a Steps,
+    ) -> Answering<'a, bool> {
+        Box::pin(async { Ok(true) })
+    }
+}
+
+#[test]
+fn logins_that_hang_leave_turns_to_other_names_and_to_questions() {
+    let config = LoginsConfig {
+        timeout_ms: 600_000,
+        ..LoginsConfig::default()
+    };
+    let (service, _) = planted("ldap", config);
+    let chain = service.chain().unwrap();
+    let hang = |requests: Vec<ChainRequest>| {
+        let count = service.reports()[0].waiting + requests.len();
+        requests.into_iter().for_each(|it| chain.start(it, drop));
+        while service.reports()[0].waiting < count && service.reports()[0].failed == 0 {
+            thread::yield_now();
+        }
+    };
+    hang((0..150).map(|_| hanging("hang", "x")).collect());
+    let admitted = run(&service, request("ann", "ldap")).unwrap();
+    let of_others = (0..150).map(|host| {
+        let mut request = hanging(&format!("hang{host}"), "x");
+        request.attempt.address = [10, 0, 1, host].into();
+        request
+    });
+    hang(of_others.collect());
+    let RightsSource::Asked(asker) = admitted.user.rights() else {
+        panic!("the backend is asked about each right");
+    };
+    let question = RightsQuestion {
+        vhost: "/".into(),
+        client_id: None,
+        about: AskedRight::Vhost,
+    };
+    assert_eq!(asker.ask_and_wait(&question).answer, RightsAnswer::Allow);
+}
+
+#[test]
+fn a_reload_revokes_the_logins_of_changed_steps_only() {
+    let mut changed = LoginsConfig::default();
+    changed.ldap.nested_groups ^= true;
+    let cached = LoginsConfig {
+        cache_ms: 1000,
+        ..LoginsConfig::default()
+    };
+    for (backends, config, expected) in [
+        ("http internal ldap", cached, [false, false]),
+        ("ldap http", changed, [true, false]),
+        ("ldap http+internal", LoginsConfig::default(), [false, true]),
+        ("internal", LoginsConfig::default(), [true, true]),
+    ] {
+        let (service, _) = planted("ldap http", LoginsConfig::default());
+        let users = ["ldap", "http"].map(|it| run(&service, request("ann", it)).unwrap().user);
+        reload(&service, backends, config);
+        let revoked = users.map(|user| user.lease().unwrap().is_revoked());
+        assert_eq!(revoked, expected, "{backends}");
+    }
+}
+
+#[test]
+fn an_admission_that_is_used_again_has_the_stored_tags_of_now() {
+    let (service, _) = planted("ldap+internal", LoginsConfig::default());
+    let mut earlier = request("ann", "ldap");
+    let now = earlier.users.clone();
+    earlier.users.apply(&TopologyFact::UserSet(UserSpec {
+        tags: vec!["administrator".into()],
+        ..UserSpec::created("ann")
+    }));
+    let admission = run(&service, earlier).unwrap();
+    assert_eq!(admission.user.tags.join(" "), "of-ldap administrator");
+    assert_eq!(admission.current_user(&now).tags.join(" "), "of-ldap");
+}
+
+#[test]
+fn a_check_names_the_cache_that_it_avoids() {
+    for (cache_ms, expected) in [(0, false), (1000, true)] {
+        let (service, _) = planted(
+            "ldap",
+            LoginsConfig {
+                cache_ms,
+                ..LoginsConfig::default()
+            },
+        );
+        let (mut check, steps) = (request("ann", "old"), Steps::recorded());
+        check.steps = steps.clone();
+        assert!(run(&service, check).is_err());
+        assert_eq!(steps.take()[0].1.contains("cache"), expected);
+    }
+}
+
+#[test]
 fn one_network_gets_half_of_a_queue() {
     let health = BackendHealth::new(BackendKind::Http);
     let fill = |host: u8| {
-        let enter = || health.enter([10, 0, 0, host].into(), 0);
+        let enter = || health.enter(BackendCallKind::Login, [10, 0, 0, host].into(), 0);
         Vec::from_iter(std::iter::from_fn(enter))
     };
     let places = [fill(1), fill(2), fill(3)];
     let half = WAITING_BYTES_MAX / CALL_BYTES / 2;
     assert_eq!(places.each_ref().map(Vec::len), [half, half, 0]);
+    assert!(
+        health
+            .enter(BackendCallKind::Question, [10, 0, 0, 1].into(), 0)
+            .is_some()
+    );
     drop(places);
     assert_eq!((health.report().waiting, fill(3).len()), (0, half));
 }

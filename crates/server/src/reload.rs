@@ -149,6 +149,8 @@ impl Reloader {
             }
         };
         self.logins.install(chains);
+        // Fails without the lead, and then the node has no logins.
+        let _ = self.handle.tell(EndRevokedLogins);
         crate::report::logins(&config.logins);
         if self.config.cluster.is_some() {
             return self.reload_in_cluster(new);
@@ -212,6 +214,20 @@ impl Reloader {
             tracing::error!("not changed: {}", refusal.text(&WORDS));
         }
         Ok(())
+    }
+}
+
+/// Ends the connections of the login backends whose settings have changed.
+struct EndRevokedLogins;
+
+impl LoopQuery for EndRevokedLogins {
+    type Answer = ();
+
+    fn answer(self, view: &mut LoopView<'_>) {
+        let count = view.event_loop.end_revoked_logins();
+        if count > 0 {
+            tracing::info!("connections that end because their login backend has changed: {count}");
+        }
     }
 }
 

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use broker::topology::{Action, PolicySpec, Topology, TopologyScope};
+use broker::topology::{Action, PolicySpec, Topology, TopologyScope, name_of_user};
 use gateway::bridges::{LocalAccess, UPSTREAM};
 use gateway::guard::StoredRights;
 use serde_json::{Map, Value};
@@ -106,7 +106,8 @@ fn check_override(
         (false, _) => Ok(()),
         (true, false) => check(user, place, &[Action::Read], topology),
         (true, true) => Err(format!(
-            "user \"{user}\" may not use the login of upstream {:?} for another name",
+            "user \"{}\" may not use the login of upstream {:?} for another name",
+            name_of_user(user),
             upstream.name
         )),
     }
@@ -180,7 +181,8 @@ pub fn check_policy_rights(
     });
     match refusals.collect::<Option<Vec<_>>>().as_deref() {
         Some([vhost, ..]) => Err(format!(
-            "user \"{user}\" may not connect to vhost \"{vhost}\""
+            "user \"{}\" may not connect to vhost \"{vhost}\"",
+            name_of_user(user)
         )),
         Some([]) | None => Ok(()),
     }

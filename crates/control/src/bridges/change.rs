@@ -198,7 +198,9 @@ impl<'a> NamedBridge<'a> {
             return Ok(());
         };
         let creator = self.topology.user(user).map(|spec| User::stored(spec));
-        match creator.is_some_and(|creator| MessageSender(&creator).may_claim(claimed)) {
+        match creator
+            .is_some_and(|creator| MessageSender(&creator).may_claim(claimed, self.topology))
+        {
             true => Ok(()),
             false => Err(format!(
                 "user \"{user}\" needs the tag impersonator to set the user_id of another user"

@@ -161,19 +161,11 @@ pub(crate) fn check_user_id(
     claimed: &[u8],
     scope: &Amqp10Scope<'_, '_>,
 ) -> Result<(), Amqp10Error> {
+    let sender = scope.client.rights.user().map(MessageSender);
     // Proton sends an empty one for none.
-    if claimed.is_empty()
-        || scope
-            .client
-            .rights
-            .user()
-            .is_some_and(|user| MessageSender(user).may_claim(claimed))
-    {
+    if claimed.is_empty() || sender.is_some_and(|it| it.may_claim(claimed, scope.cx.topology)) {
         return Ok(());
     }
-    let (claimed, user) = (String::from_utf8_lossy(claimed), scope.client.user_name());
-    Err(AmqpError::refused(format!(
-        "user_id property set to '{claimed}' but authenticated user was '{user}'"
-    ))
-    .into())
+    let refusal = sender.map(|it| it.refusal(claimed));
+    Err(AmqpError::refused(refusal.unwrap_or_default()).into())
 }

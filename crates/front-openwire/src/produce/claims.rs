@@ -38,7 +38,7 @@ impl OpenwireClientInfo {
             lift_user_property(message);
         }
         if has_property || message.user_id.is_some() {
-            sender.correct_user_id(message);
+            sender.correct_user_id(message, cx.topology);
         }
         if !is_broker && !sender.is_trusted() {
             message.broker_path = None;

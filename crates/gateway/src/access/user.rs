@@ -12,7 +12,7 @@ use broker::topology::{
     outside_user_id,
 };
 
-use super::{Grants, RightsAsker};
+use super::{Grants, LoginLease, RightsAsker};
 
 /// The name of clients without credentials. A stored user of this name limits them.
 pub const ANONYMOUS: &str = "anonymous";
@@ -64,8 +64,9 @@ pub enum RightsSource {
     Asked(Arc<dyn RightsAsker>),
 }
 
-#[derive(PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 struct LoginTerms {
+    lease: Option<LoginLease>,
     backend: Arc<str>,
     rights: RightsSource,
     expires: Option<Millis>,
@@ -129,6 +130,7 @@ impl User {
         let own = self.tags.iter().filter(|tag| !login.tags.contains(tag));
         let tags = own.chain(&login.tags).cloned().collect();
         let login = Some(Arc::new(LoginTerms {
+            lease: None,
             backend: login.backend,
             rights: login.rights,
             expires: login.expires,
@@ -138,6 +140,18 @@ impl User {
             login,
             ..self
         }
+    }
+
+    /// The login ends with the lease, if an outside backend has had a part in it.
+    pub fn with_lease(mut self, lease: &LoginLease) -> User {
+        if let Some(login) = &mut self.login {
+            Arc::make_mut(login).lease = Some(lease.clone());
+        }
+        self
+    }
+
+    pub fn lease(&self) -> Option<&LoginLease> {
+        self.login.as_ref()?.lease.as_ref()
     }
 
     /// For clients, lists and logs. Two users can have the same, so it must not be a key.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use engine::clock::since_1970;
+use gateway::access::LoginLease;
 use logins::{Chain, ChainAdmission, ChainRefusal, LoginAttempt, Secret};
 use server::access::chained::{self, StoredPassword, guessed_name};
 use server::login_throttle::TOO_MANY_FAILURES;
@@ -201,7 +202,9 @@ impl CheckedSessions {
         let has_expired = match login {
             ChainedLogin::Admitted(admission, _) => {
                 let now = since_1970().as_millis() as u64;
-                admission.user.expires().is_some_and(|end| end.0 <= now)
+                let user = &admission.user;
+                user.expires().is_some_and(|end| end.0 <= now)
+                    || user.lease().is_some_and(LoginLease::is_revoked)
             }
             ChainedLogin::Refused(..) | ChainedLogin::Failed(_) => false,
         };

@@ -328,7 +328,7 @@ impl Logins {
                 false => ApiError::wrong_credentials(),
             });
         }
-        Ok(ApiUser::of(user.clone()))
+        Ok(ApiUser::of(admission.current_user(topology)))
     }
 
     /// Why a port without logins, which only trust has opened, does not serve this peer. Logs it.

@@ -111,7 +111,7 @@ impl GroupSearch<'_> {
         {
             SearchOutcome::Found(groups) => Ok(groups),
             SearchOutcome::TooMany => Err(too_many()),
-            SearchOutcome::NoBase(why) => Err(BackendFailure::Refused(format!(
+            SearchOutcome::NoBase(why) => Err(BackendFailure::Unavailable(format!(
                 "the groups below {} cannot be searched: {why}",
                 self.base
             ))),

@@ -133,6 +133,11 @@ impl LoginBackend for LdapBackend {
                 }
                 _ => self.0.look_up(name, session).await?,
             };
+            // With queries, RabbitMQ leaves that to them.
+            if !user.has_entry && attempt.password.is_none() && !self.0.config.has_queries() {
+                let why = format!("there is no entry {}", user.dn);
+                return Err(BackendFailure::Refused(why));
+            }
             // Who has proved the name has decided its spelling.
             let name = name.to_owned();
             self.account(DirectoryUser { name, ..user }, attempt, session)

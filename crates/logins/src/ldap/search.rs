@@ -112,6 +112,44 @@ pub(super) fn filled(filter: &SearchFilter, values: &LdapValues<'_>) -> LdapFilt
     }
 }
 
+/// In the notation of RFC 4515, for the operator.
+pub(super) fn filter_text(filter: &LdapFilter) -> String {
+    let each = |inner: &[LdapFilter]| String::from_iter(inner.iter().map(filter_text));
+    let escaped = |value: &str| {
+        let letters = value.chars().map(|letter| match letter {
+            '*' | '(' | ')' | '\\' | '\0' => format!("\\{:02x}", u32::from(letter)),
+            _ => letter.to_string(),
+        });
+        String::from_iter(letters)
+    };
+    let item = match filter {
+        LdapFilter::And(inner) => format!("&{}", each(inner)),
+        LdapFilter::Or(inner) => format!("|{}", each(inner)),
+        LdapFilter::Not(inner) => format!("!{}", filter_text(inner)),
+        LdapFilter::Present(name) => format!("{name}=*"),
+        LdapFilter::Equality(name, value) => format!("{name}={}", escaped(value)),
+        LdapFilter::GreaterOrEqual(name, value) => format!("{name}>={}", escaped(value)),
+        LdapFilter::LessOrEqual(name, value) => format!("{name}<={}", escaped(value)),
+        LdapFilter::Approx(name, value) => format!("{name}~={}", escaped(value)),
+        LdapFilter::Substring(name, parts) => {
+            let [first, last] =
+                [&parts.initial, &parts.final_].map(|it| it.as_deref().unwrap_or_default());
+            let all = [first]
+                .into_iter()
+                .chain(parts.any.iter().map(String::as_str))
+                .chain([last]);
+            format!("{name}={}", Vec::from_iter(all.map(escaped)).join("*"))
+        }
+        LdapFilter::Extensible(it) => {
+            let name = it.type_.as_deref().unwrap_or_default();
+            let in_dn = if it.dn_attributes { ":dn" } else { "" };
+            let rule = String::from_iter(it.matching_rule.iter().map(|rule| format!(":{rule}")));
+            format!("{name}{in_dn}{rule}:={}", escaped(&it.match_value))
+        }
+    };
+    format!("({item})")
+}
+
 impl From<LdapSearchResultEntry> for DirectoryEntry {
     /// Values that are not text are dropped.
     fn from(entry: LdapSearchResultEntry) -> DirectoryEntry {

@@ -420,3 +420,87 @@ async fn what_depends_only_on_the_user_is_decided_without_a_request() {
         assert_eq!(server.count() - after_login, requests);
     }
 }
+
+#[tokio::test]
+async fn a_base_that_cannot_be_searched_is_a_failure_of_the_backend() {
+    let server = ScriptedServer::start(admitting(|base| match base {
+        "ou=typo" => ScriptedReply::Messages(vec![LdapOp::SearchResultDone(result(
+            LdapResultCode::NoSuchObject,
+        ))]),
+        _ => found([]),
+    }))
+    .await;
+    for settings in [
+        "user_base = 'ou=typo'".into(),
+        format!("{BY_PATTERN}group_base = 'ou=typo'"),
+    ] {
+        let failure = failure(&backend(&[&server], &settings)).await;
+        assert!(
+            matches!(&failure, BackendFailure::Unavailable(why) if why.contains("cannot be searched")),
+            "{failure:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_shows_the_filter_that_was_sent() {
+    let server = ScriptedServer::start(admitting(|_| found([]))).await;
+    let filter = "(&(|(uid=${username})(cn=a*b*))(!(x:dn:1.2:=2))(n>=1)(mail=*))";
+    let backend = backend(
+        &[&server],
+        &format!("user_base = 'dc=x'\nuser_filter = '{filter}'"),
+    );
+    let sent = filter.replace("${username}", "a\\2a\\29");
+    assert_eq!(
+        log_in(&backend, "a*)", "a").await.err(),
+        Some(BackendFailure::Refused(format!(
+            "no entry below dc=x matches {sent}"
+        )))
+    );
+}
+
+#[tokio::test]
+async fn an_entry_cannot_take_the_name_of_another() {
+    let server = ScriptedServer::start(|op| {
+        let LdapOp::SearchRequest(request) = op else {
+            return ScriptedReply::Messages(vec![bound()]);
+        };
+        let entries = [("mallory", "admin"), ("admin", "Chief"), ("ann", "Ann Lee")];
+        let filter = search::filter_text(&request.filter);
+        let matching = entries
+            .iter()
+            .filter(|(uid, cn)| filter.contains(uid) || filter.contains(cn));
+        found(matching.map(|(uid, cn)| entry(&format!("uid={uid},dc=x"), "cn", &[cn])))
+    })
+    .await;
+    let settings = "user_base = 'dc=x'\nuser_filter = '(|(cn=${username})(uid=${username}))'";
+    let backend = backend(&[&server], settings);
+    assert_eq!(log_in(&backend, "ann", "a").await.unwrap().name, "Ann Lee");
+    let refusal = log_in(&backend, "mallory", "a").await.err().unwrap();
+    assert!(refusal.reason().contains("this entry alone"), "{refusal:?}");
+}
+
+#[tokio::test]
+async fn a_certificate_needs_an_entry_or_an_account_for_queries() {
+    let only_ann = |base: &str| found(base.contains("ann").then(|| entry(base, "cn", &[])));
+    let server = ScriptedServer::start(admitting(only_ann)).await;
+    let own = format!("{BY_PATTERN}query_dn = 'cn=q'\nquery_password = 'p'");
+    let of_rabbitmq = "user_dn = '${username}'\nuser_base = 'dc=x'\nsearch_dn = 'cn=q'\nsearch_password = 'p'\n\
+                       query_as = 'user'\nvhost_query = '{constant, true}'";
+    for (settings, name, expected) in [
+        (&*own, "ann", true),
+        (&own, "bob", false),
+        (of_rabbitmq, "bob", false),
+    ] {
+        let attempt = LoginAttempt {
+            name: name.into(),
+            password: None,
+            address: [127, 0, 0, 1].into(),
+            vhost: None,
+            client_id: None,
+        };
+        let (backend, steps) = (backend(&[&server], settings), Steps::off());
+        let account = backend.authorize(name, &attempt, &steps).await;
+        assert_eq!(account.is_ok(), expected, "{name} with {settings}");
+    }
+}

@@ -9,12 +9,14 @@ use super::LdapDirectory;
 use super::connection::BindCredentials;
 use super::dn::{folded, own_value};
 use super::pool::{DirectorySession, Searcher};
-use super::search::{DirectoryEntry, DirectorySearch, SearchOutcome, filled};
+use super::search::{DirectoryEntry, DirectorySearch, SearchOutcome, filled, filter_text};
 use crate::{BackendFailure, Secret};
 
 pub(super) struct DirectoryUser {
     pub name: String,
     pub dn: LdapDn,
+    /// Otherwise the DN is only that of the pattern.
+    pub has_entry: bool,
     /// Kept only if queries are made as the user.
     pub credentials: Option<BindCredentials>,
 }
@@ -73,6 +75,10 @@ impl LdapDirectory {
         name: &str,
         session: &mut DirectorySession<'_>,
     ) -> Result<DirectoryUser, BackendFailure> {
+        // As in RabbitMQ, queries as the user need its password, even if they make no request.
+        if self.config.query_as == Some(QueryAccount::User) {
+            self.reader(None)?;
+        }
         let searcher = match self.config.first_bind() {
             Some(_) => self.reader(None)?,
             None => self.finder(),
@@ -100,26 +106,47 @@ impl LdapDirectory {
         };
         let mut equalities = config.user_filter.equalities().into_iter();
         let naming = equalities.find_map(|(name, value)| Some((name, value.around_username()?)));
-        let filter = filled(&config.user_filter, &LdapValues::of_user(typed));
-        let search = DirectorySearch::below(base, config.user_scope, filter);
-        let search = search.reading(naming.map(|(name, _)| name));
+        let search_for = |name: &str| {
+            let filter = filled(&config.user_filter, &LdapValues::of_user(name));
+            DirectorySearch::below(base, config.user_scope, filter)
+        };
+        let search = search_for(typed).reading(naming.map(|(name, _)| name));
+        let filter = || filter_text(&search.filter);
         let why = match session.search(searcher, &search).await? {
             SearchOutcome::Found(found) if found.len() == 1 => {
                 let entry = &found[0];
                 session.steps.note(|| format!("found {}", entry.dn));
+                let name = spelling(entry, naming, typed)?;
+                // The entry may have matched by another attribute, and users can edit some of theirs.
+                if folded(&name) != folded(typed) {
+                    let again = session.search(searcher, &search_for(&name)).await?;
+                    let is_own = |all: &[DirectoryEntry]| all.len() == 1 && all[0].dn == entry.dn;
+                    if !matches!(&again, SearchOutcome::Found(all) if is_own(all)) {
+                        return refused(format!(
+                            "its name {name:?} does not find this entry alone"
+                        ));
+                    }
+                }
                 return Ok(DirectoryUser {
-                    name: spelling(entry, naming, typed)?,
+                    name,
+                    has_entry: true,
                     dn: entry.dn.clone(),
                     credentials: None,
                 });
             }
             SearchOutcome::Found(found) if found.is_empty() => {
-                format!("no entry below {base} matches {}", config.user_filter)
+                format!("no entry below {base} matches {}", filter())
             }
             SearchOutcome::Found(_) | SearchOutcome::TooMany => {
-                format!("several entries below {base} match {}", config.user_filter)
+                format!("several entries below {base} match {}", filter())
             }
-            SearchOutcome::NoBase(why) => format!("{base} cannot be searched: {why}"),
+            SearchOutcome::NoBase(why) => {
+                let why = format!("{base} cannot be searched: {why}");
+                if config.user_dn.is_none() {
+                    return Err(BackendFailure::Unavailable(why));
+                }
+                why
+            }
         };
         let Some(pattern) = &config.user_dn else {
             return refused(why);
@@ -137,6 +164,7 @@ async fn by_pattern(
 ) -> Result<DirectoryUser, BackendFailure> {
     let mut user = DirectoryUser {
         name: folded(typed),
+        has_entry: false,
         dn: pattern.dn(&LdapValues::of_user(typed)),
         credentials: None,
     };
@@ -155,7 +183,7 @@ async fn by_pattern(
         } else if pattern.around_username().is_some_and(is_first_value) {
             user.name = own_value(entry.dn.as_str()).unwrap_or(user.name);
         }
-        user.dn = entry.dn;
+        (user.dn, user.has_entry) = (entry.dn, true);
     }
     Ok(user)
 }

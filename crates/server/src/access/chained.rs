@@ -46,7 +46,9 @@ pub fn check_fast(
 }
 
 /// The name under which failed logins are counted. A directory takes any case, and ignores blanks around a name.
+/// A filter with `${ad_user}` takes any domain before it.
 pub fn guessed_name(name: &str) -> Arc<str> {
+    let name = name.split_once('\\').map_or(name, |(_, user)| user);
     let letters = name.chars().filter(|it| !it.is_whitespace());
     let letters = letters.flat_map(char::to_lowercase);
     String::from_iter(letters.take(NAME_SHOWN_MAX)).into()
