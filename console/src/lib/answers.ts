@@ -2326,7 +2326,7 @@ export interface ReplayRequest {
 export interface ReplayRow {
   ended_ms: number | null;
   examined: number;
-  /** Messages that had left the history before their turn. */
+  /** Messages that had left the history before their turn, are damaged, or can never fit the target. */
   missed: number;
   /** The copies have it in the header `TROIKA_REPLAY`. */
   number: number;

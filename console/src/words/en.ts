@@ -664,7 +664,7 @@ export const en = {
   'replay.continues': 'The replay continues if you close this window.',
   'replay.numbered': 'Replay {number}',
   'replay.sent': ['one message sent', '{count} messages sent'],
-  'replay.missed': ['one had left the history', '{count} had left the history'],
+  'replay.missed': ['one could not be replayed', '{count} could not be replayed'],
   'replay.cancel': 'Cancel the replay',
   'replay.state.running': 'Running',
   'replay.state.target_full': 'Waits for room in the target',

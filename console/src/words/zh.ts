@@ -603,7 +603,7 @@ export const zh: Record<keyof typeof en, string> = {
   'replay.continues': '关闭此窗口后，重放仍会继续。',
   'replay.numbered': '重放 {number}',
   'replay.sent': '已发送 {count} 条消息',
-  'replay.missed': '{count} 条已不在历史中',
+  'replay.missed': '{count} 条无法重放',
   'replay.cancel': '取消重放',
   'replay.state.running': '进行中',
   'replay.state.target_full': '等待目标队列腾出空间',

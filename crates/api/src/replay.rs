@@ -102,7 +102,7 @@ pub struct ReplayRow {
     pub examined: u64,
     /// The copies that are stored.
     pub sent: u64,
-    /// Messages that had left the history before their turn.
+    /// Messages that had left the history before their turn, are damaged, or can never fit the target.
     pub missed: u64,
     pub started_ms: u64,
     pub ended_ms: Option<u64>,
