@@ -243,6 +243,14 @@ impl Verdict<'_> {
     }
 }
 
+/// For fuzzing: the tags of a user, if this answer admits one.
+pub fn tags_in_answer(body: &[u8]) -> Option<Vec<String>> {
+    match Verdict::parse(body)? {
+        Verdict::Allow(tags) => Some(tags),
+        Verdict::Deny(_) => None,
+    }
+}
+
 impl Form {
     fn with(mut self, name: &str, value: impl AsRef<[u8]>) -> Form {
         if !self.0.is_empty() {

@@ -41,6 +41,7 @@ pub use backend::{
 };
 pub use chain::{Chain, ChainAdmission, ChainRefusal, ChainRequest, ChainResult};
 pub use health::{BackendCondition, BackendReport};
+pub use http_backend::tags_in_answer;
 pub use ldap::is_ldap_message;
 pub use secret::Secret;
 pub use service::{LoginService, PreparedChains};

@@ -1,5 +1,7 @@
-//! Replays the corpus of the fuzz target for the scopes of a token.
+//! Replays the corpora of the fuzz targets for the scopes of a token and the answers of a web service.
 
+#[path = "../../../fuzz/targets/http_verdict.rs"]
+mod http_verdict;
 #[path = "../../../fuzz/replay.rs"]
 mod replay;
 #[path = "../../../fuzz/targets/token_scopes.rs"]
@@ -8,4 +10,9 @@ mod token_scopes;
 #[test]
 fn token_scopes_corpus() {
     replay::replay("token_scopes", token_scopes::run);
+}
+
+#[test]
+fn http_verdict_corpus() {
+    replay::replay("http_verdict", http_verdict::run);
 }
