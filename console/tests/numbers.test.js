@@ -29,3 +29,22 @@ test('what streams retain is not ready', async () => {
   // The total is older than the last messages of the stream.
   assert.deepEqual(await splitReady(907), { ready: 7, retained: 1000 });
 });
+
+/** The rates of a counter that grows by these numbers, every 5 s. */
+async function ratesOf(steps) {
+  const { rates } = await load('lib/history');
+  let sample = 0;
+  const samples = [0, ...steps].map((step, at) => ({ sample: (sample += step), timestamp: at * 5000 }));
+  return rates({ samples: samples.toReversed() });
+}
+
+test('a slow and steady load is a level line', async () => {
+  const [first, ...rates] = await ratesOf([3, 4, 3, 4, 3, 4, 3, 4, 3, 4]);
+  assert.equal(first, null);
+  for (const rate of rates) assert.ok(Math.abs(rate - 0.7) < 0.03, String(rates));
+});
+
+test('pauses, bursts and single messages keep their rates', async () => {
+  const rates = await ratesOf([5, 5, 0, 0, 1, 0, 5, 50, 5, 10, 10]);
+  assert.deepEqual(rates, [null, 1, 1, 0, 0, 0.2, 0, 1, 10, 1, 2, 2]);
+});

@@ -28,14 +28,46 @@ export function levels(sampled: Sampled | undefined): number[] {
   return oldestFirst(sampled).map(({ sample }) => sample);
 }
 
+/** What was counted between two samples. */
+interface Step {
+  messages: number;
+  seconds: number;
+}
+
+/** How many steps on each side can share the rounding of one. */
+const NEIGHBOURS_MAX = 3;
+
+/**
+ * Messages are whole, so a steady 0.7 per second is 3 in one step and 4 in the next. A step is therefore joined
+ * with its neighbours while all differ by at most one message. A pause or a greater change keeps its edges.
+ */
+function steadyRate(steps: (Step | null)[], at: number): number | null {
+  const own = steps[at];
+  if (!own) return null;
+  if (own.messages === 0) return 0;
+  let { messages, seconds } = own;
+  let [least, most] = [messages, messages];
+  for (const direction of [-1, 1]) {
+    for (let distance = 1; distance <= NEIGHBOURS_MAX; distance++) {
+      const step = steps[at + direction * distance];
+      if (!step?.messages || step.messages < most - 1 || step.messages > least + 1) break;
+      [least, most] = [Math.min(least, step.messages), Math.max(most, step.messages)];
+      messages += step.messages;
+      seconds += step.seconds;
+    }
+  }
+  return messages / seconds;
+}
+
 /** What was counted between two samples, per second. The first one has no rate. */
 export function rates(sampled: Sampled | undefined): (number | null)[] {
-  return oldestFirst(sampled).map(({ sample, timestamp }, at, all) => {
+  const steps = oldestFirst(sampled).map(({ sample, timestamp }, at, all) => {
     const before = all[at - 1];
     if (!before || timestamp <= before.timestamp) return null;
     // A counter that is smaller began anew.
-    return Math.max(sample - before.sample, 0) / ((timestamp - before.timestamp) / 1000);
+    return { messages: Math.max(sample - before.sample, 0), seconds: (timestamp - before.timestamp) / 1000 };
   });
+  return steps.map((_, at) => steadyRate(steps, at));
 }
 
 /** The values at these times. All samples end now, but some begin earlier or later than others. */
