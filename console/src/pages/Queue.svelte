@@ -148,7 +148,7 @@
     <Chart title={t('chart.rates')} {times} lines={flow} format={rate} />
   </div>
 
-  {#if !isStream}<QueueElsewhere {vhost} {name} />{/if}
+  {#if !isStream}<QueueElsewhere {vhost} {name} activity="{stats?.publish} {data.messages}" />{/if}
 
   <section>
     <header class="section">

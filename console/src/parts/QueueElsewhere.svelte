@@ -1,5 +1,7 @@
 <!-- The messages of a queue that are not in it: those that are not due yet, and its dead letters. -->
 <script lang="ts">
+  import { untrack } from 'svelte';
+
   import { get, path } from '../lib/api';
   import { count, exactTime } from '../lib/format';
   import { polled } from '../lib/live.svelte';
@@ -8,7 +10,13 @@
   import { session } from '../lib/session.svelte';
   import { t, wordOr } from '../lib/words.svelte';
 
-  const { vhost, name }: { vhost: string; name: string } = $props();
+  interface Props {
+    vhost: string;
+    name: string;
+    /** Changes whenever a message enters or leaves the queue. */
+    activity: string;
+  }
+  const { vhost, name, activity }: Props = $props();
   /** Both lists read messages. */
   const PAUSE_MS = 60_000;
   const COUNTED_MAX = 1000;
@@ -17,9 +25,16 @@
     const wanted = { vhost, to: `queue://${name}`, limit: COUNTED_MAX, body_bytes: 0 };
     return session.isAdministrator ? listScheduled(wanted, signal) : undefined;
   }, PAUSE_MS);
+  /** The activity at the last survey, if that found no dead letters. */
+  let withoutDead: string | undefined;
   const dead = polled(async (signal) => {
+    // The server surveys all queues for this, and an idle queue gets no dead letters.
+    const asked = untrack(() => activity);
+    if (asked === withoutDead) return [];
     const all = await get<DeadLetterCount[]>(`/troika/dead-letters${path(vhost)}`, signal);
-    return all.filter((row) => row.kind === 'queue' && row.dead_lettered_in === name);
+    const own = all.filter((row) => row.kind === 'queue' && row.dead_lettered_in === name);
+    withoutDead = own.length === 0 ? asked : undefined;
+    return own;
   }, PAUSE_MS);
   const due = $derived(scheduled.data?.messages ?? []);
 </script>
@@ -63,5 +78,6 @@
   th,
   .number {
     width: 1%;
+    white-space: nowrap;
   }
 </style>
