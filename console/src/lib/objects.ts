@@ -31,7 +31,7 @@ export type Kind = Destination['kind'];
 
 export type Arguments = Record<string, unknown>;
 
-/** Only the node that answers has statistics. */
+/** A node that does not answer has no statistics. */
 export const isOwn = (member: Member): member is Node => 'os_pid' in member;
 
 /** What a person calls the client. */

@@ -1188,6 +1188,7 @@ export const en = {
   version: 'Version',
   'version.rabbitmq': 'Compatible with RabbitMQ',
   cluster: 'Cluster',
+  'cluster.name': 'Name of the cluster',
   data: 'Data',
   process: 'Process',
   running: 'Running for',

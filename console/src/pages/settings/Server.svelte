@@ -1,6 +1,7 @@
 <!-- Version, addresses and certificates, and a report for support. -->
 <script lang="ts">
   import { get } from '../../lib/api';
+  import { loadCluster } from '../../lib/cluster-requests';
   import { duration } from '../../lib/format';
   import { live } from '../../lib/live.svelte';
   import { type Listener, type Member, type Overview, isOwn } from '../../lib/objects';
@@ -14,7 +15,8 @@
   const nodes = live(async (signal) =>
     session.isMonitoring ? (await get<Member[]>('/nodes', signal)).filter(isOwn) : [],
   );
-  const node = $derived(nodes.data?.[0]);
+  const node = $derived(nodes.data?.find(({ name }) => name === overview.data?.node));
+  const cluster = live(async (signal) => (session.isMonitoring ? loadCluster(signal) : null));
 
   /** Most ports are open at several addresses. */
   const ports = $derived.by(() => {
@@ -38,8 +40,12 @@
         <dd>Troika {overview.data.product_version}</dd>
         <dt>{t('version.rabbitmq')}</dt>
         <dd>{overview.data.rabbitmq_version}</dd>
-        <dt>{t('cluster')}</dt>
+        <dt>{t('cluster.name')}</dt>
         <dd>{overview.data.cluster_name}</dd>
+        {#if cluster.data}
+          <dt>{t('nodes.node')}</dt>
+          <dd>{cluster.data.status.name}</dd>
+        {/if}
         {#if node}
           <dt>{t('data')}</dt>
           <dd>{node.db_dir}</dd>
