@@ -50,19 +50,16 @@ export function toneOf({ step }: TimelineStepRow): 'good' | 'warning' | 'bad' | 
 }
 
 /** What a step says beside its places and its client. */
-export function details({
-  exchange,
-  routing_key: key,
-  reason,
-  until_ms,
-  group,
-  step,
-}: TimelineStepRow): string[] {
+export function details(
+  { exchange, routing_key: key, reason, until_ms, group, step }: TimelineStepRow,
+  protocol: string | null,
+): string[] {
   const texts = [];
   // The copy of a replay keeps the address of its original.
   if (exchange !== undefined && step !== 'replayed') {
     if (exchange === '') texts.push(t('timeline.to.queue', { key: key ?? '' }));
-    else texts.push(key ? t('timeline.to.key', { exchange, key }) : t('timeline.to', { exchange }));
+    else if (!key) texts.push(t('timeline.to', { exchange }));
+    else texts.push(t(protocol === 'RocketMQ' ? 'timeline.to.tag' : 'timeline.to.key', { exchange, key }));
   }
   if (reason) texts.push(wordOr(`timeline.reason.${reason}`, reason));
   if (until_ms) texts.push(t('timeline.until', { time: exactTime(until_ms) }));

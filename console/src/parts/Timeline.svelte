@@ -69,7 +69,7 @@
           <strong>{t(`timeline.step.${step.step}`)}</strong>
           {#each step.places as place, at (at)}{@render link(place)}{/each}
           {#if step.more_places}<span>{t('timeline.more', { count: step.more_places })}</span>{/if}
-          {#each details(step) as text, at (at)}<span class="name">{text}</span>{/each}
+          {#each details(step, timeline.protocol) as text, at (at)}<span class="name">{text}</span>{/each}
           {#if step.took_ms}<span class="none">{t('timeline.after', { time: took(step.took_ms) })}</span>{/if}
           {#if client}
             <p class="none name">
@@ -201,6 +201,7 @@
   }
   li p {
     width: 100%;
+    max-width: none;
     margin: 0;
   }
   h3 {

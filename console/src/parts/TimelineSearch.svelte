@@ -62,6 +62,11 @@
       {#each found.gaps as gap, at (at)}<p>{gapText(gap)}</p>{/each}
     </div>
   {/each}
+  {#if found.timelines.some(({ gaps }) => gaps.length > 0)}
+    {#each found.gaps.filter(({ gap }) => gap === 'node_silent') as gap (gap.node)}
+      <p class="none">{gapText(gap)}</p>
+    {/each}
+  {/if}
   {#if !found.complete}<p class="none">{t('messages.more', { count: found.timelines.length })}</p>{/if}
 {/if}
 

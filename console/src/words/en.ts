@@ -454,6 +454,7 @@ export const en = {
   'timeline.trace': 'Trace',
   'timeline.to': 'to {exchange}',
   'timeline.to.key': 'to {exchange} with key “{key}”',
+  'timeline.to.tag': 'to {exchange} with tag “{key}”',
   'timeline.to.queue': 'to queue {key}',
   'timeline.until': 'until {time}',
   'timeline.after': 'after {time}',

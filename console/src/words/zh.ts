@@ -407,6 +407,7 @@ export const zh: Record<keyof typeof en, string> = {
   'timeline.trace': '链路',
   'timeline.to': '发往 {exchange}',
   'timeline.to.key': '发往 {exchange}，键为“{key}”',
+  'timeline.to.tag': '发往 {exchange}，Tag 为“{key}”',
   'timeline.to.queue': '发往队列 {key}',
   'timeline.until': '直到 {time}',
   'timeline.after': '历时 {time}',
