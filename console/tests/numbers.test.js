@@ -48,3 +48,19 @@ test('pauses, bursts and single messages keep their rates', async () => {
   const rates = await ratesOf([5, 5, 0, 0, 1, 0, 5, 50, 5, 10, 10]);
   assert.deepEqual(rates, [null, 1, 1, 0, 0, 0.2, 0, 1, 10, 1, 2, 2]);
 });
+
+test('a Chinese time has a space after its number', async () => {
+  const { ago } = await load('lib/format', {
+    'words.svelte.ts': 'export const language = () => "zh", t = String;',
+  });
+  assert.equal(ago(0, 300_000), '5 分钟前');
+});
+
+test('versions of protocols read as in their standards', async () => {
+  const { protocolName } = await load('lib/objects', { 'words.svelte.ts': 'export const t = String;' });
+  const names = ['AMQP 0-9-1', 'AMQP 1-0', 'Web MQTT 3-1-1', 'stream'];
+  assert.deepEqual(
+    names.map((protocol) => protocolName({ protocol })),
+    ['AMQP 0-9-1', 'AMQP 1.0', 'Web MQTT 3.1.1', 'Stream'],
+  );
+});

@@ -49,7 +49,8 @@ const STEPS: [Intl.RelativeTimeFormatUnit, number][] = [
 function relative(distance: number, sign: 1 | -1): string {
   const [unit, length] = STEPS.find(([, length]) => distance >= length) ?? ['second', 1000];
   const words = new Intl.RelativeTimeFormat(language(), { numeric: 'auto' });
-  return words.format(sign * Math.floor(distance / length), unit);
+  // The catalogue has a space between a number and a Chinese word, too.
+  return words.format(sign * Math.floor(distance / length), unit).replace(/(\d)(\p{Script=Han})/u, '$1 $2');
 }
 
 /** A time in milliseconds since 1970, seen from now. The server's clock may be ahead. */

@@ -42,6 +42,12 @@ export function clientName(connection: Connection): string {
   return (name as string | undefined) ?? connection.name;
 }
 
+/** RabbitMQ's API writes `MQTT 3-1-1`, `AMQP 1-0` and `stream`. Only AMQP 0-9-1 has dashes in its name. */
+export function protocolName({ protocol }: Pick<Connection, 'protocol'>): string {
+  if (protocol === 'stream') return 'Stream';
+  return protocol.includes('AMQP 0-') ? protocol : protocol.replace(/(\d)-(?=\d)/g, '$1.');
+}
+
 /** The default exchange has a name in paths only. */
 export function exchangeName(name: string): string {
   return name === '' ? 'amq.default' : name;

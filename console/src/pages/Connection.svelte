@@ -6,7 +6,7 @@
   import { bytes, count, rate } from '../lib/format';
   import { live } from '../lib/live.svelte';
   import { notify } from '../lib/notices.svelte';
-  import { type Channel, clientName, type Connection, type Consumer } from '../lib/objects';
+  import { type Channel, clientName, type Connection, type Consumer, protocolName } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import State from '../parts/ConnectionState.svelte';
@@ -89,7 +89,7 @@
   <section>
     <dl class="values">
       <dt>{t('protocol')}</dt>
-      <dd>{data.protocol}</dd>
+      <dd>{protocolName(data)}</dd>
       {#if data.container_id}<dt>{t('connection.container')}</dt>
         <dd class="name">{data.container_id}</dd>{/if}
       <dt>{t('user')}</dt>
@@ -103,7 +103,7 @@
       {#if data.auth_mechanism}<dt>{t('authentication')}</dt>
         <dd>{data.auth_mechanism}</dd>{/if}
       {#if data.timeout !== undefined}<dt>{t('heartbeat')}</dt>
-        <dd>{data.timeout} s</dd>{/if}
+        <dd>{data.timeout} {t('unit.second')}</dd>{/if}
     </dl>
   </section>
 

@@ -4,7 +4,7 @@
   import { bytes, count } from '../lib/format';
   import { Listing, type Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
-  import { clientName, type Connection } from '../lib/objects';
+  import { clientName, type Connection, protocolName } from '../lib/objects';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -50,7 +50,7 @@
                 <small class="name">{row.peer_host}:{row.peer_port}</small>
               </th>
               <td class="wide">
-                {row.protocol}
+                {protocolName(row)}
                 {#if row.ssl}<Icon name="lock" label={row.ssl_protocol ?? 'TLS'} />{/if}
               </td>
               <td class="name">{row.user}{row.backend ? ` (${row.backend})` : ''}</td>

@@ -38,7 +38,7 @@
   {#snippet mark()}<KindMark kind="exchange" />{/snippet}
   {#snippet about()}
     {#if exchange.data}
-      <span class="name">{vhost}</span> · {exchange.data.type} ·
+      <span class="name">{vhost}</span> · {t('kind.exchange')} · {exchange.data.type} ·
       {t(exchange.data.durable ? 'durable' : 'transient')}
       {#if exchange.data.internal}· {t('internal')}{/if}
       · {t('rate.in')}

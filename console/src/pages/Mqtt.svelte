@@ -95,7 +95,9 @@
               </th>
               <td>
                 {#if row.connected}
-                  <a href={to(['connections'], { name: row.client_id })}>MQTT {row.version}</a>
+                  <a href={to(['connections'], { name: row.client_id })}>
+                    {t('member.connected')} · MQTT {row.version}
+                  </a>
                 {:else}{t('mqtt.absent')}{/if}
               </td>
               <td class="wide">{row.expiry_s == null ? t('mqtt.never') : duration(row.expiry_s * 1000)}</td>

@@ -55,7 +55,7 @@
     {const users = $derived(diagnosis.data.default_passwords)}
     <p class="verdict warning" role="note">
       {t('default_passwords', { count: users.length })}
-      <strong class="name">{users.join(', ')}</strong>.
+      <strong class="name">{users.join(', ')}</strong> ·
       <a href={t('manual.access')} target="_blank">{t('default_passwords.guide')}</a>
     </p>
   {/if}

@@ -175,7 +175,7 @@ export const zh: Record<keyof typeof en, string> = {
   'published.total': '累计发布',
   'published.bytes': '已发布数据量',
   lag: '积压',
-  'lag.of': '落后 {count} 条消息',
+  'lag.of': '积压 {count} 条消息',
   'rate.in': '发布',
   'rate.out': '投递',
   'rate.ack': '确认',
