@@ -172,6 +172,10 @@
 
 <style>
   figure {
+    /* Charts side by side are level, also if one legend has more lines. */
+    display: flex;
+    flex-direction: column;
+    justify-content: space-between;
     margin: 0;
     min-width: 0;
     padding-bottom: 0.4rem;

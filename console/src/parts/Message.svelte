@@ -223,6 +223,7 @@
     padding: 1rem 0 1.5rem;
   }
   .halves {
+    --label-width: 3rem;
     margin-bottom: 1.25rem;
   }
   .tools {

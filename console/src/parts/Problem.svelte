@@ -33,6 +33,9 @@
     align-items: baseline;
     gap: 0.1rem 1.25rem;
   }
+  time {
+    display: inline-block;
+  }
   time,
   small {
     color: var(--ink-2);

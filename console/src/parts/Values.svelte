@@ -3,7 +3,9 @@
   const { values, none }: { values: Record<string, unknown>; none?: string } = $props();
 
   function shown(value: unknown): string {
-    return typeof value === 'string' ? value : JSON.stringify(value);
+    if (typeof value === 'string') return value;
+    // With spaces, a line can end between the items of a table, and need not within a word.
+    return JSON.stringify(value, null, 1).replace(/(,)?\n */g, (_, comma) => (comma ? ', ' : ''));
   }
   const entries = $derived(Object.entries(values));
 </script>
