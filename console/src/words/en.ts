@@ -1188,7 +1188,6 @@ export const en = {
   'report.download': 'Download report',
   version: 'Version',
   'version.rabbitmq': 'Compatible with RabbitMQ',
-  cluster: 'Cluster',
   'cluster.name': 'Name of the cluster',
   data: 'Data',
   process: 'Process',

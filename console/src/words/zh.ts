@@ -1090,7 +1090,6 @@ export const zh: Record<keyof typeof en, string> = {
   'report.download': '下载报告',
   version: '版本',
   'version.rabbitmq': '兼容的 RabbitMQ 版本',
-  cluster: '集群',
   'cluster.name': '集群名称',
   data: '数据目录',
   process: '进程',
