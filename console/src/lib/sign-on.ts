@@ -16,7 +16,10 @@ interface Started extends ConsoleSignOnStart {
 const home = (): string => new URL('.', location.href).href;
 
 export async function start(provider: number): Promise<void> {
-  const answer = await request<ConsoleSignOnStart>('POST', '/troika/sign-on/start', { provider, home: home() });
+  const answer = await request<ConsoleSignOnStart>('POST', '/troika/sign-on/start', {
+    provider,
+    home: home(),
+  });
   const started: Started = { ...answer, provider, hash: location.hash };
   sessionStorage.setItem(KEY, JSON.stringify(started));
   location.assign(answer.url);
@@ -33,7 +36,8 @@ export async function finish(): Promise<void> {
   }
   if (started.hash) location.replace(started.hash);
   const code = query.get('code');
-  if (!code) throw new RequestError(400, SIGN_ON_REFUSED, query.get('error_description') ?? query.get('error') ?? '');
+  if (!code)
+    throw new RequestError(400, SIGN_ON_REFUSED, query.get('error_description') ?? query.get('error') ?? '');
   const { provider, nonce, verifier } = started;
   const issuer = query.get('iss');
   await request('POST', '/troika/sign-on/finish', { provider, home: home(), code, issuer, nonce, verifier });

@@ -18,7 +18,8 @@
     () => {},
   );
 
-  const signOn = (provider: number) => action.run(async () => (await import('../lib/sign-on')).start(provider));
+  const signOn = (provider: number) =>
+    action.run(async () => (await import('../lib/sign-on')).start(provider));
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
@@ -46,7 +47,9 @@
         <span>{t('password')}</span>
         <input type="password" bind:value={password} required autocomplete="current-password" />
       </label>
-      <button class={{ primary: choices.providers.length === 0 }} disabled={action.isRunning}>{t('login')}</button>
+      <button class={{ primary: choices.providers.length === 0 }} disabled={action.isRunning}>
+        {t('login')}
+      </button>
     {/if}
   </form>
   <Preferences />
