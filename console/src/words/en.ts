@@ -528,7 +528,7 @@ export const en = {
   'timeline.gap.steps_omitted': 'Steps left out before {time}: {count}.',
   'timeline.gap.places_omitted': 'Further queues, in which it is not followed: {count}.',
   'timeline.gap.hidden': 'You may not read some of its queues.',
-  'timeline.gap.node_silent': 'A node that may have recorded steps does not answer. {node}',
+  'timeline.gap.node_silent': 'The node {node} does not answer. It may have recorded steps.',
   'message.story': 'History',
   'message.received': 'from {exchange} with key “{key}” ({protocol})',
   'message.received.jms': 'for {key}',

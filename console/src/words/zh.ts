@@ -480,7 +480,7 @@ export const zh: Record<keyof typeof en, string> = {
   'timeline.gap.steps_omitted': '{time} 之前省略了 {count} 个步骤。',
   'timeline.gap.places_omitted': '另有 {count} 个队列未跟踪。',
   'timeline.gap.hidden': '你无权读取其中部分队列。',
-  'timeline.gap.node_silent': '某个可能记录过步骤的节点没有响应。{node}',
+  'timeline.gap.node_silent': '节点 {node} 没有响应，它可能记录过一些步骤。',
   'message.story': '消息轨迹',
   'message.received': '来自 {exchange}，键为“{key}”（{protocol}）',
   'message.received.jms': '发往 {key}',
