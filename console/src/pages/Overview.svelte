@@ -2,7 +2,7 @@
 <script lang="ts">
   import { get } from '../lib/api';
   import { splitReady } from '../lib/backlog';
-  import { count, rate, short } from '../lib/format';
+  import { count, exactTime, rate, short } from '../lib/format';
   import { levels, type Line, range, rates, timesOf } from '../lib/history';
   import { live } from '../lib/live.svelte';
   import type { Overview } from '../lib/objects';
@@ -29,7 +29,7 @@
 
   const overview = live(async (signal) => {
     const loaded = await get<Overview>(`/overview?${range(seconds, steps.get(seconds)!)}`, signal);
-    return { ...loaded, ...(await splitReady(loaded.queue_totals.messages_ready, signal)) };
+    return { ...loaded, time: Date.now(), ...(await splitReady(loaded.queue_totals.messages_ready, signal)) };
   });
   const stats = $derived(overview.data?.message_stats);
   const queued = $derived(overview.data?.queue_totals);
@@ -81,6 +81,7 @@
     <TestMessage />
   {/if}
 
+  {#if overview.error}<p class="none">{t('overview.stale', { time: exactTime(overview.data.time) })}</p>{/if}
   <dl class="figures">
     <div>
       <dt>{t('rate.in')}</dt>

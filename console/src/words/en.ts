@@ -37,6 +37,7 @@ export const en = {
   'range.10min': 'Last 10 minutes',
   'range.1h': 'Last hour',
   'range.1d': 'Last day',
+  'overview.stale': 'These are the last known figures, from {time}.',
   'unit.day': 'd',
   'unit.hour': 'h',
   'unit.minute': 'min',

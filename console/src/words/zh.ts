@@ -39,6 +39,7 @@ export const zh: Record<keyof typeof en, string> = {
   'range.10min': '最近 10 分钟',
   'range.1h': '最近 1 小时',
   'range.1d': '最近 1 天',
+  'overview.stale': '以下是最后一次获取的数据，时间为 {time}。',
   'unit.day': '天',
   'unit.hour': '小时',
   'unit.minute': '分钟',
