@@ -26,7 +26,8 @@
 {#if changes.data?.items.length === 0}
   <p class="empty">{changes.data.total_count === 0 ? t('changes.none') : t('filter.empty')}</p>
 {:else if changes.data}
-  <div class="scroll">
+  <!-- svelte-ignore a11y_no_noninteractive_tabindex (a region that scrolls) -->
+  <div class="scroll" tabindex="0">
     <table>
       <thead>
         <tr>
