@@ -1,1 +1,0 @@
-import{Dn as e,En as t,In as n,Nn as r,Pn as i,Sn as a,cn as o,dn as s,g as c,ln as l,wn as u}from"../console.js";var d=s(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(s,f){i(f,!0);var p=d(),m=u(p),h=t(m,!0),g=e(m,2);c(g,{get text(){return f.text}}),n(p),a(e=>o(h,e),[()=>f.text.trimEnd()]),l(s,p),r()}export{f as t};
