@@ -8,10 +8,9 @@
 //! - its live messages are listed ([`Node::live_messages`]);
 //! - the store copies them to one new segment, and the next estimate starts.
 //!
-//! While the disk is full or short of space, sparse runs are compacted whatever the size of the log. On a full one, the live
-//! messages of a run must fit into a spare segment; if there was no space for a copy, the limit is
-//! halved. After each run, compaction waits until the old files are removed, which takes two
-//! checkpoints.
+//! While the disk is full or short of space, sparse runs are compacted whatever the size of the log. On a full one, the
+//! live messages of a run must fit into a spare segment; if there was no space for a copy, the limit is halved. After
+//! each run, compaction waits until the old files are removed, which takes two checkpoints.
 //!
 //! Caveats:
 //! - If the entries of an index page are in several segments, its bytes are distributed over them,

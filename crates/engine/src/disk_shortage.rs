@@ -12,8 +12,8 @@ const WARNING_INTERVAL_MS: u64 = 60_000;
 pub(crate) struct ShedWarning(Option<Millis>, u64);
 
 impl BrokerEngine {
-    /// This node's disk lacks `own_bytes`, and the fullest that members have reported `reported_bytes`. Only a leader trims
-    /// histories, but each node hurries to free their space.
+    /// This node's disk lacks `own_bytes`, and the fullest that members have reported `reported_bytes`. Only a leader
+    /// trims histories, but each node hurries to free their space.
     pub fn set_disk_shortage(&mut self, own_bytes: u64, reported_bytes: u64, now: Millis) {
         self.node.set_disk_shortage(own_bytes.max(reported_bytes));
         let is_short = own_bytes > 0 && self.node.keeps_histories();

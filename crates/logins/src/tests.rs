@@ -36,7 +36,7 @@ impl Planted {
             name: name.into(),
             tags: vec![format!("of-{}", self.kind)],
             rights: match self.kind {
-                BackendKind::Ldap => AccountRights::OnDemand(Arc::new(AllowAll)),
+                BackendKind::Ldap => AccountRights::OnDemand(Arc::new(PermissiveDecider)),
                 _ => AccountRights::Granted(Grants::new(Vec::new()).unwrap()),
             },
             expires: (name == "expired").then_some(SystemTime::UNIX_EPOCH),
@@ -260,9 +260,9 @@ fn a_slow_step_is_waited_for() {
     );
 }
 
-struct AllowAll;
+struct PermissiveDecider;
 
-impl Decider for AllowAll {
+impl Decider for PermissiveDecider {
     fn decide<'a>(
         &'a self,
         _: &'a RightsQuestion,

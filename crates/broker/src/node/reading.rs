@@ -164,7 +164,8 @@ impl Node {
             | Measure { token, .. } | AwaitDemand { token, .. } | Attach { token, .. } | Detach { token, .. }
             | Get { token, .. } | StartPartition { token, .. } | ScanDelayed { token, .. } | Recall { token, .. }
             | ReadBookmark { token, .. } | ChangeAll { token, .. } | SetQueueBookmarks { token, .. }
-            | ReadQueueBookmarks { token, .. } | QueueHistory { token, .. } => return Some((token, Err(Refusal::ReadOnly))),
+            | ReadQueueBookmarks { token, .. }
+            | QueueHistory { token, .. } => return Some((token, Err(Refusal::ReadOnly))),
             Stream(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),
             Retained(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),
             // Nobody awaits an answer, or the command follows one that was refused.

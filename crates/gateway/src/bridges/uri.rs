@@ -274,7 +274,8 @@ fn options(query: &str) -> Result<Vec<(String, String)>, InvalidUri> {
         // Options are shown.
         if lower.contains("password") || lower.contains("secret") {
             return Err(InvalidUri(
-                "a password is no option of a URI: write user:password@host, and set bridges.tls.key_password for a keyfile",
+                "a password is no option of a URI: write user:password@host, and set bridges.tls.key_password \
+                 for a keyfile",
             ));
         }
         Ok((name, decoded(value.unwrap_or_default())?))
