@@ -461,23 +461,31 @@ async fn a_refusal_shows_the_filter_that_was_sent() {
 
 #[tokio::test]
 async fn an_entry_cannot_take_the_name_of_another() {
-    let server = ScriptedServer::start(|op| {
-        let LdapOp::SearchRequest(request) = op else {
-            return ScriptedReply::Messages(vec![bound()]);
-        };
-        let entries = [("mallory", "admin"), ("admin", "Chief"), ("ann", "Ann Lee")];
-        let filter = search::filter_text(&request.filter);
-        let matching = entries
-            .iter()
-            .filter(|(uid, cn)| filter.contains(uid) || filter.contains(cn));
-        found(matching.map(|(uid, cn)| entry(&format!("uid={uid},dc=x"), "cn", &[cn])))
-    })
-    .await;
-    let settings = "user_base = 'dc=x'\nuser_filter = '(|(cn=${username})(uid=${username}))'";
-    let backend = backend(&[&server], settings);
-    assert_eq!(log_in(&backend, "ann", "a").await.unwrap().name, "Ann Lee");
-    let refusal = log_in(&backend, "mallory", "a").await.err().unwrap();
-    assert!(refusal.reason().contains("this entry alone"), "{refusal:?}");
+    for (own, expected) in [
+        ("uid", [Ok("ann"), Ok("mallory")]),
+        ("number", [Ok("Ann Lee"), Err(true)]),
+    ] {
+        let server = ScriptedServer::start(move |op| {
+            let LdapOp::SearchRequest(request) = op else {
+                return ScriptedReply::Messages(vec![bound()]);
+            };
+            let entries = [("mallory", "admin"), ("admin", "Chief"), ("ann", "Ann Lee")];
+            let filter = search::filter_text(&request.filter);
+            let matching = entries
+                .iter()
+                .filter(|(uid, cn)| filter.contains(uid) || filter.contains(cn));
+            found(matching.map(|(uid, cn)| entry(&format!("{own}={uid},dc=x"), "cn", &[cn])))
+        })
+        .await;
+        let settings = "user_base = 'dc=x'\nuser_filter = '(|(cn=${username})(uid=${username}))'";
+        let backend = backend(&[&server], settings);
+        for (typed, expected) in ["ann", "mallory"].into_iter().zip(expected) {
+            let account = log_in(&backend, typed, "a").await;
+            let name = account.as_ref().map(|it| it.name.as_str());
+            let name = name.map_err(|why| why.reason().contains("this entry alone"));
+            assert_eq!(name, expected, "{own}={typed}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -3,11 +3,11 @@
 //! A directory takes `Ann`, `ann ` and `ａｎｎ` for one name. So that they are one user here, too, the user gets the
 //! name as its entry spells it. If the entry cannot be read, it gets the typed name in lower case.
 
-use config::logins::ldap::{LdapDn, LdapTemplate, LdapValues, QueryAccount};
+use config::logins::ldap::{LdapDn, LdapTemplate, LdapValues, QueryAccount, SearchFilter};
 
 use super::LdapDirectory;
 use super::connection::BindCredentials;
-use super::dn::{folded, own_value};
+use super::dn::{components, folded, own_value};
 use super::pool::{DirectorySession, Searcher};
 use super::search::{DirectoryEntry, DirectorySearch, SearchOutcome, filled, filter_text};
 use crate::{BackendFailure, Secret};
@@ -116,7 +116,10 @@ impl LdapDirectory {
             SearchOutcome::Found(found) if found.len() == 1 => {
                 let entry = &found[0];
                 session.steps.note(|| format!("found {}", entry.dn));
-                let name = spelling(entry, naming, typed)?;
+                let name = match name_in_dn(entry, &config.user_filter) {
+                    Some(name) => name,
+                    None => spelling(entry, naming, typed)?,
+                };
                 // The entry may have matched by another attribute, and users can edit some of theirs.
                 if folded(&name) != folded(typed) {
                     let again = session.search(searcher, &search_for(&name)).await?;
@@ -186,6 +189,18 @@ async fn by_pattern(
         (user.dn, user.has_entry) = (entry.dn, true);
     }
     Ok(user)
+}
+
+/// The entry's own part of its DN, if the filter compares that attribute with the name. Unlike other values, its owner
+/// cannot edit it.
+fn name_in_dn(entry: &DirectoryEntry, filter: &SearchFilter) -> Option<String> {
+    let own = components(entry.dn.as_str()).next()?;
+    let is_compared = |attribute: &str| {
+        let mut equalities = filter.equalities().into_iter();
+        equalities.any(|(name, value)| name.eq_ignore_ascii_case(attribute) && value.is_username())
+    };
+    let (_, name) = own.into_iter().find(|(it, _)| is_compared(it))?;
+    Some(name)
 }
 
 /// `naming` is the attribute that the filter compares with the name, and the texts around the name there.
