@@ -144,6 +144,10 @@ async fn only_a_valid_token_is_accepted() {
         (headed(json!({"alg": "ES256"})), "user ann"),
         (hmac("HS256", "mac", b"k"), "user ann"),
         (key.token("jwk", json!({"aud": "b", "iss": null, "exp": null})), "user ann"),
+        (
+            "Bearer eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0.".into(),
+            "Invalid(\"the password must be the token alone",
+        ),
         ("a.pass.word".into(), "Refused(\"the password is no JWT"),
         (headed(json!({"alg": "none"})), "Invalid(\"the token is not signed"),
         (headed(json!({"alg": "ES256", "crit": ["x"], "x": 1})), "header is not valid"),

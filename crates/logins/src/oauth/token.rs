@@ -16,6 +16,7 @@ const SECONDS_MAX: f64 = 1e11;
 /// `{"a":0}`, encoded.
 const PART_BYTES_MIN: usize = 10;
 const SHOWN_CHARACTERS_MAX: usize = 128;
+const SCHEME: &str = "Bearer ";
 
 pub(super) type Claims = Map<String, Value>;
 
@@ -31,7 +32,12 @@ impl<'a> Token<'a> {
     pub fn parse(text: &'a str) -> Result<Option<Token<'a>>, String> {
         let text = text.trim_ascii();
         let Some([header, claims]) = signed_parts(text) else {
-            return Ok(None);
+            return match Token::has_form(text) {
+                true => Err(format!(
+                    "the password must be the token alone, without {SCHEME:?}"
+                )),
+                false => Ok(None),
+            };
         };
         if text.len() > TOKEN_BYTES_MAX {
             return Err(format!("the token has more than {TOKEN_BYTES_MAX} bytes"));
@@ -47,8 +53,10 @@ impl<'a> Token<'a> {
         }
     }
 
+    /// Also with the word before it that an HTTP header has.
     pub fn has_form(text: &str) -> bool {
-        signed_parts(text.trim_ascii()).is_some()
+        let text = text.trim_ascii();
+        signed_parts(text.strip_prefix(SCHEME).unwrap_or(text)).is_some()
     }
 
     pub fn algorithm(&self) -> Result<Algorithm, String> {
