@@ -106,8 +106,8 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
         excluded: vec![QueueType::Quorum],
         priority: -1,
         options: PolicyOptions {
-            history_ms: Some(6),
-            history_bytes_max: Some(7),
+            history_ms: None,
+            history_bytes_max: None,
             message_ttl_ms: Some(1),
             idle_ms: Some(2),
             messages_max: Some(3),
@@ -258,6 +258,17 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
                 spec: group,
             },
             "0107 01 0167 020103 00",
+        ),
+        (
+            TopologyFact::PolicySet(PolicySpec {
+                options: PolicyOptions {
+                    history_ms: Some(6),
+                    history_bytes_max: Some(7),
+                    ..full_policy.options.clone()
+                },
+                ..full_policy.clone()
+            }),
+            "0114017002025e71020201000401010601070a01010c01020e0103100104120101140016016b1801612801022a01053401063601033801053a01063c030169003e0101400107 620106 640107 00",
         ),
         (
             TopologyFact::PolicySet(full_policy),
