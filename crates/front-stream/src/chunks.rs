@@ -50,6 +50,7 @@ impl StreamConnection {
         subscription.next_offset = Some(chunk.first.0 + messages);
         for counters in [&mut self.counters, &mut shared.traffic] {
             counters.deliveries.delivered += messages;
+            counters.deliveries.acknowledged += messages;
             counters.methods.settled += messages;
         }
 
