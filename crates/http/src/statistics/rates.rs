@@ -19,7 +19,7 @@ pub(crate) struct RateTable<K, const N: usize> {
 
 #[derive(Clone, Copy)]
 pub(crate) struct ObjectSample<const N: usize> {
-    at: Instant,
+    pub at: Instant,
     pub counters: [u64; N],
     /// Per second, between this sample and the one before.
     pub rates: [f32; N],

@@ -15,7 +15,7 @@ use engine::clock::now_ms;
 use super::counters::RatedCounter;
 use super::history::{CounterHistory, UnchangedCounters};
 use super::rates::{ObjectSample, RateTable};
-use super::samples::{self, RequestedSamples, SampleRange};
+use super::samples::{self, RequestedSamples, Sample, SampleRange};
 use super::{INTERVAL, locked};
 
 /// Each object has `N` counters. All share `MAX` past samples.
@@ -109,19 +109,36 @@ impl<K: SeriesKey, const N: usize, const MAX: usize> CounterSeries<K, N, MAX> {
         let Some(range) = range.filter(|range| requested.reserve(counters.len(), *range)) else {
             return;
         };
-        let latest: Vec<_> = {
-            let table = self.table();
-            let latest = |object: &K| Some((*object, unchanged(table.last(object)?)));
-            objects.iter().filter_map(latest).collect()
-        };
-        if latest.is_empty() && !objects.is_empty() {
+        let Some(sums) = self.sums(objects, range) else {
             return;
-        }
-        let sums = locked(&self.history).sums(&latest, now_ms(), range);
+        };
         for ((_, details), samples) in counters.iter_mut().zip(&sums[first..]) {
             let rate = details.as_ref().map_or(0.0, |details| details.rate);
             **details = Some(samples::details(rate, samples));
         }
+    }
+
+    /// The steps end at the newest sample. Each is read half an interval later, so that a sample that was taken a
+    /// little late stays in its own step.
+    fn sums(&self, objects: &[K], range: SampleRange) -> Option<[Vec<Sample>; N]> {
+        let (mut latest, mut newest) = (Vec::new(), None);
+        let table = self.table();
+        for (object, sample) in objects.iter().filter_map(|it| Some((*it, table.last(it)?))) {
+            latest.push((object, unchanged(sample)));
+            newest = newest.max(Some(sample.at));
+        }
+        drop(table);
+        if latest.is_empty() && !objects.is_empty() {
+            return None;
+        }
+        let newest = newest.filter(|at| at.elapsed() < 2 * INTERVAL);
+        let end_ms = newest.map_or_else(now_ms, milliseconds);
+        let late_ms = INTERVAL.as_millis() as u64 / 2;
+        let mut sums = locked(&self.history).sums(&latest, end_ms + late_ms, range);
+        for (at_ms, _) in sums.iter_mut().flatten() {
+            *at_ms = at_ms.saturating_sub(late_ms);
+        }
+        Some(sums)
     }
 }
 
@@ -210,10 +227,24 @@ impl SeriesKey for FlowKey {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     /// A length, and a count.
     type Series = CounterSeries<u64, 2, 9>;
+
+    #[test]
+    fn a_steady_load_has_equal_steps_although_samples_are_late() {
+        let (series, now) = (Series::default(), Instant::now());
+        for (number, ago_ms) in (0..).zip([20_000, 14_980, 10_000, 4_970, 0]) {
+            series.record(1, now - Duration::from_millis(ago_ms), [0, 20 * number]);
+        }
+        let (age_ms, step_ms) = (20_000, 5_000);
+        let [_, counts] = series.sums(&[1], SampleRange { age_ms, step_ms }).unwrap();
+        let counts = Vec::from_iter(counts.iter().map(|(_, count)| *count));
+        assert_eq!(counts, [80, 60, 40, 20, 0]);
+    }
 
     #[test]
     fn a_follower_goes_on_where_its_leader_has_ended() {
