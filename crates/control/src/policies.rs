@@ -53,12 +53,14 @@ pub(super) fn set(
         .is_some();
     change_in(handle, scope.namespace(), TopologyChange::SetPolicy(spec))?;
     let mut warnings = warnings(&policy.definition);
-    if has_history {
-        let topology = handle.ask(TakeTopology)?;
-        let queues = topology.scope(scope.namespace()).queues();
-        let own = queues.filter(|queue| has_policy(queue, layer, &policy.name));
-        let options = own.map(|queue| (&**queue, queue.spec.effective_options()));
-        warnings.extend(history_warnings(options));
+    if has_history || scope.queues().any(|queue| queue.spec.keeps_history()) {
+        let changed = handle.ask(TakeTopology)?;
+        let options = scope.queues().filter_map(|before| {
+            let after = changed.queue_by_id(before.id)?;
+            let is_reached = before.spec.keeps_history() || has_policy(after, layer, &policy.name);
+            is_reached.then(|| (&**before, after.spec.effective_options()))
+        });
+        warnings.extend(history_warnings(options, "are"));
     }
     for warning in &warnings {
         tracing::warn!(vhost, name = policy.name, "policy: {warning}");

@@ -76,7 +76,10 @@ pub(super) fn preview_change(
         excess: count_excess(handle, &changed, &mut ends)?,
         dead_ends: dead_ends(&changed, &mut ends),
         expiring: find_expiring(handle, &changed)?,
-        warnings: history_warnings(changed.iter().map(|(queue, options)| (*queue, options))),
+        warnings: history_warnings(
+            changed.iter().map(|(queue, options)| (*queue, options)),
+            "would be",
+        ),
     })
 }
 
@@ -84,6 +87,7 @@ pub(super) fn preview_change(
 /// options.
 pub(super) fn history_warnings<'q>(
     queues: impl Iterator<Item = (&'q Queue, &'q QueueOptions)>,
+    verb: &str,
 ) -> Vec<String> {
     let (mut volatile, mut losing) = (Vec::new(), Vec::new());
     for (queue, options) in queues {
@@ -100,9 +104,10 @@ pub(super) fn history_warnings<'q>(
             more => format!("{text}: \"{first}\" and {more} more"),
         })
     };
+    let deleted = format!("the histories of these queues {verb} deleted");
     let texts = [
         ("queues that are not durable keep no history", volatile),
-        ("the histories of these queues would be deleted", losing),
+        (&deleted, losing),
     ];
     texts.into_iter().filter_map(warning).collect()
 }
