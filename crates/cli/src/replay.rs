@@ -9,7 +9,7 @@ use api::replay::{self, ReplayChange, ReplayPreview, ReplayRequest, ReplayRow, R
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use indicatif::{ProgressBar, ProgressStyle};
-use terminal::say::say;
+use terminal::say::{complain, say};
 use terminal::table::{row, table};
 
 use super::ServerOptions;
@@ -128,7 +128,7 @@ fn watch(mut replay: ReplayRow, server: &ServerOptions) -> Result<ReplayRow, Com
     let style = ProgressStyle::with_template("{bar:24} {pos}/{len} {wide_msg}");
     let bar = ProgressBar::new(replay.total).with_style(style.expect("a valid template"));
     let question = replay::replays(Some(replay.vhost.clone()), Some(replay.number));
-    let mut answered = Instant::now();
+    let (mut answered, mut told) = (Instant::now(), None);
     while replay.ended_ms.is_none() {
         bar.set_position(replay.examined);
         bar.set_message(format!("{} sent, {}", replay.sent, state(replay.state)));
@@ -136,6 +136,14 @@ fn watch(mut replay: ReplayRow, server: &ServerOptions) -> Result<ReplayRow, Com
         match server.ask(&question) {
             Ok(mut answer) => {
                 replay = answer.rows.pop().unwrap_or(replay);
+                let waits = matches!(replay.state, ReplayState::TargetFull | ReplayState::Alarm);
+                if waits && bar.is_hidden() && told.replace(replay.state) != Some(replay.state) {
+                    complain(format_args!(
+                        "replay {} {}",
+                        replay.number,
+                        state(replay.state)
+                    ));
+                }
                 answered = Instant::now();
             }
             Err(_) if answered.elapsed() < SILENCE_MAX => {}

@@ -251,7 +251,7 @@ fn print_place(row: &MessageRow) {
 fn print_extent(found: usize, limit: usize, extent: &SearchExtent) {
     let examined = count(extent.examined.unwrap_or(0), "stored message");
     if found == limit {
-        say!("more may match; --limit shows them");
+        say!("more may match; --limit shows them, and --id or --key leaves bodies out");
     } else if !extent.complete {
         say!("the search ended after 20 s and {examined}; more may match");
     } else if found == 0 {

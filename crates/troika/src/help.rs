@@ -60,6 +60,8 @@ pub fn hint(words: &[OsString]) -> Option<String> {
         "start" | "run" | "up" | "server" => START.to_owned(),
         "stop" | "shutdown" | "down" => STOP.to_owned(),
         "restart" => format!("{STOP}. {START}"),
+        "demo" => "`troika cluster demo` runs three nodes on this machine".to_owned(),
+        "replay" => "`troika queue replay QUEUE --since 1h` repeats a queue's history".to_owned(),
         _ => return None,
     };
     Some(format!("there is no command {word:?}. {advice}"))

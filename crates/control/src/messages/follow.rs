@@ -60,7 +60,7 @@ pub(crate) fn read(
     body_bytes_max: usize,
     emit: EmitRow<'_>,
 ) -> Result<TapLoss, ControlError> {
-    let text = "the tap was not read in time, and has ended";
+    let text = "following has ended: the leader has changed, or the messages were not read in time";
     let ended = || ControlError::Missing(text.to_owned().into());
     let reading = handle.ask(ReadTap(tap))?.ok_or_else(ended)?;
     let topology = handle.ask(TakeTopology)?;
