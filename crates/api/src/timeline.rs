@@ -31,10 +31,10 @@ pub struct StoredMessageId {
 }
 
 impl StoredMessageId {
-    /// `None` unless a search has found the message in a queue or topic.
+    /// `None` unless a search has found the message in a queue, its history, or a topic.
     pub fn of(row: &MessageRow) -> Option<StoredMessageId> {
-        // The ids of delayed messages and of those in a history name no position.
-        let is_position = |id: &String| id.starts_with('@') && !id.starts_with("@h");
+        // The id of a delayed message names no position.
+        let is_position = |id: &String| id.starts_with('@');
         Some(StoredMessageId {
             vhost: row.vhost.clone().flatten()?,
             name: row.queue.as_ref().or(row.topic.as_ref())?.clone(),
@@ -90,7 +90,7 @@ pub struct TimelineRow {
     pub gaps: Vec<TimelineGap>,
     /// Where a search of the stored messages has found it.
     pub stored_in: Vec<TimelinePlace>,
-    /// RocketMQ's groups, by their present offsets.
+    /// RocketMQ's groups, by their present offsets and the steps.
     pub groups: Vec<GroupConsumption>,
 }
 
@@ -112,7 +112,8 @@ pub struct TimelineStepRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub routing_key: Option<String>,
     /// For `unroutable`: `no_exchange`, `no_queue`, `no_bindings` or `no_match`. For `removed`, `dropped` and a derived
-    /// `dead_lettered`: a reason of the metric of dropped messages. For `refused`: a text.
+    /// `dead_lettered`: a reason of the metric of dropped messages. For `passed`: `skipped` or `sent_back`. For
+    /// `refused`: a text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// For `delayed`.
@@ -181,6 +182,8 @@ pub enum TimelineStepKind {
     /// It is moved next.
     Taken,
     Consumed,
+    /// A group is done with it, and has not consumed it.
+    Passed,
     Removed,
     DeadLetterWaits,
     Dropped,

@@ -99,6 +99,7 @@ fn describe(step: &TimelineStepRow) -> String {
     };
     let why = step.reason.as_deref().map(reason);
     let why = why.map_or(String::new(), |why| format!(": {why}"));
+    let group = step.group.as_deref().unwrap_or("-");
     let text = match step.step {
         Published => format!("published{to}{by}"),
         PublishedInTransaction => format!("published in a transaction{to}{by}"),
@@ -127,10 +128,8 @@ fn describe(step: &TimelineStepRow) -> String {
         Expired => format!("found expired{within}{by}"),
         Deleted => format!("deleted{from}"),
         Taken => format!("taken{from}{by}"),
-        Consumed => format!(
-            "consumed{from} by group {}",
-            step.group.as_deref().unwrap_or("-")
-        ),
+        Consumed => format!("consumed{from} by group {group}"),
+        Passed => format!("passed{within} by group {group}{why}"),
         Removed => format!("removed{from}{why}"),
         DeadLetterWaits => format!("stays{within} until its dead-letter target accepts it"),
         Dropped => format!("dropped{from}{why}"),
@@ -161,6 +160,10 @@ fn reason(code: &str) -> &str {
         "dead_letter_cycle" => "its dead letter would go in a cycle",
         "delayed_unroutable" => "it reaches no queue when it is due",
         "job_forbidden" => "its sender has lost the right",
+        "skipped" => {
+            "no consumer got it; the group's filter leaves it out, or its offset was moved"
+        }
+        "sent_back" => "its consumer has failed",
         other => other,
     }
 }

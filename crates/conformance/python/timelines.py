@@ -133,7 +133,14 @@ def in_a_topic_of_rocketmq(s):
     s.equal({"billing": True, "shipping": False}, groups, "the groups")
     done(s, 36, group="shipping", offset=int(sent["msgId"][-16:], 16), delayLevel=-1, originMsgId=sent["msgId"],
          originTopic="tl-orders", unitMode="false", maxReconsumeTimes=16)
-    tells(s, sent["msgId"], steps + ", retried (RocketMQ), routed %DLQ%shipping, stored %DLQ%shipping")
+    steps += ", retried (RocketMQ), routed %DLQ%shipping, stored %DLQ%shipping"
+    tells(s, sent["msgId"], steps)
+    done(s, 310, b"x", a="p", b="tl-orders", c="TBW102", d=1, e=0, f=0, g=1, h=0, i="KEYS\1order-8\2")
+    done(s, 15, consumerGroup="shipping", topic="tl-orders", queueId=0, commitOffset=2)
+    timeline = tells(s, "order-7", steps + ", passed tl-orders sent_back shipping")
+    groups = {one["group"]: one["consumed"] for one in timeline["groups"] if one["topic"] == "tl-orders"}
+    s.equal({"billing": True, "shipping": False}, groups, "the groups after one has failed")
+    tells(s, "order-8", "published (RocketMQ), routed tl-orders, stored tl-orders, passed tl-orders skipped shipping")
 
 
 def refused(s):

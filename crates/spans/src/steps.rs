@@ -162,9 +162,9 @@ fn describe_step(message: &RecordedMessage, kind: &StepKind, span: &mut SpanWrit
             redelivered: true, ..
         } => span.mark("troika.redelivered"),
         StepKind::Settled { outcome, .. } => span.text("troika.outcome", outcome_name(*outcome)),
-        StepKind::Consumed { group, .. } => {
+        StepKind::Consumed { group, outcome, .. } => {
             span.text("messaging.consumer.group.name", group);
-            span.text("troika.outcome", outcome_name(StepOutcome::Acknowledged));
+            span.text("troika.outcome", outcome.name());
         }
         StepKind::Republished {
             cause,

@@ -31,8 +31,8 @@ pub(crate) use places::{PlaceKey, PlaceState};
 pub(crate) use recorder::{Choice, RecordKey, Subject};
 pub use recorder::{ExportCounts, RecordingReport, StepSink, TimelineRecorder, TimelineSettings};
 pub use step::{
-    ClientDescription, MessageIdentity, NoRoute, PlaceStore, RecordedMessage, RecordedTrace,
-    RepublishCause, StepClient, StepKind, StepOutcome, StepPlace, TimelineStep,
+    ClientDescription, GroupOutcome, MessageIdentity, NoRoute, PlaceStore, RecordedMessage,
+    RecordedTrace, RepublishCause, StepClient, StepKind, StepOutcome, StepPlace, TimelineStep,
 };
 pub(crate) use store::{ChosenBy, TimelineId};
 pub use store::{LateStart, STEPS_MAX, Timeline, TimelineCursor, TimelineEnd};

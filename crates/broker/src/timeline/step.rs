@@ -135,6 +135,7 @@ pub enum StepKind {
     Consumed {
         place: StepPlace,
         group: Arc<str>,
+        outcome: GroupOutcome,
     },
     /// The queue has removed it. It is dead-lettered or dropped next.
     Removed {
@@ -149,6 +150,27 @@ pub enum StepKind {
         place: Option<StepPlace>,
         reason: DropReason,
     },
+}
+
+/// Why a group is done with a message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum GroupOutcome {
+    /// Also if the group has skipped it and another one has read it, because a read names no group.
+    Consumed,
+    /// Nobody has read it: a filter has left it out, or the cursor was moved.
+    Skipped,
+    /// A consumer has failed, and the message is in the group's retries or dead letters.
+    SentBack,
+}
+
+impl GroupOutcome {
+    pub fn name(self) -> &'static str {
+        match self {
+            GroupOutcome::Consumed => "acknowledged",
+            GroupOutcome::Skipped => "skipped",
+            GroupOutcome::SentBack => "sent_back",
+        }
+    }
 }
 
 impl StepKind {

@@ -7,8 +7,8 @@ use broker::command_batch::{AckMode, Command, DeliveryOutcome, Destination, Posi
 use broker::id::{ConsumerId, Millis, Position, SessionId};
 use broker::record::{Envelope, Language};
 use broker::timeline::{
-    ExportCounts, LateStart, PLACES_MAX, RecordedMessage, STEPS_MAX, StepKind, StepPlace, StepSink,
-    Timeline, TimelineCursor, TimelineEnd, TimelineSettings, TimelineStep,
+    ExportCounts, GroupOutcome, LateStart, PLACES_MAX, RecordedMessage, STEPS_MAX, StepKind,
+    StepPlace, StepSink, Timeline, TimelineCursor, TimelineEnd, TimelineSettings, TimelineStep,
 };
 
 use super::test_node::{START, TestNode, queue};
@@ -77,7 +77,10 @@ fn render_step(step: &TimelineStep) -> String {
             false => "delivered".to_owned(),
         },
         StepKind::Settled { outcome, .. } => format!("{outcome:?}"),
-        StepKind::Consumed { group, .. } => format!("consumed by {group}"),
+        StepKind::Consumed { group, outcome, .. } => match outcome {
+            GroupOutcome::Consumed => format!("consumed by {group}"),
+            other => format!("{} by {group}", other.name()),
+        },
         StepKind::Removed { reason, .. } => format!("removed: {reason:?}"),
         StepKind::DeadLetterWaits { .. } => "dead letter waits".to_owned(),
         StepKind::Dropped { reason, .. } => format!("dropped: {}", reason.name()),

@@ -190,9 +190,37 @@ fn times(since_ms: Option<u64>, until_ms: Option<u64>) -> Range<Millis> {
     Millis(since_ms.unwrap_or(0))..Millis(until_ms.unwrap_or(u64::MAX))
 }
 
-fn parse_id(id: &str) -> Option<Position> {
+pub(super) fn parse_id(id: &str) -> Option<Position> {
     let position = u64::from_str_radix(id.strip_prefix(ID_PREFIX)?, 16);
     position.ok().map(Position)
+}
+
+pub(super) fn settled_row(
+    message: &SettledMessage,
+    record: &Record<'_>,
+    body_bytes_max: usize,
+) -> MessageRow {
+    MessageRow {
+        id: Some(format!("{ID_PREFIX}{:x}", message.position.0)),
+        state: Some(FoundState::Settled),
+        settlement: Some(MessageSettlement {
+            at_ms: message.settled.0,
+            rejected: message.is_rejected,
+        }),
+        ..show::row(None, record, body_bytes_max)
+    }
+}
+
+/// With its record. `None` if it has left the history, or the queue is gone.
+pub(super) fn read_one(
+    handle: &ControlHandle,
+    queue: QueueId,
+    position: Position,
+) -> Result<Option<(SettledMessage, Vec<u8>)>, ControlError> {
+    let Ok(mut browser) = HistoryBrowser::open(handle, queue, times(None, None), position) else {
+        return Ok(None);
+    };
+    Ok(browser.next()?.filter(|(it, _)| it.position == position))
 }
 
 struct HistorySearch {
@@ -250,15 +278,7 @@ impl HistorySearch {
             self.examined += 1;
             let record = Record::decode(&record).ok();
             if let Some(record) = record.filter(|record| self.filter.matches(None, record)) {
-                found(MessageRow {
-                    id: Some(format!("{ID_PREFIX}{:x}", message.position.0)),
-                    state: Some(FoundState::Settled),
-                    settlement: Some(MessageSettlement {
-                        at_ms: message.settled.0,
-                        rejected: message.is_rejected,
-                    }),
-                    ..show::row(None, &record, self.body_bytes_max)
-                });
+                found(settled_row(&message, &record, self.body_bytes_max));
                 self.left -= 1;
             }
         }

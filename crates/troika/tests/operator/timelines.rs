@@ -121,6 +121,20 @@ fn a_replay_continues_the_timeline() {
          replayed orders, routed archive, stored archive"
     );
     server.process.end();
+    let (mut server, _) = start(dir);
+    let found = shown(dir, "trace m1 --timeline");
+    assert_eq!(found["timelines"].as_array().unwrap().len(), 1, "{found}");
+    assert_eq!(
+        outline(&found["timelines"][0]),
+        "published, acknowledged orders, replayed orders, (lead_began)"
+    );
+    let other = shown(
+        dir,
+        r#"policy set other ^orders$ {"max-length":9} --priority 1"#,
+    );
+    let warning = r#"the histories of these queues are deleted: \"orders\""#;
+    assert!(other.to_string().contains(warning), "{other}");
+    server.process.end();
 }
 
 #[test]

@@ -12,7 +12,8 @@ use crate::node::Node;
 use crate::per_shard::PerShard;
 use crate::shard_state::{Fact, LeaseChange, Placement, SettleReason, TransactionDecision};
 use crate::timeline::{
-    PlaceKey, PlaceState, PlaceStore, StepKind, StepOutcome, StepPlace, TimelineId,
+    GroupOutcome, PlaceKey, PlaceState, PlaceStore, RepublishCause, StepKind, StepOutcome,
+    StepPlace, Timeline, TimelineId,
 };
 use crate::topology::TopologyFact;
 
@@ -202,9 +203,13 @@ impl Node {
         for key in keys {
             let place = self.recorder.tracked.places.find(key);
             if let Some(place) = place.filter(|it| from.is_some() || it.client.is_some()) {
+                let (named, group) = (place.named(key), Arc::clone(&group.spec.name));
+                let timeline = self.recorder.timeline(place.timeline);
+                let outcome = timeline.map(|it| group_outcome(it, &named, &group));
                 let step = StepKind::Consumed {
-                    place: place.named(key),
-                    group: Arc::clone(&group.spec.name),
+                    place: named,
+                    group,
+                    outcome: outcome.unwrap_or(GroupOutcome::Consumed),
                 };
                 (self.recorder).note_since(place.timeline, place.since, None, step);
             }
@@ -254,6 +259,30 @@ impl Node {
             let (place, reason) = (Some(place), DropReason::Deleted);
             recorder.note(id, StepKind::Dropped { place, reason });
         }
+    }
+}
+
+/// What the earlier steps tell about a group that is done with the message in this place.
+fn group_outcome(timeline: &Timeline, place: &StepPlace, group: &str) -> GroupOutcome {
+    let mut steps = timeline.steps.iter().map(|step| &step.kind);
+    if !steps.any(|step| matches!(step, StepKind::Delivered { place: from, .. } if from == place)) {
+        return match timeline.late.is_none() && timeline.omitted_steps == 0 {
+            true => GroupOutcome::Skipped,
+            false => GroupOutcome::Consumed,
+        };
+    }
+    // The addresses of a group's retries and dead letters end with its name.
+    let is_own = |address: &str| {
+        address
+            .strip_suffix(group)
+            .is_some_and(|it| it.ends_with('%'))
+    };
+    let is_sent_back = steps.any(|step| {
+        matches!(step, StepKind::Republished { cause: RepublishCause::Retried, address, .. } if is_own(address))
+    });
+    match is_sent_back {
+        true => GroupOutcome::SentBack,
+        false => GroupOutcome::Consumed,
     }
 }
 

@@ -1,10 +1,16 @@
 //! Joins the parts of a timeline: those that different leads have recorded, and what was derived from stored copies.
 //! Parts belong together if they have a record in common.
 
-use api::timeline::{TimelineGap, TimelineGapKind, TimelineRow};
+use api::answer::FoundState;
+use api::timeline::{
+    TimelineGap, TimelineGapKind, TimelinePlace, TimelineRow, TimelineStepKind, TimelineStepRow,
+};
 
 /// Returns the timelines in the order of their first steps.
-pub(super) fn join(mut recorded: Vec<TimelineRow>, derived: Vec<TimelineRow>) -> Vec<TimelineRow> {
+pub(super) fn join(
+    mut recorded: Vec<TimelineRow>,
+    mut derived: Vec<TimelineRow>,
+) -> Vec<TimelineRow> {
     let start = |row: &TimelineRow| row.steps.first().map(|step| step.at_ms);
     // Each node lists the newest first.
     recorded.reverse();
@@ -16,6 +22,7 @@ pub(super) fn join(mut recorded: Vec<TimelineRow>, derived: Vec<TimelineRow>) ->
             None => joined.push(part),
         }
     }
+    derived.sort_by_key(start);
     for part in derived {
         match joined.iter_mut().find(|it| shares_record(it, &part)) {
             Some(known) => add_derived(known, part),
@@ -23,7 +30,19 @@ pub(super) fn join(mut recorded: Vec<TimelineRow>, derived: Vec<TimelineRow>) ->
         }
     }
     joined.sort_by_key(start);
+    joined.iter_mut().for_each(correct_groups);
     joined
+}
+
+/// An offset does not tell whether its group has skipped the message, or has failed.
+fn correct_groups(timeline: &mut TimelineRow) {
+    for known in &mut timeline.groups {
+        let last = timeline.steps.iter().rfind(|step| {
+            step.group.as_ref() == Some(&known.group)
+                && step.places.iter().any(|place| place.name == known.topic)
+        });
+        known.consumed &= last.is_none_or(|step| step.step != TimelineStepKind::Passed);
+    }
 }
 
 fn shares_record(one: &TimelineRow, other: &TimelineRow) -> bool {
@@ -59,12 +78,36 @@ fn add_derived(known: &mut TimelineRow, derived: TimelineRow) {
         let start = first.at_ms;
         let before = derived.steps.into_iter().filter(|step| step.at_ms < start);
         known.steps.splice(..0, before);
+    } else if known.steps.iter().all(|step| step.derived) {
+        add_derived_steps(known, derived.steps);
+        add_new(&mut known.records, derived.records);
     }
     add_new(&mut known.stored_in, derived.stored_in);
     known
         .groups
         .retain(|it| derived.groups.iter().all(|new| new.topic != it.topic));
     known.groups.extend(derived.groups);
+}
+
+/// The steps of another copy of the message. Those of their common past are known already.
+fn add_derived_steps(known: &mut TimelineRow, steps: Vec<TimelineStepRow>) {
+    for mut step in steps {
+        if step.step == TimelineStepKind::Replayed {
+            let mut places = known.stored_in.iter();
+            let history = places.find(|place| place.state == Some(FoundState::Settled));
+            step.places.extend(history.map(|place| TimelinePlace {
+                state: None,
+                ..place.clone()
+            }));
+        }
+        let is_same = |it: &TimelineStepRow| {
+            (it.at_ms, it.step, &it.places) == (step.at_ms, step.step, &step.places)
+        };
+        if !known.steps.iter().any(is_same) {
+            known.steps.push(step);
+        }
+    }
+    known.steps.sort_by_key(|step| step.at_ms);
 }
 
 fn add_new<T: PartialEq>(list: &mut Vec<T>, items: impl IntoIterator<Item = T>) {

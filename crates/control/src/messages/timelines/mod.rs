@@ -50,7 +50,7 @@ pub(crate) fn find(
     if request.searches_stored {
         let found = of_all_members(state, &request, &[])?;
         let joined = join::join(found.timelines.clone(), Vec::new());
-        request.searches_stored = joined.is_empty() || joined.iter().any(has_unknown_end);
+        request.searches_stored = joined.is_empty() || joined.iter().any(has_unknown_part);
         recorded = Some(found);
     }
     let mut stored = FoundTimelines::default();
@@ -74,13 +74,13 @@ pub(crate) fn find(
     })
 }
 
-/// Whether the message may still be stored although its timeline does not say so.
-fn has_unknown_end(timeline: &TimelineRow) -> bool {
+/// Whether the message may be stored where its timeline does not say so.
+fn has_unknown_part(timeline: &TimelineRow) -> bool {
     let mut gaps = timeline.gaps.iter();
     gaps.any(|it| {
         matches!(
             it.gap,
-            TimelineGapKind::LeadEnded | TimelineGapKind::Stopped
+            TimelineGapKind::LeadBegan | TimelineGapKind::LeadEnded | TimelineGapKind::Stopped
         )
     })
 }

@@ -7,8 +7,8 @@ use api::timeline::{
 use broker::drops::DropReason;
 use broker::id::MessageRef;
 use broker::timeline::{
-    ClientDescription, LateStart, NoRoute, PlaceStore, RepublishCause, StepClient, StepKind,
-    StepOutcome, StepPlace, Timeline, TimelineEnd, TimelineStep,
+    ClientDescription, GroupOutcome, LateStart, NoRoute, PlaceStore, RepublishCause, StepClient,
+    StepKind, StepOutcome, StepPlace, Timeline, TimelineEnd, TimelineStep,
 };
 use formats::language::StoredLanguage;
 
@@ -105,7 +105,10 @@ fn step(timeline: &Timeline, step: &TimelineStep) -> TimelineStepRow {
         StepKind::Refused { reason, .. } => row.reason = Some(reason.to_string()),
         StepKind::Delayed { until } => row.until_ms = Some(until.0),
         StepKind::Delivered { .. } | StepKind::Settled { .. } => row.took_ms = took_ms,
-        StepKind::Consumed { group, .. } => row.group = Some(group.to_string()),
+        StepKind::Consumed { group, outcome, .. } => {
+            row.group = Some(group.to_string());
+            row.reason = (*outcome != GroupOutcome::Consumed).then(|| outcome.name().to_owned());
+        }
         StepKind::Removed { reason, .. } => {
             row.reason = Some(DropReason::from(*reason).name().to_owned());
         }
@@ -157,7 +160,10 @@ fn kind(step: &StepKind) -> TimelineStepKind {
             StepOutcome::Deleted => Deleted,
             StepOutcome::Moved => Taken,
         },
-        StepKind::Consumed { .. } => Consumed,
+        StepKind::Consumed { outcome, .. } => match outcome {
+            GroupOutcome::Consumed => Consumed,
+            GroupOutcome::Skipped | GroupOutcome::SentBack => Passed,
+        },
         StepKind::Removed { .. } => Removed,
         StepKind::DeadLetterWaits { .. } => DeadLetterWaits,
         StepKind::Dropped { .. } => Dropped,

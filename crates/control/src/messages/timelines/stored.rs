@@ -1,5 +1,5 @@
 //! Derives from a stored message what needs no recording: its protocol, its arrival, its dead-letter history, its
-//! place, and the groups that have consumed it.
+//! place, its settlement, and the groups that have consumed it.
 
 use api::answer::{DeathRow, FoundState, MessageRow};
 use api::message_request::{FindRequest, MessageSelection};
@@ -9,11 +9,14 @@ use api::timeline::{
 };
 use broker::command_batch::Command;
 use broker::event::{CommandAnswer, Event};
-use broker::id::{MessageRef, PartitionId, Position, Token};
+use broker::id::{MessageRef, PartitionId, Position, QueueId, Token};
 use broker::record::Record;
 use broker::timeline::{LateStart, PlaceStore};
 use broker::topology::Topology;
+use declarations::rocketmq::topic::{DEAD_PREFIX, RETRY_PREFIX};
 use formats::identity::identity_of;
+use formats::replayed::REPLAY_PROPERTY;
+use formats::view::with_properties;
 use gateway::event_loop::Engine;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
@@ -24,7 +27,13 @@ use crate::error::ControlError;
 use crate::lists;
 use crate::messages::browse::{MessageBrowser, MessageStore};
 use crate::messages::selection::MessagePlace;
-use crate::messages::show;
+use crate::messages::{history, show};
+
+enum StoredPlace {
+    Present(MessageStore, Position),
+    /// In the history of the queue.
+    Settled(QueueId, Position),
+}
 
 pub(super) fn find(
     handle: &ControlHandle,
@@ -56,12 +65,12 @@ pub(super) fn find(
             let row: MessageRow = serde_json::from_value(row).expect("just encoded");
             match StoredMessageId::of(&row) {
                 Some(stored) => places.extend(place_of(&topology, &stored)?),
-                None => found.push(derive(&row)),
+                None => found.push(derive(&row, arrival_at(&row.exchange))),
             }
         }
     }
-    for (store, position) in places {
-        found.extend(read(handle, &topology, store, position)?);
+    for place in places {
+        found.extend(read(handle, &topology, place)?);
     }
     let mut rights = SearchRights::of(handle, &topology);
     let restrict = |row| visible::restrict(&mut rights, row);
@@ -76,10 +85,15 @@ pub(super) fn find(
 fn place_of(
     topology: &Topology,
     stored: &StoredMessageId,
-) -> Result<Option<(MessageStore, Position)>, ControlError> {
+) -> Result<Option<StoredPlace>, ControlError> {
+    let scope = lists::scope(topology, &stored.vhost).ok();
+    if let Some(position) = history::parse_id(&stored.id) {
+        let queue = scope.and_then(|scope| scope.queue(&stored.name));
+        return Ok(queue.map(|queue| StoredPlace::Settled(queue.id, position)));
+    }
     let invalid = || ControlError::Invalid(format!("\"{}\" is not the id of a row", stored.id));
     let place = MessagePlace::parse(&stored.id).ok_or_else(invalid)?;
-    let Ok(scope) = lists::scope(topology, &stored.vhost) else {
+    let Some(scope) = scope else {
         return Ok(None);
     };
     let store = match place.partition {
@@ -89,14 +103,11 @@ fn place_of(
             MessageStore::Partition(PartitionId { address, number })
         }),
     };
-    Ok(store.map(|store| (store, place.position)))
+    Ok(store.map(|store| StoredPlace::Present(store, place.position)))
 }
 
 /// Where topics have a record.
-fn locate(
-    handle: &ControlHandle,
-    message: MessageRef,
-) -> Result<Vec<(MessageStore, Position)>, ControlError> {
+fn locate(handle: &ControlHandle, message: MessageRef) -> Result<Vec<StoredPlace>, ControlError> {
     let token = Token(0);
     let events = ControlSession::open(handle)?.run(vec![Command::Locate { token, message }])?;
     let found = events.into_iter().flat_map(|event| match event {
@@ -107,7 +118,7 @@ fn locate(
         _ => Vec::new(),
     });
     Ok(Vec::from_iter(found.map(|it| {
-        (MessageStore::Partition(it.partition), it.position)
+        StoredPlace::Present(MessageStore::Partition(it.partition), it.position)
     })))
 }
 
@@ -115,22 +126,42 @@ fn locate(
 fn read(
     handle: &ControlHandle,
     topology: &Topology,
-    store: MessageStore,
-    position: Position,
+    place: StoredPlace,
 ) -> Result<Option<TimelineRow>, ControlError> {
-    let before = (position.0.checked_sub(1)).map(|before| store.place(Position(before)));
-    let message = match MessageBrowser::open(handle, store, before) {
-        Ok(mut browser) => browser.next()?.filter(|it| it.position == position),
-        // A queue that was deleted meanwhile, or one that belongs to a connection.
-        Err(_) => None,
+    let (store, position, settled, name, bytes) = match place {
+        StoredPlace::Present(store, position) => {
+            let before = (position.0.checked_sub(1)).map(|before| store.place(Position(before)));
+            let message = match MessageBrowser::open(handle, store, before) {
+                Ok(mut browser) => browser.next()?.filter(|it| it.position == position),
+                // A queue that was deleted meanwhile, or one that belongs to a connection.
+                Err(_) => None,
+            };
+            let Some(message) = message else {
+                return Ok(None);
+            };
+            (store, position, None, message.name, message.record)
+        }
+        StoredPlace::Settled(queue, position) => {
+            let Some((settled, bytes)) = history::read_one(handle, queue, position)? else {
+                return Ok(None);
+            };
+            let name = settled.message;
+            (
+                MessageStore::Queue(queue),
+                position,
+                Some(settled),
+                name,
+                bytes,
+            )
+        }
     };
-    let Some(message) = message else {
+    let Ok(record) = Record::decode(&bytes) else {
         return Ok(None);
     };
-    let Ok(record) = Record::decode(&message.record) else {
-        return Ok(None);
+    let mut row = match &settled {
+        Some(settled) => history::settled_row(settled, &record, 0),
+        None => show::row(Some(store.place(position)), &record, 0),
     };
-    let mut row = show::row(Some(store.place(position)), &record, 0);
     let vhost = topology.namespace_name(record.envelope.namespace);
     row.vhost = Some(Some(vhost.to_owned()));
     let (mut groups, mut is_exclusive) = (Vec::new(), false);
@@ -139,7 +170,9 @@ fn read(
             let queue = topology.queue_by_id(id).map(|queue| &queue.spec);
             is_exclusive = queue.is_some_and(|spec| spec.owner.is_some());
             row.queue = queue.map(|spec| spec.name.to_string());
-            show::add_state(handle, id, position, &mut row)?;
+            if settled.is_none() {
+                show::add_state(handle, id, position, &mut row)?;
+            }
             PlaceStore::Queue(id)
         }
         MessageStore::Partition(id) => {
@@ -150,23 +183,46 @@ fn read(
         }
     };
     let identity = identity_of(&record);
+    let names = [name].into_iter().chain(record.envelope.origin);
     let mut timeline = TimelineRow {
         message_id: identity.id.map(String::from),
         trace_id: identity.trace.map(|it| rows::trace_name(it.trace_id)),
-        records: vec![rows::record_name(message.name)],
+        records: names.map(rows::record_name).collect(),
         groups,
-        ..derive(&row)
+        ..derive(&row, arrival(&record))
     };
-    for place in &mut timeline.stored_in {
-        place.is_exclusive = is_exclusive;
+    let in_steps = timeline.steps.iter_mut().flat_map(|step| &mut step.places);
+    for place in timeline.stored_in.iter_mut().chain(in_steps) {
+        place.is_exclusive = is_exclusive && Some(&place.name) == row.queue.as_ref();
     }
-    if let Some(late) = handle.ask(WhyUnrecorded(message.name, message.record, store))? {
+    if let Some(late) = handle.ask(WhyUnrecorded(name, bytes, store))? {
         timeline.gaps = vec![rows::late_gap(late)];
     }
     Ok(Some(timeline))
 }
 
-fn derive(row: &MessageRow) -> TimelineRow {
+/// How a message has got its record, unless it is a dead letter.
+fn arrival(record: &Record<'_>) -> TimelineStepKind {
+    let mut is_replayed = false;
+    if record.envelope.origin.is_some() {
+        with_properties(record, &mut |properties| {
+            is_replayed = properties.property(REPLAY_PROPERTY).is_some();
+        });
+    }
+    match is_replayed {
+        true => TimelineStepKind::Replayed,
+        false => arrival_at(record.envelope.address),
+    }
+}
+
+fn arrival_at(address: &str) -> TimelineStepKind {
+    match address.starts_with(RETRY_PREFIX) || address.starts_with(DEAD_PREFIX) {
+        true => TimelineStepKind::Retried,
+        false => TimelineStepKind::Published,
+    }
+}
+
+fn derive(row: &MessageRow, arrival: TimelineStepKind) -> TimelineRow {
     let derived = |at_ms, step| TimelineStepRow {
         derived: true,
         ..TimelineStepRow::new(at_ms, step)
@@ -183,20 +239,35 @@ fn derive(row: &MessageRow) -> TimelineRow {
     steps.sort_by_key(|step| step.at_ms);
     // A dead letter has the time of its last death.
     if steps.is_empty() {
+        let protocol = row.protocol.clone();
+        let protocol = protocol.filter(|_| arrival != TimelineStepKind::Replayed);
         steps.push(TimelineStepRow {
             exchange: Some(row.exchange.clone()),
             routing_key: Some(row.routing_key.clone()),
-            client: row.protocol.clone().map(|protocol| TimelineClient {
+            client: protocol.map(|protocol| TimelineClient {
                 protocol: Some(protocol),
                 ..TimelineClient::default()
             }),
-            ..derived(row.received_ms, TimelineStepKind::Published)
+            ..derived(row.received_ms, arrival)
         });
     }
     steps.extend(row.delayed_until_ms.map(|until_ms| TimelineStepRow {
         until_ms: Some(until_ms),
         ..derived(row.received_ms, TimelineStepKind::Delayed)
     }));
+    if let Some((settlement, queue)) = row.settlement.zip(row.queue.clone()) {
+        let step = match settlement.rejected {
+            true => TimelineStepKind::Rejected,
+            false => TimelineStepKind::Acknowledged,
+        };
+        steps.push(TimelineStepRow {
+            places: vec![TimelinePlace {
+                name: queue,
+                ..TimelinePlace::default()
+            }],
+            ..derived(settlement.at_ms, step)
+        });
+    }
     let rocketmq = row.rocketmq.clone().unwrap_or_default();
     let name = row.queue.as_ref().or(row.topic.as_ref());
     let place = name.map(|name| TimelinePlace {
