@@ -1,5 +1,6 @@
 // When the cluster has changed its leader, for the marks in charts.
 
+import type { LeaderChangeRow } from './answers';
 import { loadCluster } from './cluster-requests';
 import { type Live, live } from './live.svelte';
 import { session } from './session.svelte';
@@ -18,7 +19,9 @@ async function ask(): Promise<Election[]> {
   const view = await loadCluster();
   isSingleNode = view === null;
   if (!view) return [];
-  const changes = view.status.leader_changes;
+  // The list is the leader's. If it begins with another one, that is whom the leader found when it started.
+  const isElection = ({ leader }: LeaderChangeRow, at: number) => at > 0 || leader === view.status.leader;
+  const changes = view.status.leader_changes.filter(isElection);
   return changes.flatMap(({ leader, seconds_ago: ago }) =>
     leader ? [{ time: view.time / 1000 - ago, leader }] : [],
   );

@@ -40,6 +40,7 @@ const DOUBTFUL = [
   'dead_lettered',
   'dead_letter_waits',
   'retried',
+  'passed',
   'awaits_room',
 ];
 
