@@ -172,7 +172,7 @@ fn an_erlang_term_that_cannot_be_read_is_refused_and_not_shown() {
         &format!("{{resource_servers, #{{{long} => []}}}}"),
     ] {
         let advanced = format!("[{{rabbitmq_auth_backend_oauth2, [{setting}]}}].");
-        let error = with_advanced(lines, &advanced).err().expect(setting);
+        let error = with_advanced(lines, &advanced).expect_err(setting);
         assert!(error.contains("is refused"), "{setting}: {error}");
         assert!(!error.contains("sesame"), "{error}");
     }
