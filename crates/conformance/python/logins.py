@@ -187,6 +187,9 @@ def user_ids(s, node, backends):
 def names_in_errors(s, node, service):
     _, text = node.troika("explain", "amq.topic", "--user", "nobody")
     s.check("troika user check" in text, f"explain: {text}")
+    everything = json.dumps({"configure": ".*", "write": ".*", "read": ".*"}).encode()
+    for path, body in [("/api/vhosts/other", b"{}"), (f"/api/permissions/other/{OPERATOR[0]}", everything)]:
+        s.check(node.http(path, OPERATOR, "PUT", body=body)[0] in (201, 204), path)
     upstream = json.dumps({"value": {"uri": "amqp:///other"}}).encode()
     status, text, _ = node.http("/api/parameters/federation-upstream/%2F/any", OPERATOR, "PUT", body=upstream)
     s.equal(201, status, text)

@@ -31,8 +31,9 @@ user_filter = "(&(mail=*@example.*)(|(uid=${{username}})(mail=${{username}})(uid
 
 
 @contextlib.contextmanager
-def server(s, urls, settings, password=SERVICE[1], timeout_ms=30_000):
+def server(s, urls, settings, password=SERVICE[1], timeout_ms=30_000, sections=""):
     text = f"logins.timeout_ms = 90000\n[logins.ldap]\nservers = {urls}\ntimeout_ms = {timeout_ms}\n{settings}{RIGHTS}"
+    text += sections
     with contextlib.closing(logins_brokers.troika(s, {"troika.toml": text, "password": f"{password}\n"})) as broker:
         yield broker.wait()
         s.check("s3cret" not in broker.output(), "a password is in the log")
@@ -83,7 +84,7 @@ def mistakes(s, slapd):
 
 def rules_of_activemq(s, slapd):
     rule = "[[activemq.authorization]]\nqueue = 'ann-1'\nadmin = ['developers']\n"
-    with server(s, [f"ldap://localhost:{slapd.port}"], f"{BY_PATTERN}\n{rule}") as broker:
+    with server(s, [f"ldap://localhost:{slapd.port}"], BY_PATTERN, sections=rule) as broker:
         for queue, expected in [("ann-1", "may configure"), ("ann-2", "may not configure")]:
             text = check(s, broker, "--queue", queue)
             s.check("activemq: " in text and expected in text, f"user check: {text}")

@@ -102,6 +102,8 @@ pub struct Chance {
     pub is_operator: bool,
     /// Whether an OpenWire client may be a network bridge.
     pub has_bridges: bool,
+    /// Whether a client may send its name as the user id. The namesake of a stored user may not.
+    pub has_own_user_ids: bool,
     last_number: u32,
 }
 
@@ -112,6 +114,7 @@ impl Chance {
             ids: SharedIds::default(),
             is_operator: false,
             has_bridges: true,
+            has_own_user_ids: true,
             last_number: 0,
         }
     }

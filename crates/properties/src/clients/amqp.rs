@@ -113,9 +113,10 @@ impl AmqpActor {
         }
         let (headers, user) = (headers.to_bytes(), self.user.clone());
         let user_id = chance.pick(&[&user, &user, &user, ABSENT_USER]);
+        let is_claimed = chance.one_in(2) && (chance.has_own_user_ids || user_id == ABSENT_USER);
         let properties = BasicProperties {
             headers: TableRef::parse(&headers).ok(),
-            user_id: chance.one_in(2).then_some(user_id.as_bytes()),
+            user_id: is_claimed.then_some(user_id.as_bytes()),
             ..chance.pick(&[PLAIN, PERSISTENT])
         };
         let channel = chance.pick(&[REQUESTS, REQUESTS, TRANSACTIONS]);

@@ -89,6 +89,8 @@ impl RightsRun {
         let mut run = RightsRun::begin_with(seed, None, Some(origin));
         (run.interfaces, run.actors.1) = (weighted(interfaces), &[]);
         run.chance.has_bridges = false;
+        run.chance.has_own_user_ids = false;
+        run.judge.has_namesakes = origin != RightsOrigin::Stored;
         run
     }
 

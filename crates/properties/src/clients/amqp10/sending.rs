@@ -166,7 +166,9 @@ impl Amqp10Actor {
         };
         message.properties.subject = address.subject.as_deref();
         match chance.below(8) {
-            0 | 1 => message.properties.user_id = Some(user.as_bytes()),
+            0 | 1 => {
+                message.properties.user_id = chance.has_own_user_ids.then_some(user.as_bytes())
+            }
             2 => message.properties.user_id = Some(ABSENT_USER.as_bytes()),
             3 => message.application_property = Some(("JMSXUserID", Value::String(ABSENT_USER))),
             // On a link with an address, it must not count.

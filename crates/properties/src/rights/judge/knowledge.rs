@@ -49,7 +49,8 @@ impl RightsJudge {
         }
         for (body, user) in &testimony.vouched {
             for mark in body_marks(body) {
-                if self.messages[mark].sender.user.name != user {
+                let is_withheld = self.has_namesakes && user.is_empty();
+                if self.messages[mark].sender.user.name != user && !is_withheld {
                     let text = format!(
                         "{who} is told that {user} has sent {}",
                         self.described(mark)

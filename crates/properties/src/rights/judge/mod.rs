@@ -130,6 +130,8 @@ struct MarkedMessage {
 
 #[derive(Default)]
 pub struct RightsJudge {
+    /// The users come from outside and have stored namesakes, so the server sends no name for them.
+    pub has_namesakes: bool,
     origins: BTreeMap<ObservedId, HolderOrigin>,
     /// The last state of every holder that has existed.
     holders: BTreeMap<ObservedId, ObservedHolder>,
