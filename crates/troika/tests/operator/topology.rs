@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use crate::bridges::{add_user, put, shovel};
+use crate::control::done;
 use crate::holding_consumer::HoldingConsumer;
 use crate::http::{GUEST, call, start};
 use crate::waiting::Polling;
@@ -65,7 +66,8 @@ fn a_user_sees_only_what_the_lists_show() {
     call(api, GUEST, "PUT", "/queues/%2F/q", r#"{"durable":true}"#);
     let local = shovel("from", "amqp://", "to");
     assert_eq!(put(api, GUEST, "shovel/%2F/planted", &local).status, 201);
-    let _consumer = HoldingConsumer::hold(dir.path(), "q", 0);
+    done(dir.path(), "send queue://q --body held");
+    let _consumer = HoldingConsumer::hold(dir.path(), "q", 1);
 
     let is_named = |node: &&Value| node["name"] != "";
     let polling = Polling::start();
