@@ -25,7 +25,7 @@ fn the_log_shows_the_server_and_its_clients() {
         format!("data directory: {}", data.display()),
         "configuration file: none".into(),
         "users from this machine only: admin, guest".into(),
-        " MB of memory".into(),
+        "B of memory and below 50 MB of free disk".into(),
     ] {
         assert!(start.contains(&part), "{part:?} is not in {start}");
     }
