@@ -96,7 +96,7 @@ pub(crate) fn write(message: &RecordedMessage, step: &TimelineStep, out: &mut Re
             span.text("messaging.destination.name", destination);
             let id = message.identity.id.as_deref();
             span.text("messaging.message.id", id.unwrap_or_default());
-            span.text("troika.vhost", &message.vhost);
+            span.text("troika.vhost", &message.namespace_name);
             place.iter().for_each(|place| describe_place(place, span));
             if kind != SpanKind::Internal {
                 describe_client(step, span);

@@ -57,7 +57,7 @@ impl ScriptedCollector {
         };
         let message = RecordedMessage {
             namespace: NamespaceId::default(),
-            vhost: "/".into(),
+            namespace_name: "/".into(),
             language: Language(1),
             address: "".into(),
             key: queue.into(),

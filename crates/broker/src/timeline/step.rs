@@ -15,7 +15,7 @@ const ALLOCATION_BYTES: usize = 24;
 pub struct RecordedMessage {
     pub namespace: NamespaceId,
     /// The name of the namespace.
-    pub vhost: Arc<str>,
+    pub namespace_name: Arc<str>,
     pub language: Language,
     pub address: Box<str>,
     pub key: Box<str>,

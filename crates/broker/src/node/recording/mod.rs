@@ -91,7 +91,7 @@ impl Node {
         let namespace = self.visible.namespace_by_id(envelope.namespace);
         let message = RecordedMessage {
             namespace: envelope.namespace,
-            vhost: namespace.map_or_else(Arc::default, |it| Arc::clone(&it.spec.name)),
+            namespace_name: namespace.map_or_else(Arc::default, |it| Arc::clone(&it.spec.name)),
             language: envelope.language,
             address: MessageIdentity::cut(envelope.address).into(),
             key: MessageIdentity::cut(envelope.key).into(),

@@ -194,7 +194,10 @@ impl WantedTimelines {
             || (identity.trace.iter()).any(|trace| Some(trace.trace_id) == self.trace_id)
             || (timeline.names()).any(|name| self.records.binary_search(&name).is_ok());
         is_named
-            && self.vhost.as_deref().is_none_or(|it| *message.vhost == *it)
+            && self
+                .vhost
+                .as_deref()
+                .is_none_or(|it| *message.namespace_name == *it)
             && self.queue.as_deref().is_none_or(is_in)
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn timeline(timeline: &Timeline) -> TimelineRow {
     let keys = identity.keys.as_deref().unwrap_or_default();
     let protocol = protocol(StoredLanguage::with_id(message.language));
     TimelineRow {
-        vhost: message.vhost.to_string(),
+        vhost: message.namespace_name.to_string(),
         protocol: protocol.map(|protocol| protocol.name().to_owned()),
         message_id: identity.id.as_deref().map(str::to_owned),
         correlation_id: identity.correlation_id.as_deref().map(str::to_owned),
