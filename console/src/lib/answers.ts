@@ -2664,7 +2664,7 @@ export interface TimelineRow {
   exchange: string;
   /** Empty if the timeline is complete. */
   gaps: TimelineGap[];
-  /** RocketMQ's groups, by their present offsets. */
+  /** RocketMQ's groups, by their present offsets and the steps. */
   groups: GroupConsumption[];
   /** RocketMQ's keys. */
   keys: string[];
@@ -2682,7 +2682,7 @@ export interface TimelineRow {
   vhost: string;
 }
 
-export type TimelineStepKind = "published" | "published_in_transaction" | "dead_lettered" | "moved" | "retried" | "committed" | "replayed" | "copied" | "routed" | "unroutable" | "refused" | "delayed" | "due" | "awaits_room" | "prepared" | "rolled_back" | "stored" | "delivered" | "redelivered" | "acknowledged" | "rejected" | "returned" | "timed_out" | "connection_lost" | "deleted" | "consumed" | "removed" | "dead_letter_waits" | "dropped" | "expired" | "taken";
+export type TimelineStepKind = "published" | "published_in_transaction" | "dead_lettered" | "moved" | "retried" | "committed" | "replayed" | "copied" | "routed" | "unroutable" | "refused" | "delayed" | "due" | "awaits_room" | "prepared" | "rolled_back" | "stored" | "delivered" | "redelivered" | "acknowledged" | "rejected" | "returned" | "timed_out" | "connection_lost" | "deleted" | "consumed" | "removed" | "dead_letter_waits" | "dropped" | "expired" | "taken" | "passed";
 
 export interface TimelineStepRow {
   at_ms: number;
@@ -2697,7 +2697,7 @@ export interface TimelineStepRow {
   more_places?: number;
   /** For `dead_lettered` to `copied`, the place that the message comes from. */
   places: TimelinePlace[];
-  /** For `unroutable`: `no_exchange`, `no_queue`, `no_bindings` or `no_match`. For `removed`, `dropped` and a derived `dead_lettered`: a reason of the metric of dropped messages. For `refused`: a text. */
+  /** For `unroutable`: `no_exchange`, `no_queue`, `no_bindings` or `no_match`. For `removed`, `dropped` and a derived `dead_lettered`: a reason of the metric of dropped messages. For `passed`: `skipped` or `sent_back`. For `refused`: a text. */
   reason?: string;
   routing_key?: string;
   step: TimelineStepKind;
