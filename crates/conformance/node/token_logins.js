@@ -31,7 +31,8 @@ function token(user, scopes) {
   return `${signed}.${sign('sha256', Buffer.from(signed), privateKey).toString('base64url')}`;
 }
 
-const logIn = async (password) => (await amqp.connect({ hostname, username: 'any', password })).close();
+/** With Nagle's algorithm, the client would take 0.1 s for each, and the server's timers would count, too. */
+const logIn = async (password) => (await amqp.connect({ hostname, username: 'any', password }, { noDelay: true })).close();
 
 /** In user and system mode, in ticks of 10 ms. */
 function cpuSeconds() {
