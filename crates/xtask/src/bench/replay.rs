@@ -67,8 +67,24 @@ fn grow_and_replay(plan: &BenchPlan, troika: &Path) -> Result<([f64; 2], [f64; 2
     let mut memory_mb = [0.0; 2];
     for (parts, memory_mb) in [1, 9].into_iter().zip(&mut memory_mb) {
         for _ in 0..parts {
-            load::send(&running, &WITH_HISTORY, messages, troika)?;
-            load::receive(&running, &WITH_HISTORY, messages, troika)?;
+            load::send(
+                &running,
+                &LoadShape {
+                    consumers: 0,
+                    ..WITH_HISTORY
+                },
+                messages,
+                troika,
+            )?;
+            load::receive(
+                &running,
+                &LoadShape {
+                    producers: 0,
+                    ..WITH_HISTORY
+                },
+                messages,
+                troika,
+            )?;
         }
         sleep(REST);
         *memory_mb = running.resident_bytes() as f64 / 1e6;
