@@ -464,7 +464,13 @@ pub trait Records {
         false
     }
 
-    /// The id of the message's trace, if that is sampled. While such messages are recorded, it is asked of each.
+    /// `false` if a record with a body of this size has no sampled trace. While such messages are recorded, it is asked
+    /// of each, and spares most their decoding.
+    fn may_be_sampled(&self, _record: &[u8], _body_bytes: u32) -> bool {
+        true
+    }
+
+    /// The id of the message's trace, if that is sampled.
     fn sampled_trace(&self, _record: &Record<'_>) -> Option<[u8; 16]> {
         None
     }

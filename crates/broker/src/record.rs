@@ -391,6 +391,15 @@ pub struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
+    /// Without decoding the record.
+    #[inline]
+    pub fn language_of(bytes: &[u8]) -> Option<Language> {
+        match bytes {
+            [MESSAGE_VERSION, _, _, language, ..] => Some(Language(*language)),
+            _ => None,
+        }
+    }
+
     /// Decodes a stored record. Allocates only for deaths and additional keys, which few messages
     /// have.
     pub fn decode(bytes: &'a [u8]) -> Result<Record<'a>, Undecodable> {

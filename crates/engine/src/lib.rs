@@ -155,6 +155,10 @@ impl Records for StoredRecords {
         Record::decode(record).is_ok_and(|record| formats::convert::may_inflate(&record))
     }
 
+    fn may_be_sampled(&self, record: &[u8], body_bytes: u32) -> bool {
+        formats::trace_context::may_be_sampled(record, body_bytes)
+    }
+
     fn sampled_trace(&self, record: &Record<'_>) -> Option<[u8; 16]> {
         formats::identity::sampled_trace(record)
     }

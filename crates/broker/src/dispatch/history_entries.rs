@@ -18,6 +18,7 @@ use crate::record::Record;
 use crate::shard_state::{EntryLookup, Fact, QueueHistoryFact, SettleReason, ShardState};
 
 impl DeliveryStep<'_> {
+    #[inline(never)]
     pub fn remember_for_history(
         &self,
         queue: &mut QueueDispatch,

@@ -422,6 +422,12 @@ impl TimelineRecorder {
         self.tracked.records.get(&record).copied()
     }
 
+    /// A record that is not packed has only place 0.
+    #[inline]
+    pub(crate) fn timeline_at(&self, record: MessageRef, place: u16) -> Option<TimelineId> {
+        (self.timeline_of(record)).or_else(|| self.tracked.packed.get(&(record, place)).copied())
+    }
+
     /// The timelines of the messages at these places of a record. One that is not packed has only place 0.
     #[inline]
     pub(crate) fn timelines_in(

@@ -69,7 +69,7 @@ impl<'a> TraceContext<'a> {
 
 /// The context of a message if it is sampled; of a packed record, that of its first sampled message.
 ///
-/// It runs for every message, so it decodes only those in whose bytes a sampled value follows the name.
+/// It decodes only the messages in whose bytes a sampled value follows the name.
 #[inline]
 pub fn sampled<'a>(record: &Record<'a>) -> Option<TraceContext<'a>> {
     let Range { start, end } = record.envelope.body;
@@ -77,18 +77,38 @@ pub fn sampled<'a>(record: &Record<'a>) -> Option<TraceContext<'a>> {
         record.native.get(..start as usize)?,
         record.native.get(end as usize..)?,
     );
-    let may_be = match StoredLanguage::of(record) {
-        _ if record.envelope.is_packed => may_be_sampled(record.native, &FINDERS.standard),
-        StoredLanguage::Amqp | StoredLanguage::Amqp10 | StoredLanguage::Mqtt => {
-            may_be_sampled(before, &FINDERS.standard)
-        }
-        StoredLanguage::Openwire => may_be_sampled(after, &FINDERS.standard),
-        StoredLanguage::Rocketmq => {
-            may_be_sampled(after, &FINDERS.standard) || may_be_sampled(after, &FINDERS.rocketmq)
-        }
-        StoredLanguage::Note => false,
+    let may_be = match record.envelope.is_packed {
+        true => has_sampled_value(record.native, &FINDERS.standard),
+        false => has_sampled_beside_body(StoredLanguage::of(record), before, after),
     };
     if may_be { decode_sampled(record) } else { None }
+}
+
+/// `false` only if [`sampled`] finds nothing in this record, which is not packed. It does not decode the record: what
+/// is not its body is within as many bytes at its start or at its end.
+#[inline]
+pub fn may_be_sampled(record: &[u8], body_bytes: u32) -> bool {
+    let others = record.len().checked_sub(body_bytes as usize);
+    let Some((language, others)) = Record::language_of(record).zip(others) else {
+        return true;
+    };
+    let (start, end) = (&record[..others], &record[body_bytes as usize..]);
+    has_sampled_beside_body(StoredLanguage::with_id(language), start, end)
+}
+
+#[inline]
+fn has_sampled_beside_body(language: StoredLanguage, before: &[u8], after: &[u8]) -> bool {
+    match language {
+        StoredLanguage::Amqp | StoredLanguage::Amqp10 | StoredLanguage::Mqtt => {
+            has_sampled_value(before, &FINDERS.standard)
+        }
+        StoredLanguage::Openwire => has_sampled_value(after, &FINDERS.standard),
+        StoredLanguage::Rocketmq => {
+            has_sampled_value(after, &FINDERS.standard)
+                || has_sampled_value(after, &FINDERS.rocketmq)
+        }
+        StoredLanguage::Note => false,
+    }
 }
 
 #[cold]
@@ -98,7 +118,7 @@ fn decode_sampled<'a>(record: &Record<'a>) -> Option<TraceContext<'a>> {
         return context_of(record).filter(is_sampled);
     }
     PackedMessages::of(record, 0)
-        .filter(|message| may_be_sampled(message, &FINDERS.standard))
+        .filter(|message| has_sampled_value(message, &FINDERS.standard))
         .filter_map(|message| of_amqp10(&Message::scan(message).ok()?))
         .find(is_sampled)
 }
@@ -113,7 +133,7 @@ static FINDERS: LazyLock<NameFinders> = LazyLock::new(|| NameFinders {
     rocketmq: Finder::new(ROCKETMQ_CONTEXT),
 });
 
-fn may_be_sampled(mut bytes: &[u8], name: &Finder<'_>) -> bool {
+fn has_sampled_value(mut bytes: &[u8], name: &Finder<'_>) -> bool {
     while bytes.len() > TraceParent::TEXT_BYTES
         && let Some(at) = name.find(bytes)
     {

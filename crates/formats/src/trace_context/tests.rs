@@ -185,6 +185,8 @@ fn check(sample: &RecordSample, parent: &str, story: &str) {
     assert_eq!(found, (parent, Some(STATE), Some(BAGS)), "{story}");
     let expected = Some(context).filter(|_| parent == SAMPLED);
     assert_eq!(sampled(&record), expected, "{story}");
+    let may_be = may_be_sampled(&record.to_bytes(), record.body().len() as u32);
+    assert!(may_be || expected.is_none(), "{story}");
 }
 
 /// An instrumentation finds texts among the application's properties.

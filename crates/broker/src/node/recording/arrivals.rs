@@ -39,7 +39,15 @@ impl Node {
         }
         let (shard, copy) = first.expect("a published message has a copy");
         let (records, in_transaction) = (cx.records, cx.transaction.is_some());
-        let Ok(record) = Record::decode(cx.writes[shard].record(copy)) else {
+        let summary = cx.writes[shard].head(copy).summary;
+        let bytes = cx.writes[shard].record(copy);
+        if self.recorder.choice.is_empty()
+            && !summary.flags.is_packed()
+            && !records.may_be_sampled(bytes, summary.body_size)
+        {
+            return false;
+        }
+        let Ok(record) = Record::decode(bytes) else {
             return false;
         };
         is_named |= !is_placed && (self.recorder.choice).names_key(&self.planned, &record.envelope);

@@ -57,7 +57,7 @@ impl Node {
     #[inline]
     fn record_delivery(&mut self, delivery: &Delivery, records: &dyn Records) {
         let (message, at) = (delivery.message, delivery.packed_at);
-        let known = self.recorder.timelines_in(message, at..at + 1).next();
+        let known = self.recorder.timeline_at(message, at);
         if known.is_none() && self.recorder.late_start(message).is_none()
             || self
                 .shard(delivery.queue)
@@ -67,7 +67,7 @@ impl Node {
             return;
         }
         let key = (PlaceStore::Queue(delivery.queue), delivery.position);
-        let id = known.map(|(_, id)| id).or_else(|| {
+        let id = known.or_else(|| {
             let bytes = records.record(message)?;
             let record = Record::decode_in(bytes, delivery.queue).ok()?;
             self.adopt((message, &record), (delivery.session, key.0), records)
@@ -213,11 +213,17 @@ impl Node {
         (queue, positions): (QueueId, &[Position]),
         outcome: &DeliveryOutcome,
     ) {
-        if self.recorder.tracked.places.is_empty() {
-            return;
-        }
+        let store = PlaceStore::Queue(queue);
+        // It spares most positions their lookup.
+        let mut unfollowed = Position(0)..Position(0);
         for position in positions {
-            let key = (PlaceStore::Queue(queue), *position);
+            if unfollowed.contains(position) {
+                continue;
+            }
+            let key = (store, *position);
+            let end = (store, Position(u64::MAX));
+            let (_, next) = (self.recorder.tracked.places.between(key..end).next()).unwrap_or(end);
+            unfollowed = *position..next;
             let Some(place) = self.recorder.tracked.places.find(key) else {
                 continue;
             };
