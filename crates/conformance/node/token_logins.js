@@ -32,7 +32,8 @@ function token(user, scopes) {
 }
 
 /** With Nagle's algorithm, the client would take 0.1 s for each, and the server's timers would count, too. */
-const logIn = async (password) => (await amqp.connect({ hostname, username: 'any', password }, { noDelay: true })).close();
+const SOCKET = { noDelay: true };
+const logIn = async (password) => (await amqp.connect({ hostname, username: 'any', password }, SOCKET)).close();
 
 /** In user and system mode, in ticks of 10 ms. */
 function cpuSeconds() {
