@@ -283,7 +283,13 @@ fn one(
     let is_timed = case
         .suite()
         .is_some_and(|suite| suite.name() == "amqp091-go");
-    let _memory = (is_timed && !case.is_through_follower).then(|| MemoryDir::link(dir));
+    let memory = (is_timed && !case.is_through_follower).then(|| MemoryDir::link(dir));
+    let memory = memory.flatten();
+    let binary = &MemoryDir::program(memory.as_ref(), binary);
+    if is_timed {
+        // A suite has a thread of its own, whose programs inherit this. Only root may raise its priority.
+        let _ = rustix::process::nice(-10);
+    }
     let mut server = match &options.peer {
         Some(peer) => ServerUnderTest::Peer(peer.clone()),
         None => troika(binary, dir, case)?,
@@ -298,7 +304,7 @@ fn one(
         }
         (CaseKind::Suite(suite), _) => {
             let authorities = Authorities::create(binary, dir)?;
-            suite.run(server.network(), &authorities)
+            suite.run(server.network(), &authorities, memory.as_ref())
         }
         (
             CaseKind::NeverLose(load),

@@ -14,6 +14,7 @@ use crate::process;
 use crate::program::RunningProgram;
 use crate::toolchain::{self, ScenarioNeed, system};
 use install::InstalledSuite;
+use memory_dir::MemoryDir;
 
 /// The server's configuration for the suites: their users, all mechanisms that they test, and the
 /// virtual hosts that some of them expect.
@@ -341,16 +342,24 @@ impl PackageSuite {
         &self,
         network: Option<&NamespacePair>,
         authorities: &Authorities,
+        memory: Option<&MemoryDir>,
     ) -> Result<String, String> {
         let network = network.ok_or("a suite needs a server in its own network")?;
         let (mut tests, mut failures) = (0, Vec::new());
-        for mut command in self.commands(&self.install()?)? {
+        let mut installed = self.install()?;
+        for program in &mut installed.programs {
+            *program = MemoryDir::program(memory, program);
+        }
+        for mut command in self.commands(&installed)? {
             authorities.set(&mut command);
             let mut running = RunningProgram::start(network.at_server(command), ends_a_test)?;
             if !running.finish() {
-                // The runners name the failed tests anywhere in their output.
-                let failed = running.output.iter().filter(|line| has_failed(line));
-                failures.extend(failed.cloned());
+                // The runners name the failed tests anywhere in their output. Go says why in the line before.
+                let failed = running
+                    .output
+                    .windows(2)
+                    .filter(|lines| has_failed(&lines[1]));
+                failures.extend(failed.flatten().cloned());
                 failures.push(running.tail());
             }
             tests += running.output.iter().map(|line| passed(line)).sum::<u32>();
