@@ -15,8 +15,8 @@ pub struct ExtFields<'a> {
 
 #[derive(Clone, Copy, Debug)]
 enum ExtFieldsForm<'a> {
-    /// The text of the JSON object, including its braces.
-    Json(&'a str),
+    /// The text of the JSON object, including its braces, and the [lengths](length_bit) of its keys.
+    Json(&'a str, u32),
     /// `i16 keyLen, key, i32 valueLen, value`, repeated.
     Binary(&'a [u8]),
 }
@@ -55,8 +55,9 @@ impl<'a> ExtFields<'a> {
         }
         let start = lexer.at();
         lexer.bump();
-        let mut count = 0;
-        while lexer.next_key()?.is_some() {
+        let (mut count, mut lengths) = (0, 0);
+        while let Some(key) = lexer.next_key()? {
+            lengths |= length_bit(&key);
             lexer.skip_value()?;
             count += 1;
             if count > fields_max {
@@ -64,7 +65,7 @@ impl<'a> ExtFields<'a> {
             }
         }
         Ok(Self {
-            form: ExtFieldsForm::Json(lexer.since(start)),
+            form: ExtFieldsForm::Json(lexer.since(start), lengths),
         })
     }
 
@@ -72,7 +73,7 @@ impl<'a> ExtFields<'a> {
     /// values in the binary form, are omitted, as in Java.
     pub fn iter(&self) -> ExtFieldsIter<'a> {
         match self.form {
-            ExtFieldsForm::Json(text) => {
+            ExtFieldsForm::Json(text, _) => {
                 let mut lexer = JsonLexer::new(text);
                 // The brace was checked when the frame was decoded.
                 let _ = lexer.expect(b'{');
@@ -88,11 +89,15 @@ impl<'a> ExtFields<'a> {
 
     /// The last value of a key. It scans all fields; to read several fields, parse a typed header.
     pub fn get(&self, key: &str) -> Option<Cow<'a, str>> {
-        let ExtFieldsForm::Binary(bytes) = self.form else {
-            let found = self.iter().filter(|(name, _)| name == key).last();
-            return found.map(|(_, value)| value);
+        // Every request is searched for an access key, so the other fields are seldom decoded.
+        let bytes = match self.form {
+            ExtFieldsForm::Binary(bytes) => bytes,
+            ExtFieldsForm::Json(_, lengths) if lengths & length_bit(key) == 0 => return None,
+            ExtFieldsForm::Json(..) => {
+                let found = self.iter().filter(|(name, _)| name == key).last();
+                return found.map(|(_, value)| value);
+            }
         };
-        // Every request is searched for an access key, so the other fields are not decoded.
         let mut cursor = RemotingReader::new(bytes);
         let fields = std::iter::from_fn(|| next_binary(&mut cursor));
         let found = fields.filter(|(name, _)| *name == key.as_bytes()).last();
@@ -141,6 +146,11 @@ impl<'a> Iterator for ExtFieldsIter<'a> {
             }
         }
     }
+}
+
+/// Most keys of a send have one letter.
+fn length_bit(key: &str) -> u32 {
+    1 << key.len().min(31)
 }
 
 fn next_binary<'a>(cursor: &mut RemotingReader<'a>) -> Option<(&'a [u8], &'a [u8])> {

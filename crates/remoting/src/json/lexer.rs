@@ -3,9 +3,19 @@
 use std::borrow::Cow;
 
 use super::JsonError;
+use super::search::first_stop;
 
 /// Maximum nesting of a skipped value. Skipping does not recurse, so the limit only refuses abuse.
 const SKIPPED_DEPTH_MAX: usize = 64;
+
+/// Space for the rest of a string with escapes. The properties of most messages fit.
+const ESCAPED_BYTES_EXPECTED: usize = 256;
+
+/// The position of the next quote or backslash.
+#[inline(always)]
+fn string_stop(bytes: &[u8], quote: u8) -> Option<usize> {
+    first_stop(bytes, [quote, b'\\'], 0)
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct JsonLexer<'a> {
@@ -153,13 +163,11 @@ impl<'a> JsonLexer<'a> {
     }
 
     /// A quoted string. The lexer is at the opening quote.
+    #[inline]
     pub(crate) fn string(&mut self, quote: u8) -> Result<Cow<'a, str>, JsonError> {
         let start = self.at + 1;
         let rest = self.text.get(start..).unwrap_or_default();
-        let stop = rest
-            .bytes()
-            .position(|byte| byte == quote || byte == b'\\')
-            .ok_or(JsonError::Cut)?;
+        let stop = string_stop(rest.as_bytes(), quote).ok_or(JsonError::Cut)?;
         // A quote or backslash is a whole character, so the cut is at a character boundary.
         let head = rest.get(..stop).unwrap_or_default();
         self.at = start + stop;
@@ -171,18 +179,20 @@ impl<'a> JsonLexer<'a> {
     }
 
     /// The rest of a string, from its first backslash.
+    #[inline(never)]
     fn escaped(&mut self, head: &str, quote: u8) -> Result<String, JsonError> {
-        let mut owned = String::with_capacity(head.len() + 16);
+        let mut owned = String::with_capacity(head.len() + ESCAPED_BYTES_EXPECTED);
         owned.push_str(head);
         loop {
             let rest = self.text.get(self.at..).unwrap_or_default();
-            let stop = rest
-                .bytes()
-                .position(|byte| byte == quote || byte == b'\\')
-                .ok_or(JsonError::Cut)?;
+            let stop = string_stop(rest.as_bytes(), quote).ok_or(JsonError::Cut)?;
             owned.push_str(rest.get(..stop).unwrap_or_default());
             self.at += stop + 1;
             if rest.as_bytes().get(stop) == Some(&quote) {
+                // A body may have many short strings.
+                if owned.capacity() > 4 * owned.len() {
+                    owned.shrink_to_fit();
+                }
                 return Ok(owned);
             }
             let one = self.escape()?;
@@ -195,10 +205,7 @@ impl<'a> JsonLexer<'a> {
         self.at += 1;
         loop {
             let rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
-            let stop = rest
-                .iter()
-                .position(|byte| *byte == quote || *byte == b'\\')
-                .ok_or(JsonError::Cut)?;
+            let stop = string_stop(rest, quote).ok_or(JsonError::Cut)?;
             self.at += stop + 1;
             if rest.get(stop) == Some(&quote) {
                 return Ok(());
@@ -235,13 +242,13 @@ impl<'a> JsonLexer<'a> {
         })
     }
 
+    #[inline(always)]
     fn hex(&mut self, digits: usize) -> Option<u32> {
-        let text = self.text.get(self.at..self.at + digits)?;
-        if !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return None;
-        }
+        let text = self.text.as_bytes().get(self.at..self.at + digits)?;
+        let add = |value: u32, byte: &u8| Some(value << 4 | char::from(*byte).to_digit(16)?);
+        let value = text.iter().try_fold(0, add)?;
         self.at += digits;
-        u32::from_str_radix(text, 16).ok()
+        Some(value)
     }
 
     fn surrogate(&mut self, unit: u32) -> char {

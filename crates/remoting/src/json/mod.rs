@@ -8,6 +8,7 @@
 //! read and never written.
 
 mod lexer;
+mod search;
 mod typed;
 mod value;
 mod writer;

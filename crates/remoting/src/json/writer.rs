@@ -1,5 +1,6 @@
 //! Writes JSON text.
 
+use super::search::first_stop;
 use crate::java::{Decimal, append_double};
 
 /// The dialect to write.
@@ -129,7 +130,7 @@ pub(crate) fn append_quoted(text: &str, out: &mut Vec<u8>) {
     let mut rest = text;
     // Only ASCII control characters, quotes, backslashes and some characters that start with one of
     // two bytes need an escape.
-    while let Some(at) = rest.bytes().position(may_need_escape) {
+    while let Some(at) = first_stop(rest.as_bytes(), MAY_NEED_ESCAPE, b' ') {
         let (plain, tail) = rest.split_at_checked(at).unwrap_or((rest, ""));
         out.extend_from_slice(plain.as_bytes());
         let mut letters = tail.chars();
@@ -144,9 +145,7 @@ pub(crate) fn append_quoted(text: &str, out: &mut Vec<u8>) {
 
 /// 0xc2 starts U+0080–009F, 0xe2 starts U+2028 and U+2029. Most other characters with these first
 /// bytes need no escape.
-fn may_need_escape(byte: u8) -> bool {
-    byte < b' ' || matches!(byte, b'"' | b'\\' | 0x7f | 0xc2 | 0xe2)
-}
+const MAY_NEED_ESCAPE: [u8; 5] = [b'"', b'\\', 0x7f, 0xc2, 0xe2];
 
 fn append_letter(letter: char, out: &mut Vec<u8>) {
     if append_short_escape(letter, out) {
