@@ -3,17 +3,19 @@
 //! fit.
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
 use amqp::AmqpValueRef;
 use amqp10::Message;
 use broker::record::Record;
+use memchr::memmem::Finder;
 
-use super::{
-    BAGGAGE, FINDERS, ROCKETMQ_CONTEXT, TRACEPARENT, TRACESTATE, TraceContext, TraceParent,
-};
+use super::{BAGGAGE, ROCKETMQ_CONTEXT, TRACEPARENT, TRACESTATE, TraceContext, TraceParent};
 use crate::convert::PortableValue;
 
 const NAMES: [&str; 3] = [TRACEPARENT, TRACESTATE, BAGGAGE];
+
+static PARENT_NAME: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(TRACEPARENT));
 
 type PortableProperties<'a> = Vec<(Cow<'a, str>, PortableValue<'a>)>;
 
@@ -39,7 +41,7 @@ pub(crate) fn of_scanned<'a>(
     if head.len() <= TraceParent::TEXT_BYTES {
         return None;
     }
-    FINDERS.standard.find(head)?;
+    PARENT_NAME.find(head)?;
     super::of_amqp10(message)
 }
 

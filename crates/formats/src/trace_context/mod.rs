@@ -17,13 +17,11 @@ mod parent;
 pub(crate) mod tests;
 
 use std::ops::Range;
-use std::sync::LazyLock;
 
 use amqp::{AmqpValueRef, PropertiesRef};
 use amqp10::{Map, Message, Value};
 use broker::record::Record;
 use broker::streams::PackedMessages;
-use memchr::memmem::Finder;
 use openwire::CanonicalMessageRef;
 use openwire::primitive::{OpenwireValueRef, PrimitiveLimits};
 use remoting::message::RemotingRecord;
@@ -39,9 +37,6 @@ pub const BAGGAGE: &str = "baggage";
 const ROCKETMQ_CONTEXT: &str = "TRACE_CONTEXT";
 /// The annotation in which Qpid's clients have a map with the context.
 const QPID_CONTEXT: &str = "x-opt-qpid-tracestate";
-
-/// Between a name and its value, each format has at most a type and a length of four bytes.
-const GAP_BYTES_MAX: usize = 5;
 
 /// The context of a message, sampled or not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,7 +64,7 @@ impl<'a> TraceContext<'a> {
 
 /// The context of a message if it is sampled; of a packed record, that of its first sampled message.
 ///
-/// It decodes only the messages in whose bytes a sampled value follows the name.
+/// It decodes only the messages whose bytes have the pattern of a sampled value.
 #[inline]
 pub fn sampled<'a>(record: &Record<'a>) -> Option<TraceContext<'a>> {
     let Range { start, end } = record.envelope.body;
@@ -78,7 +73,7 @@ pub fn sampled<'a>(record: &Record<'a>) -> Option<TraceContext<'a>> {
         record.native.get(end as usize..)?,
     );
     let may_be = match record.envelope.is_packed {
-        true => has_sampled_value(record.native, &FINDERS.standard),
+        true => TraceParent::seems_sampled_in(record.native),
         false => has_sampled_beside_body(StoredLanguage::of(record), before, after),
     };
     if may_be { decode_sampled(record) } else { None }
@@ -100,13 +95,9 @@ pub fn may_be_sampled(record: &[u8], body_bytes: u32) -> bool {
 fn has_sampled_beside_body(language: StoredLanguage, before: &[u8], after: &[u8]) -> bool {
     match language {
         StoredLanguage::Amqp | StoredLanguage::Amqp10 | StoredLanguage::Mqtt => {
-            has_sampled_value(before, &FINDERS.standard)
+            TraceParent::seems_sampled_in(before)
         }
-        StoredLanguage::Openwire => has_sampled_value(after, &FINDERS.standard),
-        StoredLanguage::Rocketmq => {
-            has_sampled_value(after, &FINDERS.standard)
-                || has_sampled_value(after, &FINDERS.rocketmq)
-        }
+        StoredLanguage::Openwire | StoredLanguage::Rocketmq => TraceParent::seems_sampled_in(after),
         StoredLanguage::Note => false,
     }
 }
@@ -118,32 +109,9 @@ fn decode_sampled<'a>(record: &Record<'a>) -> Option<TraceContext<'a>> {
         return context_of(record).filter(is_sampled);
     }
     PackedMessages::of(record, 0)
-        .filter(|message| has_sampled_value(message, &FINDERS.standard))
+        .filter(|message| TraceParent::seems_sampled_in(message))
         .filter_map(|message| of_amqp10(&Message::scan(message).ok()?))
         .find(is_sampled)
-}
-
-struct NameFinders {
-    standard: Finder<'static>,
-    rocketmq: Finder<'static>,
-}
-
-static FINDERS: LazyLock<NameFinders> = LazyLock::new(|| NameFinders {
-    standard: Finder::new(TRACEPARENT),
-    rocketmq: Finder::new(ROCKETMQ_CONTEXT),
-});
-
-fn has_sampled_value(mut bytes: &[u8], name: &Finder<'_>) -> bool {
-    while bytes.len() > TraceParent::TEXT_BYTES
-        && let Some(at) = name.find(bytes)
-    {
-        bytes = &bytes[at + name.needle().len()..];
-        let value_at = |gap| bytes.get(gap..).is_some_and(TraceParent::looks_sampled);
-        if (1..=GAP_BYTES_MAX).any(value_at) {
-            return true;
-        }
-    }
-    false
 }
 
 /// The context of one message. `None` if it has no valid `traceparent`.

@@ -41,13 +41,30 @@ impl TraceParent {
         self.flags & Self::SAMPLED != 0
     }
 
-    /// True for all bytes that begin with a sampled value, and for few others.
+    /// True for all bytes that contain a sampled value, and for few others: it looks for three dashes and an odd digit
+    /// at their distances. The compiler tests a block of places at once.
     #[inline]
-    pub(super) fn looks_sampled(bytes: &[u8]) -> bool {
-        bytes.first_chunk().is_some_and(|text: &[u8; 55]| {
-            let is_odd = |digit: u8| digit & Self::SAMPLED != 0;
-            text[52] == b'-' && text[35] == b'-' && digit(text[54]).is_some_and(is_odd)
-        })
+    pub(super) fn seems_sampled_in(bytes: &[u8]) -> bool {
+        const BLOCK: usize = 16;
+        /// From the first dash to the last digit.
+        const SPAN: usize = TraceParent::TEXT_BYTES - 2;
+        let begins_at = |bytes: &[u8], at: usize| {
+            let dashes = (bytes[at] ^ b'-') | (bytes[at + 33] ^ b'-') | (bytes[at + 50] ^ b'-');
+            // The lowest bit of a letter is the opposite of that of its value.
+            let digit = bytes[at + 52] ^ (bytes[at + 52] >> 6);
+            dashes | (!digit & Self::SAMPLED) == 0
+        };
+        let begins_in = |block: &[u8; SPAN + BLOCK - 1]| {
+            (0..BLOCK).fold(false, |found, at| found | begins_at(block, at))
+        };
+        let Some(last) = bytes.last_chunk() else {
+            return bytes.windows(SPAN).any(|window| begins_at(window, 0));
+        };
+        let starts = (0..bytes.len()).step_by(BLOCK);
+        begins_in(last)
+            || starts
+                .map_while(|at| bytes[at..].first_chunk())
+                .any(begins_in)
     }
 }
 

@@ -346,7 +346,9 @@ fn random_parents_round_trip_and_no_other_text_has_their_meaning() {
         };
         let mut text = parent.to_string().into_bytes();
         assert_eq!(TraceParent::parse(&text), Some(parent));
-        assert_eq!(TraceParent::looks_sampled(&text), parent.is_sampled());
+        let [before, after] = [(); 2].map(|()| vec![b'1'; random() as usize % 40]);
+        let within = [before, text.clone(), after].concat();
+        assert_eq!(TraceParent::seems_sampled_in(&within), parent.is_sampled());
         text[2 + random() as usize % 53] = random() as u8;
         if let Some(changed) = TraceParent::parse(&text) {
             assert_eq!(changed.to_string().as_bytes(), text);
