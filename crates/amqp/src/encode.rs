@@ -40,10 +40,11 @@ pub fn content(
     frame_max: FrameMax,
 ) {
     frame(out, FrameKind::Method, channel, |out| method.encode(out));
-    header_and_body(out, channel, properties, body, frame_max);
+    content_header(out, channel, properties, body.len());
+    body_frames(out, channel, body, frame_max);
 }
 
-/// Appends basic.deliver with its content, from names as they are stored.
+/// Appends basic.deliver with its content header, from names as they are stored. The body's frames must follow.
 ///
 /// `properties` is as in [`content`]. `consumer_tag`, `exchange` and `routing_key` are UTF-8 of at
 /// most 255 octets.
@@ -56,14 +57,12 @@ pub fn encode_deliver(
     exchange: &[u8],
     routing_key: &[u8],
     properties: &[u8],
-    body: &[u8],
-    frame_max: FrameMax,
+    body_bytes: usize,
 ) {
     const FIXED: usize = 16;
     let names = consumer_tag.len() + exchange.len() + routing_key.len();
-    // Room for three frames and the fixed fields of method and header. More body frames may grow
-    // the buffer once more.
-    out.reserve(FIXED * 2 + 3 * FRAME_OVERHEAD + names + properties.len() + body.len());
+    // Room for two frames and the fixed fields of method and header.
+    out.reserve(FIXED * 2 + 2 * FRAME_OVERHEAD + names + properties.len());
     frame(out, FrameKind::Method, channel, |out| {
         out.extend_from_slice(&[0, CLASS_BASIC as u8, 0, 60]);
         write_short(out, consumer_tag);
@@ -72,7 +71,29 @@ pub fn encode_deliver(
         write_short(out, exchange);
         write_short(out, routing_key);
     });
-    header_and_body(out, channel, properties, body, frame_max);
+    content_header(out, channel, properties, body_bytes);
+}
+
+/// Appends a body in as few frames as the limit allows. An empty body has no frame.
+#[inline]
+pub fn body_frames(out: &mut Vec<u8>, channel: ChannelNumber, body: &[u8], frame_max: FrameMax) {
+    out.reserve(FRAME_OVERHEAD + body.len());
+    for piece in body.chunks(frame_max.payload_max() as usize) {
+        begin_body_frame(out, channel, piece.len());
+        out.extend_from_slice(piece);
+        end_body_frame(out);
+    }
+}
+
+/// For a payload of this size, which the caller adds.
+#[inline]
+pub fn begin_body_frame(out: &mut Vec<u8>, channel: ChannelNumber, size: usize) {
+    out.extend_from_slice(&frame_start(FrameKind::Body, channel, size));
+}
+
+#[inline]
+pub fn end_body_frame(out: &mut Vec<u8>) {
+    out.push(FRAME_END);
 }
 
 /// Appends basic.ack for one delivery or publish.
@@ -104,28 +125,15 @@ fn ack_frame(channel: ChannelNumber, tag: DeliveryTag, multiple: u8) -> [u8; ACK
     ]
 }
 
-/// Appends the content header, then the body in as few frames as the limit allows. An empty body
-/// has no frame.
-fn header_and_body(
-    out: &mut Vec<u8>,
-    channel: ChannelNumber,
-    properties: &[u8],
-    body: &[u8],
-    frame_max: FrameMax,
-) {
+fn content_header(out: &mut Vec<u8>, channel: ChannelNumber, properties: &[u8], body_bytes: usize) {
     let values = properties.get(2..).unwrap_or_default();
     let size = CONTENT_HEADER_FIXED + values.len();
     out.extend_from_slice(&frame_start(FrameKind::Header, channel, size));
     out.extend_from_slice(&[0, CLASS_BASIC as u8, 0, 0]);
-    out.extend_from_slice(&(body.len() as u64).to_be_bytes());
+    out.extend_from_slice(&(body_bytes as u64).to_be_bytes());
     out.extend_from_slice(&flags_sent(properties));
     out.extend_from_slice(values);
     out.push(FRAME_END);
-    for piece in body.chunks(frame_max.payload_max() as usize) {
-        out.extend_from_slice(&frame_start(FrameKind::Body, channel, piece.len()));
-        out.extend_from_slice(piece);
-        out.push(FRAME_END);
-    }
 }
 
 fn frame(
@@ -143,6 +151,7 @@ fn frame(
 }
 
 /// The octets of a frame before its payload of this size.
+#[inline]
 fn frame_start(kind: FrameKind, channel: ChannelNumber, size: usize) -> [u8; 7] {
     let [c0, c1] = channel.0.to_be_bytes();
     let [s0, s1, s2, s3] = (size as u32).to_be_bytes();

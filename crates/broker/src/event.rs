@@ -18,6 +18,7 @@ use crate::refusal::Refusal;
 use crate::retained::RetainedPage;
 use crate::schedule::{CronRule, JobCopy, JobOccurrence, RewrittenMessage, Schedule};
 use crate::shard_state::{Bucket, ReleaseCounts};
+use crate::shared_bytes::SharedBytes;
 use crate::streams::{ChunkDelivery, StreamBounds};
 use crate::timeline::MessageIdentity;
 use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact, UserSpec};
@@ -450,6 +451,11 @@ pub struct OrphanedMessages {
 pub trait Records {
     /// A stored record, if it is in memory.
     fn record(&self, message: MessageRef) -> Option<&[u8]>;
+
+    /// A part of that record, for a socket. `None`: it must be copied.
+    fn share(&self, _message: MessageRef, _part: &[u8]) -> Option<SharedBytes> {
+        None
+    }
 
     /// Passes the properties of a record to `look`.
     fn with_properties(&self, record: &Record<'_>, visit: &mut dyn FnMut(&dyn Properties));

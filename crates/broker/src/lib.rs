@@ -59,6 +59,7 @@ pub mod refusal;
 pub mod retained;
 pub mod schedule;
 pub mod shard_state;
+pub mod shared_bytes;
 pub mod shared_table;
 mod state_slice;
 pub mod streams;

@@ -42,6 +42,9 @@ impl BrokerEngine {
         }
         let applied = store::LogIndex::new(at.0);
         let low_water = store::LogIndex::new(low_water.0).min(applied.next());
+        if self.node.keeps_histories() {
+            store.uncache_unneeded(SHARD, low_water);
+        }
         self.checkpointed = at;
         let replica = self.member.as_ref().map(|member| &member.replica);
         let term = replica.map_or(store.last_term(SHARD), |replica| {

@@ -60,6 +60,7 @@ use broker::properties::Properties;
 use broker::queue_history::ReplayedCopy;
 use broker::record::Record;
 use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
+use broker::shared_bytes::SharedBytes;
 use broker::timeline::{MessageIdentity, TimelineRecorder};
 use broker::topology::Topology;
 use gateway::event_loop::Engine;
@@ -141,6 +142,15 @@ impl Records for StoredRecords {
         self.store
             .record(id)
             .or_else(|| self.loaded.get(&message).map(|record| &**record))
+    }
+
+    fn share(&self, message: MessageRef, part: &[u8]) -> Option<SharedBytes> {
+        if message.shard() == ShardId::VOLATILE {
+            return None;
+        }
+        let id = RecordId::from_number(message.as_u64())?;
+        let loaded = || self.loaded.get(&message).map(LoadedRecord::buffer);
+        SharedBytes::within(self.store.record_buffer(id).or_else(loaded)?, part)
     }
 
     fn with_properties(&self, record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {

@@ -1,9 +1,11 @@
 //! Sends deliveries to the client.
 
 use amqp::{ChannelNumber, DeliveryTag, Method, encode};
+use broker::bytes::Undecodable;
 use broker::command_batch::{AckMode, DeliveryOutcome, Positions};
 use broker::event::Delivery;
 use broker::record::Record;
+use broker::shared_bytes::SharedBytes;
 use formats::amqp::rendering::{self, AddedHeaders};
 
 use crate::connection::{AmqpConnection, AmqpScope};
@@ -11,26 +13,44 @@ use crate::consumer::AmqpConsumer;
 use crate::pending::{AmqpContinuation, PendingMethod};
 use crate::unsettled::UnsettledDelivery;
 
+const VALIDATED: &str = "a stored record was validated when it was published";
+
 impl AmqpConnection {
     pub fn deliver(&mut self, delivery: &Delivery, scope: &mut AmqpScope<'_, '_>) {
-        let frame_max = self.tuning.frame_max;
+        let (frame_max, records) = (self.tuning.frame_max, scope.cx.records);
+        let mut large = None;
         self.deliver_as(delivery, scope, |consumer, tag, record, out| {
             let added = AddedHeaders::of(delivery, consumer.queue_type);
+            let channel = ChannelNumber(consumer.channel);
             rendering::with_added(record, added, |properties, body| {
                 encode::encode_deliver(
                     out,
-                    ChannelNumber(consumer.channel),
+                    channel,
                     consumer.tag.as_bytes(),
                     DeliveryTag(tag),
                     delivery.redelivered,
                     record.envelope.address.as_bytes(),
                     record.envelope.key.as_bytes(),
                     properties,
-                    body,
-                    frame_max,
+                    body.len(),
                 );
+                if body.len() >= SharedBytes::WORTHWHILE_BYTES
+                    && let Some(body) = records.share(delivery.message, body)
+                {
+                    large = Some((channel, body));
+                } else {
+                    encode::body_frames(out, channel, body, frame_max);
+                }
             });
         });
+        if let Some((channel, body)) = large {
+            let connections = &mut *scope.cx.connections;
+            for piece in body.pieces(frame_max.payload_max() as usize) {
+                encode::begin_body_frame(connections.out(self.session), channel, piece.len());
+                connections.append_shared(self.session, piece);
+                encode::end_body_frame(connections.out(self.session));
+            }
+        }
     }
 
     /// Counts a delivery and gives it a tag. `write` appends it to the output.
@@ -76,11 +96,13 @@ impl AmqpConnection {
         };
         let number = consumer.channel;
         self.heartbeats.count_output(scope.cx.now);
+        // A record is large, so it stays in the result.
         let record = stored(delivery, scope);
+        let record = record.as_ref().expect(VALIDATED);
         let out = scope.cx.connections.out(self.session);
-        write(consumer, tag, &record, out);
+        write(consumer, tag, record, out);
         if scope.shared.traced.contains(&self.namespace) {
-            self.trace_delivery(number, delivery, &record, scope);
+            self.trace_delivery(number, delivery, record, scope);
         }
     }
 
@@ -122,7 +144,7 @@ impl AmqpConnection {
                 })
             }
         };
-        let record = stored(delivery, scope);
+        let record = stored(delivery, scope).expect(VALIDATED);
         let get_ok = Method::BasicGetOk {
             delivery_tag: DeliveryTag(tag),
             redelivered: delivery.redelivered,
@@ -159,14 +181,12 @@ impl AmqpConnection {
 }
 
 /// # Panics
-/// If the record cannot be read. Records named by an event are readable while it is handled, and
-/// were validated when published.
+/// If the record cannot be read. Records named by an event are readable while it is handled.
 #[inline]
-fn stored<'c>(delivery: &Delivery, scope: &AmqpScope<'_, 'c>) -> Record<'c> {
+fn stored<'c>(delivery: &Delivery, scope: &AmqpScope<'_, 'c>) -> Result<Record<'c>, Undecodable> {
     let records = scope.cx.records;
     let bytes = records
         .record(delivery.message)
         .expect("a delivered record can be read");
     Record::decode_at(bytes, (delivery.queue, delivery.packed_at), records)
-        .expect("a stored record can be decoded")
 }

@@ -9,7 +9,7 @@ use broker::counters::ClientCounters;
 use broker::id::{MessageRef, Token};
 use broker::properties::{Properties, Value};
 use broker::record::Envelope;
-use broker::topology::{Address, OtherTargets};
+use broker::topology::{Address, OtherTargets, is_same_name};
 use declarations::rabbitmq::error::{self, AmqpError};
 use declarations::rabbitmq::exchange::visible;
 use declarations::rabbitmq::message_properties::{ExtraKeys, expiry, ordering_key, without_bcc};
@@ -273,7 +273,7 @@ impl AmqpConnection {
         let version = scope.cx.topology.version();
         if let Some(target) = &self.channels.get(number)?.target
             && target.version == version
-            && *target.exchange == *exchange
+            && is_same_name(&target.exchange, exchange)
         {
             return Ok(Arc::clone(&target.address));
         }

@@ -1,9 +1,12 @@
 //! Writes the chunks of subscriptions. The readers at the end of a stream get the same one, which is built once.
 
+use std::sync::Arc;
+
 use broker::event::Records;
-use broker::id::{ConsumerId, Position, QueueId};
+use broker::id::{ConsumerId, Millis, Position, QueueId};
+use broker::shared_bytes::SharedBytes;
 use broker::streams::ChunkDelivery;
-use formats::amqp10::chunks::write_entries;
+use formats::amqp10::chunks::{shared_entries, write_entries};
 use stream::{StreamChunkWriter, put_deliver_head};
 
 use crate::connection::StreamConnection;
@@ -15,7 +18,7 @@ use crate::shared::StreamScope;
 pub(crate) struct BuiltChunk {
     /// Its stream, its first offset, and the number of its messages.
     key: Option<(QueueId, Position, u16)>,
-    bytes: Vec<u8>,
+    bytes: Arc<Vec<u8>>,
 }
 
 impl BuiltChunk {
@@ -65,24 +68,42 @@ impl StreamConnection {
             .get(&chunk.stream)
             .is_none_or(|it| it.subscriptions == 1)
         {
-            let writer = StreamChunkWriter::deliver(out, id, committed, chunk.first.0);
-            return fill(writer, chunk, source, out);
+            let mut writer = StreamChunkWriter::deliver(out, id, committed, chunk.first.0);
+            let Some((entries, time)) = shared_entries(chunk, cx.records) else {
+                return fill(writer, chunk, source, out);
+            };
+            writer.count_appended(chunk.messages.into());
+            let rest = entries.iter().map(|bytes| &**bytes);
+            writer.finish_before(out, rest, timestamp_ms(time, cx.ahead_ms));
+            for bytes in entries {
+                cx.connections.append_shared(self.session, bytes);
+            }
+            return;
         }
         let (built, key) = (
             &mut shared.last_chunk,
             (chunk.stream, chunk.first, chunk.messages),
         );
         if built.key.replace(key) != Some(key) {
-            built.bytes.clear();
-            let writer = StreamChunkWriter::bare(&mut built.bytes, chunk.first.0);
-            fill(writer, chunk, source, &mut built.bytes);
+            // The last chunk may not be sent yet.
+            let free = Arc::try_unwrap(std::mem::take(&mut built.bytes));
+            let mut bytes = free.unwrap_or_else(|last| Vec::with_capacity(last.len()));
+            bytes.clear();
+            let writer = StreamChunkWriter::bare(&mut bytes, chunk.first.0);
+            fill(writer, chunk, source, &mut bytes);
+            built.bytes = Arc::new(bytes);
         }
         put_deliver_head(out, id, committed, built.bytes.len());
-        out.extend_from_slice(&built.bytes);
+        let bytes = SharedBytes::whole(built.bytes.clone());
+        cx.connections.append_shared(self.session, bytes);
     }
 }
 
-/// The timestamp is in the time of the system's clock, like those that clients name.
+/// In the time of the system's clock, like those that clients name.
+fn timestamp_ms(time: Millis, ahead_ms: u64) -> i64 {
+    time.0.saturating_sub(ahead_ms) as i64
+}
+
 fn fill(
     mut writer: StreamChunkWriter,
     chunk: &ChunkDelivery,
@@ -91,5 +112,5 @@ fn fill(
 ) {
     let time = write_entries(chunk, records, out);
     writer.count_appended(chunk.messages.into());
-    writer.finish(out, time.0.saturating_sub(ahead_ms) as i64);
+    writer.finish(out, timestamp_ms(time, ahead_ms));
 }

@@ -15,6 +15,7 @@ use broker::id::{
     ConsumerId, MessageRef, Millis, NamespaceId, QueueId, ReactorId, SessionId, Token,
 };
 use broker::record::Record;
+use broker::shared_bytes::SharedBytes;
 use broker::topology::{Namespace, Topology, TopologyChange, TopologyFact, TopologyScope};
 
 use crate::access::{Access, Credentials, Denied, User};
@@ -347,6 +348,10 @@ pub enum EntryRefusal {
 pub trait Connections {
     /// The buffer of bytes to send; append to it.
     fn out(&mut self, session: SessionId) -> &mut Vec<u8>;
+    /// Appends to them, if possible without a copy. Whatever is before must not be changed any more.
+    fn append_shared(&mut self, session: SessionId, bytes: SharedBytes) {
+        self.out(session).extend_from_slice(&bytes);
+    }
     /// Begins to connect. The front end gets `opened` or `dial_failed` later: see [`crate::dial`].
     fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId;
     /// Runs work that would stall the event loop. A server does that on a thread, and calls [`Frontend::finish`]

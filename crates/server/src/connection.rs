@@ -11,6 +11,7 @@ use std::time::Instant;
 use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
+use broker::shared_bytes::SharedBytes;
 use broker::timeline::{ClientDescription, MessageIdentity};
 use config::{LimitsConfig, ListenerName};
 use gateway::dial::Endpoint;
@@ -20,6 +21,7 @@ use crate::client_log::KnownClient;
 use crate::grpc_clients::GrpcOrigin;
 use crate::relay::RelayOrigin;
 use crate::relay::header::ClientTls;
+use crate::splices::Splices;
 use crate::tls::stream::TlsStream;
 use crate::transport::ClientTransport;
 use crate::websocket::WebSocketStream;
@@ -57,6 +59,8 @@ pub struct Connection {
     /// for an answer.
     unread: Vec<u8>,
     out: Vec<u8>,
+    /// Belong between the bytes of `out`, of which none is sent. The next flush ends them.
+    splices: Option<Box<Splices>>,
     /// Bytes of `out` that were written to the socket.
     sent: usize,
     /// The socket may have bytes to read. Readiness is edge-triggered: it is reported once.
@@ -177,6 +181,7 @@ impl Connection {
             delegation: None,
             unread: Vec::new(),
             out: Vec::new(),
+            splices: None,
             sent: 0,
             readable: false,
             writable: true,
@@ -218,7 +223,8 @@ impl Connection {
     }
 
     /// Takes over what belongs to the socket of `old`, and nothing that a lead has decided about it.
-    pub fn continue_stream_of(&mut self, old: Connection) {
+    pub fn continue_stream_of(&mut self, mut old: Connection) {
+        old.end_splices(0);
         (self.unread, self.out, self.sent) = (old.unread, old.out, old.sent);
         (self.listener, self.listener_place) = (old.listener, old.listener_place);
         // TLS may have bytes without an event.
@@ -234,9 +240,33 @@ impl Connection {
         &mut self.out
     }
 
+    /// TLS and WebSocket copy the bytes in any case, and a full socket cannot take them.
+    pub fn append_shared(&mut self, bytes: SharedBytes) {
+        let is_direct = self.tls.is_none() && self.websocket.is_none() && self.writable;
+        if bytes.len() >= SharedBytes::WORTHWHILE_BYTES && is_direct && self.sent == 0 {
+            (self.splices.get_or_insert_default()).push(self.out.len(), bytes);
+        } else {
+            self.out.extend_from_slice(&bytes);
+        }
+    }
+
+    /// Leaves all output behind the written bytes in `out`.
+    fn end_splices(&mut self, written: usize) {
+        let Some(splices) = self.splices.take() else {
+            return;
+        };
+        let mut rest = Vec::new();
+        splices.copy_rest(&self.out, written, &mut rest);
+        match rest.is_empty() {
+            true => self.out.clear(),
+            false => self.out = rest,
+        }
+    }
+
     pub fn unsent(&self) -> usize {
         let handed = self.delegation.as_ref().map_or(0, |it| it.unsent_bytes);
-        self.out.len() - self.sent + handed
+        let spliced = self.splices.as_ref().map_or(0, |it| it.bytes());
+        self.out.len() - self.sent + spliced + handed
     }
 
     pub fn unread_len(&self) -> usize {
@@ -515,6 +545,11 @@ impl Connection {
     }
 
     fn flush_stream(&mut self) -> SocketFlush {
+        if let Some(splices) = &self.splices {
+            let written = splices.write(&self.out, own(&mut self.socket));
+            self.sent_bytes += written as u64;
+            self.end_splices(written);
+        }
         while self.has_output() {
             if !self.writable {
                 self.compact();

@@ -12,6 +12,7 @@ use mio::net::TcpStream;
 
 use broker::command_batch::CommandBatch;
 use broker::id::{Millis, NamespaceId, SessionId};
+use broker::shared_bytes::SharedBytes;
 use broker::timeline::ClientDescription;
 use config::LimitsConfig;
 use gateway::access::User;
@@ -519,6 +520,13 @@ impl Connections for ConnectionTable {
             connection.give_buffer(spare.unwrap_or_else(|| Vec::with_capacity(NEW_BUFFER_BYTES)));
         }
         connection.out_mut()
+    }
+
+    fn append_shared(&mut self, session: SessionId, bytes: SharedBytes) {
+        if let Some(slot) = self.find(session) {
+            self.mark_dirty(slot);
+            self.at(slot).expect("it was found").append_shared(bytes);
+        }
     }
 
     fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {

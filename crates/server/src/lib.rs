@@ -74,6 +74,7 @@ mod service_manager;
 pub mod shared_settings;
 pub mod shared_store;
 mod signals;
+mod splices;
 mod start;
 mod startup_lock;
 pub mod stored_policy;

@@ -2,6 +2,7 @@
 //! that keep up, and records read from disk, for those that lag behind.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use crate::ids::{LogIndex, LogShard, RecordId};
 use crate::loaded_record::LoadedRecord;
@@ -15,6 +16,8 @@ pub(crate) struct TailCache {
     /// Per shard, the first entry that is evicted only beyond `kept_bytes_max`.
     kept: Vec<LogIndex>,
     kept_bytes_max: usize,
+    /// Per shard, the newest consecutive entries that were evicted because nobody needs them.
+    unneeded: Vec<Range<LogIndex>>,
 }
 
 impl TailCache {
@@ -25,6 +28,7 @@ impl TailCache {
             bytes_max,
             kept: vec![LogIndex::MAX; 128],
             kept_bytes_max,
+            unneeded: vec![LogIndex::ZERO..LogIndex::ZERO; 128],
         }
     }
 
@@ -88,8 +92,17 @@ impl TailCache {
         if let Some(entries) = self.shards.get_mut(shard.number() as usize) {
             while let Some(gone) = entries.pop_front_if(|entry| entry.index() < kept) {
                 self.bytes -= gone.memory_bytes();
+                let run = &mut self.unneeded[shard.number() as usize];
+                if run.end != gone.index() {
+                    run.start = gone.index();
+                }
+                run.end = gone.index().next();
             }
         }
+    }
+
+    pub fn unneeded_run(&mut self, shard: LogShard) -> &mut Range<LogIndex> {
+        &mut self.unneeded[shard.number() as usize]
     }
 
     pub fn first(&self, shard: LogShard) -> Option<LogIndex> {

@@ -107,6 +107,7 @@ mod compaction_choice;
 mod doubt;
 mod file_window;
 mod floor;
+mod gathering;
 mod inspection;
 mod key_index;
 mod known_damage;
@@ -158,7 +159,7 @@ pub use inspection::{
     CheckpointRow, CheckpointSummary, Inspection, PagesRow, SegmentRow, SegmentState, inspect,
 };
 pub use known_damage::KnownDamage;
-pub use loaded_record::{LoadedRecord, LoadedRecords};
+pub use loaded_record::{LoadedRecord, LoadedRecords, RecordBuffer};
 pub use lock::{DataDirLock, LockSuperseded};
 pub use locked_disk::LockedDisk;
 pub use log_entry::{

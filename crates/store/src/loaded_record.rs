@@ -10,6 +10,9 @@ use crate::ids::RecordId;
 /// The answer to a load, in the requested order: each record, or why it is missing.
 pub type LoadedRecords = Vec<(RecordId, Result<LoadedRecord, LoadError>)>;
 
+/// Memory with one or more records.
+pub type RecordBuffer = Arc<dyn AsRef<[u8]> + Send + Sync>;
+
 /// The bytes of a record. Neighbours in the log that were read together share one buffer, of at most 64 KB.
 /// A clone copies nothing, and keeps the whole buffer in memory.
 #[derive(Clone)]
@@ -21,6 +24,10 @@ pub struct LoadedRecord {
 impl LoadedRecord {
     pub(crate) fn new(buffer: Arc<Vec<u8>>, range: Range<usize>) -> LoadedRecord {
         LoadedRecord { buffer, range }
+    }
+
+    pub fn buffer(&self) -> RecordBuffer {
+        self.buffer.clone()
     }
 
     /// The size of the buffer that this record keeps in memory.

@@ -2,12 +2,13 @@
 //! tail cache.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::format::{
     HEAD_BYTES, LOG_ENTRY_HEADER_BYTES, LogEntryHeader, LogEntryKind, crc, log_entry_bytes, u32_at,
 };
 use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, RecordSlot, SegmentKey, Term};
+use crate::loaded_record::RecordBuffer;
 
 /// A slot has 12 bits.
 pub const LOG_ENTRY_MESSAGES_MAX: usize = 4096;
@@ -38,20 +39,18 @@ impl std::error::Error for LogEntryFull {}
 struct RecordDraft {
     start: u32,
     length: u32,
-    crc: u32,
     meta_start: u32,
     meta_length: u32,
     flags: u8,
 }
 
 impl RecordDraft {
-    /// The head of the record, which its meta follows.
+    /// The head of the record without its checksum. Its meta follows.
     fn head(&self, slot: u16) -> [u8; HEAD_BYTES] {
         let mut head = [0; HEAD_BYTES];
         head[0..2].copy_from_slice(&slot.to_le_bytes());
         head[2] = self.flags;
         head[4..8].copy_from_slice(&self.length.to_le_bytes());
-        head[8..12].copy_from_slice(&self.crc.to_le_bytes());
         head[12..16].copy_from_slice(&self.meta_length.to_le_bytes());
         head
     }
@@ -73,7 +72,7 @@ impl LogEntryBuilder {
         LogEntryBuilder::default()
     }
 
-    /// Copies a record from its parts and computes its checksum, both only once.
+    /// Copies a record from its parts.
     pub fn push_record(&mut self, parts: &[&[u8]]) -> Result<RecordSlot, LogEntryFull> {
         let length: usize = parts.iter().map(|part| part.len()).sum();
         let fits = self.drafts.len() < LOG_ENTRY_MESSAGES_MAX
@@ -91,13 +90,12 @@ impl LogEntryBuilder {
         self.drafts.push(RecordDraft {
             start: start as u32,
             length: length as u32,
-            crc: crc(&self.records[start..]),
             ..RecordDraft::default()
         });
         Ok(slot)
     }
 
-    /// Takes consecutive records without copying them, and computes their checksums.
+    /// Takes consecutive records without copying them.
     ///
     /// # Panics
     /// If `sizes` do not add up to the length of `records`.
@@ -108,12 +106,9 @@ impl LogEntryBuilder {
         let mut drafts = Vec::with_capacity(sizes.size_hint().0);
         let mut start = 0usize;
         for length in sizes {
-            let record = &records[start..start + length as usize];
-            let crc = crc(record);
             drafts.push(RecordDraft {
                 start: start as u32,
                 length,
-                crc,
                 ..RecordDraft::default()
             });
             start += length as usize;
@@ -239,9 +234,10 @@ impl LogEntryBuilder {
             messages: self.drafts.len() as u16,
             fact_count: self.fact_count,
             has_keys: self.has_keys,
-            heads_crc: crc(&heads),
             facts_crc: crc(&self.facts),
-            heads,
+            heads_bytes: heads.len(),
+            unchecked_heads: Mutex::new(heads),
+            heads: OnceLock::new(),
             facts: self.facts,
             records,
             spans,
@@ -262,13 +258,46 @@ struct LogEntryInner {
     messages: u16,
     fact_count: u32,
     has_keys: bool,
-    heads_crc: u32,
     facts_crc: u32,
-    heads: Vec<u8>,
+    heads_bytes: usize,
+    /// Until `heads` is set.
+    unchecked_heads: Mutex<Vec<u8>>,
+    /// Whoever needs them first computes the checksums. Mostly that is the log thread, not the owner of the store.
+    heads: OnceLock<CheckedHeads>,
     facts: Vec<u8>,
     records: Vec<u8>,
     /// By slot; slots that compaction removed have [`RecordSpan::ABSENT`].
     spans: Vec<RecordSpan>,
+}
+
+/// The heads with the checksums of their records, and their own.
+struct CheckedHeads {
+    bytes: Vec<u8>,
+    crc: u32,
+}
+
+impl LogEntryInner {
+    fn heads(&self) -> &CheckedHeads {
+        self.heads.get_or_init(|| {
+            let unchecked = self.unchecked_heads.lock();
+            let mut bytes = std::mem::take(&mut *unchecked.expect("it is locked once"));
+            let mut at = 0;
+            for span in &self.spans {
+                let record = &self.records[span.start as usize..][..span.length as usize];
+                bytes[at + 8..at + 12].copy_from_slice(&crc(record).to_le_bytes());
+                at += HEAD_BYTES + u32_at(&bytes, at + 12) as usize;
+            }
+            let crc = crc(&bytes);
+            CheckedHeads { bytes, crc }
+        })
+    }
+}
+
+/// The records.
+impl AsRef<[u8]> for LogEntryInner {
+    fn as_ref(&self) -> &[u8] {
+        &self.records
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -341,7 +370,7 @@ impl LogEntry {
     /// The heads of all messages, in slot order.
     pub fn heads(&self) -> RecordHeads<'_> {
         RecordHeads {
-            rest: &self.0.heads,
+            rest: &self.0.heads().bytes,
         }
     }
 
@@ -367,11 +396,15 @@ impl LogEntry {
             .get(..span.length as usize)
     }
 
+    pub(crate) fn record_buffer(&self) -> RecordBuffer {
+        self.0.clone()
+    }
+
     /// The memory that this entry uses, for a cache's budget.
     pub fn memory_bytes(&self) -> usize {
         let inner = &*self.0;
         size_of::<LogEntryInner>()
-            + inner.heads.capacity()
+            + inner.heads_bytes
             + inner.facts.capacity()
             + inner.records.capacity()
             + inner.spans.capacity() * size_of::<RecordSpan>()
@@ -381,7 +414,7 @@ impl LogEntry {
     pub fn disk_bytes(&self) -> u64 {
         let inner = &*self.0;
         log_entry_bytes(
-            inner.heads.len() as u64,
+            inner.heads_bytes as u64,
             inner.facts.len() as u64,
             inner.records.len() as u64,
         )
@@ -389,7 +422,7 @@ impl LogEntry {
 
     /// Heads, facts and records, as in the log and on the wire.
     pub fn sections(&self) -> [&[u8]; 3] {
-        [&self.0.heads, &self.0.facts, &self.0.records]
+        [&self.0.heads().bytes, &self.0.facts, &self.0.records]
     }
 
     /// The header for the location that the entry is about to be written to.
@@ -417,8 +450,8 @@ impl LogEntry {
             index: inner.index.number(),
             time: inner.time.0,
             messages: inner.messages,
-            heads_bytes: inner.heads.len() as u32,
-            heads_crc: inner.heads_crc,
+            heads_bytes: inner.heads_bytes as u32,
+            heads_crc: inner.heads().crc,
             facts_bytes: inner.facts.len() as u32,
             facts_crc: inner.facts_crc,
             facts: inner.fact_count,
@@ -466,9 +499,13 @@ impl LogEntry {
             messages: header.messages,
             fact_count: header.facts,
             has_keys,
-            heads_crc: header.heads_crc,
             facts_crc: header.facts_crc,
-            heads: heads.to_vec(),
+            heads_bytes: heads.len(),
+            unchecked_heads: Mutex::default(),
+            heads: OnceLock::from(CheckedHeads {
+                bytes: heads.to_vec(),
+                crc: header.heads_crc,
+            }),
             facts: facts.to_vec(),
             records: records.to_vec(),
             spans,

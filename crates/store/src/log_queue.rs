@@ -5,12 +5,14 @@
 //!   cause no sync and no thread switch.
 //! - Under dense or steady traffic, [`SyncPacer`] keeps a distance between syncs: a sync per few messages
 //!   costs CPU time and gains nothing.
+//! - Clients that wait for each confirm are [gathered](crate::gathering) in one group.
 //! - On a fast disk, the owner of the store writes small groups itself ([`LogQueue::take_small`]):
 //!   waking the log thread and waiting for it would take longer.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use crate::gathering::Gathering;
 use crate::ids::PageFileSlot;
 use crate::log_entry::LogEntry;
 use crate::log_thread::CheckpointRequest;
@@ -58,8 +60,8 @@ struct PendingLogJobs {
     jobs: Vec<LogJob>,
     /// Messages that clients wait for.
     messages: u32,
-    /// Clients wait for the group that is being synced.
-    is_syncing_awaited: bool,
+    /// The same of the group that is being synced.
+    syncing_messages: u32,
     /// Some job must not wait at all.
     urgent: bool,
     /// When the first lazy job was added.
@@ -70,6 +72,7 @@ struct PendingLogJobs {
     has_idle_work: bool,
     sleep_state: SleepState,
     sync_pacer: SyncPacer,
+    gathering: Gathering,
 }
 
 /// What the sleeping log thread waits for.
@@ -90,9 +93,11 @@ pub(crate) enum WakeReason {
 }
 
 impl LogQueue {
-    pub fn new(pause_max: Duration) -> LogQueue {
+    /// A member gathers no clients: they wait for the syncs of its peers, too.
+    pub fn new(pause_max: Duration, is_member: bool) -> LogQueue {
         let waiting = PendingLogJobs {
             sync_pacer: SyncPacer::new(pause_max),
+            gathering: Gathering::new(if is_member { Duration::ZERO } else { pause_max }),
             ..PendingLogJobs::default()
         };
         LogQueue {
@@ -198,17 +203,21 @@ impl LogQueue {
     /// Records the sync of a group: its awaited messages and the duration.
     pub fn synced(&self, messages: u32, took: Duration) {
         let mut waiting = self.lock();
-        waiting.is_syncing_awaited = false;
-        waiting.sync_pacer.synced(Instant::now(), messages, took);
+        let now = Instant::now();
+        waiting.sync_pacer.synced(now, messages, took);
+        let requests = std::mem::take(&mut waiting.syncing_messages) + waiting.messages;
+        let usual = waiting.sync_pacer.sync.unwrap_or(took);
+        waiting.gathering.synced(now, requests, usual);
     }
 
     /// Whether a sync that clients wait for runs, or begins at once.
     pub fn is_syncing_awaited(&self) -> bool {
-        let (waiting, now) = (self.lock(), Instant::now());
+        let (mut waiting, now) = (self.lock(), Instant::now());
+        let is_gathering = waiting.gathering_wait(now).is_some();
         let (pacer, messages) = (&waiting.sync_pacer, waiting.messages);
         let pause = pacer.steady_pause(now, messages);
         let is_paused = pause.or(pacer.pause(now, messages)).is_some();
-        waiting.is_syncing_awaited || messages > 0 && !is_paused
+        waiting.syncing_messages > 0 || messages > 0 && !is_paused && !is_gathering
     }
 
     /// When the next sync is due, if steady traffic has put it off.
@@ -240,6 +249,8 @@ impl LogQueue {
             } else if let Some(until) = waiting.sync_pacer.steady_pause(now, waiting.messages) {
                 // Also without messages, so that the first one need not wake this thread.
                 (until, SleepState::UntilMessages(SyncPacer::DENSE_MESSAGES))
+            } else if let Some((until, messages)) = waiting.gathering_wait(now) {
+                (until, SleepState::UntilMessages(messages))
             } else if waiting.messages > 0 {
                 match waiting.sync_pacer.pause(now, waiting.messages) {
                     Some(until) => {
@@ -288,16 +299,24 @@ pub(crate) enum IdleWork {
 }
 
 impl PendingLogJobs {
-    fn is_small(&self) -> bool {
+    /// Large groups gain more if the disk works while the next ones arrive.
+    fn gathering_wait(&mut self, now: Instant) -> Option<(Instant, u32)> {
+        let may_wait = !self.urgent && self.bytes <= SMALL_BYTES;
+        may_wait.then(|| self.gathering.wait(now, self.messages))?
+    }
+
+    fn is_small(&mut self) -> bool {
         !self.urgent
             && (1..=SMALL_MESSAGES).contains(&self.messages)
             && self.bytes <= SMALL_BYTES
             && self.jobs.len() <= SMALL_JOBS
             && self.sync_pacer.is_quick()
+            && self.gathering_wait(Instant::now()).is_none()
     }
 
     fn take(&mut self) -> Vec<LogJob> {
-        self.is_syncing_awaited = std::mem::take(&mut self.messages) > 0;
+        self.syncing_messages = std::mem::take(&mut self.messages);
+        self.gathering.taken(Instant::now(), self.syncing_messages);
         self.urgent = false;
         self.since = None;
         self.bytes = 0;
@@ -321,7 +340,7 @@ mod tests {
 
     #[test]
     fn only_a_small_group_on_a_quick_disk_is_for_the_owner() {
-        let queue = LogQueue::new(Duration::ZERO);
+        let queue = LogQueue::new(Duration::ZERO, false);
         let awaited = |number, bytes| {
             queue.push(
                 LogJob::Append(entry(number, bytes)),
@@ -350,7 +369,7 @@ mod tests {
 
     #[test]
     fn a_sync_is_awaited_from_the_first_confirm_in_its_group_to_its_end() {
-        let queue = LogQueue::new(Duration::ZERO);
+        let queue = LogQueue::new(Duration::ZERO, false);
         for (priority, is_awaited) in [(JobPriority::Lazy, false), (JobPriority::Confirms(1), true)]
         {
             queue.push(LogJob::Append(entry(1, 100)), priority);
@@ -364,7 +383,7 @@ mod tests {
 
     #[test]
     fn lazy_entries_that_are_hurried_count_as_awaited() {
-        let queue = LogQueue::new(Duration::ZERO);
+        let queue = LogQueue::new(Duration::ZERO, false);
         queue.synced(1, QUICK);
         queue.hurry();
         assert!(!queue.is_small(), "nothing waits");

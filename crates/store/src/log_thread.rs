@@ -51,7 +51,9 @@ pub(crate) enum StoreEvent {
         found: Result<Vec<SearchHit>, SearchError>,
     },
     KeyIndexFailed(StoreError),
-    Checkpointed,
+    Checkpointed {
+        state_bytes: usize,
+    },
     CheckpointFailed(StoreError),
     Compacted {
         bytes_before: u64,

@@ -82,8 +82,8 @@ impl StorePool {
             }
             StoreTask::Checkpoint(checkpoint, encode) => match self.checkpoint(*checkpoint, encode)
             {
-                Ok(()) => {
-                    self.outbox.push(StoreEvent::Checkpointed);
+                Ok(state_bytes) => {
+                    self.outbox.push(StoreEvent::Checkpointed { state_bytes });
                     return self.refill();
                 }
                 Err(error) if error.is_full() => {
@@ -92,6 +92,7 @@ impl StorePool {
                 }
                 Err(error) => StoreEvent::Fault(error),
             },
+            StoreTask::DropCached(key) => return self.disk.drop_cached(&key.file()),
             StoreTask::Refill => return self.refill(),
             StoreTask::Compact(task) => match self.compact(*task) {
                 Ok(Some(event)) => {
@@ -245,12 +246,12 @@ impl StorePool {
     }
 
     /// Syncs the pages, writes the checkpoint, then deletes the files that no kept checkpoint
-    /// needs.
+    /// needs. Returns the size of the state.
     fn checkpoint(
         &self,
         mut checkpoint: CheckpointFile,
         encode: StateEncoder,
-    ) -> Result<(), StoreError> {
+    ) -> Result<usize, StoreError> {
         checkpoint.state = encode();
         self.pages.sync()?;
         loop {
@@ -264,7 +265,7 @@ impl StorePool {
                 Err(error) => return Err(error),
             }
         }
-        checkpoint.state = Vec::new();
+        let state_bytes = std::mem::take(&mut checkpoint.state).len();
         let UnneededFiles {
             outdated,
             segments,
@@ -279,9 +280,10 @@ impl StorePool {
         if self.whole.is_member {
             self.drop_cached_unneeded();
         }
-        segments
-            .iter()
-            .try_for_each(|key| self.remove_segment(*key, reusable.contains(key)))
+        for key in segments {
+            self.remove_segment(key, reusable.contains(&key))?;
+        }
+        Ok(state_bytes)
     }
 
     /// Only a peer that lags far would read the segments that a single node had deleted. Gigabytes of

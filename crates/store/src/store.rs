@@ -2,6 +2,7 @@
 //! the time of one sync on a fast disk.
 
 mod checked;
+mod checkpoint_pace;
 mod compaction;
 mod completions;
 mod driver;
@@ -33,7 +34,7 @@ use crate::ids::{
 };
 use crate::key_index::KeyIndex;
 use crate::known_damage::KnownDamage;
-use crate::loaded_record::LoadedRecord;
+use crate::loaded_record::{LoadedRecord, RecordBuffer};
 use crate::log_entry::LogEntry;
 use crate::log_queue::{JobPriority, LogJob, LogQueue};
 use crate::log_thread::{CheckpointRequest, LogThread, StoreEvent, StoreEvents};
@@ -43,7 +44,7 @@ use crate::pool::StorePool;
 use crate::record_reader::RecordReader;
 use crate::recovery::CutEnd;
 use crate::scrub::LogScrub;
-use crate::segment::{SegmentTable, seal_room};
+use crate::segment::{SegmentTable, ShardRange, seal_room};
 use crate::spare_segments::SpareSegments;
 use crate::sync_record::{self, LastEntry, SyncRecord};
 use crate::tasks::{EntriesTicket, StoreTask, StoreTasks};
@@ -52,8 +53,6 @@ use crate::truncation::TruncationHistory;
 /// Building the key index starts later, so that it does not compete with the other reads of a
 /// start.
 const KEY_INDEX_DELAY: Duration = Duration::from_secs(1);
-/// The minimum time between checkpoints.
-const CHECKPOINT_DISTANCE_MS: u64 = 1000;
 
 #[derive(Default)]
 struct ShardLog {
@@ -102,6 +101,8 @@ pub struct Store {
     bytes_since_checkpoint: u64,
     checkpointing: bool,
     last_checkpoint: Option<LogTime>,
+    /// Of the last checkpoint that this process has written.
+    state_bytes: usize,
     /// While the disk is full: checkpoints still needed to free space. A file is deleted when
     /// neither kept checkpoint lists it.
     checkpoints_left: u32,
@@ -181,7 +182,7 @@ impl Store {
         let settled = Arc::new(AtomicU64::new(kept.settled_below()));
         let kept = Arc::new(Mutex::new(kept));
         let slots = PageAllocator::recovered(pages.slots()?, page_maps);
-        let queue = Arc::new(LogQueue::new(options.sync_pause_max));
+        let queue = Arc::new(LogQueue::new(options.sync_pause_max, member.is_some()));
         let tasks = Arc::new(StoreTasks::default());
         let outbox = Arc::new(StoreEvents::new(options.waker));
         tasks.push(StoreTask::Refill);
@@ -269,6 +270,7 @@ impl Store {
             bytes_since_checkpoint: opened.replay_bytes,
             checkpointing: false,
             last_checkpoint: None,
+            state_bytes: 0,
             checkpoints_left: 0,
             is_short_of_space: false,
         };
@@ -392,11 +394,34 @@ impl Store {
         }
     }
 
+    /// Takes the segments out of the page cache that stay on the disk, since they have entries from `low_water` on,
+    /// although [nobody will read](Store::evict_unneeded) any of them soon. New segments then get their pages.
+    pub fn uncache_unneeded(&mut self, shard: LogShard, low_water: LogIndex) {
+        let table = self.table.lock().expect("no holder of the table panics");
+        let unneeded = self.tail.unneeded_run(shard);
+        for segment in table.segments.iter().filter(|one| one.seal.is_some()) {
+            let is_unneeded =
+                |own: &&ShardRange| unneeded.start <= own.first && own.last < unneeded.end;
+            if let Some(own) = segment.range(shard).filter(is_unneeded) {
+                unneeded.start = own.last.next();
+                if own.last >= low_water {
+                    self.tasks.push(StoreTask::DropCached(segment.key));
+                }
+            }
+        }
+    }
+
     /// A cached record.
     pub fn record(&self, id: RecordId) -> Option<&[u8]> {
         self.tail
             .record(id)
             .or_else(|| self.reads.record(id).map(|record| &**record))
+    }
+
+    /// The memory in which [`Store::record`] finds it.
+    pub fn record_buffer(&self, id: RecordId) -> Option<RecordBuffer> {
+        let entry = self.tail.entry(id.shard(), id.index());
+        (entry.map(LogEntry::record_buffer)).or_else(|| Some(self.reads.record(id)?.buffer()))
     }
 
     /// Reads records; answered by [`Completion::Loaded`]. Ascending ids share reads.
@@ -459,7 +484,9 @@ impl Store {
             true => self.bytes_since_checkpoint > 0 || self.checkpoints_left > 0,
             false => self.bytes_since_checkpoint >= self.checkpoint_bytes,
         };
-        let earliest = |last: LogTime| LogTime(last.0 + CHECKPOINT_DISTANCE_MS);
+        let distance_ms =
+            checkpoint_pace::distance_ms(self.bytes_since_checkpoint, self.state_bytes);
+        let earliest = |last: LogTime| LogTime(last.0 + distance_ms);
         (is_due && self.can_checkpoint()).then(|| self.last_checkpoint.map_or(LogTime(0), earliest))
     }
 

@@ -44,6 +44,8 @@ pub(crate) enum StoreTask {
     },
     /// The file is complete but for its state.
     Checkpoint(Box<CheckpointFile>, StateEncoder),
+    /// Take a segment out of the page cache.
+    DropCached(SegmentKey),
     /// Create spare segments.
     Refill,
     /// Compact segments, slice by slice.

@@ -76,11 +76,11 @@ impl<'a> StreamChunk<'a> {
     }
 
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.header());
+        out.extend_from_slice(&self.header(self.data.len()));
         out.extend_from_slice(self.data);
     }
 
-    fn header(&self) -> [u8; HEADER_BYTES] {
+    fn header(&self, data_bytes: usize) -> [u8; HEADER_BYTES] {
         let mut header = [0; HEADER_BYTES];
         overwrite(0, &[MAGIC, self.kind], &mut header);
         overwrite(2, &self.entries.to_be_bytes(), &mut header);
@@ -89,7 +89,7 @@ impl<'a> StreamChunk<'a> {
         overwrite(16, &self.epoch.to_be_bytes(), &mut header);
         overwrite(24, &self.first_offset.to_be_bytes(), &mut header);
         overwrite(32, &self.crc.to_be_bytes(), &mut header);
-        overwrite(36, &(self.data.len() as u32).to_be_bytes(), &mut header);
+        overwrite(36, &(data_bytes as u32).to_be_bytes(), &mut header);
         header
     }
 
@@ -247,7 +247,23 @@ impl StreamChunkWriter {
 
     /// Fills in the counts, the sizes and the checksum.
     pub fn finish(self, out: &mut [u8], timestamp_ms: i64) {
+        self.finish_before(out, [], timestamp_ms);
+    }
+
+    /// The same for a chunk that goes on with these counted entries, which the caller sends next.
+    pub fn finish_before<'a>(
+        self,
+        out: &mut [u8],
+        rest: impl IntoIterator<Item = &'a [u8]>,
+        timestamp_ms: i64,
+    ) {
         let data = out.split_at(self.header + HEADER_BYTES).1;
+        let (mut crc, mut rest_bytes) = (crc32fast::Hasher::new(), 0);
+        crc.update(data);
+        for entries in rest {
+            crc.update(entries);
+            rest_bytes += entries.len();
+        }
         let chunk = StreamChunk {
             kind: 0,
             entries: self.count,
@@ -255,12 +271,13 @@ impl StreamChunkWriter {
             timestamp_ms,
             epoch: EPOCH,
             first_offset: self.first_offset,
-            crc: crc32fast::hash(data),
+            crc: crc.finalize(),
             data,
         };
-        overwrite(self.header, &chunk.header(), out);
+        overwrite(self.header, &chunk.header(data.len() + rest_bytes), out);
         if self.start < self.header {
-            end_frame(self.start, out);
+            let size = (out.len() - self.start - 4 + rest_bytes) as u32;
+            overwrite(self.start, &size.to_be_bytes(), out);
         }
     }
 

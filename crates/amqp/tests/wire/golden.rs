@@ -69,9 +69,9 @@ fn a_delivery_is_as_written_by_hand() {
         // The sender set the low flag bits by mistake. They are cleared before the message is sent
         // on.
         &octets("1003 02"),
-        b"hello",
-        FrameMax::DEFAULT,
+        5,
     );
+    encode::body_frames(&mut out, ChannelNumber(1), b"hello", FrameMax::DEFAULT);
     check(
         &out,
         "01 0001 00000012 003c 003c 01'c' 0000000000000003 01 00 01'q' ce
@@ -119,8 +119,17 @@ fn both_writers_of_a_delivery_agree() {
     let channel = ChannelNumber(65535);
     let raw = PropertiesRef::EMPTY.as_bytes();
     encode::encode_deliver(
-        &mut fast, channel, b"tag", tag, false, b"ex", b"key", raw, &body, frame_max,
+        &mut fast,
+        channel,
+        b"tag",
+        tag,
+        false,
+        b"ex",
+        b"key",
+        raw,
+        body.len(),
     );
+    encode::body_frames(&mut fast, channel, &body, frame_max);
     let method = Method::BasicDeliver {
         consumer_tag: "tag",
         delivery_tag: tag,

@@ -25,8 +25,12 @@ impl DeliveryStep<'_> {
         position: Position,
         entry: IndexEntry,
     ) {
-        let record = self.records.record(self.shard_state.message(entry));
-        let mark = record.and_then(Record::replay_mark);
+        let mark = match self.shard_state.replays().is_empty() {
+            true => None,
+            false => {
+                (self.records.record(self.shard_state.message(entry))).and_then(Record::replay_mark)
+            }
+        };
         let is_new = mark.is_none_or(|mark| mark.source != self.id);
         let entries = queue.history_entries.get_or_insert_default();
         entries.insert(position, is_new.then_some(entry));

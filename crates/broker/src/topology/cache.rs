@@ -51,9 +51,16 @@ struct LastRoute {
     route: CachedRoute,
 }
 
+/// Faster than `==` for empty names, such as that of the default address. An empty string may point to no memory,
+/// and then `memcmp` with AVX-512 needs hundreds of cycles.
+#[inline]
+pub fn is_same_name(cached: &str, name: &str) -> bool {
+    cached.len() == name.len() && (name.is_empty() || cached == name)
+}
+
 impl LastRoute {
     fn is_of(&self, address: AddressId, key: &str) -> bool {
-        self.address == Some(address) && self.key == key
+        self.address == Some(address) && is_same_name(&self.key, key)
     }
 
     fn set(&mut self, address: AddressId, key: &str, route: CachedRoute) {

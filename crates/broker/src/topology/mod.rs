@@ -98,7 +98,7 @@ pub use access_rule::{
 };
 pub use address::Address;
 pub use bindings::Binding;
-pub use cache::{CachedRoute, OtherTargets, RouteCache};
+pub use cache::{CachedRoute, OtherTargets, RouteCache, is_same_name};
 pub use component::{
     COMPONENT_PARAMETERS_MAX, ComponentChange, ComponentParameter, ParameterText,
     progress_component,

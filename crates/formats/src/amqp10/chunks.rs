@@ -11,7 +11,8 @@ use amqp10::{Amqp10Malformed, Map, Message};
 use broker::event::Records;
 use broker::id::Millis;
 use broker::record::Record;
-use broker::streams::{ChunkDelivery, FILTER_VALUE, PackedMessages};
+use broker::shared_bytes::SharedBytes;
+use broker::streams::{ChunkDelivery, ChunkPart, FILTER_VALUE, PackedMessages};
 
 use super::annotations::write_sized;
 use super::delivery::{Amqp10Delivery, write};
@@ -24,10 +25,7 @@ use crate::language::UNCHECKED_AMQP10;
 pub fn write_entries(chunk: &ChunkDelivery, records: &dyn Records, out: &mut Vec<u8>) -> Millis {
     let mut received = Millis(0);
     for part in &chunk.parts {
-        let bytes = records.record(part.message);
-        let record =
-            Record::decode_in(bytes.expect("a delivered record can be read"), chunk.stream);
-        let record = record.expect("a stored record can be decoded");
+        let record = record_of(chunk, part, records);
         received = record.envelope.received;
         if record.envelope.is_packed {
             out.extend_from_slice(PackedMessages::bytes_of(&record, *part));
@@ -39,6 +37,28 @@ pub fn write_entries(chunk: &ChunkDelivery, records: &dyn Records, out: &mut Vec
         });
     }
     received
+}
+
+/// What [`write_entries`] would append and return, without a copy. `None` unless all records are packed.
+pub fn shared_entries(
+    chunk: &ChunkDelivery,
+    records: &dyn Records,
+) -> Option<(Vec<SharedBytes>, Millis)> {
+    let (mut entries, mut received) = (Vec::new(), Millis(0));
+    for part in &chunk.parts {
+        let record = record_of(chunk, part, records);
+        let is_packed = record.envelope.is_packed;
+        let bytes = is_packed.then(|| PackedMessages::bytes_of(&record, *part))?;
+        entries.push(records.share(part.message, bytes)?);
+        received = record.envelope.received;
+    }
+    Some((entries, received))
+}
+
+fn record_of<'r>(chunk: &ChunkDelivery, part: &ChunkPart, records: &'r dyn Records) -> Record<'r> {
+    let bytes = records.record(part.message);
+    let record = Record::decode_in(bytes.expect("a delivered record can be read"), chunk.stream);
+    record.expect("a stored record can be decoded")
 }
 
 /// Scans a stored message. An unchecked one loses its claims: the user, and notes that only the broker may write.

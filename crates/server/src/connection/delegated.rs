@@ -84,7 +84,7 @@ impl Connection {
         flushed
     }
 
-    /// Gives the whole buffer to the thread, unless that has not taken the last one yet.
+    /// Gives the whole buffer to the thread, unless that has not taken the last one yet. Splices do not wait for that.
     fn hand_over(
         &mut self,
         slot: ConnectionSlot,
@@ -102,10 +102,19 @@ impl Connection {
         if buffers.is_broken {
             return SocketFlush::Broken;
         }
-        let hands_over = buffers.output.is_empty() && !self.out.is_empty();
+        let hands_over =
+            self.splices.is_some() || buffers.output.is_empty() && !self.out.is_empty();
+        if let Some(splices) = self.splices.take() {
+            *unsent_bytes += splices.bytes();
+            let offset = buffers.output.len();
+            (buffers.splices.get_or_insert_default()).append(offset, *splices);
+        }
         if hands_over {
             *unsent_bytes += self.out.len();
-            buffers.output = std::mem::take(&mut self.out);
+            match buffers.output.is_empty() {
+                true => buffers.output = std::mem::take(&mut self.out),
+                false => buffers.output.append(&mut self.out),
+            }
         }
         // Below this number, no delivery and no read waits for the socket.
         buffers.awaits_progress = !self.out.is_empty() || *unsent_bytes > relieved_bytes;
@@ -197,6 +206,7 @@ impl Connection {
             self.unread.extend_from_slice(chunk.bytes());
         }
         self.sent_bytes += (delegation.unsent_bytes - recalled.unsent.len()) as u64;
+        self.end_splices(0);
         recalled.unsent.append(&mut self.out);
         (self.socket, self.tls, self.out) = (Some(recalled.socket), recalled.tls, recalled.unsent);
         self.became_writable();

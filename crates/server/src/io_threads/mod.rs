@@ -173,7 +173,9 @@ impl IoThreads {
         let stream = shared.stream().take().expect("it is recalled once");
         let mut recalled = stream.release(&thread.registry);
         let mut buffers = shared.buffers();
-        recalled.unsent.append(&mut buffers.output);
+        let splices = buffers.splices.take().unwrap_or_default();
+        let frames = std::mem::take(&mut buffers.output);
+        splices.copy_rest(&frames, 0, &mut recalled.unsent);
         thread.connections -= 1;
         thread.unposted.push(IoOrder::Remove(slot));
         let both = Interest::READABLE | Interest::WRITABLE;

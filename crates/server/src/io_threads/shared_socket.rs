@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard};
 use super::stream::ThreadStream;
 use super::{InputChunk, lock};
 use crate::connection::SocketRead;
+use crate::splices::Splices;
 use crate::tls::details::TlsDetails;
 
 pub(crate) struct SharedSocket {
@@ -25,8 +26,10 @@ pub(crate) struct SocketBuffers {
     pub end: Option<SocketRead>,
     /// Both directions are closed, or the socket has an error.
     pub is_hung_up: bool,
-    /// The next bytes to write. The reactor fills it only if it is empty.
+    /// The next bytes to write. The reactor fills it only if it is empty, or to add splices.
     pub output: Vec<u8>,
+    /// Belong between those bytes. The thread takes both at its next visit.
+    pub splices: Option<Splices>,
     /// Bytes that were written since the reactor last looked.
     pub written_bytes: usize,
     /// The reactor must be woken when bytes were written.

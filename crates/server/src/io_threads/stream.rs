@@ -6,8 +6,9 @@ use mio::event::Event;
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 
-use super::{InputChunk, RecalledSocket};
+use super::{InputChunk, RecalledSocket, SocketBuffers};
 use crate::connection::{KEPT_BYTES_MAX, SocketRead};
+use crate::splices::Splices;
 use crate::tls::details::TlsDetails;
 use crate::tls::stream::TlsStream;
 
@@ -136,11 +137,22 @@ impl ThreadStream {
         }
     }
 
-    /// Takes the next output if the last one is written.
-    pub fn refill(&mut self, output: &mut Vec<u8>) {
-        if self.writing.is_empty() {
-            self.writing = std::mem::take(output);
+    /// Takes the next output if the last one is written, unless it has splices.
+    pub fn refill(&mut self, buffers: &mut SocketBuffers) {
+        if self.writing.is_empty() && buffers.splices.is_none() {
+            self.writing = std::mem::take(&mut buffers.output);
         }
+    }
+
+    /// Takes output with splices: writes what it can at once, and copies the rest. Returns the written bytes.
+    pub fn splice(&mut self, frames: &[u8], splices: Splices, may_write: bool) -> usize {
+        let is_direct = self.tls.is_none() && self.writable && self.writing.is_empty();
+        let written = match may_write && is_direct {
+            true => splices.write(frames, &mut self.socket),
+            false => 0,
+        };
+        splices.copy_rest(frames, written, &mut self.writing);
+        written
     }
 
     /// Whether there is something to write, and the socket may take it. TLS has bytes of its own.

@@ -1,8 +1,8 @@
 //! The loop of an I/O thread. Each pass visits the connections that are ready, and reports once.
 
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use mio::event::Event;
@@ -11,7 +11,7 @@ use mio::{Events, Poll, Token};
 use super::chunk::SMALL_BYTES_MAX;
 use super::inbox::Inbox;
 use super::stream::{ROOM_BYTES_MIN, ThreadStream};
-use super::{InputChunk, IoCommon, IoOrder, IoReport, SharedSocket};
+use super::{InputChunk, IoCommon, IoOrder, IoReport, SharedSocket, SocketBuffers};
 use crate::connection::READ_BYTES;
 use crate::connection_table::{ConnectionSlot, is_reusable};
 
@@ -121,6 +121,7 @@ impl IoWorker {
             return;
         };
         if let Some(stream) = shared.stream().as_mut() {
+            self.splice(slot, &shared, stream);
             self.write(slot, &shared, stream);
             if stream.is_readable() {
                 self.read(slot, &shared, stream);
@@ -135,7 +136,7 @@ impl IoWorker {
 
     fn write(&mut self, slot: ConnectionSlot, shared: &SharedSocket, stream: &mut ThreadStream) {
         let mut buffers = shared.buffers();
-        stream.refill(&mut buffers.output);
+        stream.refill(&mut buffers);
         if std::mem::take(&mut buffers.must_try_write) {
             stream.presume_writable();
         }
@@ -153,7 +154,29 @@ impl IoWorker {
         };
         let mut buffers = shared.buffers();
         buffers.lacks_lease = false;
-        stream.refill(&mut buffers.output);
+        stream.refill(&mut buffers);
+        self.report_written(slot, buffers, count, emptied);
+    }
+
+    fn splice(&mut self, slot: ConnectionSlot, shared: &SharedSocket, stream: &mut ThreadStream) {
+        let mut buffers = shared.buffers();
+        let Some(splices) = buffers.splices.take() else {
+            return;
+        };
+        let mut frames = std::mem::take(&mut buffers.output);
+        drop(buffers);
+        let count = stream.splice(&frames, splices, self.common.has_lease());
+        frames.clear();
+        self.report_written(slot, shared.buffers(), count, Some(frames));
+    }
+
+    fn report_written(
+        &mut self,
+        slot: ConnectionSlot,
+        mut buffers: MutexGuard<'_, SocketBuffers>,
+        count: usize,
+        emptied: Option<Vec<u8>>,
+    ) {
         if count > 0 {
             buffers.written_bytes += count;
             self.is_urgent |= buffers.awaits_progress;

@@ -57,7 +57,8 @@ impl Store {
                 StoreEvent::KeyIndexFailed(error) => {
                     completions.push(Completion::KeyIndexFailed(error));
                 }
-                StoreEvent::Checkpointed => {
+                StoreEvent::Checkpointed { state_bytes } => {
+                    self.state_bytes = state_bytes;
                     self.checkpointing = false;
                     self.pages.checkpoint_done();
                     self.update_floors();

@@ -236,6 +236,35 @@ fn a_member_keeps_its_log_whole_from_its_start_and_a_single_node_does_not() {
 }
 
 #[test]
+fn kept_segments_that_nobody_reads_leave_the_page_cache_once() {
+    // What the budget evicts, somebody will read from the disk.
+    let dropped = |displaced: u64, low_water: u64| {
+        let disk = SimDisk::new();
+        let (mut store, _) = open(&disk);
+        for index in 1..=100 {
+            append(&mut store, 1, 1);
+            store.keep_cached_from(SHARD, LogIndex::new(index));
+            step(&mut store);
+            store.keep_cached_from(SHARD, LogIndex::MAX);
+            if index > displaced {
+                store.evict_unneeded(SHARD, |_| LogIndex::MAX);
+            }
+        }
+        (0..2).for_each(|_| store.uncache_unneeded(SHARD, LogIndex::new(low_water)));
+        step(&mut store);
+        (disk.dropped_from_cache(), segments(&disk, ".log"))
+    };
+    let (all, mut sealed) = dropped(0, 1);
+    sealed.pop();
+    assert!(all.len() > 4 && all == sealed, "{all:?}");
+    for (displaced, low_water) in [(50, 1), (0, 50)] {
+        let later = dropped(displaced, low_water).0;
+        assert!((1..all.len() - 1).contains(&later.len()) && all.ends_with(&later));
+    }
+    assert!(dropped(100, 1).0.is_empty() && dropped(0, 101).0.is_empty());
+}
+
+#[test]
 fn a_member_drops_from_the_page_cache_once_what_a_single_node_deletes() {
     let single = settled(false).0;
     assert!(single.dropped_from_cache().is_empty());

@@ -123,6 +123,7 @@ fn mqtt_counts_agree() {
 #[test]
 fn stream_counts_agree() {
     check("stream", "stream --messages 2000 --window 300");
+    check("stream", "stream --messages 2000 --size 20000 --batch 10");
     check(
         "stream",
         "stream --fill 2000 --drain --size 28 --producers 3 --consumers 2 --queues 2 --sub-entries 7 --prefetch 1",

@@ -66,7 +66,7 @@ pub fn listener(dir: &Path, name: &str) -> SocketAddr {
     (address, found["port"].as_u64().unwrap() as u16).into()
 }
 
-fn consume(queue: &str) -> Method<'_> {
+pub fn consume(queue: &str) -> Method<'_> {
     Method::BasicConsume {
         queue,
         consumer_tag: "holder",

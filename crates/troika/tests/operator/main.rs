@@ -35,6 +35,7 @@ mod inspect;
 mod jms_producer;
 mod jms_topics;
 mod jolokia;
+mod large_bodies;
 mod lent_rights;
 mod limits;
 mod local_client;
