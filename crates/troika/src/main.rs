@@ -7,6 +7,8 @@ mod activemq;
 mod backup;
 mod certificates;
 mod cluster;
+#[cfg(any(target_env = "musl", test))]
+mod compare_bytes;
 mod completion;
 mod container;
 mod detach;

@@ -9,8 +9,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::bench::{ProfiledLoad, USUAL_LOADS, run_load};
 use crate::package::files::written;
-use crate::peers::brokers::{BrokerPorts, ComparedBroker, RunningBroker, troika_binary};
+use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install::{self, quiet};
 use crate::peers::paths;
 use crate::root;
@@ -21,25 +22,6 @@ const HEADER: &str =
 const STANDARD_LIBRARY: &str = "_R";
 const OUTDATED_PERCENT_MAX: usize = 20;
 
-/// The arguments of `troika bench`, and the port for them.
-type ProfiledLoad = (&'static str, fn(BrokerPorts) -> u16);
-
-const LOADS: [ProfiledLoad; 14] = [
-    ("amqp", BrokerPorts::amqp),
-    ("amqp --dead-letters 100", BrokerPorts::amqp),
-    ("amqp --argument x-queue-type=stream", BrokerPorts::amqp),
-    ("openwire --window 1", BrokerPorts::openwire),
-    ("rocketmq --window 1", BrokerPorts::nameserver),
-    ("openwire --window 1 --xa", BrokerPorts::openwire),
-    ("openwire --delay 2000", BrokerPorts::openwire),
-    ("stomp --window 1", BrokerPorts::stomp),
-    ("amqp10", BrokerPorts::amqp),
-    ("amqp10 --convert", BrokerPorts::amqp),
-    ("mqtt --qos 1", BrokerPorts::mqtt),
-    ("mqtt --qos 0 --volatile-queues", BrokerPorts::mqtt),
-    ("stream --size 100 --consumers 2", BrokerPorts::stream),
-    ("stream --fill 20000 --drain", BrokerPorts::stream),
-];
 /// Longer than the interval of the statistics.
 const LOAD_SECONDS: &str = "12";
 
@@ -51,7 +33,7 @@ pub fn update() -> Result<(), String> {
     install::valgrind()?;
     let troika = troika_binary(None)?;
     let mut users: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-    for (number, load) in LOADS.into_iter().enumerate() {
+    for (number, load) in USUAL_LOADS.into_iter().enumerate() {
         println!("troika bench {}", load.0);
         for prefix in profile(&troika, load)? {
             users.entry(prefix).or_default().push(number);
@@ -74,7 +56,7 @@ pub fn update() -> Result<(), String> {
 }
 
 /// The functions that a server executes after its start.
-fn profile(troika: &Path, (words, port): ProfiledLoad) -> Result<BTreeSet<String>, String> {
+fn profile(troika: &Path, load: ProfiledLoad) -> Result<BTreeSet<String>, String> {
     let (wrapper, out) = (
         paths::runs().join("profiled"),
         paths::runs().join("profile"),
@@ -93,15 +75,7 @@ fn profile(troika: &Path, (words, port): ProfiledLoad) -> Result<BTreeSet<String
         .first()
         .ok_or("no server")?
         .to_string();
-    let (troika, port) = (
-        troika.display().to_string(),
-        port(running.ports).to_string(),
-    );
-    let load = |seconds| {
-        let options = ["--port", &port, "--time", seconds];
-        let words = ["bench"].into_iter().chain(words.split(' ')).chain(options);
-        quiet(&troika, &words.collect::<Vec<_>>())
-    };
+    let load = |seconds| run_load(&running, load, seconds, troika);
     // The start has ended after it.
     load("1")?;
     quiet("callgrind_control", &["--zero", &process])?;

@@ -18,7 +18,7 @@ const COPY: &str = "cluster-copy";
 const FAILOVER: &str = "cluster-failover";
 const IDLE: &str = "cluster-idle";
 const IDLE_TIME: Duration = Duration::from_secs(5);
-const LEAN_AMQP: BenchLoad = BenchLoad::Ours {
+pub const LEAN_AMQP: BenchLoad = BenchLoad::Ours {
     shape: LoadShape {
         protocol: LoadProtocol::Amqp,
         producers: 1,
@@ -55,7 +55,7 @@ const SCENARIOS: [ClusterScenario; 4] = [
         title: "Lean, AMQP",
         load_words: "the same with `troika bench amqp`",
         load: LEAN_AMQP,
-        layouts: &[RabbitMq, Direct, Relayed],
+        layouts: &[RabbitMq, Direct],
     },
     ClusterScenario {
         name: "cluster-apache",

@@ -10,63 +10,49 @@ use super::{BenchPlan, BenchSubject, ReportTarget, picture, report};
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::{install, paths};
 
+/// The manual has the loads of the originals' clients.
 pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
-    match subject {
-        BenchSubject::Amqp | BenchSubject::AmqpFeatures => {
-            install::rabbitmq()?;
-            install::perftest()?;
-        }
-        BenchSubject::Openwire | BenchSubject::ActivemqFeatures => install::activemq()?,
-        BenchSubject::Rocketmq | BenchSubject::RocketmqFeatures => install::rocketmq()?,
-        BenchSubject::Amqp10
-        | BenchSubject::Mqtt
-        | BenchSubject::Stream
-        | BenchSubject::Cluster
-        | BenchSubject::Masters
-        | BenchSubject::Bridges
-        | BenchSubject::Threads
-        | BenchSubject::Traces
-        | BenchSubject::Logins
-        | BenchSubject::Memory
-        | BenchSubject::Routing
-        | BenchSubject::Operator
-        | BenchSubject::Backlog
-        | BenchSubject::Limit
-        | BenchSubject::Peer
-        | BenchSubject::Replay
-        | BenchSubject::Instructions => {}
+    install_original(subject)?;
+    let troika = troika_binary(plan.troika.as_deref())?;
+    let mut scenarios = wanted(subject, plan);
+    scenarios.retain(|scenario| !(report::is_in_manual(subject.name()) && scenario.is_lean()));
+    let packaged = plan
+        .packaged
+        .as_deref()
+        .map(|file| troika_binary(Some(file)));
+    let compared = compare(scenarios, plan, &troika, packaged.transpose()?.as_deref())?;
+    if let (ReportTarget::Documents, Some(first)) = (plan.target, compared.first()) {
+        let name = format!("images/bench-{}.svg", first.scenario.name);
+        report::write(&paths::docs().join(name), &picture::draw(first))?;
+    }
+    report::publish(subject, &report::comparison(&compared, plan), plan)
+}
+
+pub fn run_lean(plan: &BenchPlan) -> Result<(), String> {
+    let mut scenarios = Vec::new();
+    for subject in [
+        BenchSubject::Amqp,
+        BenchSubject::Openwire,
+        BenchSubject::Rocketmq,
+    ] {
+        install_original(subject)?;
+        scenarios.extend(
+            wanted(subject, plan)
+                .into_iter()
+                .filter(BenchScenario::is_lean),
+        );
     }
     let troika = troika_binary(plan.troika.as_deref())?;
-    let compared = measure(subject, plan, &troika)?;
-    match plan.target {
-        ReportTarget::Printed => println!("{}", report::comparison(&compared, plan)),
-        ReportTarget::Documents => {
-            if let Some(one) = compared.first() {
-                let file = paths::docs()
-                    .join("images")
-                    .join(format!("bench-{}.svg", one.scenario.name));
-                report::write(&file, &picture::draw(one))?;
-            }
-            let section = subject.name();
-            // The manual has the loads of the originals' clients, which come first.
-            let is_lean = |one: &BrokerComparison| {
-                matches!(
-                    one.scenario.load,
-                    ScenarioLoad::Full(BenchLoad::Ours { .. })
-                )
-            };
-            let first_lean = compared.iter().position(is_lean);
-            let (shown, lean) = match first_lean.filter(|_| report::is_in_manual(section)) {
-                Some(first) => compared.split_at(first),
-                None => (&compared[..], &[][..]),
-            };
-            report::replace(section, &report::comparison(shown, plan))?;
-            if !lean.is_empty() {
-                report::replace(&format!("{section}-lean"), &report::tables(lean, plan))?;
-            }
-        }
+    let compared = compare(scenarios, plan, &troika, None)?;
+    report::publish(BenchSubject::Lean, &report::tables(&compared, plan), plan)
+}
+
+fn install_original(subject: BenchSubject) -> Result<(), String> {
+    match subject {
+        BenchSubject::Openwire => install::activemq(),
+        BenchSubject::Rocketmq => install::rocketmq(),
+        _ => install::rabbitmq().and_then(|()| install::perftest()),
     }
-    Ok(())
 }
 
 pub fn measure(
@@ -74,20 +60,32 @@ pub fn measure(
     plan: &BenchPlan,
     troika: &Path,
 ) -> Result<Vec<BrokerComparison>, String> {
+    compare(wanted(subject, plan), plan, troika, None)
+}
+
+/// The generator is always that of `troika`.
+fn compare(
+    scenarios: Vec<BenchScenario>,
+    plan: &BenchPlan,
+    troika: &Path,
+    packaged: Option<&Path>,
+) -> Result<Vec<BrokerComparison>, String> {
     let mut compared: Vec<BrokerComparison> = Vec::new();
     // The full rates of the peer, from which half rates are computed.
     let mut peers_rates: BTreeMap<&str, f64> = BTreeMap::new();
-    for scenario in wanted(subject, plan) {
+    for scenario in scenarios {
         println!("{}: {}", scenario.name, scenario.title);
         let load = load(&scenario, &peers_rates);
-        let mut runs = (Vec::new(), Vec::new());
+        let mut runs = [const { Vec::new() }; 3];
         for round in 1..=plan.rounds {
-            for broker in [scenario.peer, ComparedBroker::Troika] {
+            let brokers = [(scenario.peer, troika), (ComparedBroker::Troika, troika)];
+            let second = packaged.map(|binary| (ComparedBroker::Troika, binary));
+            for ((broker, binary), runs) in brokers.into_iter().chain(second).zip(&mut runs) {
                 let running = match (broker, plan.peer) {
                     (ComparedBroker::Given, Some((address, pid))) => {
                         RunningBroker::given(address, pid)
                     }
-                    _ => RunningBroker::start(broker, troika),
+                    _ => RunningBroker::start(broker, binary),
                 };
                 let measured = load.measure(&running?, &plan.for_broker(broker), troika)?;
                 println!(
@@ -95,19 +93,16 @@ pub fn measure(
                     broker.name(),
                     report::short(&measured)
                 );
-                if broker == ComparedBroker::Troika {
-                    runs.1.push(measured);
-                } else {
-                    runs.0.push(measured);
-                }
+                runs.push(measured);
             }
         }
-        let (peer, troika) = (Measurement::median(&runs.0), Measurement::median(&runs.1));
+        let [peer, troika, second] = runs.map(|runs| Measurement::median(&runs));
         peers_rates.insert(scenario.name, peer.per_second);
         compared.push(BrokerComparison {
             scenario,
             peer,
             troika,
+            packaged: packaged.map(|_| second),
             requested_rate: load.requested_rate(),
         });
     }

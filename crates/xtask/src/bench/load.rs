@@ -99,6 +99,9 @@ pub struct Measurement {
     pub refused: f64,
     /// Confirmed messages that the original broker did not deliver; of several runs, their sum.
     pub undelivered: f64,
+    /// The least and the most of several runs.
+    pub per_second_range: [f64; 2],
+    pub cpu_us_range: [f64; 2],
 }
 
 impl Measurement {
@@ -122,7 +125,12 @@ impl Measurement {
     /// The median of every value.
     pub fn median(runs: &[Measurement]) -> Measurement {
         let of = |figure: fn(&Measurement) -> f64| median(runs.iter().map(figure).collect());
+        let range = |figure: fn(&Measurement) -> f64| {
+            [f64::min, f64::max].map(|pick| runs.iter().map(figure).fold(f64::NAN, pick))
+        };
         Measurement {
+            per_second_range: range(|m| m.per_second),
+            cpu_us_range: range(|m| m.cpu_us),
             per_second: of(|m| m.per_second),
             cpu_us: of(|m| m.cpu_us),
             peak_mb: of(|m| m.peak_mb),
@@ -545,5 +553,10 @@ mod tests {
         assert_eq!(median(vec![3.0, 1.0, 2.0]), 2.0);
         assert_eq!(median(vec![4.0, 1.0, 2.0, 3.0]), 2.5);
         assert!(median(Vec::new()).is_nan());
+        let runs = [3.0, 1.0, 2.0].map(|cpu_us| Measurement {
+            cpu_us,
+            ..Measurement::default()
+        });
+        assert_eq!(Measurement::median(&runs).cpu_us_range, [1.0, 3.0]);
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::load::{self, BenchLoad, LoadProtocol, LoadShape, Measurement, TOPIC};
 use super::scenarios::{BenchScenario, BrokerComparison, ScenarioLoad};
-use super::{BenchPlan, BenchSubject, ReportTarget, foreign, report};
+use super::{BenchPlan, BenchSubject, foreign, report};
 use crate::peers::brokers::masters::RunningMasters;
 use crate::peers::brokers::{ComparedBroker, troika_binary};
 use crate::peers::install;
@@ -73,11 +73,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         }
     }
     let text = report::tables(&compared, plan);
-    println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => report::replace(BenchSubject::Masters.name(), &text),
-        ReportTarget::Printed => Ok(()),
-    }
+    report::publish(BenchSubject::Masters, &text, plan)
 }
 
 fn compare(
@@ -108,6 +104,7 @@ fn compare(
         scenario,
         peer,
         troika,
+        packaged: None,
         requested_rate: None,
     })
 }

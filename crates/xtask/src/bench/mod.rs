@@ -29,6 +29,7 @@ mod instructions;
 mod limit;
 mod load;
 mod logins;
+mod machines;
 mod masters;
 mod memory;
 mod mqtt;
@@ -37,6 +38,7 @@ mod operator_jobs;
 mod peer;
 mod picture;
 mod replay;
+mod replication;
 mod report;
 mod rocketmq_features;
 mod routing;
@@ -44,35 +46,40 @@ mod scenarios;
 mod stream;
 mod threads;
 mod traces;
+mod training;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use crate::peers::brokers::{ComparedBroker, troika_binary};
 pub use instructions::line as instructions_line;
+pub use training::{ProfiledLoad, USUAL_LOADS, run_load, train};
 
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
                          [operator] [instructions] [logins] [threads] [traces] [replay] [limit]
+                         [lean] [replication] [machines]
                          [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
-                         [--troika FILE]";
+                         [--troika FILE] [--packaged FILE]";
 
 pub const HELP: &str =
-    "bench   beside the real brokers, as a cluster, bridges, I/O threads, memory, the operator's jobs, beside a bare
-        program (limit): all of these if none is named; writes their tables and charts in docs.
+    "bench   beside the real brokers with their clients or ours (lean), as a cluster, beside NATS (replication), with
+        more machines, bridges, I/O threads, memory, the operator's jobs, beside a bare program (limit):
+        all of these if none is named; writes their tables and charts in docs.
         Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
         printed, amqp-features, replay, routing, instructions and logins
         --address A  where the peer takes the user guest, and --pid N its process on this machine
         --name X     the peer's product and version; without it, its results are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
-        --jvm-warmup N  for amqp10: the warm-up of ActiveMQ and Artemis, if it is to be longer
+        --jvm-warmup N  for amqp10 and machines: the warm-up of programs in Java, if it is to be longer
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
         --quick      5 s, 1 round: shows that it works; prints, leaves the documents alone
         --long       memory with 10 million messages, too
-        --troika F   an existing release build instead of a new one";
+        --troika F   an existing release build instead of a new one
+        --packaged F for amqp, openwire and rocketmq: also this binary of `cargo xtask dist`";
 
 /// What is to be measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -89,7 +96,13 @@ pub enum BenchSubject {
     Rocketmq,
     /// gRPC and POP.
     RocketmqFeatures,
+    /// The loads of `troika bench` beside the three originals.
+    Lean,
     Cluster,
+    /// Three nodes beside one, and beside NATS.
+    Replication,
+    /// Brokers that share a load.
+    Machines,
     /// RocketMQ's `2m-2s-sync`.
     Masters,
     Bridges,
@@ -114,7 +127,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 23] = [
+    const ALL: [BenchSubject; 26] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -124,7 +137,10 @@ impl BenchSubject {
         BenchSubject::ActivemqFeatures,
         BenchSubject::Rocketmq,
         BenchSubject::RocketmqFeatures,
+        BenchSubject::Lean,
         BenchSubject::Cluster,
+        BenchSubject::Replication,
+        BenchSubject::Machines,
         BenchSubject::Masters,
         BenchSubject::Bridges,
         BenchSubject::Threads,
@@ -163,7 +179,10 @@ impl BenchSubject {
             BenchSubject::ActivemqFeatures => "activemq-features",
             BenchSubject::Rocketmq => "rocketmq",
             BenchSubject::RocketmqFeatures => "rocketmq-features",
+            BenchSubject::Lean => "lean",
             BenchSubject::Cluster => "cluster",
+            BenchSubject::Replication => "replication",
+            BenchSubject::Machines => "machines",
             BenchSubject::Masters => "masters",
             BenchSubject::Bridges => "bridges",
             BenchSubject::Threads => "threads",
@@ -194,6 +213,8 @@ pub struct BenchPlan {
     pub target: ReportTarget,
     pub amount: BenchAmount,
     pub troika: Option<PathBuf>,
+    /// A second build, for the manual's tables.
+    pub packaged: Option<PathBuf>,
     /// The address and the process id of [`BenchSubject::Peer`].
     pub peer: Option<(SocketAddr, u32)>,
     /// Its product and version. Without them, its results are only printed.
@@ -229,6 +250,7 @@ impl BenchPlan {
             target: ReportTarget::Documents,
             amount: BenchAmount::Million,
             troika: None,
+            packaged: None,
             peer: None,
             peer_name: None,
         };
@@ -258,6 +280,7 @@ impl BenchPlan {
                 }
                 "--long" => plan.amount = BenchAmount::Long,
                 "--troika" => plan.troika = Some(value()?.into()),
+                "--packaged" => plan.packaged = Some(value()?.into()),
                 "--address" => {
                     let wrong = |error| format!("--address needs IP:PORT: {error}");
                     address = Some(value()?.parse::<SocketAddr>().map_err(wrong)?);
@@ -278,8 +301,14 @@ impl BenchPlan {
         if plan.peer_name.is_some() && !has_peer {
             return Err(format!("--name is only for peer\n{USAGE}"));
         }
-        if plan.jvm_warmup_s.is_some() && plan.subjects != [BenchSubject::Amqp10] {
-            return Err(format!("--jvm-warmup is only for amqp10\n{USAGE}"));
+        let warms_java = matches!(
+            plan.subjects[..],
+            [BenchSubject::Amqp10 | BenchSubject::Machines]
+        );
+        if plan.jvm_warmup_s.is_some() && !warms_java {
+            return Err(format!(
+                "--jvm-warmup is only for amqp10 or machines\n{USAGE}"
+            ));
         }
         plan.peer = address.zip(pid);
         if plan.subjects.is_empty() {
@@ -288,14 +317,26 @@ impl BenchPlan {
             plan.subjects
                 .retain(|subject| subject.is_documented() && !by_name.contains(subject));
         }
+        let is_in_manual = |subject: &BenchSubject| report::is_in_manual(subject.name());
+        if plan.packaged.is_some() && !plan.subjects.iter().any(is_in_manual) {
+            return Err(format!(
+                "--packaged is only for amqp, openwire and rocketmq\n{USAGE}"
+            ));
+        }
         Ok(plan)
     }
 
     /// The same plan with the warm-up of this broker.
     fn for_broker(&self, broker: ComparedBroker) -> BenchPlan {
-        let longer = self.jvm_warmup_s.filter(|_| broker.is_java());
+        match broker.is_java() {
+            true => self.for_java(),
+            false => self.clone(),
+        }
+    }
+
+    fn for_java(&self) -> BenchPlan {
         BenchPlan {
-            warmup_s: longer.unwrap_or(self.warmup_s),
+            warmup_s: self.jvm_warmup_s.unwrap_or(self.warmup_s),
             ..self.clone()
         }
     }
@@ -326,7 +367,10 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Stream => stream::run(&plan)?,
             BenchSubject::ActivemqFeatures => activemq_features::run(&plan)?,
             BenchSubject::RocketmqFeatures => rocketmq_features::run(&plan)?,
+            BenchSubject::Lean => compare::run_lean(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
+            BenchSubject::Replication => replication::run(&plan)?,
+            BenchSubject::Machines => machines::run(&plan)?,
             BenchSubject::Masters => masters::run(&plan)?,
             BenchSubject::Bridges => bridges::run(&plan)?,
             BenchSubject::Threads => threads::run(&plan)?,
@@ -374,7 +418,10 @@ mod tests {
                 "activemq-features",
                 "rocketmq",
                 "rocketmq-features",
+                "lean",
                 "cluster",
+                "replication",
+                "machines",
                 "masters",
                 "bridges",
                 "threads",
@@ -399,6 +446,7 @@ mod tests {
             &["--pid", "7"],
             &["--name", "x"],
             &["cluster", "--jvm-warmup", "30"],
+            &["cluster", "--packaged", "troika"],
             &["am"],
             &["--rounds", "0"],
             &["--seconds"],

@@ -144,6 +144,7 @@ mod tests {
             scenario,
             peer,
             troika,
+            packaged: None,
             requested_rate: None,
         });
         let widths: Vec<&str> = svg

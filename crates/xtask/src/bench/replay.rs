@@ -17,6 +17,11 @@ const WITH_HISTORY: LoadShape = LoadShape {
     options: &["--keep", "--argument", "x-history=1h"],
     ..ONE_PAIR
 };
+/// It is full before the warm-up ends.
+const WITH_FULL_HISTORY: LoadShape = LoadShape {
+    options: &["--keep", "--argument", "x-history-bytes=100000000"],
+    ..ONE_PAIR
+};
 /// The messages in the smaller history.
 const MESSAGES: u64 = 200_000;
 /// The server checkpoints and frees memory in this time.
@@ -24,19 +29,28 @@ const REST: Duration = Duration::from_secs(3);
 
 pub fn run(plan: &BenchPlan) -> Result<(), String> {
     let troika = &troika_binary(plan.troika.as_deref())?;
-    let mut cpu_us = [Vec::new(), Vec::new()];
+    let mut cpu_us = [const { Vec::new() }; 3];
     for _ in 0..plan.rounds {
-        for (shape, runs) in [ONE_PAIR, WITH_HISTORY].iter().zip(&mut cpu_us) {
+        for (shape, runs) in [ONE_PAIR, WITH_HISTORY, WITH_FULL_HISTORY]
+            .iter()
+            .zip(&mut cpu_us)
+        {
             runs.push(cpu_per_message(shape, plan, troika)?);
         }
     }
+    let [without, growing, full] = cpu_us.map(median);
     let (memory_mb, rates) = grow_and_replay(plan, troika)?;
     println!("{}\n| | | | ratio | goal |", report::conditions(plan));
     println!("|---|---:|---:|---:|---:|");
     for (what, [before, after], goal) in [
         (
-            "µs of CPU per message: without history, with",
-            cpu_us.map(median),
+            "µs of CPU per message: without history, with a growing one",
+            [without, growing],
+            "≤ 1.1",
+        ),
+        (
+            "the same with a full one of 100 MB",
+            [without, full],
             "≤ 1.1",
         ),
         ("messages per second: publishing, replay", rates, "≥ 0.5"),

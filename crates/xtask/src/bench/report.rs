@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::BenchPlan;
 use super::load::Measurement;
 use super::scenarios::BrokerComparison;
+use super::{BenchPlan, BenchSubject, ReportTarget};
 use crate::peers::paths;
 
 /// Lines in the manual, for sections that are not.
@@ -25,6 +25,11 @@ const IN_MANUAL: [&str; 5] = [
 pub const TABLE_HEAD: &str = "| load | broker | messages per second | CPU per message, µs | \
      peak memory, MB | confirm p99, µs |\n\
      |---|---|---:|---:|---:|---:|\n";
+
+/// The medians have the least and the most of all rounds behind them.
+pub const RANGES_HEAD: &str = "| broker | messages per second | CPU per message, µs | \
+     peak memory, MB | confirm p99, µs |\n\
+     |---|---:|---:|---:|---:|\n";
 
 /// The results of a run on one line.
 pub fn short(m: &Measurement) -> String {
@@ -67,15 +72,33 @@ pub fn tables(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
     format!("{}\n{table}\n{loads}", conditions(plan))
 }
 
-/// The section of one peer, with the chart of the first load.
+/// The section of one peer: a table for each load, and the chart of the first.
 pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
+    let mut text = conditions(plan);
+    for one in compared {
+        let scenario = &one.scenario;
+        text += &format!(
+            "\n**{}**: {}.\n\n{RANGES_HEAD}",
+            scenario.title, scenario.load_words
+        );
+        let rows = [
+            (scenario.peer.name(), one.peer),
+            ("Troika".into(), one.troika),
+        ];
+        let packaged = one
+            .packaged
+            .map(|measured| ("Troika, packaged".into(), measured));
+        for (name, measured) in rows.into_iter().chain(packaged) {
+            text += &format!("| {name} | {} |\n", cells_with_ranges(&measured));
+        }
+    }
     let chart = compared.first().map_or(String::new(), |first| {
         format!(
             "![{}](../images/bench-{}.svg)",
             first.scenario.title, first.scenario.name
         )
     });
-    format!("{}\n{chart}\n", tables(compared, plan))
+    format!("{text}\n{chart}\n")
 }
 
 /// The CPU time of several brokers under one load, as an item of a list.
@@ -89,12 +112,22 @@ pub fn headline<'m>(
     format!("- {load}: {}.", Vec::from_iter(costs).join(", "))
 }
 
-/// Not every generator measures latency.
 pub fn cells(m: &Measurement) -> String {
+    figures(m).join(" | ")
+}
+
+pub fn cells_with_ranges(m: &Measurement) -> String {
+    let mut figures = figures(m);
+    for (figure, range) in figures.iter_mut().zip([m.per_second_range, m.cpu_us_range]) {
+        *figure += &format!(" ({})", range.map(shown).join("–"));
+    }
+    figures.join(" | ")
+}
+
+/// Not every generator measures latency.
+fn figures(m: &Measurement) -> [String; 4] {
     let p99_us = if m.p99_us > 0.0 { m.p99_us } else { f64::NAN };
-    [m.per_second, m.cpu_us, m.peak_mb, p99_us]
-        .map(shown)
-        .join(" | ")
+    [m.per_second, m.cpu_us, m.peak_mb, p99_us].map(shown)
 }
 
 /// Rounds to the digits that are useful for a comparison.
@@ -132,11 +165,22 @@ pub fn conditions(plan: &BenchPlan) -> String {
     )
 }
 
-/// The machine and the number of rounds, without a full stop.
+/// The machine, the build and the number of rounds, without a full stop.
 pub fn method(plan: &BenchPlan) -> String {
+    // Only a package names its commit.
+    let version = |file: &PathBuf| output_of(&file.to_string_lossy(), &["--version"]);
+    let build = match plan
+        .troika
+        .as_ref()
+        .is_some_and(|file| version(file).ends_with(')'))
+    {
+        true => "packaged",
+        false => "release",
+    };
+    let place = format!("Measured on {}, with the {build} build", machine());
     match plan.rounds {
-        1 => format!("Measured on {}. One round", machine()),
-        count => format!("Measured on {}. Medians of {count} rounds", machine()),
+        1 => format!("{place}. One round"),
+        count => format!("{place}. Medians of {count} rounds"),
     }
 }
 
@@ -179,6 +223,15 @@ fn document(section: &str) -> PathBuf {
     })
 }
 
+/// Prints the section of a subject. If the plan says so, it also replaces that in its document.
+pub fn publish(subject: BenchSubject, text: &str, plan: &BenchPlan) -> Result<(), String> {
+    println!("{text}");
+    match plan.target {
+        ReportTarget::Documents => replace(subject.name(), text),
+        ReportTarget::Printed => Ok(()),
+    }
+}
+
 /// Replaces a generated section of its document.
 pub fn replace(section: &str, text: &str) -> Result<(), String> {
     let file = document(section);
@@ -217,7 +270,6 @@ pub fn write(file: &Path, text: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::BenchSubject;
 
     #[test]
     fn a_section_is_replaced_and_nothing_else() {
@@ -242,8 +294,7 @@ mod tests {
                 subject.name()
             );
         }
-        let lean = ["amqp-lean", "openwire-lean", "rocketmq-lean"];
-        for section in [AMQP10_HEADLINE, MQTT_HEADLINE].into_iter().chain(lean) {
+        for section in [AMQP10_HEADLINE, MQTT_HEADLINE] {
             let page = fs::read_to_string(document(section)).unwrap();
             assert!(between(&page, section, "x").is_some(), "{section}");
         }

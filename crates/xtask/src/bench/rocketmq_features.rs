@@ -2,7 +2,7 @@
 
 use super::load::{BenchLoad, LoadProtocol, LoadShape};
 use super::scenarios::{BenchScenario, ScenarioLoad};
-use super::{BenchPlan, BenchSubject, ReportTarget, compare, report};
+use super::{BenchPlan, BenchSubject, compare, report};
 use crate::peers::brokers::{ComparedBroker, troika_binary};
 use crate::peers::install;
 
@@ -57,9 +57,5 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
     let troika = troika_binary(plan.troika.as_deref())?;
     let compared = compare::measure(BenchSubject::RocketmqFeatures, plan, &troika)?;
     let text = report::tables(&compared, plan);
-    println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => report::replace(BenchSubject::RocketmqFeatures.name(), &text),
-        ReportTarget::Printed => Ok(()),
-    }
+    report::publish(BenchSubject::RocketmqFeatures, &text, plan)
 }

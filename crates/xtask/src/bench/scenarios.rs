@@ -15,6 +15,16 @@ pub struct BenchScenario {
     pub load: ScenarioLoad,
 }
 
+impl BenchScenario {
+    /// Whether the load is that of `troika bench`.
+    pub fn is_lean(&self) -> bool {
+        matches!(
+            self.load,
+            ScenarioLoad::Full(BenchLoad::Ours { .. }) | ScenarioLoad::HalfOf(..)
+        )
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum ScenarioLoad {
     /// At full speed.
@@ -28,6 +38,8 @@ pub struct BrokerComparison {
     pub scenario: BenchScenario,
     pub peer: Measurement,
     pub troika: Measurement,
+    /// Of the packages' build.
+    pub packaged: Option<Measurement>,
     /// The requested messages per second, unless at full speed.
     pub requested_rate: Option<f64>,
 }
@@ -46,7 +58,10 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         }
         BenchSubject::Amqp10 => (LoadProtocol::Amqp10, ComparedBroker::RabbitMq),
         BenchSubject::Peer => (LoadProtocol::Amqp, ComparedBroker::Given),
-        BenchSubject::Cluster
+        BenchSubject::Lean
+        | BenchSubject::Cluster
+        | BenchSubject::Replication
+        | BenchSubject::Machines
         | BenchSubject::Mqtt
         | BenchSubject::Stream
         | BenchSubject::Masters
@@ -274,7 +289,10 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
                 ),
             },
         ],
-        BenchSubject::Cluster
+        BenchSubject::Lean
+        | BenchSubject::Cluster
+        | BenchSubject::Replication
+        | BenchSubject::Machines
         | BenchSubject::Mqtt
         | BenchSubject::Stream
         | BenchSubject::Masters

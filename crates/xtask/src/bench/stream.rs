@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::load::{self, BenchLoad, LoadProtocol, LoadShape, Measurement};
 use super::report::{self, shown};
-use super::{BenchAmount, BenchPlan, BenchSubject, ReportTarget};
+use super::{BenchAmount, BenchPlan, BenchSubject};
 use crate::peers::brokers::cluster::RunningCluster;
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install;
@@ -95,11 +95,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         }
     }
     let text = format!("{}\n{table}\n{fans}", report::conditions(plan));
-    println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => report::replace(BenchSubject::Stream.name(), &text),
-        ReportTarget::Printed => Ok(()),
-    }
+    report::publish(BenchSubject::Stream, &text, plan)
 }
 
 /// Ten consumers are compared with the first row, which has one.

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::load::{self, LoadShape, median};
 use super::peer::{LARGE_BODIES, ONE_PAIR};
 use super::report::{self, shown};
-use super::{BenchPlan, BenchSubject, ReportTarget};
+use super::{BenchPlan, BenchSubject};
 use crate::peers::brokers::{AmqpTransport, RunningBroker, troika_binary};
 
 /// One for the producers' connections, one for the consumers'.
@@ -51,11 +51,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         }
     }
     let text = format!("{}\n{table}", report::conditions(plan));
-    println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => report::replace(BenchSubject::Threads.name(), &text),
-        ReportTarget::Printed => Ok(()),
-    }
+    report::publish(BenchSubject::Threads, &text, plan)
 }
 
 fn cells(

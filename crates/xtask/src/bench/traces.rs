@@ -8,7 +8,7 @@ use std::thread;
 use super::load::{self, LoadShape, median};
 use super::peer::ONE_PAIR;
 use super::report::{self, shown};
-use super::{BenchPlan, BenchSubject, ReportTarget};
+use super::{BenchPlan, BenchSubject};
 use crate::peers::brokers::{RunningBroker, troika_binary};
 
 const METRICS: [&str; 2] = ["troika_spans_exported_total", "troika_spans_dropped_total"];
@@ -44,11 +44,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
             &format!("| {title} | {off} | {on} | {ratio:.2} × | {exported:.2} | {dropped:.2} |\n");
     }
     let text = format!("{}\n{table}", report::conditions(plan));
-    println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => report::replace(BenchSubject::Traces.name(), &text),
-        ReportTarget::Printed => Ok(()),
-    }
+    report::publish(BenchSubject::Traces, &text, plan)
 }
 
 /// The microseconds per message, and the exported and dropped spans per 100 messages.

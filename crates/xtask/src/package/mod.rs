@@ -2,6 +2,9 @@
 //! binary in an archive, a Debian package and a container image, with checksums. The sources of these
 //! packages are in `deploy`.
 //!
+//! The binaries are optimized at link time, and that for this machine's processor with a [`profile`], too. Each
+//! recorded profile differs, so only a given one makes the same binary again.
+//!
 //! `cargo xtask test --all` makes package and image from the binary that it has built anyway, installs them
 //! and uses the servers: see [`trial`]. `dist` does so with the static binaries, and real clients of all
 //! protocols send messages through them. Those for another processor run in an emulator.
@@ -12,6 +15,7 @@ mod from_source;
 mod image;
 mod image_files;
 mod licences;
+mod profile;
 mod static_binary;
 mod trial;
 
@@ -28,10 +32,11 @@ use static_binary::{PROCESSORS, Processor};
 pub use from_source::check as install_from_source;
 pub use trial::check;
 
-pub const USAGE: &str = "usage: cargo xtask dist [--processor x86_64|aarch64]";
+pub const USAGE: &str = "usage: cargo xtask dist [--processor x86_64|aarch64] [--profile FILE]";
 pub const HELP: &str =
     "dist    static binaries, Debian packages and container images, under target/dist
-        --processor X   only for this one";
+        --processor X   only for this one
+        --profile FILE  that of an earlier run, in target/dist, instead of a new one";
 
 /// The version of all crates.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -69,11 +74,17 @@ const DOCUMENT_FOLDERS: [&str; 14] = [
 ];
 
 pub fn dist(words: &[&str]) -> Result<(), String> {
-    let chosen = match words {
-        [] => None,
-        ["--processor", name] => Some(*name),
-        _ => return Err(USAGE.into()),
-    };
+    let (mut chosen, mut given_profile) = (None, None);
+    for option in words.chunks(2) {
+        match option {
+            ["--processor", name] => chosen = Some(*name),
+            ["--profile", file] => {
+                let found = fs::canonicalize(file);
+                given_profile = Some(found.map_err(|error| format!("{file}: {error}"))?);
+            }
+            _ => return Err(USAGE.into()),
+        }
+    }
     let processors = PROCESSORS.iter();
     let processors =
         processors.filter(|processor| chosen.is_none_or(|name| name == processor.name));
@@ -89,7 +100,12 @@ pub fn dist(words: &[&str]) -> Result<(), String> {
     let _ = fs::remove_dir_all(&out);
     folder(&out)?;
     for processor in processors {
-        let binary = static_binary::build(processor)?;
+        let profile = match (processor.emulator(), &given_profile) {
+            (Some(_), _) => None,
+            (None, Some(given)) => Some(given.clone()),
+            (None, None) => Some(profile::record(processor)?),
+        };
+        let binary = static_binary::build(processor, profile.as_deref())?;
         archive(&binary, processor, &out)?;
         debian::package(&binary, processor.debian, DebianCompression::Usual, &out)?;
         image::save(&binary, processor, &out)?;

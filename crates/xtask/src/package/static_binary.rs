@@ -51,24 +51,31 @@ impl Processor {
     }
 }
 
-/// Returns the path of the binary.
-pub fn build(processor: &Processor) -> Result<PathBuf, String> {
+/// Returns the path of the binary. `profile` must be of the same sources and processor.
+pub fn build(processor: &Processor, profile: Option<&Path>) -> Result<PathBuf, String> {
     println!("building for {}", processor.name);
+    let flag = profile.map(|file| format!("-Cprofile-use={}", file.display()));
+    compile(processor, flag.as_deref().as_slice())
+}
+
+/// `flags` are for the compiler.
+pub fn compile(processor: &Processor, flags: &[&str]) -> Result<PathBuf, String> {
+    // The usual directory would put the build scripts among the packages.
+    let out = target().join("optimized");
     let tools = builder()?;
     run(Command::new("rustup").args(["target", "add", processor.target]))?;
     let path = std::env::var("PATH").unwrap_or_default();
     let status = Command::new("cargo")
-        .args(["zigbuild", "--release", "--package", "troika"])
-        .args(["--target", processor.target])
+        .args(["zigbuild", "--profile", "dist", "--package", "troika"])
+        .args(["--target", processor.target, "--target-dir"])
+        .arg(&out)
+        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"))
         .env("PATH", format!("{}:{path}", tools.display()))
         .env("TROIKA_VERSION", format!("{VERSION} ({})", commit()?))
         .current_dir(root())
         .status();
     match status {
-        Ok(status) if status.success() => {
-            let built = target().join(processor.target).join("release");
-            Ok(built.join("troika"))
-        }
+        Ok(status) if status.success() => Ok(out.join(processor.target).join("dist/troika")),
         Ok(status) => Err(format!("cargo zigbuild ended with {status}")),
         Err(error) => Err(format!("cargo zigbuild: {error}")),
     }

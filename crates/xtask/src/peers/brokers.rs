@@ -9,9 +9,11 @@ pub mod bridged;
 pub mod cluster;
 mod conda_rabbitmq;
 pub mod from_xml;
+pub mod machines;
 pub mod masters;
 mod mosquitto;
 pub mod mqtt;
+pub mod nats;
 mod rabbitmq;
 mod rocketmq;
 pub mod rocketmq_compared;
@@ -350,6 +352,18 @@ impl RunningBroker {
             self.dir.join("data").display()
         );
         self.script("rabbitmqctl", &text).map(drop)
+    }
+
+    /// Ends a Troika with SIGTERM.
+    pub fn stop(mut self) -> Result<(), String> {
+        cluster::output(Command::new("kill").arg(self.process_id().to_string()))?;
+        match self.children.remove(0).wait() {
+            Ok(status) if status.success() => Ok(()),
+            ended => Err(format!(
+                "Troika has not stopped: {ended:?}{}",
+                self.output()
+            )),
+        }
     }
 
     /// Of this node alone, also in a cluster.

@@ -46,6 +46,8 @@ pub const ARTEMIS: &str = "2.40.0";
 /// The version of RabbitMQ with which AMQP 1.0 and MQTT are compared.
 pub const CONDA_RABBITMQ: &str = "4.2.5";
 pub const CONDA_MOSQUITTO: &str = "2.0.20";
+pub const NATS_SERVER: &str = "2.15.3";
+const NATS_COMMAND: &str = "0.5.0";
 /// That of the distribution of the newest ActiveMQ.
 const JOLOKIA: &str = "2.6.0";
 const MAVEN_COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy";
@@ -98,6 +100,25 @@ fn conda(name: &str, package: &str, version: &str) -> Result<PathBuf, String> {
         )
     })?;
     Ok(prefix)
+}
+
+/// The server of NATS and its command, which has its load generator. They need a recent Go.
+pub fn nats() -> Result<(), String> {
+    let _lock = lock()?;
+    once("nats", &format!("{NATS_SERVER} {NATS_COMMAND}"), || {
+        let programs = format!("GOBIN={}", nats_program("").display());
+        for module in [
+            format!("github.com/nats-io/nats-server/v2@v{NATS_SERVER}"),
+            format!("github.com/nats-io/natscli/nats@v{NATS_COMMAND}"),
+        ] {
+            quiet("env", &[&programs, "go", "install", &module])?;
+        }
+        Ok(())
+    })
+}
+
+pub fn nats_program(name: &str) -> PathBuf {
+    paths::installed().join("nats").join(name)
 }
 
 /// RabbitMQ's load generator.

@@ -4,6 +4,8 @@
 //! The bare program knows no protocol and copies nothing. It takes half of the producer's window at a time, and
 //! writes it past the page cache, into segments that it allocates and deletes as Troika does.
 
+mod waiting;
+
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -15,50 +17,75 @@ use std::time::{Duration, Instant};
 use rustix::fs::{FallocateFlags, OFlags, fallocate, fcntl_setfl};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::load::{BenchLoad, median};
+use super::load::{BenchLoad, LoadProtocol, LoadShape, Measurement, median};
 use super::peer::{LARGE_BODIES, ONE_PAIR};
 use super::report::{self, shown};
-use super::{BenchPlan, BenchSubject, ReportTarget};
+use super::{BenchPlan, BenchSubject};
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::paths;
 
 const SEGMENT_BYTES: u64 = 64 << 20;
 const BLOCK_BYTES: usize = 4096;
 
+const WAITING_SENDERS: LoadShape = LoadShape {
+    protocol: LoadProtocol::Openwire,
+    producers: 8,
+    consumers: 8,
+    queues: 8,
+    window: 1,
+    options: &[],
+};
+
+struct BareRun {
+    cpu_us: f64,
+    per_second: f64,
+}
+
 pub fn run(plan: &BenchPlan) -> Result<(), String> {
     let troika = troika_binary(plan.troika.as_deref())?;
     let dir = paths::runs().join(format!("limit-{}", std::process::id()));
     let mut table = String::from(
-        "| body | the bare program, µs per message | Troika | ratio |\n|---|---:|---:|---:|\n",
+        "| load | program | messages per second | CPU per message, µs | ratio | thread switches | bytes to the disk | \
+         messages per sync |\n|---|---|---:|---:|---:|---:|---:|---:|\n",
     );
     for (title, body_bytes, shape) in [
         ("1 KB", 1 << 10, ONE_PAIR),
         ("64 KB", 64 << 10, LARGE_BODIES),
+        ("8 senders that wait", 1 << 10, WAITING_SENDERS),
     ] {
-        let (mut bare_us, mut troika_us) = (Vec::new(), Vec::new());
+        let (mut bare, mut ours) = (Vec::new(), Vec::new());
         for _ in 0..plan.rounds {
             let time = Duration::from_secs(plan.seconds);
-            let bare = bare_cpu_us(&dir, body_bytes, shape.window as usize / 2, time);
+            let run = match shape.window {
+                1 => waiting::run(&dir, shape.producers as usize, time),
+                window => run_bare(&dir, body_bytes, window as usize / 2, time),
+            };
             let _ = fs::remove_dir_all(&dir);
-            bare_us.push(bare.map_err(|error| format!("the bare program: {error}"))?);
+            bare.push(run.map_err(|error| format!("the bare program: {error}"))?);
             let running = RunningBroker::start(ComparedBroker::Troika, &troika)?;
-            let measured = BenchLoad::Ours { shape }.measure(&running, plan, &troika)?;
-            troika_us.push(measured.cpu_us);
+            ours.push(BenchLoad::Ours { shape }.measure(&running, plan, &troika)?);
         }
-        let (bare_us, troika_us) = (median(bare_us), median(troika_us));
-        let [bare, ours, ratio] = [bare_us, troika_us, troika_us / bare_us].map(shown);
-        table += &format!("| {title} | {bare} | {ours} | {ratio} × |\n");
+        let bare_us = median(bare.iter().map(|run| run.cpu_us).collect());
+        let bare_rate = median(bare.iter().map(|run| run.per_second).collect());
+        let m = Measurement::median(&ours);
+        let figures = [
+            m.per_second,
+            m.cpu_us,
+            m.cpu_us / bare_us,
+            m.switches,
+            m.written_bytes,
+            m.per_second / m.flushes,
+        ];
+        let (bare, ours) = ([bare_rate, bare_us].map(shown), figures.map(shown));
+        table += &format!("| {title} | bare | {} | | | | |\n", bare.join(" | "));
+        table += &format!("| | Troika | {} |\n", ours.join(" | "));
     }
     let text = format!("{}\n{table}", report::conditions(plan));
-    println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => report::replace(BenchSubject::Limit.name(), &text),
-        ReportTarget::Printed => Ok(()),
-    }
+    report::publish(BenchSubject::Limit, &text, plan)
 }
 
 /// The bare program is this thread. Its clients end when their connections do.
-fn bare_cpu_us(dir: &Path, body_bytes: usize, group: usize, time: Duration) -> io::Result<f64> {
+fn run_bare(dir: &Path, body_bytes: usize, group: usize, time: Duration) -> io::Result<BareRun> {
     fs::create_dir_all(dir)?;
     let (producer, from_producer) = connected()?;
     let (mut consumer, to_consumer) = connected()?;
@@ -69,9 +96,13 @@ fn bare_cpu_us(dir: &Path, body_bytes: usize, group: usize, time: Duration) -> i
             let mut buffer = vec![0; bytes];
             while consumer.read_exact(&mut buffer).is_ok() {}
         });
-        let before = thread_cpu_us();
+        let (start, before) = (Instant::now(), thread_cpu_us());
         let groups = pass_on(from_producer, to_consumer, dir, bytes, time)?;
-        Ok((thread_cpu_us() - before) * body_bytes as f64 / (groups * bytes) as f64)
+        let messages = (groups * bytes) as f64 / body_bytes as f64;
+        Ok(BareRun {
+            cpu_us: (thread_cpu_us() - before) / messages,
+            per_second: messages / start.elapsed().as_secs_f64(),
+        })
     })
 }
 

@@ -1,0 +1,49 @@
+//! Limits a process to a share of a core, with a control group of either version. It needs root.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const ROOT: &str = "/sys/fs/cgroup";
+/// The kernel takes no quota below 1 ms.
+const PERIOD_US: u32 = 20_000;
+
+/// Must be dropped after its process has ended.
+pub struct CpuShare(PathBuf);
+
+impl CpuShare {
+    /// `percent` is at least 5.
+    pub fn limit(process: u32, percent: u32) -> Result<CpuShare, String> {
+        let (root, quota_us) = (Path::new(ROOT), PERIOD_US * percent / 100);
+        let name = format!("troika-bench-{process}");
+        let is_unified = root.join("cgroup.controllers").exists();
+        let (dir, limits) = match is_unified {
+            true => (
+                root.join(name),
+                vec![("cpu.max", format!("{quota_us} {PERIOD_US}"))],
+            ),
+            false => (
+                root.join("cpu").join(name),
+                vec![
+                    ("cpu.cfs_period_us", PERIOD_US.to_string()),
+                    ("cpu.cfs_quota_us", quota_us.to_string()),
+                ],
+            ),
+        };
+        fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+        let share = CpuShare(dir);
+        for (name, value) in limits
+            .into_iter()
+            .chain([("cgroup.procs", process.to_string())])
+        {
+            let file = share.0.join(name);
+            fs::write(&file, value).map_err(|error| format!("{}: {error}", file.display()))?;
+        }
+        Ok(share)
+    }
+}
+
+impl Drop for CpuShare {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir(&self.0);
+    }
+}
