@@ -37,7 +37,7 @@ fn send_and_receive(settings: &str) {
             stream.write_all(&std::mem::take(&mut out)).unwrap();
             let count = stream.read(&mut buffer).unwrap();
             assert!(count > 0, "the server has closed the connection");
-            let ignore = |_: AmqpEvent<'_>, _: &mut Vec<u8>| Ok::<_, String>(());
+            let ignore = |_: &AmqpEvent<'_>, _: &mut Vec<u8>| Ok::<_, String>(());
             client.receive(&buffer[..count], &mut out, ignore).unwrap();
         }
         stream.write_all(&encoded(&[Method::ChannelOpen])).unwrap();
