@@ -352,6 +352,11 @@ impl LeaseScenario {
                 };
                 self.send(group, take);
                 self.settle()?;
+                if group == TAGGED && self.judges[group].held().is_empty() {
+                    // A take that may not wait is also empty if it has only passed messages with other tags.
+                    self.send(group, take);
+                    self.settle()?;
+                }
                 let held = self.judges[group].held();
                 if held.is_empty() {
                     break;
