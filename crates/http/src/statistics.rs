@@ -362,7 +362,7 @@ impl Statistics {
 
     /// The messages of a queue at the last sample.
     pub fn queue_length(&self, id: QueueId) -> Option<u64> {
-        (self.queues.table().last(&id)).map(|sample| sample.counters[0])
+        (self.queues.table().last(&id)).map(|sample| sample.counters()[0])
     }
 
     pub fn add_connection_rates(&self, connection: &ConnectionDetails, row: &mut RabbitConnection) {

@@ -1,11 +1,10 @@
 //! Tells single active consumers whether they are served, if they have asked for it.
 
 use super::Dispatch;
-use super::consumers::Consumer;
+use super::consumers::ConsumerTable;
 use super::queue::QueueDispatch;
 use crate::event::{Effects, Event};
 use crate::id::ConsumerId;
-use crate::map::IdMap;
 
 impl Dispatch {
     pub fn watch_active(&mut self, id: ConsumerId, effects: &mut Effects) {
@@ -29,11 +28,7 @@ impl Dispatch {
 impl QueueDispatch {
     /// Reports a change since the last call. A step calls it before it delivers.
     #[inline]
-    pub fn report_active(
-        &mut self,
-        consumers: &IdMap<ConsumerId, Consumer>,
-        effects: &mut Effects,
-    ) {
+    pub fn report_active(&mut self, consumers: &ConsumerTable, effects: &mut Effects) {
         let active = self.consumers.active();
         if active == self.reported_active {
             return;

@@ -3,13 +3,12 @@
 
 use std::cmp::Reverse;
 
-use super::consumers::Consumer;
+use super::consumers::{Consumer, ConsumerTable};
 use super::parked::{ConsumerFilter, FEW_MAX, ParkedConsumers};
 use crate::band::Frontier;
 use crate::command_batch::Exclusivity;
 use crate::compact_map::{CompactMap, CompactSet};
 use crate::id::ConsumerId;
-use crate::map::IdMap;
 
 /// Highest priority first; within a priority, the least recently served consumer first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -114,7 +113,7 @@ impl ConsumerList {
     }
 
     /// The first waiting consumer, if it replaces the active one when all deliveries are settled.
-    fn find_successor(&self, others: &IdMap<ConsumerId, Consumer>) -> Option<ConsumerId> {
+    fn find_successor(&self, others: &ConsumerTable) -> Option<ConsumerId> {
         let active = &others[&self.active?];
         let first = self.first_single_active()?;
         others[&first].succeeds(active).then_some(first)
@@ -122,7 +121,7 @@ impl ConsumerList {
 
     /// Activates the successor if no delivery is left. The replaced consumer waits behind the others
     /// of its priority.
-    pub fn hand_over(&mut self, leased: u64, consumers: &mut IdMap<ConsumerId, Consumer>) {
+    pub fn hand_over(&mut self, leased: u64, consumers: &mut ConsumerTable) {
         if leased > 0 {
             return;
         }
@@ -154,12 +153,7 @@ impl ConsumerList {
     }
 
     /// Adds a consumer behind all others of its priority.
-    pub fn add(
-        &mut self,
-        id: ConsumerId,
-        consumer: &mut Consumer,
-        others: &IdMap<ConsumerId, Consumer>,
-    ) {
+    pub fn add(&mut self, id: ConsumerId, consumer: &mut Consumer, others: &ConsumerTable) {
         consumer.rank = self.next_rank(consumer);
         self.all.insert(id);
         self.browsers += usize::from(consumer.browses());
@@ -184,7 +178,7 @@ impl ConsumerList {
         &mut self,
         id: ConsumerId,
         gone: &mut Consumer,
-        others: &mut IdMap<ConsumerId, Consumer>,
+        others: &mut ConsumerTable,
     ) -> bool {
         self.all.remove(&id);
         self.close(id, gone);
@@ -323,7 +317,7 @@ impl ConsumerList {
     }
 
     /// Whether a consumer of priority 0 or more can receive a message. A parked one counts as such.
-    pub fn has_demand(&self, consumers: &IdMap<ConsumerId, Consumer>) -> bool {
+    pub fn has_demand(&self, consumers: &ConsumerTable) -> bool {
         let mut preferred = self
             .open
             .iter()

@@ -8,6 +8,7 @@ use crate::band::Frontier;
 use crate::command_batch::{ConsumerOptions, Credit, Exclusivity, StreamStart, TakeOver};
 use crate::compact_map::CompactSet;
 use crate::id::{ConsumerId, Millis, Position, QueueId, SessionId};
+use crate::map::IdMap;
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::{QueueState, ShardState};
 
@@ -45,6 +46,9 @@ pub struct EndedSession {
     /// Another slice is needed.
     pub has_more: bool,
 }
+
+/// Boxed, because up to half of a map's slots are empty.
+pub(super) type ConsumerTable = IdMap<ConsumerId, Box<Consumer>>;
 
 #[derive(Debug)]
 pub(super) struct Consumer {
@@ -272,7 +276,7 @@ impl Dispatch {
         if attached.can_park() && state.first_free(known).is_none() {
             state.park(consumer, &mut attached);
         }
-        self.consumers.insert(consumer, attached);
+        self.consumers.insert(consumer, Box::new(attached));
         self.session(session).consumers.insert(consumer);
         self.note_changed(queue, consumer);
         self.mark_dirty(queue, shard_state);

@@ -13,16 +13,15 @@
 use std::collections::VecDeque;
 
 use super::consumer_list::ConsumerRank;
-use super::consumers::Consumer;
+use super::consumers::ConsumerTable;
 use super::delivery_step::DeliveryStep;
 use super::ready_bytes::ReadyBytes;
 use super::serve::is_served;
 use super::{Dispatch, OutstandingState, QueueDispatch, RemovalReason, StallReason};
 use crate::counters::StoredCounters;
 use crate::drops::DropReason;
-use crate::id::{ConsumerId, Index, Millis, Position, QueueId};
+use crate::id::{Index, Millis, Position, QueueId};
 use crate::index_entry::EntryFlags;
-use crate::map::IdMap;
 use crate::shard_state::{EntryLookup, LengthLimits, QueueState, SettleReason, ShardState};
 
 /// The number and the total body size of messages.
@@ -324,11 +323,7 @@ impl QueueDispatch {
 
 impl DeliveryStep<'_> {
     /// Drops the first ready messages above the limits of the queue.
-    pub fn drop_excess(
-        &mut self,
-        queue: &mut QueueDispatch,
-        consumers: &IdMap<ConsumerId, Consumer>,
-    ) {
+    pub fn drop_excess(&mut self, queue: &mut QueueDispatch, consumers: &ConsumerTable) {
         let Some(mut limits) = self.known.length_limits().copied() else {
             return;
         };

@@ -63,7 +63,7 @@ use crate::id::{ConsumerId, MessageRef, Millis, Position, QueueId, SessionId, Sh
 use crate::map::IdMap;
 use crate::shard_state::{AnnotationTable, Fact, QueueState, ShardState};
 use awaited_records::AwaitedRecords;
-use consumers::{Consumer, SessionDispatch};
+use consumers::{ConsumerTable, SessionDispatch};
 use delivery_marks::DeliveryMarks;
 use delivery_step::{DELIVERED_BYTES_MAX, fresh_bytes_max};
 pub(crate) use demand::DemandWatch;
@@ -97,7 +97,7 @@ pub struct Dispatch {
     shard: ShardId,
     /// Boxed, because a value has 800 bytes: a map has up to twice as many slots, and moves them all when it grows.
     queues: IdMap<QueueId, Box<QueueDispatch>>,
-    consumers: IdMap<ConsumerId, Consumer>,
+    consumers: ConsumerTable,
     sessions: IdMap<SessionId, SessionDispatch>,
     /// Queues that may have a message to deliver.
     dirty: VecDeque<QueueId>,

@@ -22,13 +22,12 @@ use std::sync::Arc;
 
 use super::QueueDispatch;
 use super::consumer_list::ConsumerRank;
-use super::consumers::Consumer;
+use super::consumers::{Consumer, ConsumerTable};
 use super::delivery_step::DeliveryStep;
 use crate::band::Frontier;
 use crate::command_batch::Destination;
 use crate::filter::Predicate;
 use crate::id::{ConsumerId, Position};
-use crate::map::IdMap;
 use crate::properties::Properties;
 use crate::record::Record;
 use crate::shard_state::{EntryLookup, QueueState};
@@ -236,12 +235,7 @@ impl QueueDispatch {
     }
 
     /// Opens a parked consumer with this filter.
-    fn unpark(
-        &mut self,
-        filter: &ConsumerFilter,
-        scan: &Frontier,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
-    ) {
+    fn unpark(&mut self, filter: &ConsumerFilter, scan: &Frontier, consumers: &mut ConsumerTable) {
         let Some(id) = self
             .consumers
             .parked
@@ -257,7 +251,7 @@ impl QueueDispatch {
         self.consumers.relist(id, consumer);
     }
 
-    fn unpark_all(&mut self, consumers: &mut IdMap<ConsumerId, Consumer>) {
+    fn unpark_all(&mut self, consumers: &mut ConsumerTable) {
         while let Some(id) = self.consumers.parked.first_of_all() {
             let consumer = consumers.get_mut(&id).expect("attached to this queue");
             self.consumers.relist(id, consumer);
@@ -269,7 +263,7 @@ impl QueueDispatch {
     pub fn transfer_closed_scans(
         &mut self,
         known: &QueueState,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
+        consumers: &mut ConsumerTable,
     ) -> bool {
         let closed = std::mem::take(&mut self.consumers.closed);
         let has_closed = !closed.is_empty();
@@ -287,11 +281,7 @@ impl QueueDispatch {
 impl DeliveryStep<'_> {
     /// Opens parked consumers that match messages which arrived or were returned since the last
     /// step.
-    pub fn unpark(
-        &mut self,
-        queue: &mut QueueDispatch,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
-    ) {
+    pub fn unpark(&mut self, queue: &mut QueueDispatch, consumers: &mut ConsumerTable) {
         if queue.message_groups.is_some() {
             queue.unpark_all(consumers);
         }

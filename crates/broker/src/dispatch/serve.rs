@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::consumer_list::ConsumerRank;
-use super::consumers::{Consumer, SessionDispatch};
+use super::consumers::{Consumer, ConsumerTable, SessionDispatch};
 use super::delivery_step::DeliveryStep;
 use super::message_groups::MessageRequester;
 use super::selection::{FreeMessage, NextMessage};
@@ -30,7 +30,7 @@ impl DeliveryStep<'_> {
     pub fn serve_gets(
         &mut self,
         queue: &mut QueueDispatch,
-        consumers: &IdMap<ConsumerId, Consumer>,
+        consumers: &ConsumerTable,
         sessions: &mut IdMap<SessionId, SessionDispatch>,
     ) {
         let mut rationed: Vec<PendingGet> = Vec::new();
@@ -100,7 +100,7 @@ impl DeliveryStep<'_> {
     pub fn serve_consumers(
         &mut self,
         queue: &mut QueueDispatch,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
+        consumers: &mut ConsumerTable,
         sessions: &mut IdMap<SessionId, SessionDispatch>,
     ) {
         let mut at = ConsumerRank::FIRST;
@@ -208,7 +208,7 @@ impl DeliveryStep<'_> {
     pub fn notify_ready(
         &mut self,
         queue: &mut QueueDispatch,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
+        consumers: &mut ConsumerTable,
         sessions: &IdMap<SessionId, SessionDispatch>,
     ) {
         let mut at = ConsumerRank::FIRST;

@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::consumer_list::ConsumerRank;
-use super::consumers::{Consumer, SessionDispatch};
+use super::consumers::{Consumer, ConsumerTable, SessionDispatch};
 use super::delivery_step::DeliveryStep;
 use super::reads::MessageScan;
 use super::serve::{has_turn, is_served};
@@ -120,7 +120,7 @@ impl QueueDispatch {
     /// waits any more.
     pub fn wake_readers(
         &mut self,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
+        consumers: &mut ConsumerTable,
         is_pending: impl Fn(StallReason) -> bool,
     ) -> bool {
         let readers = self.readers.as_mut();
@@ -168,7 +168,7 @@ impl QueueDispatch {
     fn open_readers(
         &mut self,
         ids: impl Iterator<Item = ConsumerId>,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
+        consumers: &mut ConsumerTable,
     ) {
         for id in ids {
             let consumer = consumers.get_mut(&id).expect("attached to this queue");
@@ -183,7 +183,7 @@ impl DeliveryStep<'_> {
     pub fn serve_readers(
         &mut self,
         queue: &mut QueueDispatch,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
+        consumers: &mut ConsumerTable,
         sessions: &IdMap<SessionId, SessionDispatch>,
     ) -> bool {
         let end = self.known.next_position(Band::FIRST);
@@ -362,11 +362,7 @@ impl DeliveryStep<'_> {
     }
 
     /// Notifies consumers once that a fetch would return a message.
-    fn notify_readers(
-        &mut self,
-        queue: &mut QueueDispatch,
-        consumers: &mut IdMap<ConsumerId, Consumer>,
-    ) {
+    fn notify_readers(&mut self, queue: &mut QueueDispatch, consumers: &mut ConsumerTable) {
         let end = self.known.next_position(Band::FIRST);
         let mut at = ConsumerRank::FIRST;
         while let Some(id) = queue.consumers.watching_from(at) {

@@ -50,7 +50,7 @@ impl FlowStatistics {
     pub fn deliveries(&self) -> Vec<(FlowKey, u64, f64)> {
         let table = self.groups.table();
         let all = table.samples();
-        let all = all.map(|(key, it)| (key, it.counters[0], rounded(it.rates[1].max(0.0))));
+        let all = all.map(|(key, it)| (key, it.counters()[0], rounded(it.rates()[1].max(0.0))));
         all.collect()
     }
 

@@ -17,17 +17,32 @@ pub(crate) struct RateTable<K, const N: usize> {
     cleaned_at: Option<Instant>,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct ObjectSample<const N: usize> {
     pub at: Instant,
-    pub counters: [u64; N],
-    /// Per second, between this sample and the one before.
-    pub rates: [f32; N],
+    /// The counters and their rates, unless all are 0, as those of an unused object are.
+    values: Option<Box<([u64; N], [f32; N])>>,
     /// Of the first sample with these counters.
     pub changed_at: Instant,
 }
 
 impl<const N: usize> ObjectSample<N> {
+    pub fn counters(&self) -> [u64; N] {
+        self.values.as_ref().map_or([0; N], |values| values.0)
+    }
+
+    /// Per second, between this sample and the one before.
+    pub fn rates(&self) -> [f32; N] {
+        self.values.as_ref().map_or([0.0; N], |values| values.1)
+    }
+
+    fn stay_until(&mut self, at: Instant) {
+        self.at = at;
+        if let Some(values) = &mut self.values {
+            values.1 = [0.0; N];
+        }
+    }
+
     /// Since when the counters have not changed, if that is longer than one interval.
     pub fn idle_since(&self) -> Option<Instant> {
         (self.changed_at < self.at).then_some(self.changed_at)
@@ -49,13 +64,13 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
     pub fn record(&mut self, key: K, now: Instant, counters: [u64; N]) -> Option<ObjectSample<N>> {
         let before = match self.samples.get_mut(&key) {
             // Most objects of a large server are idle.
-            Some(last) if last.counters == counters => {
-                (last.at, last.rates) = (now, [0.0; N]);
+            Some(last) if last.counters() == counters => {
+                last.stay_until(now);
                 return None;
             }
-            last => last.copied(),
+            last => last.cloned(),
         };
-        let since = before.map_or((now, counters), |before| (before.at, before.counters));
+        let since = (before.as_ref()).map_or((now, counters), |it| (it.at, it.counters()));
         self.insert(key, now, counters, since);
         before
     }
@@ -71,11 +86,11 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
         }
         let last = self.samples.get(&key);
         if self.samples.len() < OBJECTS_MAX || last.is_some() {
-            let unchanged = last.filter(|last| last.counters == counters);
+            let unchanged = last.filter(|last| last.counters() == counters);
+            let values = (counters, rates);
             let sample = ObjectSample {
                 at: now,
-                counters,
-                rates,
+                values: (values != ([0; N], [0.0; N])).then(|| Box::new(values)),
                 changed_at: unchanged.map_or(now, |last| last.changed_at),
             };
             self.samples.insert(key, sample);
@@ -90,7 +105,7 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
     /// All objects were unchanged until then.
     pub fn restart(&mut self, at: Instant) {
         for sample in self.samples.values_mut() {
-            (sample.at, sample.rates) = (at, [0.0; N]);
+            sample.stay_until(at);
         }
     }
 
@@ -108,17 +123,15 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
 
     /// Those of the last sample.
     pub fn rates(&self, key: &K) -> [f32; N] {
-        self.samples
-            .get(key)
-            .map_or([0.0; N], |sample| sample.rates)
+        self.samples.get(key).map_or([0.0; N], ObjectSample::rates)
     }
 
     /// Takes a sample if the last one is old. `opened` is when the counters were 0.
     pub fn rates_now(&mut self, key: K, opened: Instant, counters: [u64; N]) -> [f32; N] {
         let now = Instant::now();
         let since = match self.samples.get(&key) {
-            Some(last) if now.duration_since(last.at) < INTERVAL => return last.rates,
-            Some(last) => (last.at, last.counters),
+            Some(last) if now.duration_since(last.at) < INTERVAL => return last.rates(),
+            Some(last) => (last.at, last.counters()),
             None => {
                 self.forget_unused(now);
                 (opened, [0; N])
@@ -144,11 +157,11 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
         for sample in keys.filter_map(|key| self.samples.get(&key)) {
             counters
                 .iter_mut()
-                .zip(sample.counters)
+                .zip(sample.counters())
                 .for_each(|(sum, one)| *sum += one);
             rates
                 .iter_mut()
-                .zip(sample.rates)
+                .zip(sample.rates())
                 .for_each(|(sum, one)| *sum += one);
         }
         (counters, rates)
@@ -171,7 +184,7 @@ mod tests {
         table.record(1, start, [10, 5]);
         assert_eq!(table.rates(&1), [0.0, 0.0]);
         let before = table.record(1, start + Duration::from_secs(5), [30, 0]);
-        assert_eq!(before.map(|before| before.counters), Some([10, 5]));
+        assert_eq!(before.map(|before| before.counters()), Some([10, 5]));
         table.record(2, start, [1, 1]);
         assert_eq!(table.rates(&1), [4.0, -1.0]);
         assert_eq!(table.sums([1, 2, 3].into_iter()), ([31, 1], [4.0, -1.0]));
@@ -182,5 +195,17 @@ mod tests {
         assert_eq!(table.last(&1).unwrap().idle_since(), Some(changed));
         table.forget_before(start + Duration::from_secs(1));
         assert_eq!(table.sums([1, 2].into_iter()).0, [30, 0]);
+    }
+
+    #[test]
+    fn only_an_object_that_has_counted_or_lost_something_keeps_values() {
+        let mut table = RateTable::<u8, 1>::default();
+        let start = Instant::now();
+        let samples = [(0, None), (4, Some(4.0)), (0, Some(-4.0))];
+        for (second, (counter, rate)) in (0..).zip(samples) {
+            table.record(1, start + Duration::from_secs(second), [counter]);
+            let kept = table.last(&1).unwrap().values.as_deref();
+            assert_eq!(kept.copied(), rate.map(|rate| ([counter], [rate])));
+        }
     }
 }

@@ -66,7 +66,7 @@ impl<K, const N: usize, const MAX: usize> Default for CounterSeries<K, N, MAX> {
 fn unchanged<const N: usize>(sample: &ObjectSample<N>) -> UnchangedCounters<N> {
     UnchangedCounters {
         from_ms: milliseconds(sample.changed_at),
-        counters: sample.counters,
+        counters: sample.counters(),
     }
 }
 
@@ -148,7 +148,7 @@ impl<K: SeriesKey, const N: usize, const MAX: usize> SharedSeries for CounterSer
         // The first sample follows at once.
         table.restart(now.checked_sub(INTERVAL).unwrap_or(now));
         let counted = table.samples().filter_map(|(key, sample)| {
-            let mut counters = sample.counters;
+            let mut counters = sample.counters();
             counters[..levels].fill(0);
             (counters != [0; N]).then_some((key, counters))
         });
@@ -160,7 +160,7 @@ impl<K: SeriesKey, const N: usize, const MAX: usize> SharedSeries for CounterSer
         let changed = table
             .samples()
             .filter(|(_, it)| Some(it.changed_at) >= since);
-        let rows = changed.map(|(key, sample)| (key.to_numbers(), sample.counters.to_vec()));
+        let rows = changed.map(|(key, sample)| (key.to_numbers(), sample.counters().to_vec()));
         rows.collect()
     }
 
@@ -262,8 +262,8 @@ mod tests {
         follower.begin_lead(1);
         assert_eq!([1, 2].map(|key| follower.carried(key)), [[0, 60], [0, 0]]);
         follower.record(1, Instant::now(), [9, 5]);
-        let sample = *follower.table().last(&1).unwrap();
-        assert_eq!(sample.counters, [9, 65]);
-        assert!(sample.rates[1] > 0.0 && sample.rates[1] <= 1.0);
+        let sample = follower.table().last(&1).unwrap().clone();
+        assert_eq!(sample.counters(), [9, 65]);
+        assert!(sample.rates()[1] > 0.0 && sample.rates()[1] <= 1.0);
     }
 }
