@@ -23,7 +23,7 @@ pub(crate) struct FileWindow {
     filled: usize,
     start: u64,
     chunk_bytes: usize,
-    chunk_bytes_max: usize,
+    chunk_sizes: RangeInclusive<usize>,
     /// Bytes read from the file so far.
     pub read_bytes: u64,
 }
@@ -47,7 +47,7 @@ impl FileWindow {
             filled: 0,
             start: 0,
             chunk_bytes: *chunk_bytes.start(),
-            chunk_bytes_max: *chunk_bytes.end(),
+            chunk_sizes: chunk_bytes,
             read_bytes: 0,
         }
     }
@@ -71,14 +71,15 @@ impl FileWindow {
             self.filled = read.map_err(StoreError::io(&self.name, "read"))?;
             self.read_bytes += self.filled as u64;
             self.start = offset;
-            self.chunk_bytes = self.chunk_bytes_max.min(self.chunk_bytes * 2);
+            self.chunk_bytes = (self.chunk_bytes * 2).min(*self.chunk_sizes.end());
         }
         let from = (offset - self.start) as usize;
         Ok(self.buffer[..self.filled].get(from..from + count))
     }
 
     /// These bytes in a buffer of their own; fewer if the file ends before. Many bytes are read
-    /// directly into it, and the window stays where it is.
+    /// directly into it, and the window stays where it is. Its next read is small again: what it read
+    /// ahead of such records would be read twice.
     pub fn copy(&mut self, offset: u64, count: usize) -> Result<Vec<u8>, StoreError> {
         if (count < DIRECT_READ_BYTES_MIN || self.holds(offset, count))
             && let Some(bytes) = self.bytes(offset, count)?
@@ -88,6 +89,7 @@ impl FileWindow {
         let read = self.file.read_new(count, offset);
         let bytes = read.map_err(StoreError::io(&self.name, "read"))?;
         self.read_bytes += bytes.len() as u64;
+        self.chunk_bytes = *self.chunk_sizes.start();
         Ok(bytes)
     }
 

@@ -20,7 +20,7 @@ use crate::log_entry::RecordHeads;
 use crate::segment::{SeekPoint, SegmentTable};
 
 /// The first read of a load is small: in a large log entry, only header and heads are needed of it.
-const WINDOW_BYTES: RangeInclusive<usize> = 16 << 10..=64 << 10;
+const WINDOW_BYTES: RangeInclusive<usize> = 4 << 10..=64 << 10;
 /// Neighbours share a buffer of at most this size.
 const SHARED_BUFFER_BYTES_MAX: usize = 64 << 10;
 /// Segment files kept open for reading.

@@ -28,13 +28,17 @@ fn all_ids() -> Vec<RecordId> {
 
 /// A store that has all its records on disk only.
 fn filled(disk: &SimDisk) -> Store {
+    filled_with(disk, ENTRIES, SLOTS)
+}
+
+fn filled_with(disk: &SimDisk, entries: u64, slots: u16) -> Store {
     let mut options = StoreOptions::new(NODE, Arc::new(|| {}));
     options.segment_bytes = 2 << 20;
     options.tail_bytes_max = 0;
     let (mut store, _) = Store::open_manual(Arc::new(disk.clone()), options).unwrap();
-    for index in 1..=ENTRIES {
+    for index in 1..=entries {
         let mut builder = LogEntryBuilder::new();
-        for slot in 0..SLOTS {
+        for slot in 0..slots {
             builder.push_record(&[&record(id(index, slot))]).unwrap();
         }
         let entry = builder.finish(LogIndex::new(index), SHARD, Term(1), LogTime(index));
@@ -71,6 +75,19 @@ fn a_backlog_is_read_with_little_more_than_its_own_bytes() {
     }
     let (read, own) = (disk.read_bytes() - before, ids.len() * RECORD_BYTES);
     assert!(read < own as u64 * 5 / 4, "{read} bytes for {own}");
+}
+
+#[test]
+fn entries_that_are_larger_than_the_window_are_not_read_twice() {
+    let disk = SimDisk::new();
+    let mut store = filled_with(&disk, 10, 100);
+    let slots = |index| (0..100).map(move |slot| id(index, slot));
+    let (ids, before) = (Vec::from_iter((1..=10).flat_map(slots)), disk.read_bytes());
+    for (id, found) in load(&mut store, &ids) {
+        assert_eq!(*found.unwrap(), record(id)[..]);
+    }
+    let (read, own) = (disk.read_bytes() - before, ids.len() * RECORD_BYTES);
+    assert!(read < own as u64 * 11 / 10, "{read} bytes for {own}");
 }
 
 #[test]
