@@ -19,9 +19,9 @@ use crate::stream::{LinkStream, silence};
 use crate::wire::{self, LinkFrameKind, LinkHello};
 
 /// The most reads, and the most batches written, in one call. Both come to 2 MB.
-const READS_MAX: usize = 8;
-const BATCHES_MAX: usize = 4;
-pub(crate) const READ_BYTES: usize = 256 << 10;
+const READS_MAX: usize = 32;
+const BATCHES_MAX: usize = 16;
+pub(crate) const READ_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LinkRole {

@@ -10,8 +10,8 @@ use crate::error::{LinkError, LinkErrorKind};
 use crate::identity::LinkLane;
 use crate::wire::{self, LinkFrameKind, PREFIX_BYTES};
 
-/// Encrypted at once, and written with one system call.
-pub(crate) const BATCH_BYTES_MAX: usize = 512 << 10;
+/// Encrypted at once, and written with one system call. The copies of a larger one would not fit into a core's cache.
+pub(crate) const BATCH_BYTES_MAX: usize = 128 << 10;
 const BATCH_PARTS_MAX: usize = 1024;
 
 #[derive(Default)]
