@@ -4,6 +4,7 @@
 //! A [`ReadOnlyDisk`](crate::ReadOnlyDisk) guarantees that nothing is changed. While a server uses
 //! the directory, results may be outdated at once.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::api::RecoveredCheckpoint;
@@ -331,9 +332,13 @@ impl Inspection {
         LogEntries::new(self.walk_plan(), replicated.cloned())
     }
 
-    /// Verifies every checksum of checkpoints, their pages and segments, and reports progress.
+    /// Verifies every checksum of checkpoints, their pages and segments, and reports progress. Segments that a start
+    /// would delete are left out: a crash can leave them half removed.
     pub fn verify(&self) -> LogVerifier {
-        let route = self.walk_plan();
+        let mut route = self.walk_plan();
+        let unneeded = (self.segments.iter()).filter(|row| row.state == SegmentState::NotNeeded);
+        let unneeded: BTreeSet<SegmentKey> = unneeded.map(|row| row.key).collect();
+        route.files.retain(|key| !unneeded.contains(key));
         let named = |row: &CheckpointRow| {
             let read = CheckpointFile::read(&*self.disk, route.node, row.sequence);
             read.ok()

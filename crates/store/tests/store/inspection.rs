@@ -73,6 +73,31 @@ fn a_sound_directory_is_told_whole() {
     }
 }
 
+#[test]
+fn a_segment_that_was_half_removed_is_no_damage() {
+    const FIRST: &str = "log/0000000001.log";
+    let disk = SimDisk::new();
+    let mut life = TestStore::begin(&disk).unwrap();
+    let mut last = Vec::new();
+    for n in 1..=88 {
+        life.append(AppendDurability::Awaited);
+        if n % 8 == 0 && life.store.can_checkpoint() {
+            life.checkpoint(n);
+        }
+        life.step();
+        last = disk.bytes(FIRST).unwrap_or(last);
+    }
+    assert_eq!(disk.bytes(FIRST), None);
+    let disk = disk.crash(CrashLoss::Nothing);
+    let entry = last.windows(4).rposition(|bytes| bytes == b"TrFm").unwrap();
+    disk.put(FIRST, &last[..entry - 10]);
+    let survey = inspect_disk(&disk);
+    assert_eq!(survey.segments[0].state, store::SegmentState::NotNeeded);
+    assert_eq!(damages(&survey), [""; 0]);
+    drop(survey);
+    check(&disk, &life.acknowledged).unwrap();
+}
+
 /// Compares the results of verification and of a start for flipped bits.
 #[test]
 fn damage_is_found_wherever_it_is() {
