@@ -1,5 +1,12 @@
 //! Functions of Java's standard library whose results are part of the protocol.
 
+/// The tags in a subscription's `A || B`. Like `String.trim`, it keeps Unicode's spaces, such as the ideographic one.
+pub fn subscribed_tags(expression: &str) -> impl Iterator<Item = &str> {
+    let tags = expression.split("||");
+    tags.map(|tag| tag.trim_matches(|letter| letter <= ' '))
+        .filter(|tag| !tag.is_empty())
+}
+
 /// `String.hashCode`: over UTF-16 units, wrapping. The hash code of a tag.
 pub fn java_string_hash(text: &str) -> i32 {
     let step = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));

@@ -28,6 +28,7 @@ use declarations::resource::{DEFAULT_EXCHANGE, Resource};
 use declarations::rocketmq::acl_decision::denies_topic;
 use formats::selector;
 use gateway::report::SubscriptionReport;
+use remoting::java::subscribed_tags;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
 use super::dead_letter_path::DeadLetterPath;
@@ -424,8 +425,7 @@ fn receives(subscription: &SubscriptionReport, tag: &str, properties: &dyn Prope
         let filter = selector::parse_sql92(expression);
         return filter.is_ok_and(|filter| filter.matches(properties));
     }
-    let mut tags = expression.split("||").map(str::trim);
-    matches!(expression, "" | "*") || tags.any(|one| one == tag)
+    matches!(expression, "" | "*") || subscribed_tags(expression).any(|one| one == tag)
 }
 
 /// Whether the message reaches the queue; if not, what each binding to it lacks.

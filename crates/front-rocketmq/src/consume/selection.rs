@@ -10,6 +10,7 @@ use declarations::rocketmq::error::RocketmqError;
 use formats::selector;
 use remoting::ResponseCode;
 use remoting::body::SubscriptionData;
+use remoting::java::subscribed_tags;
 
 #[derive(Clone, Debug)]
 pub enum Selection {
@@ -53,9 +54,7 @@ impl Selection {
         if text.is_empty() || text == "*" {
             return Ok(Selection::All);
         }
-        let tags = text.split("||").map(str::trim);
-        let tags = tags.filter(|tag| !tag.is_empty());
-        let hashes = sorted(tags.map(formats::partition::tag_hash));
+        let hashes = sorted(subscribed_tags(text).map(formats::partition::tag_hash));
         if hashes.is_empty() {
             return Err(unparsable(""));
         }
@@ -87,6 +86,7 @@ mod tests {
         };
         assert_eq!(tags("TagA || TagB"), [2_598_919, 2_598_920]);
         assert_eq!(tags("TagB || TagA || TagB"), [2_598_919, 2_598_920]);
+        assert_eq!(tags("\tA\u{3000} || \u{2028}"), [0x2028, 65 * 31 + 0x3000]);
         for all in ["*", ""] {
             assert!(matches!(Selection::parse(None, all), Ok(Selection::All)));
         }

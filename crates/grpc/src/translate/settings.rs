@@ -4,7 +4,7 @@ use remoting::body::{
     ConsumeFromWhere, ConsumeType, ConsumerData, GroupRetryPolicyType, GrpcDescription,
     HeartbeatData, MessageModel, ProducerData, SubscriptionData, SubscriptionGroupConfig,
 };
-use remoting::java::java_string_hash;
+use remoting::java::{java_string_hash, subscribed_tags};
 
 use super::names;
 use super::receive::{BATCH_MAX, POLL_MS_MAX};
@@ -122,11 +122,7 @@ pub fn subscription(
         data.sub_string = "*".to_owned();
         true
     } else {
-        let tags = text
-            .split("||")
-            .map(str::trim)
-            .filter(|tag| !tag.is_empty());
-        data.tags_set = tags.map(str::to_owned).collect();
+        data.tags_set = subscribed_tags(text).map(str::to_owned).collect();
         data.code_set = data
             .tags_set
             .iter()
