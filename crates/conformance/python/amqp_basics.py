@@ -1,5 +1,7 @@
 """Publish with confirms, get, consume, ack, nack, reject, requeue order, recover, qos, large bodies."""
 
+import random
+
 import pika
 
 from scenario import run
@@ -153,6 +155,27 @@ def large_body(s):
     s.ok("bodies around one frame and of many frames")
 
 
+def large_and_small_in_turn(s):
+    """More than the sockets hold waits for a client that does not read."""
+    queue, sizes = s.name("in-turn"), [0, 4088, 16_383, 16_384, 7, 65_536, 131_065, 1_000_003] * 8
+    bodies = [random.Random(number).randbytes(size) for number, size in enumerate(sizes)]
+    sender = s.open().channel()
+    sender.queue_declare(queue, durable=True)
+    sender.confirm_delivery()
+    for frame_max in (8192, 131_072):
+        connection, seen = s.open(frame_max=frame_max), []
+        connection.channel().basic_consume(queue, lambda c, m, p, b, to=seen: to.append(b), auto_ack=True)
+        for body in bodies:
+            sender.basic_publish("", queue, body, PERSISTENT)
+        s.until("all bodies", lambda c=connection, got=seen: c.process_data_events(0.05) or len(got) == len(bodies),
+                seen.__len__)
+        s.check(seen == bodies, f"the bodies in frames of {frame_max} bytes changed")
+        connection.close()
+    sender.queue_delete(queue)
+    sender.connection.close()
+    s.ok("large and small bodies in turn, to a consumer that reads late")
+
+
 def mandatory(s):
     connection = s.open()
     channel = connection.channel()
@@ -225,4 +248,4 @@ def global_qos(s):
 
 
 run(publish_confirm_get, properties_travel, consume_and_ack, requeue_order, thousands_at_once, recover, large_body,
-    mandatory, purge_and_delete, fair_sharing, global_qos)
+    large_and_small_in_turn, mandatory, purge_and_delete, fair_sharing, global_qos)
