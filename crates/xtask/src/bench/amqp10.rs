@@ -5,7 +5,7 @@ use std::path::Path;
 use super::load::{BenchLoad, LoadProtocol, LoadShape, Measurement};
 use super::peer::ONE_PAIR;
 use super::scenarios::{BenchScenario, ScenarioLoad};
-use super::{BenchPlan, BenchSubject, ReportTarget, compare, report};
+use super::{BenchPlan, BenchSubject, compare, report};
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install;
 
@@ -91,20 +91,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
     if plan.only.as_ref().is_none_or(|only| OWN.contains(only)) {
         text += &beside_amqp091(plan, &troika)?;
     }
-    println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => {
-            let first = &compared[0];
-            let brokers = [
-                (first.scenario.peer.name(), &first.peer),
-                (ComparedBroker::Troika.name(), &first.troika),
-            ];
-            let headline = report::headline("AMQP 1.0, quorum queue", brokers);
-            report::replace(report::AMQP10_HEADLINE, &headline)?;
-            report::replace(BenchSubject::Amqp10.name(), &text)
-        }
-        ReportTarget::Printed => Ok(()),
-    }
+    report::publish(BenchSubject::Amqp10, &text, plan)
 }
 
 /// Troika alone: the first load in both versions of AMQP, and from one to the other.

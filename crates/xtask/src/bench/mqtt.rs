@@ -11,7 +11,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::load::Measurement;
 use super::report::{self, shown};
-use super::{BenchAmount, BenchPlan, BenchSubject, ReportTarget};
+use super::{BenchAmount, BenchPlan, BenchSubject};
 use crate::peers::brokers::mqtt::MqttBroker;
 use crate::peers::brokers::{RunningBroker, guarded, troika_binary};
 
@@ -88,20 +88,13 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         .map_err(|error| format!("the limit of open files: {error}"))?;
     let troika = &troika_binary(plan.troika.as_deref())?;
     let bench = MqttBench { plan, troika };
-    let (compared, headline) = bench.compared()?;
+    let compared = bench.compared()?;
     let text = format!(
         "{}\n{compared}\n{}",
         report::conditions(plan),
         bench.growth()?
     );
-    println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => {
-            report::replace(BenchSubject::Mqtt.name(), &text)?;
-            report::replace(report::MQTT_HEADLINE, &headline)
-        }
-        ReportTarget::Printed => Ok(()),
-    }
+    report::publish(BenchSubject::Mqtt, &text, plan)
 }
 
 impl MqttBench<'_> {
@@ -109,8 +102,8 @@ impl MqttBench<'_> {
         (self.plan.only.as_ref()).is_none_or(|only| name.contains(only))
     }
 
-    /// A table with its loads, and the line for the manual.
-    fn compared(&self) -> Result<(String, String), String> {
+    /// A table with its loads.
+    fn compared(&self) -> Result<String, String> {
         const BROKERS: [MqttBroker; 3] = [
             MqttBroker::Mosquitto,
             MqttBroker::RabbitMq,
@@ -120,7 +113,7 @@ impl MqttBench<'_> {
             "| load | broker | deliveries per second | CPU per delivery, µs | peak memory, MB |\n\
              |---|---|---:|---:|---:|\n",
         );
-        let (mut loads, mut headline) = (String::new(), None);
+        let mut loads = String::new();
         for load @ (name, title, options) in LOADS {
             if !self.wants(load) {
                 continue;
@@ -134,12 +127,8 @@ impl MqttBench<'_> {
                 table += &format!("| {title} | {} | {cells} |\n", broker.name());
             }
             loads += &format!("- {title}: `{}`.\n", options.trim());
-            headline.get_or_insert_with(|| {
-                let names = BROKERS.map(MqttBroker::name);
-                report::headline(&format!("MQTT, {title}"), names.into_iter().zip(&medians))
-            });
         }
-        Ok((format!("{table}\n{loads}"), headline.unwrap_or_default()))
+        Ok(format!("{table}\n{loads}"))
     }
 
     /// RabbitMQ is left out: it takes minutes to make so many bindings.

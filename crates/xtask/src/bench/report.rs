@@ -9,18 +9,8 @@ use super::scenarios::BrokerComparison;
 use super::{BenchPlan, BenchSubject, ReportTarget};
 use crate::peers::paths;
 
-/// Lines in the manual, for sections that are not.
-pub const AMQP10_HEADLINE: &str = "amqp10-headline";
-pub const MQTT_HEADLINE: &str = "mqtt-headline";
-
 /// The sections of the manual's page. All others are in a decision.
-const IN_MANUAL: [&str; 5] = [
-    "amqp",
-    "openwire",
-    "rocketmq",
-    AMQP10_HEADLINE,
-    MQTT_HEADLINE,
-];
+const IN_MANUAL: [&str; 3] = ["amqp", "openwire", "rocketmq"];
 
 pub const TABLE_HEAD: &str = "| load | broker | messages per second | CPU per message, µs | \
      peak memory, MB | confirm p99, µs |\n\
@@ -99,17 +89,6 @@ pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
         )
     });
     format!("{text}\n{chart}\n")
-}
-
-/// The CPU time of several brokers under one load, as an item of a list.
-pub fn headline<'m>(
-    load: &str,
-    brokers: impl IntoIterator<Item = (String, &'m Measurement)>,
-) -> String {
-    let costs = brokers
-        .into_iter()
-        .map(|(name, m)| format!("{} µs in {name}", shown(m.cpu_us)));
-    format!("- {load}: {}.", Vec::from_iter(costs).join(", "))
 }
 
 pub fn cells(m: &Measurement) -> String {
@@ -293,10 +272,6 @@ mod tests {
                 "{}",
                 subject.name()
             );
-        }
-        for section in [AMQP10_HEADLINE, MQTT_HEADLINE] {
-            let page = fs::read_to_string(document(section)).unwrap();
-            assert!(between(&page, section, "x").is_some(), "{section}");
         }
     }
 
