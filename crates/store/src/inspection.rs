@@ -332,13 +332,13 @@ impl Inspection {
         LogEntries::new(self.walk_plan(), replicated.cloned())
     }
 
-    /// Verifies every checksum of checkpoints, their pages and segments, and reports progress. Segments that a start
-    /// would delete are left out: a crash can leave them half removed.
+    /// Verifies every checksum of checkpoints, their pages and segments, and reports progress. Uncompacted segments
+    /// that a start would delete are left out: a crash can leave them half removed.
     pub fn verify(&self) -> LogVerifier {
         let mut route = self.walk_plan();
         let unneeded = (self.segments.iter()).filter(|row| row.state == SegmentState::NotNeeded);
         let unneeded: BTreeSet<SegmentKey> = unneeded.map(|row| row.key).collect();
-        route.files.retain(|key| !unneeded.contains(key));
+        (route.files).retain(|key| key.is_compacted() || !unneeded.contains(key));
         let named = |row: &CheckpointRow| {
             let read = CheckpointFile::read(&*self.disk, route.node, row.sequence);
             read.ok()
