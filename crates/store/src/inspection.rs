@@ -4,7 +4,6 @@
 //! A [`ReadOnlyDisk`](crate::ReadOnlyDisk) guarantees that nothing is changed. While a server uses
 //! the directory, results may be outdated at once.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::api::RecoveredCheckpoint;
@@ -332,13 +331,9 @@ impl Inspection {
         LogEntries::new(self.walk_plan(), replicated.cloned())
     }
 
-    /// Verifies every checksum of checkpoints, their pages and segments, and reports progress. Uncompacted segments
-    /// that a start would delete are left out: a crash can leave them half removed.
+    /// Verifies every checksum of checkpoints, their pages and segments, and reports progress.
     pub fn verify(&self) -> LogVerifier {
-        let mut route = self.walk_plan();
-        let unneeded = (self.segments.iter()).filter(|row| row.state == SegmentState::NotNeeded);
-        let unneeded: BTreeSet<SegmentKey> = unneeded.map(|row| row.key).collect();
-        (route.files).retain(|key| key.is_compacted() || !unneeded.contains(key));
+        let route = self.walk_plan();
         let named = |row: &CheckpointRow| {
             let read = CheckpointFile::read(&*self.disk, route.node, row.sequence);
             read.ok()
@@ -354,7 +349,9 @@ impl Inspection {
             PageFile::open_existing(&*self.disk, route.node, &slots.iter().copied().collect());
         let checkpoints = self.checkpoints.iter().map(|row| (row.sequence, row.bytes));
         let checkpoints = checkpoints.collect();
-        LogVerifier::new(route, checkpoints, pages, slots)
+        let unneeded = (self.segments.iter()).filter(|row| row.state == SegmentState::NotNeeded);
+        let unneeded = unneeded.map(|row| row.file.clone()).collect();
+        LogVerifier::new(route, checkpoints, pages, slots, unneeded)
     }
 
     fn walk_plan(&self) -> WalkPlan {

@@ -259,6 +259,8 @@ pub struct LogVerifier {
     page_bytes: u64,
     bytes_before: u64,
     bytes_total: u64,
+    /// Files that a start would delete. A crash can leave them half removed, which is no damage.
+    unneeded: Vec<String>,
     sum: SegmentTotals,
 }
 
@@ -269,6 +271,7 @@ impl LogVerifier {
         checkpoints: Vec<(u64, u64)>,
         pages: Result<Option<PageFile>, StoreError>,
         slots: Vec<PageFileSlot>,
+        unneeded: Vec<String>,
     ) -> LogVerifier {
         let (pages, page_damage) = match pages {
             Ok(pages) => (pages, None),
@@ -284,6 +287,7 @@ impl LogVerifier {
             + slots.len() as u64 * page_bytes;
         LogVerifier {
             walk: LogWalk::new(plan),
+            unneeded,
             checkpoints: checkpoints.into_iter(),
             pages,
             page_damage,
@@ -299,8 +303,12 @@ impl LogVerifier {
         &self,
         file: String,
         bytes_done: u64,
-        mut damage: Option<StoreError>,
+        damage: Option<StoreError>,
     ) -> VerifyProgress {
+        let mut damage = damage.filter(|damage| {
+            !matches!(damage, StoreError::Corrupt { file, what, .. }
+                if what.starts_with("the file ends") && self.unneeded.contains(file))
+        });
         if let Some(damage) = damage.as_mut().filter(|_| self.walk.plan.is_member) {
             damage.advise_member();
         }
