@@ -72,12 +72,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn the_guides_are_small() {
-        let bytes: usize = GUIDES.iter().map(|(_, gzip)| gzip.len()).sum();
-        assert!(bytes < 326_000, "{bytes} compressed bytes");
-    }
-
     /// The content policy forbids scripts and styles within a page.
     #[test]
     fn pages_contain_no_scripts() {

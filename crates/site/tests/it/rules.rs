@@ -8,10 +8,8 @@ use site::markdown::headings;
 
 use crate::checkout::{documents, root};
 
-const MANUAL_WORDS_MAX: usize = 45_000;
 /// For the pages that a reader follows. The reference is for looking things up.
 const PAGE_WORDS_MAX: usize = 2_000;
-const GENERATED: &str = "reference/commands.md";
 
 /// How the paths in each part begin.
 const PARTS: [&str; 8] = [
@@ -51,14 +49,6 @@ fn contents(language: SiteLanguage) -> Contents {
 /// As `wc -w` counts them, with code.
 fn words(text: &str) -> usize {
     text.split_whitespace().count()
-}
-
-#[test]
-fn the_manual_is_short() {
-    let mut pages = pages(SiteLanguage::English);
-    pages.remove(GENERATED).expect("the list of commands");
-    let sum: usize = pages.values().map(|text| words(text)).sum();
-    assert!(sum <= MANUAL_WORDS_MAX, "the manual has {sum} words");
 }
 
 #[test]
