@@ -1,4 +1,4 @@
-//! Writes checkpoints of the node's state.
+//! Writes checkpoints of the node's state, when the replay has become long or when they free space.
 
 use broker::id::Millis;
 use broker::node::NodeCheckpoint;
@@ -8,11 +8,32 @@ use super::checkpoint_state::add_replica;
 use super::{BrokerEngine, SHARD, from_store, to_store};
 
 impl BrokerEngine {
-    /// Between two checkpoints, writes only index pages.
+    /// Must be called at the end of each turn, in every role. It frees space, and writes a checkpoint or index pages
+    /// if they are due.
     pub fn checkpoint_if_due(&mut self, now: Millis) {
+        if self.is_witness() {
+            return;
+        }
+        self.expire_backup(now);
+        let store = &mut self.records.store;
+        if self
+            .cleaner
+            .advance(&self.node, store, &mut self.next_tag, now)
+        {
+            self.abandon_backup();
+        }
+        let must_wait = self.cleaner.must_publishers_wait(&self.records.store);
+        if self.node.set_awaits_space(must_wait) {
+            // The next turn comes at once, and reads from the publishers again.
+            self.cleaner.plan_again();
+        }
         let store = &mut self.records.store;
         let is_wanted = self.node.wants_checkpoint() && store.can_checkpoint();
-        if is_wanted || store.needs_checkpoint(store::LogTime(now.0)) {
+        let frees_space = self
+            .cleaner
+            .checkpoint_due(store)
+            .is_some_and(|at| at <= now);
+        if is_wanted || frees_space || store.needs_checkpoint(store::LogTime(now.0)) {
             self.checkpoint(now);
         } else {
             let write = &mut |page: Vec<u8>| from_store(store.write_page(&page));
@@ -22,11 +43,20 @@ impl BrokerEngine {
         }
     }
 
+    /// When [`BrokerEngine::checkpoint_if_due`] has work, even if nothing else happens.
+    pub fn upkeep_deadline(&self) -> Option<Millis> {
+        let store = &self.records.store;
+        let replay = store.checkpoint_due().map(|at| Millis(at.0));
+        let deadlines = replay
+            .into_iter()
+            .chain(self.cleaner.deadline(&self.node, store));
+        deadlines.min().filter(|_| !self.is_witness())
+    }
+
     pub(super) fn checkpoint(&mut self, now: Millis) {
         if self.is_witness() {
             return;
         }
-        self.expire_backup(now);
         let store = &mut self.records.store;
         let NodeCheckpoint {
             state,
@@ -46,6 +76,7 @@ impl BrokerEngine {
             store.uncache_unneeded(SHARD, low_water);
         }
         self.checkpointed = at;
+        self.cleaner.checkpoint_begun(at, store, now);
         let replica = self.member.as_ref().map(|member| &member.replica);
         let term = replica.map_or(store.last_term(SHARD), |replica| {
             replica.applied_stamp().term

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cluster::{Replica, ReplicaError};
 use store::{LoadError, NodeId, SimDisk, Store, StoreError, StoreOptions, StoreWaker};
 
+use crate::cleaning::CompactionEnd;
 use crate::clock::Clock;
 use crate::{BrokerEngine, EngineError, EngineSettings, offline};
 
@@ -77,10 +78,12 @@ impl BrokerEngine {
     /// The store has noted any damage.
     pub(crate) fn compaction_failed(&mut self, error: StoreError) {
         tracing::warn!("segments not compacted: {error}");
-        match error.is_full() {
-            true => self.compaction.ran_out_of_space(&self.records.store),
-            false => self.compaction.failed(&self.records.store),
-        }
+        let end = if error.is_full() {
+            CompactionEnd::OutOfSpace
+        } else {
+            CompactionEnd::Damaged
+        };
+        self.cleaner.compaction_ended(end, &self.records.store);
     }
 
     /// An engine in memory that waits for a cluster. It stands in for that of a damaged member, so that

@@ -16,8 +16,7 @@ impl BrokerEngine {
     /// trims histories, but each node hurries to free their space.
     pub fn set_disk_shortage(&mut self, own_bytes: u64, reported_bytes: u64, now: Millis) {
         self.node.set_disk_shortage(own_bytes.max(reported_bytes));
-        let is_short = own_bytes > 0 && self.node.keeps_histories();
-        self.records.store.set_short_of_space(is_short);
+        self.records.store.set_short_of_space(own_bytes > 0);
         let ShedWarning(warned, before) = &mut self.shed_warning;
         let shed = self.node.shed_history_messages();
         // Each lead counts from 0.

@@ -22,8 +22,8 @@
 pub mod backup;
 mod checkpoint_state;
 mod checkpoints;
+mod cleaning;
 pub mod clock;
-mod compaction;
 mod damage;
 mod disk_shortage;
 mod error;
@@ -69,6 +69,7 @@ use store::{
     Store,
 };
 
+pub use cleaning::SpaceUsage;
 pub use error::EngineError;
 pub use member::{EngineRole, LeadChange};
 pub(crate) use repair::rebuild as rebuild_pages;
@@ -78,7 +79,7 @@ pub use upgrade::UpgradeError;
 
 use crate::volatile::VolatileRecords;
 use backup::RunningBackup;
-use compaction::CompactionScheduler;
+use cleaning::{CompactionEnd, LogCleaner};
 use member::EngineMember;
 use taps::MessageTaps;
 
@@ -105,7 +106,7 @@ pub struct BrokerEngine {
     /// See [`EngineRole::Waits`].
     waits: bool,
     records: StoredRecords,
-    compaction: CompactionScheduler,
+    cleaner: LogCleaner,
     backup: Option<RunningBackup>,
     effects: Effects,
     next_tag: u64,
@@ -332,6 +333,16 @@ impl BrokerEngine {
         self.records.store.disk_full()
     }
 
+    /// What the disk holds, as of the last second in which something has changed.
+    pub fn space(&self) -> SpaceUsage {
+        self.cleaner.usage()
+    }
+
+    /// The disk alarm is raised below this much free space.
+    pub fn set_disk_alarm_bytes(&mut self, free_bytes: u64) {
+        self.cleaner.alarm_bytes = free_bytes;
+    }
+
     /// See [`Node::set_routing_rules`](broker::node::Node::set_routing_rules).
     pub fn set_routing_rules(
         &mut self,
@@ -436,9 +447,10 @@ impl Engine for BrokerEngine {
                 }
                 Completion::PageLoaded { tag, slot, page } => {
                     must_advance = true;
-                    if self.compaction.awaits_page(tag) {
-                        self.compaction
-                            .page_loaded(page, &self.node, &self.records.store)?;
+                    if self.cleaner.awaits_page(tag) {
+                        let slot = from_store(slot).0;
+                        let taken = self.cleaner.page_loaded(page, &self.node);
+                        taken.map_err(|reason| EngineError::Page { slot, reason })?;
                     } else {
                         let page = page.map_err(|reason| EngineError::Load { reason })?;
                         self.page_loaded(from_store(slot), &page)?;
@@ -453,24 +465,27 @@ impl Engine for BrokerEngine {
                 }
                 Completion::Checkpointed => {
                     tracing::debug!("checkpoint written");
-                    self.compaction.checkpointed(&self.records.store);
+                    self.cleaner.plan_again();
                     must_advance = true;
                 }
                 Completion::CheckpointFailed(error) => {
                     tracing::warn!("checkpoint not written, it will be tried again: {error}");
+                    self.cleaner.checkpoint_failed();
                 }
                 Completion::Compacted {
                     bytes_before,
                     bytes_after,
                 } => {
                     let (before, after) = (megabytes(bytes_before), megabytes(bytes_after));
-                    tracing::info!("segments compacted: {before} became {after}");
-                    self.compaction.compacted(&self.records.store);
+                    tracing::debug!("segments compacted: {before} became {after}");
+                    self.cleaner
+                        .compaction_ended(CompactionEnd::Done, &self.records.store);
                     must_advance = true;
                 }
                 Completion::CompactionAbandoned => {
                     tracing::debug!("compaction abandoned: its segments have changed");
-                    self.compaction.failed(&self.records.store);
+                    self.cleaner
+                        .compaction_ended(CompactionEnd::Abandoned, &self.records.store);
                     must_advance = true;
                 }
                 Completion::CompactionFailed(error) => {
@@ -483,11 +498,13 @@ impl Engine for BrokerEngine {
                         "the disk is full: new persistent messages are refused, consumers continue"
                     );
                     self.node.disk_full(true);
+                    self.cleaner.plan_again();
                     self.abandon_backup();
                 }
                 Completion::DiskFreed => {
                     tracing::warn!("the disk has room again: persistent messages are accepted");
                     self.node.disk_full(false);
+                    self.cleaner.plan_again();
                 }
                 // The replica has taken these.
                 Completion::Entries { .. } | Completion::MemberWritten => {}
@@ -505,17 +522,12 @@ impl Engine for BrokerEngine {
             Some(member) => member.has_work || self.node.has_work() && member.may_decide(),
             None => self.node.has_work(),
         };
-        has_node_work || self.records.volatile.has_answers() || self.compaction.has_work()
+        has_node_work || self.records.volatile.has_answers()
     }
 
     fn deadline(&self) -> Option<Millis> {
         let spill = self.records.volatile.deadline();
-        let due = self.records.store.checkpoint_due().map(|at| Millis(at.0));
-        self.node_deadline()
-            .into_iter()
-            .chain(spill)
-            .chain(due)
-            .min()
+        self.node_deadline().into_iter().chain(spill).min()
     }
 
     fn publisher_pace(&self, session: SessionId, now: Millis) -> PublisherPace {
@@ -574,8 +586,6 @@ impl Engine for BrokerEngine {
             self.load(load);
         }
         self.spill(now);
-        self.compaction
-            .step(&self.node, &mut self.records.store, &mut self.next_tag);
         Ok(messages)
     }
 

@@ -10,8 +10,8 @@ use broker::node::{MACHINE_VERSION, NodeConfig};
 use cluster::{Replica, ReplicaError};
 use store::{CheckedStore, Disk, LockedDisk, LogIndex, NodeId, StoreOptions};
 
+use crate::cleaning::LogCleaner;
 use crate::clock::{Clock, since_boot};
-use crate::compaction::CompactionScheduler;
 use crate::damage::EMPTY_SEGMENT_BYTES;
 use crate::disk_shortage::ShedWarning;
 use crate::member::EngineMember;
@@ -169,13 +169,13 @@ impl BrokerEngine {
         };
         let disk_bytes = sizes::disk_bytes(&settings.data_dir);
         let garbage_bytes = sizes::garbage_bytes(settings.garbage_bytes_min, disk_bytes);
-        let compaction = CompactionScheduler::new(garbage_bytes, records.store.segment_bytes());
+        let cleaner = LogCleaner::new(garbage_bytes, records.store.segment_bytes());
         Ok(BrokerEngine {
             node,
             waits: member.is_none() && settings.cluster.is_some(),
             member,
             records,
-            compaction,
+            cleaner,
             backup: None,
             effects: Effects::default(),
             next_tag: 0,

@@ -15,9 +15,9 @@ pub struct EngineSettings {
     pub data_dir: PathBuf,
     pub topology_limits: TopologyLimits,
     pub retention: Retention,
-    /// Segments are compacted while the log exceeds twice its live bytes by at least this.
+    /// The log exceeds twice its live bytes by at most this.
     pub garbage_bytes_min: u64,
-    /// Reads and writes together.
+    /// Reads and writes together, while little garbage waits.
     pub compaction_bytes_per_second: u64,
     /// `None`: the log is not read in the background.
     pub scrub: Option<ScrubPace>,

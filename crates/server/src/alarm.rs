@@ -2,7 +2,7 @@
 //!
 //! | alarm | is raised | ends |
 //! |---|---|---|
-//! | disk | fewer than `limits.disk_free_bytes` are free, or the store reports a full disk | 1.25 times the limit is free, and the store has space, for three seconds |
+//! | disk | fewer than `limits.disk_free_bytes` are free, or the store reports a full disk | 1.25 times the limit is free, and the store has space, for a second |
 //! | memory | held bytes exceed `limits.memory_bytes`; or the process exceeds it and held bytes exceed a quarter of it | held bytes are at most three quarters of the limit, and the process is within the limit or held bytes are at most an eighth of it |
 //!
 //! *Held bytes* grow by publishing and shrink by consuming: records of volatile queues in memory
@@ -37,8 +37,10 @@ use crate::usage::{ResourceUsage, usable_memory_bytes};
 
 /// The system is asked this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// During a disk alarm, publishers wait for the next answer.
+const ALARM_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The disk must have enough free space for this long before its alarm ends.
-const DISK_RECOVERY_TIME: Duration = Duration::from_secs(3);
+const DISK_RECOVERY_TIME: Duration = Duration::from_secs(1);
 
 /// No server can run in less memory: such a limit means to block publishers.
 const MEMORY_LIMIT_MIN: u64 = 8 << 20;
@@ -132,6 +134,11 @@ impl ResourceMonitor {
         self.limits
     }
 
+    /// With less free space, the disk alarm is raised or stays so.
+    pub fn disk_threshold_bytes(&self) -> u64 {
+        self.limits.disk_threshold_bytes(self.measured)
+    }
+
     /// The usage now, not that of the last check.
     pub fn measure(&self) -> ResourceUsage {
         ResourceUsage::measure(&self.data_dir)
@@ -204,7 +211,12 @@ impl ResourceMonitor {
         // The process may have outgrown its last known size, which would raise the alarm again.
         let ends_memory_alarm = self.measured.memory && !measured.memory;
         if ends_memory_alarm || self.next_check.is_none_or(|at| at <= now) {
-            self.next_check = Some(now + CHECK_INTERVAL);
+            let interval = if self.measured.disk {
+                ALARM_CHECK_INTERVAL
+            } else {
+                CHECK_INTERVAL
+            };
+            self.next_check = Some(now + interval);
             self.usage = self.measure();
             self.is_unreported = true;
             if let Some(disk) = self.usage.disk {
@@ -344,6 +356,15 @@ impl AlarmLimits {
         }
     }
 
+    fn disk_threshold_bytes(self, raised: Alarms) -> u64 {
+        let margin = if raised.disk {
+            self.disk_free_bytes / 4
+        } else {
+            0
+        };
+        self.disk_free_bytes.saturating_add(margin)
+    }
+
     /// The thresholds depend on which alarms are raised `before`.
     fn next_alarms(
         self,
@@ -352,10 +373,7 @@ impl AlarmLimits {
         held_bytes: u64,
         store_is_full: bool,
     ) -> Alarms {
-        let AlarmLimits {
-            memory_bytes: memory,
-            disk_free_bytes: disk,
-        } = self;
+        let memory = self.memory_bytes;
         let is_large = measured.resident_bytes.is_some_and(|bytes| bytes > memory);
         let memory = if memory == 0 {
             true
@@ -365,11 +383,7 @@ impl AlarmLimits {
         } else {
             held_bytes > memory || is_large && held_bytes > memory / 4
         };
-        let enough = if before.disk {
-            disk.saturating_add(disk / 4)
-        } else {
-            disk
-        };
+        let enough = self.disk_threshold_bytes(before);
         let is_short = measured.disk_free_bytes().is_some_and(|free| free < enough);
         Alarms {
             memory,

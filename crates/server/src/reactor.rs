@@ -358,9 +358,9 @@ impl Reactor {
             true => self.serve_clients(start)?,
             false => self.stand_by(start)?,
         };
-        self.event_loop
-            .engine
-            .checkpoint_if_due(self.event_loop.now);
+        let engine = &mut self.event_loop.engine;
+        engine.set_disk_alarm_bytes(self.monitor.disk_threshold_bytes());
+        engine.checkpoint_if_due(self.event_loop.now);
         let end = Instant::now();
         if let Some(cluster) = &mut self.cluster {
             cluster.turn_ended(end - start);
@@ -447,7 +447,9 @@ impl Reactor {
             false => None,
         };
         let cluster = self.cluster_timeout();
-        clients.into_iter().chain(cluster).min()
+        let upkeep = self.event_loop.engine.upkeep_deadline();
+        let upkeep = upkeep.map(|at| Duration::from_millis(at.since(self.event_loop.now)));
+        [clients, cluster, upkeep].into_iter().flatten().min()
     }
 
     fn clients_timeout(&mut self) -> Option<Duration> {

@@ -30,8 +30,8 @@ pub struct StoreOptions {
     pub checkpoint_bytes: u64,
     /// The longest that a sync is put off, so that more entries share it.
     pub sync_pause_max: Duration,
-    /// Rate limit for compaction; reads and writes both count. While the log is busy, the limit is
-    /// a quarter of this.
+    /// Rate limit for compaction; reads and writes both count. It does not apply while the store
+    /// is [hurried](crate::Store::set_hurried).
     pub compaction_bytes_per_second: u64,
     /// Compaction pauses after each slice of this size.
     pub compaction_slice_bytes: usize,

@@ -2,12 +2,11 @@
 //!
 //! A backup is a data directory of its own: the node id, the newest checkpoint, the page file, and
 //! the segments from which a start recovers everything that was written when the backup began.
-//! [`Store::begin_backup`] lists these files. The log continues while they are copied: until
-//! [`Store::end_backup`], nothing that it has listed is overwritten or deleted. Later segments are
-//! deleted as usual.
+//! [`Store::begin_backup`] lists these files. The log continues while they are copied, and so does
+//! compaction. A listed file is neither overwritten nor deleted until [`Store::release_backup_files`]
+//! or [`Store::end_backup`]. The backup holds no other file.
 //!
-//! Caveats: no segment that the backup replays, and no later one, is compacted while it runs. The
-//! key index is left out, since it can be rebuilt, and so is the file `member`. The copy of a
+//! Caveats: the key index is left out, since it can be rebuilt, and so is the file `member`. The copy of a
 //! member may end with entries that are not committed: open it and [`Store::truncate`] them.
 
 use std::sync::Arc;
@@ -38,12 +37,19 @@ pub struct BackupFile {
 pub(crate) struct KeptCheckpoints {
     /// The two newest ones, older first.
     newest: Vec<CheckpointFile>,
-    /// That of a running backup.
-    backup: Option<CheckpointFile>,
-    /// The log position at which that backup ends.
-    backup_end: u64,
+    backup: Option<HeldBackup>,
     /// Sequence numbers of older checkpoints whose files still exist.
     outdated: Vec<u64>,
+}
+
+/// The files of a running backup.
+struct HeldBackup {
+    /// The sequence number of its checkpoint.
+    sequence: u64,
+    /// Ascending, as at the beginning of its list of files.
+    segments: Vec<SegmentKey>,
+    /// How many of the segments are copied.
+    released: usize,
 }
 
 impl KeptCheckpoints {
@@ -51,7 +57,6 @@ impl KeptCheckpoints {
         KeptCheckpoints {
             newest,
             backup: None,
-            backup_end: 0,
             outdated: Vec::new(),
         }
     }
@@ -73,21 +78,35 @@ impl KeptCheckpoints {
         unneeded.map(CheckpointFile::file).collect()
     }
 
-    fn all(&self) -> impl Iterator<Item = &CheckpointFile> {
-        self.newest.iter().chain(&self.backup)
+    /// Whether a running backup has yet to copy this file.
+    pub fn backup_holds(&self, key: SegmentKey) -> bool {
+        let backup = self.backup.as_ref();
+        backup.is_some_and(|it| it.segments[it.released..].binary_search(&key).is_ok())
     }
 
     /// Below this log position no kept checkpoint replays anything.
     pub fn settled_below(&self) -> u64 {
         match self.newest.len() {
-            2 => self.all().map(|kept| kept.replay_from).min().unwrap_or(0),
+            2 => self
+                .newest
+                .iter()
+                .map(|kept| kept.replay_from)
+                .min()
+                .unwrap_or(0),
             _ => 0,
         }
     }
 
-    /// Whether a kept checkpoint lists this file.
+    /// Whether a kept checkpoint lists this file, or a backup holds it.
     pub fn names(&self, key: SegmentKey) -> bool {
-        self.all().any(|kept| kept.names(key))
+        self.newest.iter().any(|kept| kept.names(key)) || self.backup_holds(key)
+    }
+
+    /// Whether the newest checkpoint neither replays the segment nor needs a message of it.
+    pub fn newest_can_spare(&self, segment: &LogSegment) -> bool {
+        self.newest.last().is_some_and(|newest| {
+            segment.end_position() <= newest.replay_from && !newest.needs_segment(segment)
+        })
     }
 
     /// The first `count` pages of the newest checkpoint, from this slot on.
@@ -99,14 +118,12 @@ impl KeptCheckpoints {
         slots.filter(|it| pages.contains(*it)).take(count).collect()
     }
 
-    /// Whether no kept checkpoint replays the segment or needs a message of it.
+    /// Whether no kept checkpoint replays the segment or needs a message of it, and no backup holds it.
     pub fn can_spare(&self, segment: &LogSegment) -> bool {
-        let backup = self.backup.iter();
-        let backup = backup.filter(|_| segment.base <= self.backup_end);
         let spares = |kept: &CheckpointFile| {
             segment.end_position() <= kept.replay_from && !kept.needs_segment(segment)
         };
-        self.newest.len() == 2 && self.newest.iter().chain(backup).all(spares)
+        self.newest.len() == 2 && self.newest.iter().all(spares) && !self.backup_holds(segment.key)
     }
 }
 
@@ -124,13 +141,28 @@ impl Store {
         assert!(kept.backup.is_none(), "one backup at a time");
         let newest = kept.newest.last().cloned();
         let checkpoint = newest.unwrap_or_else(CheckpointFile::before_all);
-        kept.backup = Some(checkpoint.clone());
         let table = self.table.lock().expect("no holder of the table panics");
-        kept.backup_end = table.end_position();
-        let files = files(&checkpoint, &table);
+        let segments = needed_segments(&checkpoint, &table);
+        kept.backup = Some(HeldBackup {
+            sequence: checkpoint.sequence,
+            segments: segments.iter().map(|segment| segment.key).collect(),
+            released: 0,
+        });
+        let files = files(&checkpoint, &segments);
         drop((table, kept));
         self.pages.hold_for_backup();
         files
+    }
+
+    /// The first `count` files of the running backup are copied, and must not be read again.
+    pub fn release_backup_files(&mut self, count: usize) {
+        let mut kept = self
+            .kept
+            .lock()
+            .expect("no holder of the checkpoints panics");
+        if let Some(backup) = &mut kept.backup {
+            backup.released = count.clamp(backup.released, backup.segments.len());
+        }
     }
 
     /// The position of the log's end. It grows with the bytes that are written.
@@ -139,7 +171,7 @@ impl Store {
         table.end_position()
     }
 
-    /// Lets the next checkpoint delete what only the backup needed.
+    /// Releases all files of the backup.
     pub fn end_backup(&mut self) {
         let mut kept = self
             .kept
@@ -151,15 +183,23 @@ impl Store {
     }
 }
 
-/// The node id comes last: without it, a start refuses an incomplete copy.
-fn files(checkpoint: &CheckpointFile, table: &SegmentTable) -> Vec<BackupFile> {
+/// The segments that a start from this checkpoint needs, oldest first.
+fn needed_segments<'a>(
+    checkpoint: &'a CheckpointFile,
+    table: &'a SegmentTable,
+) -> Vec<&'a LogSegment> {
     let (replay_from, _) = checkpoint.replay_start();
     let before = checkpoint.segments.iter();
     let before = before
         .filter(|segment| segment.key.number < replay_from && checkpoint.needs_segment(segment));
     let replayed = table.segments.iter();
     let replayed = replayed.filter(|segment| segment.key.number >= replay_from);
-    let segments = before.chain(replayed).map(|segment| BackupFile {
+    before.chain(replayed).collect()
+}
+
+/// The node id comes last: without it, a start refuses an incomplete copy.
+fn files(checkpoint: &CheckpointFile, segments: &[&LogSegment]) -> Vec<BackupFile> {
+    let segments = segments.iter().map(|segment| BackupFile {
         name: segment.key.file(),
         bytes: segment.end,
     });

@@ -43,6 +43,10 @@ pub trait Disk: Send + Sync {
     fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         self.open(name)
     }
+    /// The space that the file system has left for this process. `None`: not known.
+    fn free_bytes(&self) -> Option<u64> {
+        None
+    }
     /// While this number stays the same, no write is lost, synced or not. `None`: not known.
     fn boot_id(&self) -> Option<u128> {
         None
@@ -76,6 +80,8 @@ pub trait DiskFile: Send + Sync {
     fn sync_data(&self) -> io::Result<()>;
     /// Reserves zeroed space, so that writes below `len` cannot fail for lack of it.
     fn allocate(&self, len: u64) -> io::Result<()>;
+    /// Frees the space of a range whose contents are not needed, if the file system can.
+    fn deallocate(&self, _offset: u64, _len: u64) {}
     fn set_len(&self, len: u64) -> io::Result<()>;
 }
 
@@ -130,6 +136,11 @@ impl FileDisk {
 }
 
 impl Disk for FileDisk {
+    fn free_bytes(&self) -> Option<u64> {
+        let room = rustix::fs::statvfs(&self.root).ok()?;
+        (room.f_blocks > 0).then(|| room.f_bavail.saturating_mul(room.f_frsize))
+    }
+
     fn create_dir(&self, name: &str) -> io::Result<()> {
         create_dirs(&self.path(name), &mut sync_parent)?;
         self.give_to_owner(name)
@@ -378,6 +389,14 @@ impl DiskFile for OsFile {
         }
     }
 
+    #[cfg(target_os = "linux")]
+    fn deallocate(&self, offset: u64, len: u64) {
+        use rustix::fs::FallocateFlags;
+        // If this fails, the range keeps its space for later writes.
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let _ = rustix::fs::fallocate(&self.0, flags, offset, len);
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.0.set_len(len)
     }
@@ -394,11 +413,11 @@ const PIECES: u64 = 32;
 const PIECE_BYTES_MIN: u64 = 4096;
 /// After steps of at least this size there is a pause, so that other writers can proceed.
 const PAUSED_BYTES: u64 = 1 << 20;
-const PAUSE: Duration = Duration::from_millis(5);
+pub(crate) const REMOVAL_PAUSE: Duration = Duration::from_millis(5);
 
 /// Removes a large file step by step from its end, so that no sync waits long. After a crash part
 /// of the file may be left: only for files that recovery does not need.
-pub(crate) fn remove_in_pieces(disk: &dyn Disk, name: &str) -> io::Result<()> {
+pub(crate) fn remove_in_pieces(disk: &dyn Disk, name: &str, pause: Duration) -> io::Result<()> {
     let file = disk.open(name)?;
     let mut len = file.len()?;
     let piece = (len / PIECES).max(PIECE_BYTES_MIN);
@@ -406,7 +425,7 @@ pub(crate) fn remove_in_pieces(disk: &dyn Disk, name: &str) -> io::Result<()> {
         len -= piece;
         file.set_len(len)?;
         if piece >= PAUSED_BYTES {
-            thread::sleep(PAUSE);
+            thread::sleep(pause);
         }
     }
     drop(file);

@@ -58,7 +58,7 @@
 //!
 //! # Full disk
 //!
-//! Three segments are preallocated. When a new one cannot be, the store reports
+//! Three segments are preallocated, and more if a checkpoint is larger than one. When a new one cannot be, the store reports
 //! [`Completion::DiskFull`] and refuses ordinary entries. Two spare segments remain for essential
 //! entries and checkpoints: clients can still settle messages, a checkpoint deletes segments
 //! without live messages, and the store reports [`Completion::DiskFreed`]. Sparse segments are
@@ -103,7 +103,6 @@ mod cache;
 mod checkpoint;
 mod checkpoint_files;
 mod compaction;
-mod compaction_choice;
 mod doubt;
 mod file_window;
 mod floor;
@@ -125,6 +124,7 @@ mod pool;
 mod record_reader;
 mod recovery;
 mod replay;
+mod retired;
 mod rewrite;
 mod scrub;
 mod segment;
@@ -146,7 +146,6 @@ pub use api::{
     UNINDEXED_BYTES_MAX,
 };
 pub use backup::{BackupFile, copy_backup_file, is_backup_file, seal_backup, unused_files};
-pub use compaction_choice::{COMPACTION_SEGMENTS_MAX, CompactionCandidate, choose_compaction};
 pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadOnlyDisk};
 pub use error::{AppendError, LoadError, StoreError};
 pub use floor::WHOLE_BYTES_DEFAULT;
@@ -178,7 +177,7 @@ pub use rewrite::{
 pub use scrub::ScrubPace;
 pub use sim_disk::{CrashLoss, Rng, SimDisk};
 pub use spill::{ReadBackOutcome, Spill, SpillBlock, SpillOptions};
-pub use store::{CheckedStore, Store};
+pub use store::{CheckedStore, CompactionCandidate, SegmentHold, SegmentSpace, Store, StoreSpace};
 pub use sync_record::LastEntry;
 pub use tail_damage::TailDamage;
 pub use walk::{LogEntries, LogVerifier, VerifyProgress};

@@ -106,6 +106,10 @@ impl Disk for LockedDisk {
         self.disk.open_uncached(name)
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        self.disk.free_bytes()
+    }
+
     fn boot_id(&self) -> Option<u128> {
         self.disk.boot_id()
     }
@@ -166,6 +170,12 @@ impl DiskFile for LockedFile {
 
     fn allocate(&self, len: u64) -> io::Result<()> {
         self.file.allocate(len)
+    }
+
+    fn deallocate(&self, offset: u64, len: u64) {
+        if self.lock.verify().is_ok() {
+            self.file.deallocate(offset, len);
+        }
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -36,6 +36,8 @@ pub(crate) enum LogJob {
     Append(LogEntry),
     Truncate(LogTruncation),
     Page(PageFileSlot, Arc<[u8]>),
+    /// Gives the space of these ascending slots back to the file system.
+    Release(Vec<PageFileSlot>),
     Checkpoint(Box<CheckpointRequest>),
     /// Seals the log and ends the log thread.
     Close,
@@ -158,15 +160,6 @@ impl LogQueue {
             drop(waiting);
             self.wakeup.notify_one();
         }
-    }
-
-    /// The log has work, or had a moment ago.
-    pub fn is_busy(&self) -> bool {
-        let is_at_work = {
-            let waiting = self.lock();
-            waiting.sleep_state == SleepState::Awake || !waiting.jobs.is_empty()
-        };
-        is_at_work || self.is_running()
     }
 
     /// There was a sync a moment ago.

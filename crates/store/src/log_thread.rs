@@ -239,6 +239,7 @@ impl LogThread {
                 LogJob::Append(entry) => entries.push(entry),
                 LogJob::Truncate(truncation) => truncations.push((entries.len(), truncation)),
                 LogJob::Page(slot, bytes) => pages.push((slot, bytes)),
+                LogJob::Release(slots) => self.pages.release(&slots),
                 LogJob::Checkpoint(order) => orders.push(order),
                 LogJob::Close => next = LogThreadNext::End,
             }

@@ -60,6 +60,8 @@ pub(crate) struct NextSegment {
 }
 
 const PAGE_BYTES: u64 = 4096;
+/// A sealed segment is shortened if more than one of this many parts of it is unused. It cannot be reused then.
+pub(crate) const UNUSED_PARTS: u64 = 8;
 
 /// Written repeatedly: each page of it counts as memory of the process.
 static ZEROS: [u8; 8 << 10] = [0; 8 << 10];
@@ -293,7 +295,11 @@ impl LogWriter {
 
     /// Seals the active segment and starts the next one, with space for an entry of `entry_bytes`.
     fn roll(&mut self, entry_bytes: u64) -> Result<(), StoreError> {
-        self.seal()?;
+        if self.room() > self.segment_bytes / UNUSED_PARTS {
+            self.close()?;
+        } else {
+            self.seal()?;
+        }
         self.begin_next(entry_bytes)
     }
 

@@ -11,14 +11,14 @@
 //!                                      32     payload
 //! ```
 //!
-//! A page is never overwritten while a kept checkpoint names it.
+//! A page is never overwritten while a kept checkpoint names it. Free slots can be holes in the file.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::checkpoint::write_whole;
 use crate::disk::{Disk, DiskFile, write_at};
-use crate::error::{REMEDY_PAGES, StoreError};
+use crate::error::{REMEDY_PAGES, StoreError, is_full};
 use crate::format::{VERSION, crc, u32_at, u64_at};
 use crate::ids::{NodeId, PageFileSlot};
 
@@ -27,7 +27,7 @@ pub const PAGE_BYTES: usize = 8192;
 const SLOT_HEADER_BYTES: usize = 32;
 const SLOT_BYTES: u64 = (SLOT_HEADER_BYTES + PAGE_BYTES) as u64;
 const FILE_HEADER_BYTES: u64 = 4096;
-/// Slots added when the file grows.
+/// The file grows by a 32nd, and by at most this many slots.
 const GROWTH_SLOTS: u64 = 128;
 const NAME: &str = "pages";
 
@@ -123,13 +123,28 @@ impl PageFile {
         let end = place(slot) + SLOT_BYTES;
         let length = self.file.len().map_err(StoreError::io(NAME, "measure"))?;
         if length < end {
-            let grown = place(PageFileSlot(slot.0)) + GROWTH_SLOTS * SLOT_BYTES;
+            let grown = place(slot) + (u64::from(slot.0) / 32).clamp(1, GROWTH_SLOTS) * SLOT_BYTES;
             self.file
                 .allocate(grown)
+                .or_else(|error| {
+                    if is_full(&error) {
+                        self.file.allocate(end)
+                    } else {
+                        Err(error)
+                    }
+                })
                 .map_err(StoreError::io(NAME, "allocate"))?;
         }
         let bytes = encode_slot(self.node, slot, payload);
         write_at(&*self.file, &bytes, place(slot)).map_err(StoreError::io(NAME, "write"))
+    }
+
+    /// Frees the space of ascending slots that nothing names.
+    pub fn release(&self, slots: &[PageFileSlot]) {
+        for run in slots.chunk_by(|one, next| one.0 + 1 == next.0) {
+            self.file
+                .deallocate(place(run[0]), run.len() as u64 * SLOT_BYTES);
+        }
     }
 
     /// Reserves space for this many slots, durably.
@@ -256,6 +271,8 @@ impl FromIterator<PageFileSlot> for PageSlotSet {
 #[derive(Debug, Default)]
 pub(crate) struct PageAllocator {
     free: Vec<PageFileSlot>,
+    /// Free slots whose space the file system has got back.
+    released: Vec<PageFileSlot>,
     /// Freed by the owner, but still used by a checkpoint or a read.
     held: Vec<PageFileSlot>,
     next: u32,
@@ -294,7 +311,8 @@ impl PageAllocator {
     }
 
     pub fn take(&mut self, bytes: Arc<[u8]>) -> PageFileSlot {
-        let slot = self.free.pop().unwrap_or_else(|| {
+        let slot = self.free.pop().or_else(|| self.released.pop());
+        let slot = slot.unwrap_or_else(|| {
             self.next += 1;
             PageFileSlot(self.next - 1)
         });
@@ -304,6 +322,22 @@ impl PageAllocator {
             .or_insert_with(|| (bytes.clone(), 0));
         *unwritten = (bytes, unwritten.1 + 1);
         slot
+    }
+
+    /// The slots that are in use, and the free ones that take space.
+    pub fn counts(&self) -> (usize, usize) {
+        let used = self.next as usize - self.free.len() - self.released.len();
+        (used, self.free.len())
+    }
+
+    /// The last free slots, ascending. They are taken again only when no other is free.
+    pub fn release(&mut self, count_max: usize) -> Vec<PageFileSlot> {
+        self.free.sort_unstable();
+        let slots = self
+            .free
+            .split_off(self.free.len().saturating_sub(count_max));
+        self.released.extend(slots.iter().rev());
+        slots
     }
 
     pub fn written(&mut self, slot: PageFileSlot) {
@@ -366,6 +400,10 @@ impl PageAllocator {
     /// Keeps the pages of all present checkpoints, whichever is the newest durable one.
     pub fn hold_for_backup(&mut self) {
         self.backup = self.kept.iter().chain(&self.pending).cloned().collect();
+    }
+
+    pub fn is_held_for_backup(&self) -> bool {
+        !self.backup.is_empty()
     }
 
     pub fn release_backup(&mut self) {

@@ -1,27 +1,27 @@
 //! The work of the pool's threads: loads, checkpoints and the deletions after them, spare segments,
 //! slices of compaction and of scrubbing, and the key index.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::backup::KeptCheckpoints;
 use crate::checkpoint::CheckpointFile;
 use crate::compaction::{CompactionProgress, SegmentCompaction, discard};
-use crate::disk::{Disk, remove_in_pieces};
+use crate::disk::{Disk, REMOVAL_PAUSE, remove_in_pieces};
 use crate::doubt;
 use crate::error::{LoadError, StoreError};
 use crate::floor::WholeLog;
 use crate::ids::{LogIndex, LogShard, NodeId, RecordId, SegmentKey};
 use crate::key_index::{KeyIndexRequest, remove_block};
 use crate::loaded_record::{LoadedRecord, LoadedRecords};
-use crate::log_queue::LogQueue;
 use crate::log_thread::{StoreEvent, StoreEvents};
 use crate::page_file::PageFile;
 use crate::record_reader::RecordReader;
 use crate::recovery::DRAFT_ENDING;
+use crate::retired::{RetiredSegment, RetiredSegments};
 use crate::segment::{LogSegment, SegmentTable};
-use crate::spare_segments::{SPARES, SpareSegments};
+use crate::spare_segments::SpareSegments;
 use crate::tasks::{CompactionTask, StateEncoder, StoreTask, StoreTasks};
 
 pub(crate) struct StorePool {
@@ -33,14 +33,10 @@ pub(crate) struct StorePool {
     pub table: Arc<Mutex<SegmentTable>>,
     pub tasks: Arc<StoreTasks>,
     pub outbox: Arc<StoreEvents>,
-    pub queue: Arc<LogQueue>,
     pub kept: Arc<Mutex<KeptCheckpoints>>,
     pub whole: Arc<WholeLog>,
-    /// Segments that were compacted, but are still listed in a kept checkpoint.
-    pub retired: Mutex<Vec<SegmentKey>>,
+    pub retired: Arc<RetiredSegments>,
     pub next_generation: AtomicU32,
-    /// Below this log position no kept checkpoint replays anything.
-    pub settled_below: Arc<AtomicU64>,
     pub compaction_bytes_per_second: u64,
     pub compaction_slice_bytes: usize,
 }
@@ -49,9 +45,7 @@ pub(crate) struct StorePool {
 struct UnneededFiles {
     /// Older checkpoints.
     outdated: Vec<String>,
-    segments: Vec<SegmentKey>,
-    /// Those of them that may become spares.
-    reusable: Vec<SegmentKey>,
+    segments: Vec<RetiredSegment>,
 }
 
 impl StorePool {
@@ -143,13 +137,10 @@ impl StorePool {
         };
         match compaction.slice(&*self.disk, self.compaction_slice_bytes) {
             Ok(CompactionProgress::Slice(bytes)) => {
-                let rate = match self.queue.is_busy() {
-                    true => self.compaction_bytes_per_second / 4,
-                    false => self.compaction_bytes_per_second,
-                };
+                let rate = self.compaction_bytes_per_second;
                 let pause = Duration::from_micros(bytes * 1_000_000 / rate.max(1));
                 let task = StoreTask::Compact(Box::new(CompactionTask::Running(compaction)));
-                self.tasks.push_slow(task, Instant::now() + pause);
+                self.tasks.push_slow(task, pause);
                 Ok(None)
             }
             Ok(CompactionProgress::Finished(compacted)) => {
@@ -160,8 +151,11 @@ impl StorePool {
                 Ok(Some(StoreEvent::CompactionAbandoned))
             }
             Err(error) => {
-                // A segment that was deleted in the meantime is no error.
-                let gone = error.is_missing();
+                // A segment that was deleted or reused in the meantime is no error.
+                let table = self.table.lock().expect("no holder of the table panics");
+                let has_changed = table.run(&compaction.run()).is_none();
+                drop(table);
+                let gone = error.is_missing() || has_changed && error.is_corrupt();
                 if !(gone || error.is_full() || error.is_corrupt()) {
                     return Err(error);
                 }
@@ -183,14 +177,11 @@ impl StorePool {
         let name = compacted.as_ref().map(|segment| segment.key.file());
         let bytes_after = compacted.as_ref().map_or(0, |segment| segment.end);
         let mut table = self.table.lock().expect("no holder of the table panics");
+        let old = table.segments.range(table.run(&run).unwrap_or_default());
+        (self.retired.lock().listed).extend(old.map(RetiredSegment::from));
         let replaced = table.replace(&run, compacted);
         drop(table);
         if replaced {
-            let mut retired = self
-                .retired
-                .lock()
-                .expect("no holder of the retired panics");
-            retired.extend(run);
             self.tasks.request_key_index(KeyIndexRequest::Build);
             return Ok(StoreEvent::Compacted {
                 bytes_before: compaction.bytes_before(),
@@ -266,22 +257,25 @@ impl StorePool {
             }
         }
         let state_bytes = std::mem::take(&mut checkpoint.state).len();
-        let UnneededFiles {
-            outdated,
-            segments,
-            reusable,
-        } = self.take_unneeded(checkpoint);
+        self.spares.reserve_for_checkpoint(state_bytes as u64);
+        let UnneededFiles { outdated, segments } = self.take_unneeded(checkpoint);
         for name in outdated {
             self.disk
                 .remove(&name)
                 .map_err(StoreError::io(&name, "remove"))?;
         }
-        self.reader.forget(&segments);
+        let keys: Vec<SegmentKey> = segments.iter().map(|segment| segment.key).collect();
+        self.reader.forget(&keys);
         if self.whole.is_member {
             self.drop_cached_unneeded();
         }
-        for key in segments {
-            self.remove_segment(key, reusable.contains(&key))?;
+        for segment in segments {
+            self.remove_segment(segment.key, segment.is_reusable)?;
+            self.retired.lock().removing_bytes -= segment.bytes;
+            // Publishers need not wait until a large backlog is deleted.
+            if self.spares.is_full() {
+                self.refill();
+            }
         }
         Ok(state_bytes)
     }
@@ -320,7 +314,12 @@ impl StorePool {
                 .map_err(StoreError::io(&name, "remove"))?;
             name = draft;
         }
-        remove_in_pieces(&*self.disk, &name).map_err(StoreError::io(&name, "remove"))
+        let pause = if self.tasks.is_hurried() {
+            Duration::ZERO
+        } else {
+            REMOVAL_PAUSE
+        };
+        remove_in_pieces(&*self.disk, &name, pause).map_err(StoreError::io(&name, "remove"))
     }
 
     /// Adds a durable checkpoint to the kept ones.
@@ -331,8 +330,6 @@ impl StorePool {
             .expect("no holder of the checkpoints panics");
         kept.push(checkpoint);
         let outdated = kept.take_outdated();
-        self.settled_below
-            .store(kept.settled_below(), Ordering::Relaxed);
         let mut table = self.table.lock().expect("no holder of the table panics");
         let whole_from = match self.spares.is_full() {
             true => u64::MAX,
@@ -340,22 +337,13 @@ impl StorePool {
         };
         let is_unneeded =
             |one: &LogSegment| one.end_position() <= whole_from && kept.can_spare(one);
-        let reusable = table
-            .segments
-            .iter()
-            .filter(|one| one.is_reusable && is_unneeded(one));
-        let reusable = reusable.map(|one| one.key).take(SPARES).collect();
-        let mut segments = table.take_unneeded(&is_unneeded);
+        let unneeded = table.segments.iter().filter(|one| is_unneeded(one));
+        let mut segments: Vec<_> = unneeded.map(RetiredSegment::from).collect();
+        table.take_unneeded(&is_unneeded);
+        let mut retired = self.retired.lock();
         drop(table);
-        let mut retired = self
-            .retired
-            .lock()
-            .expect("no holder of the retired panics");
-        segments.extend(retired.extract_if(.., |key| !kept.names(*key)));
-        UnneededFiles {
-            outdated,
-            segments,
-            reusable,
-        }
+        segments.extend(retired.listed.extract_if(.., |one| !kept.names(one.key)));
+        retired.removing_bytes = segments.iter().map(|one| one.bytes).sum();
+        UnneededFiles { outdated, segments }
     }
 }

@@ -8,7 +8,7 @@
 //! Caveats: a crash undoes directory changes strictly from the last one backwards, as on a
 //! journaling file system; and a page never mixes the contents of more than two writes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -71,6 +71,8 @@ struct SimFile {
     /// later sync writes them unless they are written again.
     lost: BTreeMap<usize, Vec<u8>>,
     allocated: u64,
+    /// The pages that take no space.
+    holes: BTreeSet<usize>,
 }
 
 #[derive(Clone)]
@@ -337,6 +339,7 @@ impl SimFile {
     /// Saves the durable contents of the pages in a range before they change.
     fn mark_dirty(&mut self, start: usize, end: usize) {
         for page in start / PAGE_BYTES..end.div_ceil(PAGE_BYTES) {
+            self.holes.remove(&page);
             if self.dirty.contains_key(&page) {
                 continue;
             }
@@ -389,13 +392,9 @@ impl SimDiskState {
     }
 
     fn used(&self) -> u64 {
-        let mut seen = vec![false; self.files.len()];
-        self.names.values().for_each(|file| seen[*file] = true);
-        self.files
-            .iter()
-            .zip(seen)
-            .filter(|(_, seen)| *seen)
-            .map(|(file, _)| file.allocated)
+        let files = self.names.values().map(|file| &self.files[*file]);
+        files
+            .map(|file| file.allocated - (file.holes.len() * PAGE_BYTES) as u64)
             .sum()
     }
 
@@ -446,6 +445,11 @@ fn not_found(name: &str) -> io::Error {
 impl Disk for SimDisk {
     fn drop_cached(&self, name: &str) {
         self.lock_state().dropped_from_cache.push(name.into());
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        let state = self.lock_state();
+        Some(state.capacity_bytes?.saturating_sub(state.used()))
     }
 
     fn boot_id(&self) -> Option<u128> {
@@ -643,6 +647,20 @@ impl DiskFile for SimFileHandle {
             file.data.resize(len as usize, 0);
         }
         Ok(())
+    }
+
+    fn deallocate(&self, offset: u64, len: u64) {
+        let mut state = self.disk.lock_state();
+        if state.step().is_ok() {
+            let file = &mut state.files[self.file];
+            let (start, end) = (
+                offset as usize,
+                file.data.len().min((offset + len) as usize),
+            );
+            file.write(&vec![0; end.saturating_sub(start)], start.min(end));
+            file.holes
+                .extend(start.div_ceil(PAGE_BYTES)..end / PAGE_BYTES);
+        }
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -15,7 +15,7 @@ use crate::key_index;
 use crate::recovery::DRAFT_ENDING;
 
 /// One for the next segment; two for essential entries and checkpoints while the disk is full.
-pub(crate) const SPARES: usize = 3;
+const SPARES: usize = 3;
 
 /// Files with the size of a segment.
 pub(crate) struct SpareSegments {
@@ -34,6 +34,8 @@ struct SpareSegmentsState {
     /// Former segments.
     used: Vec<String>,
     next: u64,
+    /// Further spares, whose space a large checkpoint may need.
+    extra: usize,
 }
 
 impl SpareSegmentsState {
@@ -124,7 +126,7 @@ impl SpareSegments {
             Ok(()) => {
                 let mut state = self.lock();
                 state.used.push(draft);
-                let is_surplus = state.count() > SPARES;
+                let is_surplus = state.count() > SPARES + state.extra;
                 state.zeroed.pop_if(|_| is_surplus)
             }
             // A file system that copies on write.
@@ -168,7 +170,17 @@ impl SpareSegments {
     }
 
     pub fn is_short(&self) -> bool {
-        self.lock().count() < SPARES
+        let state = self.lock();
+        state.count() < SPARES + state.extra
+    }
+
+    /// Keeps room for the next checkpoint, even if it is larger than a segment.
+    pub fn reserve_for_checkpoint(&self, bytes: u64) {
+        self.lock().extra = (bytes / self.segment_bytes) as usize;
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.lock().count() as u64 * self.segment_bytes
     }
 
     /// The disk had no space for another spare at the last try.

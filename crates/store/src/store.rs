@@ -9,15 +9,18 @@ mod driver;
 mod member_writer;
 mod replication;
 mod search;
+mod space;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub use self::checked::CheckedStore;
+pub use self::compaction::CompactionCandidate;
 use self::driver::StoreDriver;
 use self::member_writer::MemberWriter;
+pub use self::space::{SegmentHold, SegmentSpace, StoreSpace};
 use crate::api::{
     AppendDurability, Completion, EntryClass, RecoveredStore, ShardCheckpoint, StoreOptions,
 };
@@ -43,6 +46,7 @@ use crate::page_file::{PAGE_BYTES, PageAllocator, PageSlotSet};
 use crate::pool::StorePool;
 use crate::record_reader::RecordReader;
 use crate::recovery::CutEnd;
+use crate::retired::{RetiredSegment, RetiredSegments};
 use crate::scrub::LogScrub;
 use crate::segment::{SegmentTable, ShardRange, seal_room};
 use crate::spare_segments::SpareSegments;
@@ -87,8 +91,9 @@ pub struct Store {
     outbox: Arc<StoreEvents>,
     pub(crate) table: Arc<Mutex<SegmentTable>>,
     pub(crate) kept: Arc<Mutex<KeptCheckpoints>>,
-    /// Below this log position no kept checkpoint replays anything.
-    settled_below: Arc<AtomicU64>,
+    retired: Arc<RetiredSegments>,
+    spares: Arc<SpareSegments>,
+    disk: Arc<dyn Disk>,
     compacting: bool,
     driver: StoreDriver,
     segment_bytes: u64,
@@ -101,11 +106,9 @@ pub struct Store {
     bytes_since_checkpoint: u64,
     checkpointing: bool,
     last_checkpoint: Option<LogTime>,
-    /// Of the last checkpoint that this process has written.
+    /// Of the newest checkpoint.
     state_bytes: usize,
-    /// While the disk is full: checkpoints still needed to free space. A file is deleted when
-    /// neither kept checkpoint lists it.
-    checkpoints_left: u32,
+    appended_bytes: u64,
 }
 
 impl Store {
@@ -178,9 +181,14 @@ impl Store {
             .iter()
             .map(|checkpoint| checkpoint.pages.clone())
             .collect();
-        let kept = KeptCheckpoints::new(opened.kept);
-        let settled = Arc::new(AtomicU64::new(kept.settled_below()));
-        let kept = Arc::new(Mutex::new(kept));
+        let state_bytes = checkpoint.as_ref().map_or(0, |newest| newest.state.len());
+        let retired = Arc::new(RetiredSegments::default());
+        for key in opened.retired {
+            let mut listed = opened.kept.iter().flat_map(|kept| &kept.segments);
+            let segment = listed.find(|segment| segment.key == key);
+            (retired.lock().listed).extend(segment.map(RetiredSegment::from));
+        }
+        let kept = Arc::new(Mutex::new(KeptCheckpoints::new(opened.kept)));
         let slots = PageAllocator::recovered(pages.slots()?, page_maps);
         let queue = Arc::new(LogQueue::new(options.sync_pause_max, member.is_some()));
         let tasks = Arc::new(StoreTasks::default());
@@ -216,18 +224,16 @@ impl Store {
         let pool = StorePool {
             disk: disk.clone(),
             node,
-            reader: RecordReader::new(disk, node, table.clone()),
+            reader: RecordReader::new(disk.clone(), node, table.clone()),
             pages,
-            spares,
+            spares: spares.clone(),
             table: table.clone(),
             tasks: tasks.clone(),
             outbox: outbox.clone(),
-            queue: queue.clone(),
             kept: kept.clone(),
             whole: whole.clone(),
-            retired: Mutex::new(opened.retired),
+            retired: retired.clone(),
             next_generation: AtomicU32::new(opened.next_generation),
-            settled_below: settled.clone(),
             compaction_bytes_per_second: options.compaction_bytes_per_second,
             compaction_slice_bytes: options.compaction_slice_bytes,
         };
@@ -259,7 +265,9 @@ impl Store {
             outbox,
             table,
             kept,
-            settled_below: settled,
+            retired,
+            spares,
+            disk,
             compacting: false,
             driver: drive(engine, pool)?,
             segment_bytes,
@@ -270,8 +278,8 @@ impl Store {
             bytes_since_checkpoint: opened.replay_bytes,
             checkpointing: false,
             last_checkpoint: None,
-            state_bytes: 0,
-            checkpoints_left: 0,
+            state_bytes,
+            appended_bytes: 0,
             is_short_of_space: false,
         };
         store.update_floors();
@@ -361,6 +369,7 @@ impl Store {
         state.end = entry.stamp();
         self.last_write.0 += 1;
         self.bytes_since_checkpoint += entry.disk_bytes();
+        self.appended_bytes += entry.disk_bytes();
         let priority = match durability {
             AppendDurability::Awaited => {
                 self.uncommitted = true;
@@ -477,13 +486,9 @@ impl Store {
         self.checkpoint_due().is_some_and(|at| at <= now)
     }
 
-    /// When [`Store::checkpoint`] should be called, as far as known now.
+    /// When the length of the replay calls for a checkpoint. The owner adds those that free [space](Store::space).
     pub fn checkpoint_due(&self) -> Option<LogTime> {
-        let is_due = match self.needs_space() {
-            // Only a checkpoint frees space.
-            true => self.bytes_since_checkpoint > 0 || self.checkpoints_left > 0,
-            false => self.bytes_since_checkpoint >= self.checkpoint_bytes,
-        };
+        let is_due = self.bytes_since_checkpoint >= self.checkpoint_bytes;
         let distance_ms =
             checkpoint_pace::distance_ms(self.bytes_since_checkpoint, self.state_bytes);
         let earliest = |last: LogTime| LogTime(last.0 + distance_ms);
@@ -544,11 +549,6 @@ impl Store {
         self.pages.checkpoint_begun(pages.clone());
         self.checkpointing = true;
         self.last_checkpoint = Some(now);
-        let others = self.checkpoints_left.saturating_sub(1);
-        self.checkpoints_left = match self.bytes_since_checkpoint {
-            0 => others,
-            _ => others.max(1),
-        };
         self.bytes_since_checkpoint = 0;
         let order = CheckpointRequest {
             encode: Box::new(encode),
@@ -557,21 +557,6 @@ impl Store {
         };
         self.queue
             .push(LogJob::Checkpoint(Box::new(order)), JobPriority::Soon);
-    }
-
-    /// Whether the disk is full: ordinary entries are refused.
-    pub fn disk_full(&self) -> bool {
-        self.full
-    }
-
-    /// While it is set, checkpoints are as frequent as on a full disk.
-    pub fn set_short_of_space(&mut self, is_short: bool) {
-        self.is_short_of_space = is_short;
-    }
-
-    /// Whether the disk is full, or short of space.
-    pub fn needs_space(&self) -> bool {
-        self.full || self.is_short_of_space
     }
 
     /// Memory of the two caches in bytes: newest entries, and records read from disk.

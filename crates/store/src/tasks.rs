@@ -78,6 +78,11 @@ struct PendingTasks {
     tasks: VecDeque<StoreTask>,
     /// The slow task and its earliest start; it runs when there is no other work.
     slow: Option<(Instant, StoreTask)>,
+    /// Without threads: what is left of the pause before the slow task.
+    slow_pause: Duration,
+    /// The slow task makes no pause, and takes turns with the others.
+    is_hurried: bool,
+    is_slow_next: bool,
     /// At most one of each kind, with its earliest start.
     timed: Vec<(Instant, StoreTask)>,
     /// `None` while a thread has it.
@@ -111,9 +116,23 @@ impl StoreTasks {
     }
 
     /// There is one slow task at a time.
-    pub fn push_slow(&self, task: StoreTask, not_before: Instant) {
-        self.lock().slow = Some((not_before, task));
+    pub fn push_slow(&self, task: StoreTask, pause: Duration) {
+        let mut state = self.lock();
+        state.slow = Some((Instant::now() + pause, task));
+        state.slow_pause = pause;
+        drop(state);
         self.wakeup.notify_one();
+    }
+
+    pub fn set_hurried(&self, is_hurried: bool) {
+        let was_hurried = std::mem::replace(&mut self.lock().is_hurried, is_hurried);
+        if is_hurried && !was_hurried {
+            self.wakeup.notify_one();
+        }
+    }
+
+    pub fn is_hurried(&self) -> bool {
+        self.lock().is_hurried
     }
 
     pub fn push_timed(&self, task: StoreTask, delay: Duration) {
@@ -148,9 +167,12 @@ impl StoreTasks {
         self.lock().tasks.pop_front()
     }
 
-    /// Without threads: takes the slow task at once.
-    pub fn take_slow(&self) -> Option<StoreTask> {
-        self.lock().slow.take().map(|(_, task)| task)
+    /// Without threads: takes the slow task if its pause is over.
+    pub fn take_slow(&self, elapsed: Duration) -> Option<StoreTask> {
+        let mut state = self.lock();
+        state.slow_pause = state.slow_pause.saturating_sub(elapsed);
+        let is_due = state.is_hurried || state.slow_pause.is_zero();
+        state.slow.take_if(|_| is_due).map(|(_, task)| task)
     }
 
     /// Without threads: takes the work of the key index at once.
@@ -190,7 +212,16 @@ impl StoreTasks {
             if let Some(due) = due.filter(|_| !state.closed) {
                 return Some(state.timed.remove(due).1);
             }
+            if state.is_hurried
+                && !state.closed
+                && (state.is_slow_next || state.tasks.is_empty())
+                && let Some((_, task)) = state.slow.take()
+            {
+                state.is_slow_next = false;
+                return Some(task);
+            }
             if let Some(task) = state.tasks.pop_front() {
+                state.is_slow_next = true;
                 return Some(task);
             }
             if state.closed {

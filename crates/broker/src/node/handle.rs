@@ -26,6 +26,7 @@ impl Node {
         self.flush_republished(now, effects);
         self.shards[ShardId::LOG].await_skipped();
         self.note_congesting(&batch);
+        self.note_filling(&batch);
         self.note_floods(&batch);
         let CommandBatch {
             commands, batches, ..

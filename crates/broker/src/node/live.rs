@@ -11,6 +11,11 @@ impl Node {
         self.shards[ShardId::LOG].state.first_live_index(from)
     }
 
+    /// The number of pages in the page file that have live entries.
+    pub fn stored_pages(&self) -> usize {
+        self.shards[ShardId::LOG].state.stored_pages()
+    }
+
     /// One step of estimating the live bytes per range of log entries; `false` at the end.
     pub fn live_spans(
         &self,

@@ -1,5 +1,7 @@
 //! Decides how fast the owner of a session may pass on new messages, so that publishers do not starve
-//! consumers.
+//! consumers, or outrun compaction.
+
+use std::collections::BTreeSet;
 
 use super::Node;
 use crate::command_batch::{Command, CommandBatch, Destination};
@@ -18,7 +20,8 @@ pub enum PublisherPace {
     Ahead {
         is_shared: bool,
     },
-    /// The session has published to a queue whose consumers wait for the broker and have fallen behind.
+    /// The session has published to a queue whose consumers wait for the broker and have fallen behind, or to a
+    /// log that waits for free space.
     Held,
 }
 
@@ -29,12 +32,19 @@ pub(super) struct PacedSessions {
     congesting: IdMap<SessionId, QueueId>,
     /// Have flooded a target where floods are ahead; each with one of these targets.
     leading: IdMap<SessionId, LeadTarget>,
+    /// While the log waits for free space: the sessions that have published to it since.
+    filling: Option<BTreeSet<SessionId>>,
 }
 
 impl Node {
     pub fn publisher_pace(&self, session: SessionId, now: Millis) -> PublisherPace {
         let queue = self.paced.congesting.get(&session);
-        if queue.is_some_and(|queue| self.is_congested(*queue)) {
+        let is_filling = self
+            .paced
+            .filling
+            .as_ref()
+            .is_some_and(|it| it.contains(&session));
+        if is_filling || queue.is_some_and(|queue| self.is_congested(*queue)) {
             return PublisherPace::Held;
         }
         let lag = |shard: ShardId| &self.shards[shard].dispatch.lag;
@@ -48,6 +58,31 @@ impl Node {
             Some(_) => PublisherPace::Ahead { is_shared },
             None if is_shared => PublisherPace::Shared,
             None => PublisherPace::Free,
+        }
+    }
+
+    /// While it is set, each session is held once it has published to the log. Returns whether this releases one.
+    pub fn set_awaits_space(&mut self, awaits_space: bool) -> bool {
+        if awaits_space {
+            self.paced.filling.get_or_insert_default();
+            return false;
+        }
+        self.paced
+            .filling
+            .take()
+            .is_some_and(|held| !held.is_empty())
+    }
+
+    /// Notes the sessions that publish to a log which waits for free space.
+    pub(super) fn note_filling(&mut self, batch: &CommandBatch) {
+        let Some(filling) = &mut self.paced.filling else {
+            return;
+        };
+        for (session, command) in &batch.commands {
+            if matches!(command, Command::Publish { copies, .. } if copies[ShardId::LOG].is_some())
+            {
+                filling.insert(*session);
+            }
         }
     }
 
@@ -117,5 +152,8 @@ impl PacedSessions {
     pub fn ended(&mut self, session: SessionId) {
         self.congesting.remove(&session);
         self.leading.remove(&session);
+        if let Some(filling) = &mut self.filling {
+            filling.remove(&session);
+        }
     }
 }

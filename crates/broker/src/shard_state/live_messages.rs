@@ -7,13 +7,13 @@
 //! queues, partitions, histories and retained messages. Any other message that is stored during the walk has a
 //! record of its own, in a log entry newer than those the walk covers.
 //!
-//! Caveat: a message in several queues is reported once for each, so its bytes are counted as
-//! often.
+//! Caveat: a [`SpanWalk`] counts a message in several queues once for each.
 
 use std::ops::RangeInclusive;
 use std::vec::IntoIter;
 
 use super::pages::LiveScanResult;
+use super::seen_records::SeenRecords;
 use super::{IndexPages, PageOwner, ShardState};
 use crate::band::Band;
 use crate::event::PageSlot;
@@ -43,12 +43,13 @@ pub struct SpanWalk {
     walk_position: WalkPosition,
 }
 
-/// A walk that reports every live message in a range of log entries.
+/// A walk that reports every live message in a range of log entries, for the first of its holders.
 #[derive(Debug)]
 pub struct LiveWalk {
     walk_position: WalkPosition,
     entries: RangeInclusive<Index>,
     requested_page: Option<PageSlot>,
+    seen: SeenRecords,
 }
 
 /// The result of one step of a walk.
@@ -67,11 +68,22 @@ impl LiveWalk {
             walk_position: WalkPosition::default(),
             entries: log_range,
             requested_page: None,
+            seen: SeenRecords::default(),
         }
+    }
+
+    /// All that it has reported, each record once and in no particular order.
+    pub fn messages(&self) -> impl Iterator<Item = MessageRef> + '_ {
+        self.seen.iter()
     }
 }
 
 impl ShardState {
+    /// The number of pages in the page file that have live entries.
+    pub fn stored_pages(&self) -> usize {
+        self.spilled.len().saturating_sub(self.freed.len())
+    }
+
     /// Reports ranges of live messages: the first and last log entry, and the size of the records,
     /// estimated from the mean size in their page. Returns `false` at the end.
     pub fn live_spans(
@@ -112,18 +124,25 @@ impl ShardState {
         if let Some(slot) = walk.requested_page {
             return LiveWalkStep::Page(slot);
         }
+        let mut report = |holder, message, size| {
+            if walk.seen.insert(holder, message) {
+                report(message, size);
+            }
+        };
         let cursor = &mut walk.walk_position;
         if !cursor.begun {
             let prepared = self.prepared.values().flatten();
             for (index, slot, head) in prepared.filter(|(index, ..)| walk.entries.contains(index)) {
-                report(MessageRef::new(self.shard, *index, *slot), head.size);
+                report(None, MessageRef::new(self.shard, *index, *slot), head.size);
             }
         }
         let mut pages_left = PAGES_EXAMINED_MAX;
         while pages_left > 0
             && let Some(owner) = self.owner_at(cursor)
         {
-            let report = &mut |entry: IndexEntry| report(entry.message(self.shard), entry.size());
+            let report = &mut |entry: IndexEntry| {
+                report(Some(owner), entry.message(self.shard), entry.size())
+            };
             let result = self.pages(owner).map_or(LiveScanResult::End, |pages| {
                 pages.live_between(cursor.position, &walk.entries, &mut pages_left, report)
             });
@@ -137,6 +156,7 @@ impl ShardState {
                 LiveScanResult::End => self.next_owner(cursor),
             }
         }
+        let report = &mut |message, size| report(None, message, size);
         match cursor.owner.is_some() || self.live_retained(cursor, &walk.entries, report) {
             true => LiveWalkStep::More,
             false => LiveWalkStep::Done,
@@ -175,7 +195,12 @@ impl ShardState {
         let cursor = &mut walk.walk_position;
         let pages = cursor.owner.and_then(|owner| self.pages(owner));
         if let Some(pages) = pages {
-            let report = &mut |entry: IndexEntry| report(entry.message(self.shard), entry.size());
+            let report = &mut |entry: IndexEntry| {
+                let message = entry.message(self.shard);
+                if walk.seen.insert(cursor.owner, message) {
+                    report(message, entry.size());
+                }
+            };
             pages.live_in_page((cursor.position, slot), entries, &walk.entries, report);
         }
         cursor.position = cursor.position.next();

@@ -33,6 +33,7 @@ mod rebuild;
 mod recalls;
 mod release_counts;
 mod retained;
+mod seen_records;
 mod slices;
 mod spilled;
 mod stored_contents;

@@ -70,6 +70,7 @@ pub struct SimProcess {
     /// The entries of the lead that are not applied yet.
     decided: VecDeque<LogEntry>,
     next_index: LogIndex,
+    checkpointed_at: LogTime,
     /// The sizes of the records that clients want stored. 0 is a settlement.
     pub requests: VecDeque<usize>,
     /// It restarts as soon as its replica may stop.
@@ -230,6 +231,7 @@ impl ReplicaHost {
             digest,
             decided: VecDeque::new(),
             next_index: LogIndex::ZERO,
+            checkpointed_at: LogTime(0),
             requests: VecDeque::new(),
             is_stopping: false,
             fault: None,
@@ -341,7 +343,11 @@ impl SimProcess {
     }
 
     fn write_checkpoint(&mut self, consumed: LogIndex, time: LogTime) {
-        if self.applied > LogIndex::ZERO && self.store.needs_checkpoint(time) {
+        let frees_space = self.store.needs_space()
+            && self.store.can_checkpoint()
+            && time.0.abs_diff(self.checkpointed_at.0) >= 1000;
+        if self.applied > LogIndex::ZERO && (frees_space || self.store.needs_checkpoint(time)) {
+            self.checkpointed_at = time;
             let stamp = self.replica.applied_stamp();
             let mut state = self.digest.to_le_bytes().to_vec();
             state.extend(self.replica.checkpoint_state(self.applied));

@@ -24,8 +24,6 @@ impl BrokerEngine {
             self.records.loaded.clear();
         }
         self.evict_settled();
-        self.compaction
-            .step(&self.node, &mut self.records.store, &mut self.next_tag);
         let member = member_of(&mut self.member);
         if member.replica.standing(member.boot) != Standing::MayBegin {
             return Ok(None);

@@ -179,7 +179,7 @@ impl BrokerEngine {
     /// When [`BrokerEngine::drive`] is due, as a time since the boot. Zero: at once.
     pub fn drive_deadline(&self) -> Option<Duration> {
         let member = self.member.as_ref()?;
-        let has_work = !member.leads && (member.has_work || self.compaction.has_work());
+        let has_work = !member.leads && member.has_work;
         Some(match has_work {
             true => Duration::ZERO,
             false => member.replica.deadline(),

@@ -1,13 +1,21 @@
 //! Compaction, for the owner of the store.
 
-use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::Duration;
 
 use super::Store;
-use crate::compaction_choice::CompactionCandidate;
-use crate::ids::{RecordId, SegmentKey};
-use crate::segment::LogSegment;
+use crate::ids::{LogIndex, LogShard, RecordId, SegmentKey};
+use crate::segment::{LogSegment, SegmentTable};
 use crate::tasks::{CompactionTask, StoreTask};
+
+/// A segment that may be compacted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CompactionCandidate {
+    pub key: SegmentKey,
+    /// Bytes of its entries.
+    pub bytes: u64,
+    /// First and last index per shard.
+    pub ranges: Vec<(LogShard, LogIndex, LogIndex)>,
+}
 
 impl Store {
     /// Size of a segment file; a larger entry gets its own segment.
@@ -24,12 +32,10 @@ impl Store {
     /// The segments that may be compacted, oldest first: those that neither kept checkpoint
     /// replays, and that are not kept whole.
     pub fn candidates(&self) -> Vec<CompactionCandidate> {
-        let below = self.settled_below.load(Ordering::Relaxed);
+        let kept = self.kept.lock();
+        let kept = kept.expect("no holder of the checkpoints panics");
         let table = self.table.lock().expect("no holder of the table panics");
-        let below = match self.full {
-            true => below,
-            false => below.min(self.whole.start(&table)),
-        };
+        let below = kept.settled_below().min(self.whole_from(&table));
         let settled = table
             .segments
             .iter()
@@ -44,6 +50,14 @@ impl Store {
                 .collect(),
         };
         settled.map(candidate).collect()
+    }
+
+    /// Segments that end after this log position are kept whole.
+    pub(super) fn whole_from(&self, table: &SegmentTable) -> u64 {
+        if self.full {
+            return u64::MAX;
+        }
+        self.whole.start(table)
     }
 
     /// No compaction is running.
@@ -64,6 +78,6 @@ impl Store {
         self.compacting = true;
         let order = Box::new(CompactionTask::Requested { run, live });
         self.tasks
-            .push_slow(StoreTask::Compact(order), Instant::now());
+            .push_slow(StoreTask::Compact(order), Duration::ZERO);
     }
 }

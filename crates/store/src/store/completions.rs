@@ -66,7 +66,6 @@ impl Store {
                 }
                 StoreEvent::CheckpointFailed(error) => {
                     self.checkpointing = false;
-                    self.checkpoints_left += 1;
                     self.pages.checkpoint_failed();
                     self.bytes_since_checkpoint = self.checkpoint_bytes;
                     completions.push(Completion::CheckpointFailed(error));
@@ -76,7 +75,6 @@ impl Store {
                     bytes_after,
                 } => {
                     self.compacting = false;
-                    self.checkpoints_left = 2;
                     self.update_floors();
                     completions.push(Completion::Compacted {
                         bytes_before,
@@ -98,7 +96,6 @@ impl Store {
                 }
                 StoreEvent::DiskFull => {
                     self.full = true;
-                    self.checkpoints_left = 2;
                     completions.push(Completion::DiskFull);
                 }
                 StoreEvent::DiskFreed => {

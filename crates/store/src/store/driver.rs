@@ -94,6 +94,11 @@ impl Store {
     /// Without threads: does the waiting work: the file `member`, one group commit, all loads, a
     /// slice of compaction, and a slice of the key index.
     pub fn step(&mut self) {
+        self.step_after(Duration::MAX);
+    }
+
+    /// Like [`Store::step`], but compaction keeps its pauses. `elapsed` is the time since the last step.
+    pub fn step_after(&mut self, elapsed: Duration) {
         let StoreDriver::Manual(engine, pool) = &mut self.driver else {
             return;
         };
@@ -116,7 +121,7 @@ impl Store {
         while let Some(task) = self.tasks.take() {
             pool.perform(task);
         }
-        if let Some(task) = self.tasks.take_slow() {
+        if let Some(task) = self.tasks.take_slow(elapsed) {
             pool.perform(task);
         }
         if let Some(task) = self.tasks.take_keys() {

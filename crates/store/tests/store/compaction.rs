@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use store::{AppendDurability, Completion, CrashLoss, RecordId, SimDisk, Store, choose_compaction};
+use store::{AppendDurability, Completion, CrashLoss, RecordId, SimDisk, Store};
 
 use crate::workload::{
     SHARD, TestStore, check, ids, options, records, run_with_compaction, segments,
@@ -53,15 +53,11 @@ fn one_unsettled_message_pins_no_segment() {
     let before = life.store.log_bytes();
     loop {
         let candidates = life.store.candidates();
-        // Every fifth entry is live.
-        let live: Vec<_> = candidates
-            .iter()
-            .map(|candidate| candidate.bytes / 5)
-            .collect();
-        let Some(run) = choose_compaction(&candidates, &live, options().segment_bytes) else {
+        // Every fifth entry is live, so five segments make one.
+        let Some(first) = candidates.iter().position(|it| !it.key.is_compacted()) else {
             break;
         };
-        let run = &candidates[run];
+        let run = &candidates[first..candidates.len().min(first + 5)];
         let spans = run.iter().flat_map(|candidate| &candidate.ranges);
         let indexes = spans.flat_map(|(_, first, last)| first.number()..=last.number());
         let live = ids(indexes.filter(|index| life.acknowledged.is_pinned(*index)));

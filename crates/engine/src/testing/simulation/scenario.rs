@@ -423,9 +423,9 @@ impl SimScenario {
 
     /// Checks that unneeded segments are deleted.
     fn check_files(&mut self) -> SimResult {
-        for _ in 0..3 {
-            self.node.now = self.node.now.plus(1_000);
-            self.node.checkpoint();
+        for _ in 0..12 {
+            self.node.now = self.node.now.plus(250);
+            self.node.checkpoint_if_due();
             self.node.run_until_idle()?;
         }
         let names = self.node.files();

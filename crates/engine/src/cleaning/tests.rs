@@ -2,9 +2,12 @@
 //! gets free space again.
 
 mod branches;
+mod properties;
+mod world;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use broker::command_batch::{
     AckMode, Command, ConsumerOptions, Credit, DeliveryOutcome, Destination, Exclusivity,
@@ -45,16 +48,32 @@ struct CompactionHarness {
     event_loop: SimEventLoop,
     next_token: u64,
     events: Vec<Event>,
+    /// The store has called its waker.
+    is_woken: Arc<AtomicBool>,
 }
 
 impl CompactionHarness {
     fn open(disk: &SimDisk) -> CompactionHarness {
-        let mut options = StoreOptions::new(NodeId(5), Arc::new(|| {}));
+        CompactionHarness::open_with(disk, 4 * SEGMENT_BYTES, |_| ())
+    }
+
+    fn open_with(
+        disk: &SimDisk,
+        garbage_bytes_min: u64,
+        adjust: fn(&mut StoreOptions),
+    ) -> CompactionHarness {
+        let is_woken = Arc::new(AtomicBool::new(false));
+        let flag = is_woken.clone();
+        let mut options = StoreOptions::new(
+            NodeId(5),
+            Arc::new(move || flag.store(true, Ordering::Relaxed)),
+        );
+        adjust(&mut options);
         options.segment_bytes = SEGMENT_BYTES;
         options.tail_bytes_max = 16 << 10;
         options.compaction_slice_bytes = 8 << 10;
         let settings = EngineSettings {
-            garbage_bytes_min: 4 * SEGMENT_BYTES,
+            garbage_bytes_min,
             ..EngineSettings::default()
         };
         let opened = CheckedStore::read_manual(Arc::new(disk.clone()), options).unwrap();
@@ -65,6 +84,7 @@ impl CompactionHarness {
             event_loop: event_loop(engine, Frontends::default(), NOW),
             next_token: 0,
             events: Vec::new(),
+            is_woken,
         }
     }
 
@@ -79,15 +99,16 @@ impl CompactionHarness {
         let worked = self.event_loop.turn(|_| Alarms::NONE).unwrap();
         let events = self.event_loop.internal_events.drain(..);
         self.events.extend(events.map(|told| told.event));
-        worked
+        let (engine, now) = (&mut self.event_loop.engine, self.event_loop.now);
+        engine.checkpoint_if_due(now);
+        worked || !engine.can_close() || engine.upkeep_deadline().is_some_and(|at| at <= now)
     }
 
     fn run_until_idle(&mut self) {
         self.turn();
         for _ in 0..ROUNDS_MAX {
             self.event_loop.engine.records.store.step();
-            let is_compacting = !self.event_loop.engine.records.store.can_compact();
-            if !self.turn() && !is_compacting {
+            if !self.turn() && self.event_loop.engine.records.store.can_compact() {
                 return;
             }
         }
@@ -288,20 +309,14 @@ fn one_unsettled_message_in_each_of_a_hundred_segments_leaves_a_few_files() {
     harness
         .request(|token| Command::Purge { token, queue: flow })
         .unwrap();
-    // After two checkpoints the segments can be compacted. The others remove the old files.
-    for round in 0..6 {
-        harness
-            .store(Destination::Queue(kept), 100 + round)
-            .unwrap();
-        harness.checkpoint();
-    }
+    harness.advance_time(20);
     let after = harness.segments();
     assert!(after <= 12, "{after} segments are left");
     assert_eq!(harness.records(&wanted), before);
     let mut again = harness.crash();
     assert!(again.segments() <= after + 1);
     assert_eq!(again.records(&wanted), before);
-    assert_eq!(again.status(kept), (106, 0));
+    assert_eq!(again.status(kept), (100, 0));
 }
 
 /// On a full disk, consuming, settling and committing still work. After the queue is purged,
@@ -416,11 +431,7 @@ fn a_full_disk_refuses_publishes_and_nothing_else_until_it_is_drained() {
     harness
         .request(|token| Command::Purge { token, queue })
         .unwrap();
-    for _ in 0..3 {
-        harness.checkpoint();
-        harness.event_loop.commands.push(SESSION, cursor(1));
-        harness.run_until_idle();
-    }
+    harness.advance_time(5);
     assert!(!harness.event_loop.engine.disk_full());
     harness.store(Destination::Queue(queue), 4).unwrap();
     assert_eq!(harness.settings.garbage_bytes_min, 4 * SEGMENT_BYTES);
@@ -432,7 +443,7 @@ fn a_full_disk_refuses_publishes_and_nothing_else_until_it_is_drained() {
 fn a_full_disk_with_a_few_live_messages_in_each_segment_gets_room() {
     let mut harness = CompactionHarness::open(&SimDisk::new());
     let (kept, flow) = (harness.declare("kept"), harness.declare("flow"));
-    harness.event_loop.engine.compaction.garbage_bytes = u64::MAX;
+    harness.event_loop.engine.cleaner.state.garbage_bytes_max = u64::MAX;
     let wanted = harness.fill(flow, kept, 20);
     assert!(wanted.len() >= 10, "{} are kept", wanted.len());
     let before = harness.records(&wanted);

@@ -15,19 +15,14 @@ impl CompactionHarness {
             self.store(Destination::Queue(flow), 0).unwrap();
         }
         assert!(self.segments() >= 24, "{} segments", self.segments());
-        for round in 0.. {
-            if self.segments() <= 8 {
-                break;
-            }
-            assert!(round < 20, "{} segments are left", self.segments());
-            // A compaction without a result waits until the log has grown.
-            for _ in 0..RECORDS_IN_A_SEGMENT / 2 {
-                self.publish(None, &[Destination::Queue(flow)], 0);
-            }
-            let purge = |token| Command::Purge { token, queue: flow };
-            self.request(purge).unwrap();
-            self.checkpoint();
-        }
+        let purge = |token| Command::Purge { token, queue: flow };
+        self.request(purge).unwrap();
+        self.advance_time(20);
+        assert!(
+            self.segments() <= 8,
+            "{} segments are left",
+            self.segments()
+        );
     }
 
     /// Attaches a consumer, and returns the fillings of what it gets.
