@@ -28,7 +28,8 @@ fn back_up(entries: u64, is_held: bool) -> (usize, Result<(), String>) {
     let copy = SimDisk::new();
     copy.create_dir("log").unwrap();
     let mut copied = Ok(());
-    for file in &files {
+    for (place, file) in files.iter().enumerate() {
+        life.store.release_backup_files(place);
         for _ in 0..STEPS_BETWEEN {
             life.compacting_step(&mut wanted_from);
         }
@@ -88,4 +89,29 @@ fn a_backup_holds_no_segment_that_is_written_after_it_began() {
         &life.acknowledged,
     )
     .unwrap();
+}
+
+#[test]
+fn a_backup_stops_no_compaction_and_holds_no_file_that_is_copied() {
+    let files_left = |released: Option<usize>| {
+        let disk = SimDisk::new();
+        let mut life = TestStore::begin(&disk).unwrap();
+        life.acknowledged.pinned_every = Some(5);
+        let mut wanted_from = 1;
+        (0..90).for_each(|_| life.compacting_step(&mut wanted_from));
+        let listed = life.store.begin_backup().len();
+        match released {
+            Some(count) => life.store.release_backup_files(count),
+            None => life.store.end_backup(),
+        }
+        (0..600).for_each(|_| life.compacting_step(&mut wanted_from));
+        (segments(&disk, "").len(), listed)
+    };
+    let (without, listed) = files_left(None);
+    let (held, _) = files_left(Some(0));
+    assert!(
+        (without + 1..=without + listed).contains(&held),
+        "{held}, and {without} without a backup"
+    );
+    assert_eq!(files_left(Some(listed)).0, without);
 }
