@@ -35,7 +35,7 @@ pub struct ReplicaSettings {
     pub digest_interval: Duration,
     /// The [size](DigestRequest::size) of their slices, in the owner's unit.
     pub digest_size: u32,
-    /// This many bytes of the newest entries stay whole, for members that return. The owner passes
+    /// At most this many bytes of entries stay whole for members that lack them. The owner passes
     /// at most a tenth of the disk.
     pub whole_bytes_max: u64,
     /// The most bytes of entries that one peer was sent and has not synced. One entry may be larger.
@@ -144,6 +144,8 @@ pub enum JoinAnewReason {
     /// Only a forged proof of the leader's end leads to this.
     #[error("both members of the pair have gone on alone, and the other has the later term")]
     BothAlone,
+    #[error("its disk is full of messages that the cluster has removed since")]
+    DiskFull,
 }
 
 /// An entry that consensus has put into the log during a lead.

@@ -76,7 +76,7 @@ pub use membership::{
 };
 pub use message::MESSAGE_HEAD_BYTES_MAX;
 pub use notes::{NOTE_BYTES_MAX, NoteTag, ReportNotes};
-pub use replica::{CopiedEntries, Replica};
+pub use replica::{CopiedEntries, CopyStep, INTACT_COPIES_MIN, Replica};
 pub use status::{
     ElectionReason, LagReason, LastContact, LeaderChange, MemberStatus, PairState, PairStatus,
     ReplicaRole, ReplicaStatus,

@@ -6,6 +6,7 @@ mod doubt;
 mod election;
 mod following;
 mod handover;
+mod kept_log;
 mod lead;
 mod log_state;
 mod members;
@@ -15,6 +16,7 @@ mod receive;
 mod replication;
 mod reports;
 mod slaves;
+mod space;
 mod versions;
 mod witness;
 mod witnessing;
@@ -29,12 +31,16 @@ use self::damage::MemberDamage;
 use self::digests::MemberDigests;
 use self::doubt::LogDoubt;
 use self::election::ElectionTimer;
+pub use self::kept_log::CopyStep;
+use self::kept_log::CopyingNode;
 use self::lead::{Leadership, OwnerLead};
 use self::pair::Pairing;
 use self::peers::PeerState;
 use self::reports::{ReadTickets, ReplicaCounters};
 pub use self::slaves::CopiedEntries;
 use self::slaves::SlaveWait;
+pub use self::space::INTACT_COPIES_MIN;
+use self::space::OwnSpace;
 use self::writes::{LogWrites, VoteFile};
 use crate::api::{
     JoinAnewReason, Lane, MemberReport, Outgoing, OwnEntry, ReplicaError, ReplicaSettings,
@@ -111,6 +117,9 @@ pub struct Replica {
     tickets: ReadTickets,
     digests: MemberDigests,
     slaves: SlaveWait,
+    /// The one that has asked last is at the end.
+    copies: Vec<CopyingNode>,
+    space: OwnSpace,
     counters: ReplicaCounters,
     #[cfg(test)]
     pub(crate) planted: Option<crate::simulation::PlantedFault>,
@@ -197,6 +206,8 @@ impl Replica {
             timer: ElectionTimer::new(settings.election_timeout, previous_timeout, random, now),
             digests: MemberDigests::default(),
             slaves: SlaveWait::default(),
+            copies: Vec::new(),
+            space: OwnSpace::default(),
             leadership: None,
             lead: OwnerLead::None,
             own_entries: Vec::new(),
@@ -421,6 +432,7 @@ impl Replica {
         self.note_attendance();
         self.tell_witnesses_of_members();
         self.watch_damage(store);
+        self.watch_full_disk(store);
     }
 
     /// Runs at each tick, and after news. None of this is needed for each entry.

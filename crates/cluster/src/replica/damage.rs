@@ -74,7 +74,7 @@ impl Replica {
 
     /// Whether the cluster serves without this member, and another one has an intact copy. Of several
     /// damaged voters, the one with the smallest number is first.
-    fn may_be_replaced(&self) -> bool {
+    pub(super) fn may_be_replaced(&self) -> bool {
         let status = self.status(self.now);
         let others = || {
             status

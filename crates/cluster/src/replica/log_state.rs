@@ -3,6 +3,7 @@
 use store::LastEntry;
 
 use super::Replica;
+use super::space::SpaceNote;
 use crate::bytes::{BadBytes, ByteCursor, PutBytes};
 use crate::membership::MemberNumber;
 use crate::message::PeerStatus;
@@ -15,6 +16,8 @@ pub(super) struct LogState {
     pub is_in_doubt: bool,
     pub is_damaged: bool,
     pub has_given_up_entries: bool,
+    /// `None`: the peer's program is older.
+    pub space: Option<SpaceNote>,
 }
 
 impl LogState {
@@ -32,6 +35,9 @@ impl LogState {
         note.put_u64(self.last.term.0);
         note.put_u64(self.last.index.number());
         note.extend([self.is_in_doubt, self.is_damaged, self.has_given_up_entries].map(u8::from));
+        if let Some(space) = &self.space {
+            space.encode(&mut note);
+        }
         note
     }
 
@@ -46,6 +52,7 @@ impl LogState {
             is_in_doubt: input.flag()?,
             is_damaged: input.flag()?,
             has_given_up_entries: input.flag()?,
+            space: SpaceNote::decode(&mut input).ok(),
         })
     }
 }
@@ -57,6 +64,7 @@ impl Replica {
             is_in_doubt: self.is_in_doubt(),
             is_damaged: self.damage.cause.is_some(),
             has_given_up_entries: self.has_given_up_entries,
+            space: Some(self.own_space_note()),
         }
     }
 

@@ -18,6 +18,8 @@ pub(super) struct PeerState {
     pub member: Member,
     /// When this member began to know it.
     pub listed_at: Duration,
+    /// This member's last entry when it listed the peer.
+    pub last_when_listed: LogIndex,
     /// When its last message arrived.
     pub heard: Option<Duration>,
     pub status: Option<PeerStatus>,
@@ -101,7 +103,7 @@ impl Replica {
     }
 
     pub(super) fn list_peers(&mut self) {
-        let now = self.now;
+        let (now, last) = (self.now, self.last().index);
         let pending = self
             .consensus
             .summary()
@@ -117,9 +119,9 @@ impl Replica {
                 Some(peer) if peer.member.id == member.id => {
                     (peer.member.is_voter, peer.needed_at) = (member.is_voter, now);
                 }
-                Some(peer) => *peer = PeerState::new(member, now),
+                Some(peer) => *peer = PeerState::new(member, now, last),
                 None if member.number == self.number => {}
-                None => self.peers.push(PeerState::new(member, now)),
+                None => self.peers.push(PeerState::new(member, now, last)),
             }
         }
         if self.members_done == self.members_index {
@@ -216,10 +218,11 @@ impl Replica {
 }
 
 impl PeerState {
-    fn new(member: &Member, now: Duration) -> PeerState {
+    fn new(member: &Member, now: Duration, last: LogIndex) -> PeerState {
         PeerState {
             member: member.clone(),
             listed_at: now,
+            last_when_listed: last,
             heard: None,
             status: None,
             status_time: now,

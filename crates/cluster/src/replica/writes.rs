@@ -10,7 +10,7 @@ use store::{
 
 use super::{Replica, SilenceReason};
 use crate::api::{JoinAnewReason, Outgoing};
-use crate::membership::{Member, MemberNumber};
+use crate::membership::MemberNumber;
 use crate::message::{AppendOutcome, EntryPosition, PeerMessage};
 
 /// The most messages that wait for the sync of a vote. Older ones are dropped.
@@ -242,24 +242,6 @@ impl Replica {
         if let Err(error) = loaded {
             self.must_join_anew(JoinAnewReason::Damaged(error.to_string()));
         }
-    }
-
-    /// Sets the floor. When disk is short, only what a connected voter lacks stays whole.
-    pub(super) fn keep_entries(&self, store: &mut Store) {
-        let mut from = LogIndex::ZERO;
-        if self.report.is_disk_short {
-            let voters = self.peers.iter().filter(|peer| {
-                let Member { number, .. } = peer.member;
-                peer.member.has_data() && self.members.is_voter(number) && self.is_connected(number)
-            });
-            let synced = voters.map(|peer| self.synced_by(peer));
-            from = synced.fold(self.applied, Ord::min);
-        }
-        store.keep_whole(
-            self.settings.shard,
-            from.next(),
-            self.settings.whole_bytes_max,
-        );
     }
 
     /// Keeps the entries in memory that are about to be applied or sent.

@@ -15,6 +15,7 @@ mod world;
 
 mod damage;
 mod digests;
+mod kept_log;
 mod kills;
 mod leaders;
 mod members;
