@@ -374,6 +374,11 @@ pub enum BackupRequest {
     Extend {
         id: u64,
     },
+    /// Extends the backup, and lets the server delete its first `files`, which are copied.
+    Release {
+        id: u64,
+        files: usize,
+    },
     End {
         id: u64,
     },

@@ -43,11 +43,16 @@ pub(super) fn answer(
             match ask(handle, move |engine, now| engine.extend_backup(id, now))? {
                 true => Ok(json!({})),
                 false => {
-                    let text =
-                        "the server has ended the backup: its disk is full, or the copy stalled";
+                    let text = "the server has ended the backup: its disk is nearly full, or the copy stalled";
                     Err(ControlError::Refused(text.to_owned()))
                 }
             }
+        }
+        BackupRequest::Release { id, files } => {
+            ask(handle, move |engine, _| {
+                engine.release_backup_files(id, files)
+            })?;
+            answer(handle, BackupRequest::Extend { id }, emit)
         }
         BackupRequest::End { id } => {
             ask(handle, move |engine, _| engine.end_backup(id))?;
@@ -72,6 +77,7 @@ fn begin(
         emit(to_json(&BackupFileRow { name, bytes }));
     }
     Ok(to_json(&BegunBackup {
+        releases_files: true,
         id,
         end: end.map(|index| index.0),
         incomplete: incomplete.map(str::to_owned),

@@ -73,6 +73,18 @@ impl BrokerEngine {
         false
     }
 
+    /// The first `count` files of the backup are copied, and may be deleted.
+    pub fn release_backup_files(&mut self, id: u64, count: usize) {
+        if self.backup.as_ref().is_some_and(|backup| backup.id == id) {
+            self.records.store.release_backup_files(count);
+        }
+    }
+
+    /// Whether the running backup should hurry, because this node needs the space of its files.
+    pub fn is_backup_costly(&self) -> bool {
+        self.records.store.needs_space()
+    }
+
     /// The position of the log's end. It grows with the bytes that are written.
     pub fn log_end(&self) -> u64 {
         self.records.store.log_end()

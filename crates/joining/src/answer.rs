@@ -3,18 +3,21 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use cluster::CopyStep;
 use links::{LinkStream, TOOL_OPENING};
 use store::BackupFile;
 
+use crate::copy::LITTLE_BYTES;
 use crate::joiner::Joiner;
 use crate::message::{FILES_MAX, JoinAnswer, JoinRequest, NodeIntroduction, REQUEST_BYTES_MAX};
-use crate::node::{LocalNode, LocalStanding};
+use crate::node::{LocalNode, LocalStanding, SourceLoad};
 use crate::pace::CopyPace;
 use crate::succession::Lineage;
 
 /// A report keeps the backup running, and tells how fast the log grows.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
-const BACKUP_ENDED: &str = "it has given up the files of the copy: its disk is full, or it stops";
+const BACKUP_ENDED: &str =
+    "it has given up the files of the copy: its disk is nearly full, or it stops";
 
 impl Joiner {
     /// Serves one connection on this thread, until it ends or is idle for its time-out.
@@ -83,10 +86,19 @@ impl Joiner {
                 bytes_max,
             } => self.read(copy.as_mut().ok_or(no_copy)?, file, offset, bytes_max),
             JoinRequest::EndCopy => {
-                let copy = copy.take().ok_or(no_copy)?;
-                node.extend_copy(copy.id).ok_or(BACKUP_ENDED)?;
+                let mut copy = copy.take().ok_or(no_copy)?;
+                node.extend_copy(copy.id, copy.sent_files)
+                    .ok_or(BACKUP_ENDED)?;
+                copy.is_complete = true;
                 self.note_copied_by(peer);
                 Ok(JoinAnswer::CopyEnded)
+            }
+            JoinRequest::CountCopies { cluster, index } => {
+                require_member(node, cluster)?;
+                let count = node.intact_copies(index, peer)?;
+                Ok(JoinAnswer::IntactCopies(
+                    count.try_into().unwrap_or(u8::MAX),
+                ))
             }
             JoinRequest::Admit {
                 cluster,
@@ -105,17 +117,25 @@ impl Joiner {
 
     /// Begins a backup, and measures its files.
     fn offer<'a>(&self, peer: &str, node: &'a dyn LocalNode) -> Result<OfferedCopy<'a>, String> {
+        node.note_copy(peer, CopyStep::Listed);
         let (id, files) = node.begin_copy()?;
+        let log_end = node.extend_copy(id, 0).unwrap_or_default().log_end;
+        let is_first_round = !self.is_copied_by(peer);
         let now = Instant::now();
         let mut copy = OfferedCopy {
             node,
             id,
             files,
+            peer: peer.to_owned(),
+            sent_files: 0,
             starts: vec![0],
             reached: None,
             reported: now,
-            log_end: node.extend_copy(id).unwrap_or(0),
-            is_yielding: !self.is_copied_by(peer),
+            log_end,
+            listed_end: log_end,
+            is_first_round,
+            is_complete: false,
+            is_yielding: is_first_round,
             pace: CopyPace::new(self.settings.copy_bytes_per_second, now),
         };
         if copy.files.len() > FILES_MAX {
@@ -139,19 +159,17 @@ impl Joiner {
         offset: u64,
         bytes_max: u32,
     ) -> Result<JoinAnswer, String> {
-        let time = copy.reported.elapsed();
-        if time >= REPORT_INTERVAL {
-            let log_end = copy.node.extend_copy(copy.id).ok_or(BACKUP_ENDED)?;
-            if copy.is_yielding {
-                copy.pace
-                    .yield_to(log_end.saturating_sub(copy.log_end), time);
-            }
-            (copy.reported, copy.log_end) = (Instant::now(), log_end);
-        }
         let place = file as usize;
-        let file = copy.files.get(place);
+        let file = copy.files.get(place).filter(|_| place >= copy.sent_files);
         let file = file.filter(|file| offset < file.bytes && bytes_max > 0);
-        let file = file.ok_or("the copy has no such bytes")?;
+        let file = file.ok_or("the copy has no such bytes")?.clone();
+        copy.sent_files = place;
+        if copy.reached.is_none() {
+            copy.node.note_copy(&copy.peer, CopyStep::Reading);
+        }
+        if copy.reported.elapsed() >= REPORT_INTERVAL {
+            copy.report()?;
+        }
         let length = (file.bytes - offset).min(bytes_max.min(copy.pace.chunk_bytes()).into());
         self.pause(copy.pace.delay(length, Instant::now()))
             .map_err(|_| "it stops")?;
@@ -185,6 +203,9 @@ struct OfferedCopy<'a> {
     node: &'a dyn LocalNode,
     id: u64,
     files: Vec<BackupFile>,
+    peer: String,
+    /// The files before the one that is being read.
+    sent_files: usize,
     /// The bytes before each file, and then those of all.
     starts: Vec<u64>,
     /// The bytes up to the end of the last read, and those of all files.
@@ -192,13 +213,52 @@ struct OfferedCopy<'a> {
     reported: Instant,
     /// At that time.
     log_end: u64,
-    /// Only the first round yields to clients: the later ones must outrun the log.
+    /// The end of the log when the files were listed.
+    listed_end: u64,
+    is_first_round: bool,
+    /// Only the first round yields to clients, and only while the source has room.
     is_yielding: bool,
+    /// The peer has ended the round in order.
+    is_complete: bool,
     pace: CopyPace,
+}
+
+impl OfferedCopy<'_> {
+    /// Releases the files that are sent, and fits the rate to the growth of the log.
+    fn report(&mut self) -> Result<(), String> {
+        let load = self.node.extend_copy(self.id, self.sent_files);
+        let SourceLoad {
+            log_end,
+            needs_space,
+        } = load.ok_or(BACKUP_ENDED)?;
+        let (grown, time) = (
+            log_end.saturating_sub(self.log_end),
+            self.reported.elapsed(),
+        );
+        (self.reported, self.log_end) = (Instant::now(), log_end);
+        self.is_yielding &= !needs_space;
+        if self.is_yielding {
+            self.pace.yield_to(grown, time);
+        } else {
+            self.pace.outrun(grown, time);
+        }
+        // Another round is certain then. It is shorter if the log is compacted meanwhile.
+        let is_outdated = self.is_first_round && log_end > self.listed_end + 2 * LITTLE_BYTES;
+        let step = if is_outdated {
+            CopyStep::Outdated
+        } else {
+            CopyStep::Reading
+        };
+        self.node.note_copy(&self.peer, step);
+        Ok(())
+    }
 }
 
 impl Drop for OfferedCopy<'_> {
     fn drop(&mut self) {
+        if !self.is_complete {
+            self.node.note_copy(&self.peer, CopyStep::Outdated);
+        }
         self.node.end_copy(self.id);
     }
 }

@@ -223,7 +223,7 @@ impl Joiner {
         slave: &JoinTarget,
         members: &[Member],
     ) -> Result<DirectoryChange, JoinObstacle> {
-        let term = attempts.copy.catch_up(slave)?;
+        let term = attempts.copy.catch_up(slave, None)?;
         attempts.copy.give_identity(&MemberRecord {
             cluster: slave.cluster,
             id: 0,

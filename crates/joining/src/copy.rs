@@ -1,7 +1,8 @@
 //! Copies a member's files in rounds. The first round gets a whole backup; each later one gets what
 //! a newer backup has beyond it. The member's log only grows at its end while it stays open, so
-//! these are new files and the ends of segments.
+//! these are new files and the ends of segments. Later rounds exceed the rate limit by twice the log's growth.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use store::{BackupFile, MemberRecord, StoreError, Term};
@@ -12,11 +13,12 @@ use crate::error::JoinObstacle;
 use crate::inquiry::JoinConnection;
 use crate::joiner::Joiner;
 use crate::message::{JoinAnswer, JoinRequest};
+use crate::old_data::OldData;
 use crate::pace::CopyPace;
 use crate::succession::Lineage;
 
 /// A copy that lacks at most this much of the log is done: the leader sends the rest.
-const LITTLE_BYTES: u64 = 16 << 20;
+pub(crate) const LITTLE_BYTES: u64 = 16 << 20;
 /// After this many rounds the log grows faster than it is copied. The leader has no rate limit.
 const ROUNDS_MAX: u32 = 8;
 /// A source is given up after this many failures in a row, and what was copied from it is lost.
@@ -34,6 +36,10 @@ pub(crate) struct MemberCopy<'a> {
     /// Members that have failed as a source. They are tried again when all have.
     failed: Vec<String>,
     failures: u32,
+    /// When the source last listed its files, and their sizes.
+    listing: Option<(Instant, BTreeMap<String, u64>)>,
+    /// The size of the draft when a write last found the disk full. A quota shows only in this way.
+    full_at_bytes: Option<u64>,
     /// The node's old data may hold confirmed messages that the cluster lacks.
     pub may_have_confirms: bool,
 }
@@ -47,14 +53,21 @@ impl<'a> MemberCopy<'a> {
             verified: None,
             failed: Vec::new(),
             failures: 0,
+            listing: None,
+            full_at_bytes: None,
             may_have_confirms: false,
         }
     }
 
     /// Copies until the draft is verified and lacks little. Returns the term of its last entry.
-    pub fn catch_up(&mut self, target: &JoinTarget) -> Result<Term, JoinObstacle> {
+    /// It may delete the `old` data to make room.
+    pub fn catch_up(
+        &mut self,
+        target: &JoinTarget,
+        old: Option<&OldData<'_>>,
+    ) -> Result<Term, JoinObstacle> {
         let source = self.source(target);
-        let caught_up = self.rounds(&source, target.cluster);
+        let caught_up = self.rounds(&source, target.cluster, old);
         if caught_up.is_err() {
             self.failures += 1;
             if !self.is_from(&source) || self.failures >= FAILURES_MAX {
@@ -96,7 +109,12 @@ impl<'a> MemberCopy<'a> {
         best.unwrap_or(&target.leader).clone()
     }
 
-    fn rounds(&mut self, source: &str, cluster: u128) -> Result<Term, JoinObstacle> {
+    fn rounds(
+        &mut self,
+        source: &str,
+        cluster: u128,
+        old: Option<&OldData<'_>>,
+    ) -> Result<Term, JoinObstacle> {
         let mut rounds = 0;
         loop {
             let mut connection = JoinConnection::dial(&self.joiner.settings, source)?;
@@ -112,13 +130,14 @@ impl<'a> MemberCopy<'a> {
                 self.origin = origin;
             }
             let lacking = self.draft.lacking_log_bytes(&files);
+            let is_near = lacking <= LITTLE_BYTES && self.draft.is_continued_by(&files);
             if let Some(term) = self.verified
-                && (lacking <= LITTLE_BYTES || rounds >= ROUNDS_MAX)
+                && (is_near || rounds >= ROUNDS_MAX)
             {
                 if lacking > LITTLE_BYTES {
                     tracing::warn!(
-                        "the log of {source} grows faster than cluster.copy_bytes_per_second lets \
-                         this node copy it; the leader has to send the last {}",
+                        "the log of {source} grows as fast as this node copies and verifies it; \
+                         the leader has to send the last {}",
                         size(lacking)
                     );
                 }
@@ -126,6 +145,9 @@ impl<'a> MemberCopy<'a> {
                 return Ok(term);
             }
             self.verified = None;
+            if let Some(old) = old {
+                self.make_room(old, &files)?;
+            }
             self.fetch(source, &mut connection, &files)?;
             end_copy(&mut connection)?;
             drop(connection);
@@ -146,8 +168,7 @@ impl<'a> MemberCopy<'a> {
         self.check_room(source, total)?;
         let of_total = format!("{} from {source}", size(total));
         self.joiner.report(format!("copying {of_total}"));
-        let rate = self.joiner.settings.copy_bytes_per_second;
-        let mut pace = CopyPace::new(rate, Instant::now());
+        let mut pace = self.pace_for(files);
         let mut done = 0;
         for (place, file) in files.iter().enumerate() {
             while let lacking @ 1.. = self.draft.lacking(file) {
@@ -176,6 +197,21 @@ impl<'a> MemberCopy<'a> {
         Ok(())
     }
 
+    /// The rate of a round outruns what the source has added since the round before, even if that one failed.
+    fn pace_for(&mut self, files: &[BackupFile]) -> CopyPace {
+        let now = Instant::now();
+        let mut pace = CopyPace::new(self.joiner.settings.copy_bytes_per_second, now);
+        let sizes = files.iter().map(|file| (file.name.clone(), file.bytes));
+        if let Some((listed, before)) = self.listing.replace((now, sizes.collect())) {
+            let added = |file: &BackupFile| {
+                file.bytes
+                    .saturating_sub(*before.get(&file.name).unwrap_or(&0))
+            };
+            pace.outrun(files.iter().map(added).sum(), now - listed);
+        }
+        pace
+    }
+
     fn verify(&mut self, source: &str) -> Result<Term, JoinObstacle> {
         self.joiner
             .report(format!("verifying the copy from {source}"));
@@ -196,14 +232,28 @@ impl<'a> MemberCopy<'a> {
         }
     }
 
+    /// The bytes that the draft can have, and those of the disk. If the system does not tell, a write does.
+    fn room(&self) -> (u64, u64) {
+        rustix::fs::statvfs(&self.joiner.settings.data_dir).map_or((u64::MAX, u64::MAX), |disk| {
+            let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+            (
+                bytes(disk.f_bavail).saturating_add(self.draft.bytes()),
+                bytes(disk.f_blocks),
+            )
+        })
+    }
+
+    fn make_room(&mut self, old: &OldData<'_>, files: &[BackupFile]) -> Result<(), JoinObstacle> {
+        let needed = files.iter().map(|file| file.bytes).sum::<u64>() + RESERVE_BYTES;
+        let (room, disk_bytes) = self.room();
+        let room = room.min(self.full_at_bytes.take().unwrap_or(u64::MAX));
+        let made = old.make_room(needed, room, disk_bytes);
+        made.map_err(|error| self.disk_failed(error))
+    }
+
     fn check_room(&mut self, source: &str, bytes: u64) -> Result<(), JoinObstacle> {
-        // If the system does not tell, a write does.
-        let Ok(room) = rustix::fs::statvfs(&self.joiner.settings.data_dir) else {
-            return Ok(());
-        };
         let needed = self.draft.bytes() + bytes + RESERVE_BYTES;
-        let free = room.f_bavail.saturating_mul(room.f_frsize);
-        if free.saturating_add(self.draft.bytes()) >= needed {
+        if self.room().0 >= needed {
             return Ok(());
         }
         self.discard().map_err(|error| self.disk_failed(error))?;
@@ -217,8 +267,8 @@ impl<'a> MemberCopy<'a> {
                  takes the space, stop the node and move its data directory to another disk"
             }
             false => {
-                "If this node's old data takes the space and the other members work, stop it and empty its data \
-                 directory"
+                "This node deletes its old data by itself if that is enough and two other members are intact. With \
+                 only one, check that it works, then stop this node and empty its data directory"
             }
         };
         JoinObstacle::Alarm(format!(
@@ -229,6 +279,7 @@ impl<'a> MemberCopy<'a> {
 
     /// After a failed write or sync nothing in the draft can be trusted.
     fn disk_failed(&mut self, error: StoreError) -> JoinObstacle {
+        self.full_at_bytes = error.is_full().then(|| self.draft.bytes());
         // If this fails, the next round tries again.
         let _ = self.discard();
         match error.is_full() {
@@ -242,6 +293,7 @@ impl<'a> MemberCopy<'a> {
 
     fn discard(&mut self) -> Result<(), StoreError> {
         (self.origin, self.verified, self.failures) = (None, None, 0);
+        self.listing = None;
         self.draft.clear()
     }
 }

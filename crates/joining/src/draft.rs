@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::sync::Arc;
 
-use store::{BackupFile, Disk, Inspection, MemberRecord, StoreError, Term};
+use store::{BackupFile, Disk, Inspection, MemberRecord, SegmentKey, StoreError, Term};
 
 use crate::error::failed;
 use crate::files::{FolderDisk, LOG, PAGES, remove_folder};
@@ -79,6 +79,18 @@ impl CopyDraft {
     pub fn lacking_log_bytes(&self, files: &[BackupFile]) -> u64 {
         let segments = files.iter().filter(|file| file.name.starts_with(LOG));
         segments.map(|file| self.lacking(file)).sum()
+    }
+
+    /// Whether these files have the draft's last segment and all later ones. Otherwise the log has grown by more
+    /// than the draft lacks of them.
+    pub fn is_continued_by(&self, files: &[BackupFile]) -> bool {
+        let key = |name: &str| SegmentKey::of_file(name.strip_prefix("log/")?);
+        let Some(last) = self.files.keys().filter_map(|name| key(name)).max() else {
+            return false;
+        };
+        let listed = files.iter().filter_map(|file| key(&file.name));
+        let mut later = listed.filter(|it| *it >= last).zip(last.number..=u32::MAX);
+        later.all(|(key, number)| key.number == number && !key.is_compacted())
     }
 
     /// Removes every file that is not the beginning of one of these. The page file never is: its

@@ -17,6 +17,10 @@ pub enum JoinError {
     )]
     Witness,
     #[error(
+        "this node has deleted its data to make room for a copy: run this on a node that has the cluster's data"
+    )]
+    DataDeleted,
+    #[error(
         "{leader} leads a cluster, so none has to be recovered; to join it, empty this node's data \
          directory and start the node"
     )]
@@ -41,6 +45,7 @@ impl JoinError {
             JoinError::Store(error) => JoinError::Store(error.within(data_dir)),
             JoinError::NoData
             | JoinError::Witness
+            | JoinError::DataDeleted
             | JoinError::LeaderAnswers { .. }
             | JoinError::StillLed { .. }
             | JoinError::TakenOver { .. }

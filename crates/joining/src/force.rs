@@ -10,6 +10,7 @@ use crate::files::{NODE, list};
 use crate::founding::FoundingPlan;
 use crate::inquiry::ask_all;
 use crate::joiner::JoinSettings;
+use crate::old_data;
 use crate::stored_log::LogEnding;
 
 /// The last entry of a member's log. Among several members, the one with the highest term, then
@@ -49,6 +50,9 @@ fn examine(settings: &JoinSettings, disk: &Arc<dyn Disk>) -> Result<RecoveryPoin
     let record = store::member::read(&**disk).ok().flatten();
     if record.is_some_and(|record| record.witnessed.is_some()) {
         return Err(JoinError::Witness);
+    }
+    if old_data::is_deleted(&**disk)? {
+        return Err(JoinError::DataDeleted);
     }
     let ending = LogEnding::of_directory(disk)?;
     let asked = ask_all(settings);

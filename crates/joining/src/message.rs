@@ -49,7 +49,7 @@ pub enum JoinRequest {
     /// Answered by [`JoinAnswer::Files`]. They are kept until [`JoinRequest::EndCopy`], or until the
     /// connection ends.
     BeginCopy { cluster: u128 },
-    /// Answered by [`JoinAnswer::Chunk`]. `file` is a place in the list.
+    /// Answered by [`JoinAnswer::Chunk`]. `file` is a place in the list. It releases all earlier files.
     Read {
         file: u32,
         offset: u64,
@@ -57,6 +57,9 @@ pub enum JoinRequest {
     },
     /// Answered by [`JoinAnswer::CopyEnded`] if the files were kept all the time.
     EndCopy,
+    /// Asks the leader how many other members have an undamaged log up to this entry. Answered by
+    /// [`JoinAnswer::IntactCopies`].
+    CountCopies { cluster: u128, index: u64 },
     /// Answered by [`JoinAnswer::Admitted`] or [`JoinAnswer::NotCommitted`].
     Admit {
         cluster: u128,
@@ -81,6 +84,7 @@ pub enum JoinAnswer {
     },
     Chunk(Vec<u8>),
     CopyEnded,
+    IntactCopies(u8),
     NotCommitted,
     Admitted {
         number: u64,
@@ -136,6 +140,11 @@ impl JoinRequest {
                 out.extend(bytes_max.to_le_bytes());
             }
             JoinRequest::EndCopy => out.push(4),
+            JoinRequest::CountCopies { cluster, index } => {
+                out.push(41);
+                out.extend(cluster.to_le_bytes());
+                out.extend(index.to_le_bytes());
+            }
             JoinRequest::Admit {
                 cluster,
                 id,
@@ -170,6 +179,10 @@ impl JoinRequest {
                 bytes_max: input.u32()?,
             },
             4 => JoinRequest::EndCopy,
+            41 => JoinRequest::CountCopies {
+                cluster: input.u128()?,
+                index: input.u64()?,
+            },
             5 => JoinRequest::Admit {
                 cluster: input.u128()?,
                 id: input.u128()?,
@@ -221,6 +234,7 @@ impl JoinAnswer {
                 out.extend_from_slice(bytes);
             }
             JoinAnswer::CopyEnded => out.push(5),
+            JoinAnswer::IntactCopies(count) => out.extend([41, *count]),
             JoinAnswer::NotCommitted => out.push(6),
             JoinAnswer::Admitted { number } => {
                 out.push(7);
@@ -248,6 +262,7 @@ impl JoinAnswer {
                 lineage: Lineage(input.list(SUCCESSIONS_MAX, JoinReader::succession)?),
             },
             5 => JoinAnswer::CopyEnded,
+            41 => JoinAnswer::IntactCopies(input.u8()?),
             6 => JoinAnswer::NotCommitted,
             7 => match input.u64()? {
                 0 => return Err(Malformed("a member's number is 0")),

@@ -1,6 +1,6 @@
 //! What this crate needs from the running server.
 
-use cluster::{Member, MemberKind};
+use cluster::{CopyStep, Member, MemberKind};
 use links::LinkStream;
 use store::BackupFile;
 
@@ -27,15 +27,31 @@ pub trait LocalNode {
     /// Begins a backup, and returns its number and its files.
     fn begin_copy(&self) -> Result<(u64, Vec<BackupFile>), String>;
 
-    /// The backup is still being copied. Returns the position of the log's end, or `None` if the
-    /// backup has ended, and its files may have changed.
-    fn extend_copy(&self, id: u64) -> Option<u64>;
+    /// The backup is still being copied, but not its first `sent_files`. `None`: the backup has ended,
+    /// and its files may have changed.
+    fn extend_copy(&self, id: u64, sent_files: usize) -> Option<SourceLoad>;
+
+    /// Makes the cluster keep the entries that the node `name` needs after its copy.
+    fn note_copy(&self, name: &str, step: CopyStep);
+
+    /// How many members besides the node `except` have an undamaged log up to entry `index`. Fails unless this
+    /// node leads.
+    fn intact_copies(&self, index: u64, except: &str) -> Result<usize, String>;
 
     fn end_copy(&self, id: u64);
 
     /// Adds a member, unless that was asked before, and returns its number once that is committed.
     /// It does not wait. Fails unless this node leads.
     fn admit(&self, name: &str, id: u128, kind: MemberKind) -> Result<Option<u64>, String>;
+}
+
+/// What decides the rate of a copy at its source.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SourceLoad {
+    /// The position of the log's end.
+    pub log_end: u64,
+    /// The source needs the space of the copy's files.
+    pub needs_space: bool,
 }
 
 /// Whether a node belongs to a cluster.

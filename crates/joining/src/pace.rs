@@ -33,6 +33,13 @@ impl CopyPace {
         self.bytes_per_second = self.limit.saturating_sub(growth).max(least);
     }
 
+    /// Adds to the limit twice what the log has grown by in `time`, so that each round of a copy takes less than half
+    /// as long as the one before.
+    pub fn outrun(&mut self, grown_bytes: u64, time: Duration) {
+        let twice = (2.0 * grown_bytes as f64 / time.as_secs_f64()) as u64;
+        self.bytes_per_second = self.limit.saturating_add(twice).max(1);
+    }
+
     pub fn chunk_bytes(&self) -> u32 {
         let bytes = self.bytes_per_second / CHUNKS_PER_SECOND_MIN;
         bytes.clamp(1, CHUNK_BYTES_MAX.into()) as u32
@@ -49,6 +56,15 @@ impl CopyPace {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_copy_outruns_a_log_that_grows_faster_than_the_limit() {
+        let mut pace = CopyPace::new(1000, Instant::now());
+        for (grown, rate) in [(5000, 21_000), (0, 1000), (u64::MAX, u64::MAX)] {
+            pace.outrun(grown, Duration::from_millis(500));
+            assert_eq!(pace.bytes_per_second, rate);
+        }
+    }
 
     #[test]
     fn the_growth_of_the_log_is_taken_off_the_limit_down_to_a_quarter() {

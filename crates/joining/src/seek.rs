@@ -16,6 +16,7 @@ use crate::inquiry::{AskedNode, JoinConnection, ask_all};
 use crate::joiner::{JoinSettings, Joiner};
 use crate::message::{JoinAnswer, JoinRequest, TOO_LONG};
 use crate::node::{LocalNode, LocalStanding};
+use crate::old_data::OldData;
 use crate::succession::{ask_lineage, successor};
 
 /// The pause between two questions whether an admission is committed.
@@ -161,12 +162,16 @@ impl JoinAttempts<'_> {
             None => *self.id.insert(random_id().map_err(alarm)?),
         };
         let is_witness = self.kind == MemberKind::Witness;
+        let (joiner, kind) = (self.joiner, self.kind);
+        let admit = || joiner.admission(target, id, kind);
+        let old =
+            OldData::of_member(joiner, target, &admit).filter(|_| !self.copy.may_have_confirms);
         let term = match is_witness {
             true => self.copy.leave_empty()?,
-            false => self.copy.catch_up(target)?,
+            false => self.copy.catch_up(target, old.as_ref())?,
         };
         let lineage = ask_lineage(&self.joiner.settings, &target.leader)?;
-        let number = self.admission(target, id)?;
+        let number = admit()?;
         self.copy.give_identity(&MemberRecord {
             cluster: target.cluster,
             id,
@@ -187,20 +192,27 @@ impl JoinAttempts<'_> {
         ));
         Ok(DirectoryChange::install())
     }
+}
 
+impl Joiner {
     /// Returns the member's number, once the cluster has committed it.
-    fn admission(&self, target: &JoinTarget, id: u128) -> Result<u64, JoinObstacle> {
-        let (settings, leader) = (&self.joiner.settings, &target.leader);
+    fn admission(
+        &self,
+        target: &JoinTarget,
+        id: u128,
+        kind: MemberKind,
+    ) -> Result<u64, JoinObstacle> {
+        let (settings, leader) = (&self.settings, &target.leader);
         let request = JoinRequest::Admit {
             cluster: target.cluster,
             id,
             name: settings.name.clone(),
-            kind: self.kind,
+            kind,
         };
         // A program without machine version 2 cannot read the kind.
         let explained = |obstacle| match obstacle {
             JoinObstacle::Passing(text) if text.ends_with(&TOO_LONG.to_string()) => {
-                let why = MemberRefusal::NeedsSecondVersion(self.kind);
+                let why = MemberRefusal::NeedsSecondVersion(kind);
                 JoinObstacle::Passing(format!("{leader} refuses: {why}"))
             }
             JoinObstacle::Passing(_) | JoinObstacle::Alarm(_) => obstacle,
@@ -210,7 +222,7 @@ impl JoinAttempts<'_> {
         while Instant::now() < deadline {
             match connection.ask(&request).map_err(explained)? {
                 JoinAnswer::Admitted { number } => return Ok(number),
-                JoinAnswer::NotCommitted => self.joiner.pause(ADMISSION_POLL)?,
+                JoinAnswer::NotCommitted => self.pause(ADMISSION_POLL)?,
                 _ => return Err(connection.unexpected()),
             }
         }

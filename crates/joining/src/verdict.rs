@@ -1,4 +1,5 @@
 //! The verdict that a member's state differs from the majority's. Its log is intact, so no start would find that again.
+//! A member that deletes its old data leaves a verdict, too.
 //!
 //! ```text
 //! differs: a line with the member's id, then the reason

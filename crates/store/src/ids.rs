@@ -197,7 +197,7 @@ impl SegmentKey {
     }
 
     /// The key of a segment, by the file's name in `log`.
-    pub(crate) fn of_file(name: &str) -> Option<SegmentKey> {
+    pub fn of_file(name: &str) -> Option<SegmentKey> {
         if let Some(number) = name.strip_suffix(".log") {
             return SegmentKey::from_disk(number.parse().ok()?, 0);
         }

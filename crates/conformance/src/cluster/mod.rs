@@ -18,6 +18,7 @@
 
 mod activemq;
 mod activemq_pair;
+mod disk_space;
 mod elected_brokers;
 mod faults;
 mod formation;
@@ -82,6 +83,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
     let all = [
         rounds::SCENARIOS,
         requirements::SCENARIOS,
+        disk_space::SCENARIOS,
         operations::SCENARIOS,
         activemq::SCENARIOS,
         activemq_pair::SCENARIOS,

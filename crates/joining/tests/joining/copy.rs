@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
+use cluster::CopyStep::{Listed, Outdated, Reading};
 use joining::message::{JoinAnswer, JoinRequest, REQUEST_BYTES_MAX};
 use links::{LinkIdentity, LinkStream};
 use store::{BackupFile, SimDisk};
@@ -68,6 +69,52 @@ fn later_rounds_send_only_what_is_new_until_little_is_left() {
     let once = 100 * 10_000 + (17 << 20);
     let sent = leader.joiner().progress().sent_bytes;
     assert!((once..once + 500_000).contains(&sent), "{sent}");
+}
+
+#[test]
+fn a_copy_is_not_done_if_the_log_after_it_is_deleted() {
+    let (leader, mut newcomer) = leader_and_newcomer(3);
+    leader.with(|state| {
+        state.before_backup = Some(|state| {
+            if state.backups == 2 {
+                (3..40).for_each(|n| state.publish(&[n; 10_000]));
+                state.low_water = 40;
+                state.checkpoint(b"new");
+            }
+        });
+    });
+    newcomer.be_patient();
+    newcomer.start();
+    newcomer.become_member();
+    assert_eq!(newcomer.messages().last(), Some(&39));
+    let mut steps = leader.with(|state| state.copy_steps.clone());
+    steps.dedup();
+    assert_eq!(steps, [Listed, Reading, Listed, Reading, Listed]);
+}
+
+#[test]
+fn a_released_file_is_refused_and_a_failed_round_holds_no_log() {
+    let (leader, _) = leader_and_newcomer(20);
+    let cluster = leader.record().unwrap().cluster;
+    let mut stream = dial(&leader.name());
+    ask(&mut stream, &JoinRequest::BeginCopy { cluster }.encode());
+    let (offset, bytes_max) = (0, 1);
+    let mut read = |file| {
+        ask(
+            &mut stream,
+            &JoinRequest::Read {
+                file,
+                offset,
+                bytes_max,
+            }
+            .encode(),
+        )
+    };
+    assert!(matches!(read(1), JoinAnswer::Chunk(_)));
+    assert!(matches!(read(0), JoinAnswer::Refused(_)));
+    wait_for("the end", || {
+        leader.with(|state| state.copy_steps.last() == Some(&Outdated))
+    });
 }
 
 #[test]
@@ -232,6 +279,7 @@ fn a_source_with_bad_names_or_sizes_changes_nothing() {
                         cluster: 1,
                         lineage: joining::Lineage::default(),
                     },
+                    JoinRequest::CountCopies { .. } => unreachable!("it has no old data"),
                     JoinRequest::Found => unreachable!("only an operator asks for this"),
                     JoinRequest::Offsets { .. } => unreachable!("only a master asks for this"),
                 };

@@ -27,6 +27,7 @@ fn requests() -> Vec<JoinRequest> {
             bytes_max,
         },
         JoinRequest::EndCopy,
+        JoinRequest::CountCopies { cluster, index: 4 },
         JoinRequest::Admit {
             cluster,
             id,
@@ -102,6 +103,7 @@ fn answers() -> Vec<JoinAnswer> {
         JoinAnswer::Chunk(vec![1, 2, 3]),
         lineage(2),
         JoinAnswer::CopyEnded,
+        JoinAnswer::IntactCopies(2),
         JoinAnswer::NotCommitted,
         JoinAnswer::Admitted { number: 9 },
     ]

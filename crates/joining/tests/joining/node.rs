@@ -8,8 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use cluster::{Member, MemberKind, MemberNumber, Membership};
-use joining::{ClusterView, DirectoryChange, JoinSettings, Joiner, LocalNode, LocalStanding};
+use cluster::{CopyStep, Member, MemberKind, MemberNumber, Membership};
+use joining::{
+    ClusterView, DirectoryChange, JoinSettings, Joiner, LocalNode, LocalStanding, SourceLoad,
+};
 use links::{LINK_TOKENS, LinkEvent, LinkIdentity, LinkSecret, LinkStream, Links};
 use store::{
     AppendDurability, BackupFile, Disk, EntryClass, FileDisk, LogEntry, LogEntryBuilder,
@@ -116,6 +118,12 @@ pub struct FakeState {
     /// Admissions stay uncommitted.
     pub is_stuck: bool,
     pub admissions_asked: u32,
+    /// The last entry of a second intact member.
+    pub follower_synced: Option<u64>,
+    pub counts_asked: u32,
+    pub copy_steps: Vec<CopyStep>,
+    /// The next checkpoint needs no message before this entry.
+    pub low_water: u64,
     pub backups: u64,
     is_backing_up: bool,
     /// Runs before each backup.
@@ -144,7 +152,7 @@ impl FakeState {
         let mark = ShardCheckpoint {
             shard: SHARD,
             applied: last.index,
-            low_water: LogIndex::new(1),
+            low_water: LogIndex::new(self.low_water),
             term: last.term,
             time: last.time,
         };
@@ -197,11 +205,28 @@ impl LocalNode for FakeServer {
         })?
     }
 
-    fn extend_copy(&self, id: u64) -> Option<u64> {
-        let end = self.with(|state| {
-            (state.is_backing_up && state.backups == id).then(|| state.store.log_end())
+    fn extend_copy(&self, id: u64, sent_files: usize) -> Option<SourceLoad> {
+        let load = self.with(|state| {
+            (state.is_backing_up && state.backups == id).then(|| {
+                state.store.release_backup_files(sent_files);
+                SourceLoad {
+                    log_end: state.store.log_end(),
+                    needs_space: false,
+                }
+            })
         });
-        end.ok()?
+        load.ok()?
+    }
+
+    fn note_copy(&self, _name: &str, step: CopyStep) {
+        let _ = self.with(|state| state.copy_steps.push(step));
+    }
+
+    fn intact_copies(&self, index: u64, _except: &str) -> Result<usize, String> {
+        self.with(|state| {
+            state.counts_asked += 1;
+            1 + usize::from(state.follower_synced >= Some(index))
+        })
     }
 
     fn end_copy(&self, _id: u64) {
@@ -341,6 +366,10 @@ impl JoiningNode {
             membership,
             is_stuck: false,
             admissions_asked: 0,
+            follower_synced: None,
+            counts_asked: 0,
+            copy_steps: Vec::new(),
+            low_water: 1,
             backups: 0,
             is_backing_up: false,
             before_backup: None,

@@ -1,8 +1,10 @@
 //! Members that join anew, and forced recovery.
 
 use std::fs;
+use std::sync::Arc;
 
 use joining::{JoinError, RecoveryPoint, force_recover, recovery_point};
+use store::{CrashLoss, Disk, SimDisk};
 
 use crate::node::{JoiningNode, leader_and_newcomer, wait_for};
 
@@ -60,6 +62,41 @@ fn a_member_that_stops_before_it_installs_is_the_old_one_and_never_uses_the_new_
         (members.len(), members[3].id),
         (4, follower.record().unwrap().id)
     );
+}
+
+#[test]
+fn a_member_without_room_deletes_its_data_only_when_two_others_have_its_admission() {
+    let (leader, mut follower) = leader_and_newcomer(30);
+    let disk = SimDisk::new();
+    follower.settings.disk = Arc::new(disk.clone());
+    follower.start();
+    follower.become_member();
+    follower.stop();
+    let old = follower.record().unwrap();
+    // Messages that the cluster has removed since.
+    let stale = "log/0000000099.log";
+    disk.put(stale, &vec![0; 5 << 20]);
+    disk.set_capacity(Some(disk.used_bytes()));
+    follower.start_damaged();
+    for synced in [None, Some(old.number)] {
+        leader.with(|state| (state.follower_synced, state.counts_asked) = (synced, 0));
+        wait_for("questions", || leader.with(|state| state.counts_asked > 3));
+        assert!(disk.open(stale).is_ok());
+    }
+    leader.with(|state| state.follower_synced = Some(u64::MAX));
+    follower.wait_until_sought();
+    assert!(follower.stop().is_some() && disk.open(stale).is_err());
+
+    follower.settings.disk = Arc::new(disk.crash(CrashLoss::Everything));
+    assert!(joining::read_verdict(&*follower.disk()).unwrap().is_some());
+    assert!(matches!(
+        force_recover(&follower.settings),
+        Err(JoinError::DataDeleted)
+    ));
+    follower.start_damaged();
+    assert!(!follower.become_member());
+    assert_eq!(follower.messages(), Vec::from_iter(0..30));
+    assert_eq!(joining::read_verdict(&*follower.disk()).unwrap(), None);
 }
 
 #[test]

@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-use cluster::MemberKind;
+use cluster::{CopyStep, MemberKind};
 use config::{GROUP_NEEDS_SECRET, NEEDS_SECRET};
 use engine::EngineRole;
 use engine::clock::since_boot;
 use gateway::access::Access;
 use gateway::event_loop::AccessControl;
 use gateway::frontend::{Peer, Protocol};
-use joining::{ClusterView, Joiner, LocalNode, LocalStanding};
+use joining::{ClusterView, Joiner, LocalNode, LocalStanding, SourceLoad};
 use links::LinkStream;
-use store::BackupFile;
+use store::{BackupFile, LogIndex};
 
 use super::tools::HasSecret;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
@@ -179,14 +179,42 @@ impl LocalNode for ServerAsNode {
         begun.map_err(|refusal| refusal.to_string())
     }
 
-    fn extend_copy(&self, id: u64) -> Option<u64> {
-        let end = self.ask(move |event_loop| {
+    fn extend_copy(&self, id: u64, sent_files: usize) -> Option<SourceLoad> {
+        let load = self.ask(move |event_loop| {
             let engine = &mut event_loop.engine;
+            engine.release_backup_files(id, sent_files);
             engine
                 .extend_backup(id, event_loop.now)
-                .then(|| engine.log_end())
+                .then(|| SourceLoad {
+                    log_end: engine.log_end(),
+                    needs_space: engine.is_backup_costly(),
+                })
         });
-        end.ok()?
+        load.ok()?
+    }
+
+    fn note_copy(&self, name: &str, step: CopyStep) {
+        let name = name.to_owned();
+        // Fails only if the engine is closed, which has ended the copy, too.
+        let _ = self.ask(move |it| {
+            it.engine
+                .with_replica(|replica, _| replica.note_copy(&name, step))
+        });
+    }
+
+    fn intact_copies(&self, index: u64, except: &str) -> Result<usize, String> {
+        let (index, except) = (
+            LogIndex::new(index.min(LogIndex::MAX.number())),
+            except.to_owned(),
+        );
+        let count = self.ask(move |event_loop| {
+            let leader = event_loop
+                .engine
+                .replica()
+                .filter(|it| it.has_lease(since_boot()));
+            leader.map(|it| it.intact_copies(index, &except))
+        })?;
+        count.ok_or_else(|| "it does not lead".to_owned())
     }
 
     fn end_copy(&self, id: u64) {

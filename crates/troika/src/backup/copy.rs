@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::answer::BackupFileRow;
+use api::answer::{BackupFileRow, BegunBackup};
 use api::client::{ControlClient, ControlClientError};
 use api::question;
 use api::request::{BackupRequest, ControlRequest};
@@ -92,7 +92,14 @@ pub fn back_up(
     let id = begun.result.id;
     let file = |BackupFileRow { name, bytes }| BackupFile { name, bytes };
     let files: Vec<BackupFile> = begun.rows.into_iter().map(file).collect();
-    let copied = copy_reporting(&mut client, id, data_dir, target, &files, progress);
+    let copied = copy_reporting(
+        &mut client,
+        &begun.result,
+        data_dir,
+        target,
+        &files,
+        progress,
+    );
     client.call(
         &ControlRequest::Backup(BackupRequest::End { id }),
         &mut |_| {},
@@ -121,30 +128,41 @@ fn leave_cluster(dir: &Path, end: Index) -> Result<(), BackupError> {
 /// Copies all files. Before the last one, the server confirms that the others are complete.
 fn copy_reporting(
     client: &mut ControlClient,
-    id: u64,
+    begun: &BegunBackup,
     data_dir: &Path,
     target: &Path,
     files: &[BackupFile],
     progress: &mut dyn FnMut(u64),
 ) -> Result<(), BackupError> {
-    let mut extend = || {
-        let request = ControlRequest::Backup(BackupRequest::Extend { id });
-        client.call(&request, &mut |_| {}).map(drop)
+    let id = begun.id;
+    let mut extend = |files: usize| {
+        let request = if begun.releases_files {
+            BackupRequest::Release { id, files }
+        } else {
+            BackupRequest::Extend { id }
+        };
+        client
+            .call(&ControlRequest::Backup(request), &mut |_| {})
+            .map(drop)
     };
     let Some((last, files)) = files.split_last() else {
         return Ok(());
     };
-    let mut reported = Instant::now();
-    let mut report = Ok(());
-    copy(data_dir, target, files, &mut |bytes| {
-        progress(bytes);
-        if reported.elapsed() >= REPORT_INTERVAL && report.is_ok() {
-            report = extend();
-            reported = Instant::now();
-        }
-    })?;
-    report?;
-    extend()?;
+    for (place, file) in files.iter().enumerate() {
+        let mut reported = Instant::now();
+        let mut report = Ok(());
+        let copied = copy(data_dir, target, std::slice::from_ref(file), &mut |bytes| {
+            progress(bytes);
+            if reported.elapsed() >= REPORT_INTERVAL && report.is_ok() {
+                report = extend(place);
+                reported = Instant::now();
+            }
+        });
+        // If the server has ended the backup, that explains a missing file.
+        report?;
+        extend(place + 1)?;
+        copied?;
+    }
     copy(data_dir, target, std::slice::from_ref(last), progress)
 }
 
