@@ -6,7 +6,7 @@
 //! and time. Facts are dropped: the checkpoints contain them. Message ids do not change.
 //!
 //! ```text
-//! header | compacted entries, ascending per shard | seal, its facts the index as in any segment
+//! header | compacted entries, ascending per shard | seek table and seal, as in any segment
 //! ```
 //!
 //! The steps of a compaction, each safe against a crash after it:
@@ -39,22 +39,19 @@ use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile, write_at};
 use crate::error::{REMEDY_LOG, StoreError, is_full};
-use crate::file_window::{FileWindow, SegmentLocation};
 use crate::format::{
     LOG_ENTRY_HEADER_BYTES, LogEntryHeader, LogEntryKind, crc, encode_segment_header,
     log_entry_bytes,
 };
-use crate::ids::{LogShard, LogTime, NodeId, RecordId, SegmentKey};
-use crate::log_entry::RecordHeads;
+use crate::ids::{LogTime, NodeId, RecordId, SegmentKey};
 use crate::log_writer::write_seal;
-use crate::record_reader::{corrupt, find_entry};
 use crate::recovery::DRAFT_NAME;
 use crate::segment::{LogSegment, SegmentTable};
+use crate::segment_reader::{EntryHeads, RecordExtent, SegmentReader, SharedSegmentFile};
 use crate::spare_segments::SpareSegments;
 
 /// Sync after this many bytes: a larger sync would delay those of the log.
 const SYNC_BYTES: u64 = 4 << 20;
-const WINDOW_BYTES: usize = 64 << 10;
 /// Compaction leaves at least this many spare segments to the log.
 const SPARES_LEFT: usize = 1;
 /// Offsets in a segment have 32 bits; this limit leaves space for the largest entry.
@@ -79,17 +76,9 @@ pub(crate) struct SegmentCompaction {
     /// Ascending.
     live: Vec<RecordId>,
     next: usize,
-    source: Option<SourceSegment>,
+    source: Option<SegmentReader>,
     draft: Option<SegmentDraft>,
     time: LogTime,
-}
-
-/// The segment that is being read.
-struct SourceSegment {
-    at: SegmentLocation,
-    window: FileWindow,
-    /// Shard and end of the last entry found.
-    found: Option<(LogShard, u64)>,
 }
 
 struct SegmentDraft {
@@ -190,45 +179,22 @@ impl SegmentCompaction {
             what: format!("message {first:?} is wanted, but it is not here"),
             remedy: REMEDY_LOG,
         };
-        let holder = self
-            .run
-            .iter()
-            .find_map(|segment| Some((segment, segment.point(shard, index)?)));
-        let Some((segment, point)) = holder else {
-            return Err(missing(self.run[0].key));
+        let bounds = self.run.iter().find_map(|it| it.locate(shard, index));
+        let bounds = bounds.ok_or_else(|| missing(self.run[0].key))?;
+        let source = match &mut self.source {
+            Some(source) if source.at.key == bounds.segment => source,
+            other => {
+                let file = SharedSegmentFile::open(disk, bounds.segment)?;
+                other.insert(SegmentReader::new(self.node, &bounds, file))
+            }
         };
-        if self
-            .source
-            .as_ref()
-            .is_none_or(|source| source.at.key != segment.key)
-        {
-            let name = segment.key.file();
-            let file = disk.open(&name).map_err(StoreError::io(&name, "open"))?;
-            self.source = Some(SourceSegment {
-                at: SegmentLocation {
-                    node: self.node,
-                    key: segment.key,
-                    base: segment.base,
-                },
-                window: FileWindow::new(file, name, WINDOW_BYTES),
-                found: None,
-            });
-        }
-        let SourceSegment { at, window, found } = self.source.as_mut().expect("opened above");
-        let read_before = window.read_bytes;
-        let start = match *found {
-            Some((of, next)) if of == shard => next.max(point),
-            Some(_) | None => point,
-        };
-        let entry = find_entry(at, window, start, segment.end, shard, index)?;
-        let Some((offset, header)) = entry else {
-            return Err(missing(segment.key));
-        };
-        *found = Some((shard, offset + u64::from(header.length)));
-        let wanted = &self.live[group];
-        let (heads, records) = live_heads(at, window, offset, &header, wanted)?;
+        let read_before = source.read_bytes();
+        let entry = source.entry(&bounds)?;
+        let entry = entry.ok_or_else(|| missing(bounds.segment))?;
+        let (header, wanted) = (entry.header, &self.live[group]);
+        let (heads, records) = live_heads(&entry, wanted);
         if records.len() != wanted.len() {
-            return Err(missing(segment.key));
+            return Err(missing(bounds.segment));
         }
         let draft = self.draft.as_mut().expect("begun before the first copy");
         let written_before = draft.segment.end;
@@ -237,11 +203,11 @@ impl SegmentCompaction {
         draft.push(&cold.encode())?;
         draft.push(&heads)?;
         for record in &records {
-            copy_record(at, window, record, draft)?;
+            source.stream(record, |part| draft.push(part))?;
         }
         draft.pad(u64::from(cold.length), &cold)?;
         draft.segment.note(shard, index, u64::from(cold.length));
-        Ok(window.read_bytes - read_before + draft.segment.end - written_before)
+        Ok(source.read_bytes() - read_before + draft.segment.end - written_before)
     }
 
     fn finish(&mut self, disk: &dyn Disk) -> Result<LogSegment, StoreError> {
@@ -269,52 +235,26 @@ pub(crate) fn discard(disk: &dyn Disk) -> Result<(), StoreError> {
     }
 }
 
-/// A record to be copied.
-struct LiveRecord {
-    offset: u64,
-    bytes: u32,
-    crc: u32,
-}
-
 /// The heads of the wanted messages, unchanged, and the locations of their records.
-fn live_heads(
-    at: &SegmentLocation,
-    window: &mut FileWindow,
-    offset: u64,
-    header: &LogEntryHeader,
-    wanted: &[RecordId],
-) -> Result<(Vec<u8>, Vec<LiveRecord>), StoreError> {
-    let start = offset + LOG_ENTRY_HEADER_BYTES as u64;
-    let bytes = window.bytes(start, header.heads_bytes as usize)?;
-    let Some(bytes) = bytes.filter(|bytes| crc(bytes) == header.heads_crc) else {
-        let what = "the checksum of the message heads is wrong";
-        return Err(corrupt(at, start, what));
-    };
-    let mut record = start + u64::from(header.heads_bytes) + u64::from(header.facts_bytes);
+fn live_heads(entry: &EntryHeads<'_>, wanted: &[RecordId]) -> (Vec<u8>, Vec<RecordExtent>) {
     let (mut heads, mut records) = (Vec::new(), Vec::with_capacity(wanted.len()));
-    let mut rest = wanted;
-    for head in (RecordHeads { rest: bytes }) {
-        if rest.first().is_some_and(|id| id.slot() == head.slot) {
-            rest = &rest[1..];
+    let mut all = entry.records();
+    for id in wanted {
+        if let Some((head, extent)) = all.find(|(head, _)| head.slot == id.slot()) {
             head.encode(&mut heads);
-            records.push(LiveRecord {
-                offset: record,
-                bytes: head.record_bytes,
-                crc: head.record_crc,
-            });
+            records.push(extent);
         }
-        record += u64::from(head.record_bytes);
     }
-    Ok((heads, records))
+    (heads, records)
 }
 
 fn compacted_header(
     header: &LogEntryHeader,
     draft: &SegmentDraft,
     heads: &[u8],
-    records: &[LiveRecord],
+    records: &[RecordExtent],
 ) -> LogEntryHeader {
-    let records_bytes: u32 = records.iter().map(|record| record.bytes).sum();
+    let records_bytes: u32 = records.iter().map(|record| record.bytes as u32).sum();
     let length = log_entry_bytes(heads.len() as u64, 0, u64::from(records_bytes));
     let LogSegment { key, base, end, .. } = draft.segment;
     LogEntryHeader {
@@ -333,33 +273,6 @@ fn compacted_header(
         facts: 0,
         records_bytes,
         ..*header
-    }
-}
-
-/// Copies a record piece by piece and verifies its checksum.
-fn copy_record(
-    at: &SegmentLocation,
-    window: &mut FileWindow,
-    record: &LiveRecord,
-    draft: &mut SegmentDraft,
-) -> Result<(), StoreError> {
-    let mut sum = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
-    let (mut offset, end) = (record.offset, record.offset + u64::from(record.bytes));
-    while offset < end {
-        let count = (end - offset).min(WINDOW_BYTES as u64) as usize;
-        let Some(part) = window.bytes(offset, count)? else {
-            return Err(corrupt(at, offset, "the file ends inside a record"));
-        };
-        sum.update(part);
-        draft.push(part)?;
-        offset += count as u64;
-    }
-    match sum.finalize() as u32 == record.crc {
-        true => Ok(()),
-        false => {
-            let what = "the checksum of a record is wrong";
-            Err(corrupt(at, record.offset, what))
-        }
     }
 }
 

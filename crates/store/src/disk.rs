@@ -83,6 +83,15 @@ pub trait DiskFile: Send + Sync {
     /// Frees the space of a range whose contents are not needed, if the file system can.
     fn deallocate(&self, _offset: u64, _len: u64) {}
     fn set_len(&self, len: u64) -> io::Result<()>;
+    /// Advises the system about the reads of this handle. A new handle reads ahead.
+    fn set_read_ahead(&self, _read_ahead: ReadAhead) {}
+}
+
+/// Whether the system may read more of a file than was asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadAhead {
+    On,
+    Off,
 }
 
 /// The data directory holds messages and signing secrets in clear text: only the owner may read
@@ -399,6 +408,16 @@ impl DiskFile for OsFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.0.set_len(len)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn set_read_ahead(&self, read_ahead: ReadAhead) {
+        let advice = match read_ahead {
+            ReadAhead::On => rustix::fs::Advice::Normal,
+            ReadAhead::Off => rustix::fs::Advice::Random,
+        };
+        // If this fails, reads return the same bytes.
+        let _ = rustix::fs::fadvise(&self.0, 0, None, advice);
     }
 }
 

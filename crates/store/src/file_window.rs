@@ -14,6 +14,8 @@ use crate::record_reader::{corrupt, refuse};
 
 /// To copy this much twice costs more than a system call.
 const DIRECT_READ_BYTES_MIN: usize = 8 << 10;
+/// An aligned window reads this much without a system call for the file's length.
+const UNMEASURED_BYTES_MAX: usize = 64 << 10;
 
 /// A buffered part of a file.
 pub(crate) struct FileWindow {
@@ -24,6 +26,8 @@ pub(crate) struct FileWindow {
     start: u64,
     chunk_bytes: usize,
     chunk_sizes: RangeInclusive<usize>,
+    /// Reads end at a multiple of `chunk_bytes`.
+    is_aligned: bool,
     /// Bytes read from the file so far.
     pub read_bytes: u64,
 }
@@ -48,22 +52,32 @@ impl FileWindow {
             start: 0,
             chunk_bytes: *chunk_bytes.start(),
             chunk_sizes: chunk_bytes,
+            is_aligned: false,
             read_bytes: 0,
         }
+    }
+
+    /// Reads only to the end of the last block that has wanted bytes.
+    pub fn aligned(file: Arc<dyn DiskFile>, name: String, block_bytes: usize) -> FileWindow {
+        FileWindow {
+            is_aligned: true,
+            ..FileWindow::new(file, name, block_bytes)
+        }
+    }
+
+    /// Sets the size up to which the next reads double.
+    pub fn grow_up_to(&mut self, chunk_bytes: usize) {
+        self.chunk_sizes = *self.chunk_sizes.start()..=chunk_bytes;
+        self.chunk_bytes = self.chunk_bytes.min(chunk_bytes);
     }
 
     /// `None` if the file ends before.
     pub fn bytes(&mut self, offset: u64, count: usize) -> Result<Option<&[u8]>, StoreError> {
         if !self.holds(offset, count) {
-            let length = self
-                .file
-                .len()
-                .map_err(StoreError::io(&self.name, "measure"))?;
-            let rest = length.saturating_sub(offset);
-            if (count as u64) > rest {
+            let wanted = self.read_size(offset, count)?;
+            if wanted < count {
                 return Ok(None);
             }
-            let wanted = count.max(rest.min(self.chunk_bytes as u64) as usize);
             if self.buffer.len() < wanted {
                 self.buffer = vec![0; wanted];
             }
@@ -91,6 +105,21 @@ impl FileWindow {
         self.read_bytes += bytes.len() as u64;
         self.chunk_bytes = *self.chunk_sizes.start();
         Ok(bytes)
+    }
+
+    /// How much to read for these bytes. The file's length limits what a wrong `count` allocates.
+    fn read_size(&self, offset: u64, count: usize) -> Result<usize, StoreError> {
+        let wanted = if self.is_aligned {
+            (offset + count as u64).next_multiple_of(self.chunk_bytes as u64) - offset
+        } else {
+            count.max(self.chunk_bytes) as u64
+        };
+        if self.is_aligned && count <= UNMEASURED_BYTES_MAX {
+            return Ok(wanted as usize);
+        }
+        let length = self.file.len();
+        let length = length.map_err(StoreError::io(&self.name, "measure"))?;
+        Ok(wanted.min(length.saturating_sub(offset)) as usize)
     }
 
     fn holds(&self, offset: u64, count: usize) -> bool {

@@ -58,7 +58,8 @@
 //! 9 seal, 10 machine-version. This version writes 1, 2, 9 and 10, in a cluster also 3 and 5, and
 //! 8 and 9 in compacted segments; it refuses a log with other kinds. A no-op of shard 127 is a
 //! *mark*: it only records how far the log was synced. The facts of a seal are the segment's index,
-//! see `segment`; for those of a truncate entry, see `truncation`.
+//! see `segment`, and its term counts the rows of the seek table in the entry before it. For the
+//! facts of a truncate entry, see `truncation`.
 //!
 //! ```text
 //! header of a compacted segment, 4096 bytes

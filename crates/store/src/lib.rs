@@ -128,6 +128,7 @@ mod retired;
 mod rewrite;
 mod scrub;
 mod segment;
+mod segment_reader;
 mod spare_segments;
 mod spill;
 mod steady_pacer;
@@ -146,7 +147,7 @@ pub use api::{
     UNINDEXED_BYTES_MAX,
 };
 pub use backup::{BackupFile, copy_backup_file, is_backup_file, seal_backup, unused_files};
-pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadOnlyDisk};
+pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadAhead, ReadOnlyDisk};
 pub use error::{AppendError, LoadError, StoreError};
 pub use floor::WHOLE_BYTES_DEFAULT;
 pub use format::LogEntryKind;

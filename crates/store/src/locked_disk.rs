@@ -10,7 +10,7 @@
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, ReadAhead};
 use crate::error::StoreError;
 use crate::lock::DataDirLock;
 
@@ -180,5 +180,9 @@ impl DiskFile for LockedFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.file.set_len(len)
+    }
+
+    fn set_read_ahead(&self, read_ahead: ReadAhead) {
+        self.file.set_read_ahead(read_ahead);
     }
 }

@@ -12,11 +12,12 @@ use crate::disk::{Disk, DiskFile, write_at};
 use crate::error::StoreError;
 use crate::format::{
     LOG_ENTRY_HEADER_BYTES, LogEntryKind, SEGMENT_HEADER_BYTES, encode_segment_header,
+    log_entry_bytes,
 };
 use crate::ids::{LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
 use crate::leftovers::resembles_header;
 use crate::log_entry::{LogEntry, LogEntryBuilder, LogEntryLocation};
-use crate::segment::{LogSegment, SegmentTable, seal_room};
+use crate::segment::{LogSegment, SeekTable, SegmentTable, seal_room};
 use crate::spare_segments::{SpareFile, SpareSegments};
 use crate::truncation::LogTruncation;
 use crate::zeros_ahead::ZerosAhead;
@@ -323,7 +324,8 @@ impl LogWriter {
     }
 }
 
-/// Writes the seal at `segment.end` and returns the offset after it. The caller syncs.
+/// Writes the seek table and the seal at `segment.end`, and returns the offset after them. The
+/// caller syncs.
 pub(crate) fn write_seal(
     file: &dyn DiskFile,
     node: NodeId,
@@ -332,31 +334,43 @@ pub(crate) fn write_seal(
     time: LogTime,
 ) -> Result<u64, StoreError> {
     let name = segment.key.file();
-    let mut builder = LogEntryBuilder::new();
-    builder
-        .push_facts(&segment.encode_index())
-        .expect("a segment's index is small");
-    let seal = builder.finish_as(
-        LogEntryKind::Seal,
-        LogIndex::ZERO,
-        LogShard::LOG,
-        Term(0),
-        time,
-    );
-    let position = segment.end_position();
-    let header = seal.header(LogEntryLocation {
-        node,
-        segment: segment.key,
-        position,
-        synced,
-    });
-    let mut bytes = header.to_vec();
-    seal.sections()
-        .iter()
-        .for_each(|section| bytes.extend_from_slice(section));
-    bytes.resize(seal.disk_bytes() as usize, 0);
+    let push = |bytes: &mut Vec<u8>, kind, term, facts: &[u8]| {
+        let mut builder = LogEntryBuilder::new();
+        let pushed = builder.push_facts(facts);
+        pushed.expect("a segment's index is small");
+        let entry = builder.finish_as(kind, LogIndex::ZERO, LogShard::LOG, term, time);
+        let start = bytes.len();
+        bytes.extend_from_slice(&entry.header(LogEntryLocation {
+            node,
+            segment: segment.key,
+            position: segment.end_position() + start as u64,
+            synced,
+        }));
+        bytes.extend_from_slice(facts);
+        bytes.resize(start + entry.disk_bytes() as usize, 0);
+    };
+    let index = segment.encode_index();
+    let (mut bytes, mut row_count) = (Vec::new(), 0);
+    if let Some((rows, count)) = segment.seek_rows() {
+        let entry_bytes = |facts: &[u8]| log_entry_bytes(0, facts.len() as u64, 0);
+        let end = segment.end + entry_bytes(rows) + entry_bytes(&index);
+        // An earlier release has left no room for the table, and on a full disk no file can grow.
+        let has_room = end <= file.len().map_err(StoreError::io(&name, "measure"))?;
+        let kind = if segment.key.is_compacted() {
+            Some(LogEntryKind::Compacted)
+        } else {
+            has_room.then_some(LogEntryKind::Noop)
+        };
+        if let Some(kind) = kind {
+            push(&mut bytes, kind, Term(0), rows);
+            row_count = count;
+        }
+    }
+    let seal = segment.end + bytes.len() as u64;
+    push(&mut bytes, LogEntryKind::Seal, Term(row_count), &index);
     write_at(file, &bytes, segment.end).map_err(StoreError::io(&name, "write"))?;
-    segment.seal = Some(segment.end);
+    segment.seal = Some(seal);
+    segment.seek_table = SeekTable::Stored(row_count);
     segment.note(LogShard::LOG, LogIndex::ZERO, bytes.len() as u64);
     Ok(segment.end)
 }

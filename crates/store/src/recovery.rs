@@ -29,7 +29,7 @@ use crate::member;
 use crate::page_file::PageSlotSet;
 use crate::record_reader::refuse;
 use crate::replay::LogReplay;
-use crate::segment::{LogSegment, SegmentTable, seal_room};
+use crate::segment::{LogSegment, SeekTable, SegmentTable, seal_room};
 use crate::sync_record::RecordedSync;
 use crate::truncation::LogTruncation;
 pub(crate) use checked_log::CheckedLog;
@@ -278,6 +278,7 @@ impl LogScan {
             synced = synced.max(header.synced);
             if kind == LogEntryKind::Seal {
                 segment.seal = Some(offset);
+                segment.seek_table = SeekTable::Stored(header.term);
                 segment.note(LogShard::LOG, LogIndex::ZERO, u64::from(header.length));
                 break false;
             }

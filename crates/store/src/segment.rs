@@ -9,15 +9,37 @@
 //! u32 ranges; each: u8 shard, u64 first index, u64 last index,
 //!                   u32 points; each: u32 index - first index, u32 offset in file
 //! ```
+//!
+//! The [`seek_table`] shortens that walk to one block.
 
+mod seek_table;
 mod table;
 
-pub(crate) use self::table::{SeekPoint, SegmentTable};
+pub(crate) use self::seek_table::{BLOCK_BYTES, SeekTable, StoredSeekRows};
+pub(crate) use self::table::SegmentTable;
 use crate::format::{NumberReader, SEGMENT_HEADER_BYTES};
 use crate::ids::{LogIndex, LogShard, SegmentKey};
 
 /// The most bytes of a shard's entries between two points, plus one entry.
 pub(crate) const POINT_BYTES: u64 = 64 << 10;
+/// The rows of the seek table after a point that a reader looks at. Marks can double the distance
+/// between two points.
+const POINT_ROWS: u64 = 2 * POINT_BYTES / BLOCK_BYTES + 1;
+
+/// A wanted entry, and the part of a segment that has it unless compaction has removed it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EntryBounds {
+    pub shard: LogShard,
+    pub index: LogIndex,
+    pub segment: SegmentKey,
+    pub base: u64,
+    /// The offset of the entry, or of an earlier one.
+    pub offset: u64,
+    /// The end of the segment.
+    pub end: u64,
+    /// The rows of the seek table that may name a later offset.
+    pub rows: Option<StoredSeekRows>,
+}
 
 /// The entries of one shard in one segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +61,7 @@ pub(crate) struct LogSegment {
     /// The offset of the seal.
     pub seal: Option<u64>,
     pub ranges: Vec<ShardRange>,
+    pub seek_table: SeekTable,
     /// Some message may have search keys. Exact for segments that this process has written, else
     /// always true.
     pub has_keys: bool,
@@ -91,6 +114,7 @@ impl LogSegment {
             end: SEGMENT_HEADER_BYTES,
             seal: None,
             ranges: Vec::new(),
+            seek_table: SeekTable::Growing(Vec::new()),
             has_keys: true,
             is_reusable: false,
         }
@@ -116,6 +140,7 @@ impl LogSegment {
         if shard == LogShard::LOG {
             return;
         }
+        self.seek_table.note(shard, index, offset);
         match self.ranges.iter_mut().find(|range| range.shard == shard) {
             Some(range) => {
                 if range.bytes_since_point >= POINT_BYTES {
@@ -147,6 +172,10 @@ impl LogSegment {
 
     /// Forgets the entries of the shard after `kept`.
     pub fn truncate(&mut self, shard: LogShard, kept: LogIndex) {
+        if self.seal.is_none() {
+            // Only the seal may follow a truncation.
+            self.seek_table = SeekTable::NONE;
+        }
         self.ranges.retain_mut(|range| {
             if range.shard != shard || range.last <= kept {
                 return true;
@@ -176,8 +205,33 @@ impl LogSegment {
             .map(|(_, offset)| u64::from(*offset))
     }
 
+    /// Where a reader looks for an entry; `None` if it is outside the shard's range.
+    pub fn locate(&self, shard: LogShard, index: LogIndex) -> Option<EntryBounds> {
+        let point = self.point(shard, index)?;
+        let block = point / BLOCK_BYTES;
+        let (table, blocks) = (&self.seek_table, block..block + POINT_ROWS);
+        let resident = table.resident(blocks.clone());
+        let nearer = resident.and_then(|rows| SeekTable::search(rows, block, shard, index));
+        Some(EntryBounds {
+            shard,
+            index,
+            segment: self.key,
+            base: self.base,
+            offset: nearer.map_or(point, |nearer| nearer.max(point)),
+            end: self.end,
+            rows: self.seal.and_then(|seal| table.stored(blocks, seal)),
+        })
+    }
+
+    /// The encoded rows of the seek table and their number, if the segment should store them.
+    pub fn seek_rows(&self) -> Option<(&[u8], u64)> {
+        let points = self.ranges.iter().map(|range| range.points.len());
+        self.seek_table.worth_storing(points.sum())
+    }
+
     /// Keeps only the bounds of the ranges, which is all that a checkpoint stores.
     pub fn forget_points(&mut self) {
+        self.seek_table = SeekTable::NONE;
         self.ranges
             .iter_mut()
             .for_each(|range| range.points = Vec::new());
@@ -237,9 +291,12 @@ impl ShardRange {
 }
 
 /// Space reserved for the seal: 104 bytes, 127 ranges of 29 bytes, and 8 bytes per 64 KB for the
-/// points.
+/// points. The seek table comes on top.
 pub(crate) fn seal_room(segment_bytes: u64) -> u64 {
-    104 + 8 + 127 * (21 + 8) + (segment_bytes / POINT_BYTES + 1) * 8
+    104 + 8
+        + 127 * (21 + 8)
+        + (segment_bytes / POINT_BYTES + 1) * 8
+        + SeekTable::room(segment_bytes)
 }
 
 #[cfg(test)]

@@ -11,8 +11,9 @@ use crate::file_window::{FileWindow, SegmentLocation};
 use crate::format::{LOG_ENTRY_HEADER_BYTES, LogEntryHeader, crc};
 use crate::ids::{LogIndex, LogShard, LogTime, NodeId, RecordId, RecordSlot, SegmentKey};
 use crate::log_entry::RecordHeads;
-use crate::record_reader::{find_entry, refuse};
+use crate::record_reader::refuse;
 use crate::segment::{SegmentRange, SegmentTable};
+use crate::segment_reader::{SegmentReader, SharedSegmentFile};
 
 /// Read size when searching for a log entry.
 const WALK_BYTES: usize = 64 << 10;
@@ -67,16 +68,18 @@ impl IndexedSegments {
 
     /// Finds a message by id; `None` if the log does not have it.
     pub fn find(&self, id: RecordId) -> Result<Option<SearchHit>, StoreError> {
-        let (shard, index) = (id.shard(), id.index());
-        let range = self.segment_range(shard, index);
-        let Some(range) = range.filter(|range| index <= range.last) else {
+        let table = self.table.lock().expect("no holder of the table panics");
+        let Some(bounds) = table.locate(id.shard(), id.index()) else {
             return Ok(None);
         };
-        let mut opened = self.open_for(&range, WALK_BYTES)?;
-        let OpenSegment { at, window } = &mut opened;
-        let start = range.point(index);
-        let entry = find_entry(at, window, start, range.end, shard, index)?;
-        Ok(entry.and_then(|(offset, _)| opened.hit(KeyLocation::new(offset, id.slot().number()))))
+        drop(table);
+        let file = SharedSegmentFile::open(&*self.disk, bounds.segment)?;
+        let mut reader = SegmentReader::new(self.node, &bounds, file);
+        Ok(reader.entry(&bounds)?.and_then(|entry| {
+            let (head, _) = entry.records().find(|(head, _)| head.slot == id.slot())?;
+            let meta = head.meta.into();
+            Some(SearchHit { message: id, meta })
+        }))
     }
 
     /// The first entry of a shard written at `time` or later; the index after the last entry if

@@ -7,7 +7,7 @@ use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};
 use crate::format::LogEntryKind;
 use crate::ids::SegmentKey;
 use crate::record_reader::refuse;
-use crate::segment::{LogSegment, ShardRange};
+use crate::segment::{LogSegment, SeekTable, ShardRange};
 
 impl LogScan {
     /// Loads the segments before the replay: their indexes are in their seals.
@@ -68,7 +68,7 @@ impl LogScan {
     /// The segment with the points of its seal, but without the entries that were voided since.
     fn sealed_segment(&self, listed: &LogSegment) -> Result<LogSegment, StoreError> {
         let mut segment = listed.clone();
-        segment.ranges = self.sealed_ranges(listed)?;
+        (segment.ranges, segment.seek_table) = self.read_seal(listed)?;
         if self.table.is_replicated {
             segment
                 .ranges
@@ -80,7 +80,7 @@ impl LogScan {
         Ok(segment)
     }
 
-    fn sealed_ranges(&self, segment: &LogSegment) -> Result<Vec<ShardRange>, StoreError> {
+    fn read_seal(&self, segment: &LogSegment) -> Result<(Vec<ShardRange>, SeekTable), StoreError> {
         let at = SegmentLocation {
             node: self.node,
             key: segment.key,
@@ -91,7 +91,9 @@ impl LogScan {
         match at.entry(&mut window, offset) {
             Ok((header, LogEntryKind::Seal, body)) => {
                 let facts = &body[..header.facts_bytes as usize];
-                LogSegment::decode_index(facts).ok_or_else(|| {
+                let table = SeekTable::Stored(header.term);
+                let ranges = LogSegment::decode_index(facts);
+                ranges.map(|ranges| (ranges, table)).ok_or_else(|| {
                     refuse(
                         &at,
                         offset,

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{LogSegment, SegmentRange};
+use super::{EntryBounds, LogSegment, SegmentRange};
 use crate::ids::{LogIndex, LogShard, SegmentKey};
 
 /// All segments, oldest first; the last one is active.
@@ -144,6 +144,11 @@ impl SegmentTable {
             offset: segment.point(shard, index)?,
             end: segment.end,
         })
+    }
+
+    /// Where a reader looks for an entry.
+    pub fn locate(&self, shard: LogShard, index: LogIndex) -> Option<EntryBounds> {
+        self.holder(shard, index)?.locate(shard, index)
     }
 
     /// The highest index of every shard in the table.

@@ -35,6 +35,7 @@
 //! | a compaction that loses a message | must be detected | `faults` |
 
 mod backup;
+mod cold_disk;
 mod compaction;
 mod cut_ends;
 mod faults;
@@ -48,6 +49,7 @@ mod loads;
 mod member;
 mod member_faults;
 mod member_model;
+mod read_cost;
 mod real_disk;
 mod replication;
 mod reuse;
