@@ -1,12 +1,13 @@
-//! Restores a node from a checkpoint and the log entries after it. Reads only.
+//! Restores a node from a checkpoint and the log entries after it. A start writes full index pages
+//! meanwhile, as the run did, to slots that no checkpoint names.
 
 use broker::id::{Index, Millis};
 use broker::node::{MACHINE_VERSION, Node, NodeConfig};
 use cluster::{LogSummary, ReplicaError};
-use store::{CheckedStore, LogEntry, LogEntryKind, LogIndex};
+use store::{CheckedStore, LogEntry, LogEntryKind, LogIndex, ReplayPages};
 
-use crate::EngineError;
 use crate::checkpoint_state::CheckpointState;
+use crate::{EngineError, from_store, to_store};
 
 /// A node as of a checkpoint and some entries after it.
 pub(crate) struct RestoredNode {
@@ -35,6 +36,15 @@ impl RestoredNode {
         self.replayed += 1;
         apply(&mut self.node, entry)
     }
+
+    fn write_pages_if_due(&mut self, pages: &mut ReplayPages) {
+        if pages.is_writable() {
+            let write = &mut |page: Vec<u8>| from_store(pages.write(&page));
+            for slot in self.node.write_pages_if_due(write) {
+                pages.free(to_store(slot));
+            }
+        }
+    }
 }
 
 /// The node of a start; the entries are added to the store's cache. A member applies only those that are
@@ -43,13 +53,14 @@ pub(crate) fn started(
     config: NodeConfig,
     checked: &mut CheckedStore,
 ) -> Result<RestoredNode, EngineError> {
-    let mut restored = RestoredNode::from_state(config, checked.state())?;
+    let mut restored = RestoredNode::from_state(config, checked.take_state().as_deref())?;
     let member = checked.member();
     for entry in checked.replay() {
         let entry = entry?;
         restored.summary.add(&entry)?;
         if member.is_none() {
             restored.apply(&entry)?;
+            restored.write_pages_if_due(checked.pages());
         }
         checked.cache(entry);
     }
@@ -66,6 +77,7 @@ pub(crate) fn started(
             && let Some(entry) = entries.next()
         {
             restored.apply(&entry?)?;
+            restored.write_pages_if_due(checked.pages());
         }
     }
     restored.node.topology().check_options()?;

@@ -124,6 +124,7 @@ mod pool;
 mod record_reader;
 mod recovery;
 mod replay;
+mod replay_pages;
 mod retired;
 mod rewrite;
 mod scrub;
@@ -172,6 +173,7 @@ pub use page_file::PAGE_BYTES;
 pub use page_file_repair::{back_up_page_file, replace_page_file};
 pub use recovery::CutEnd;
 pub use replay::LogReplay;
+pub use replay_pages::ReplayPages;
 pub use rewrite::{
     REWRITE_DRAFT, REWRITE_MARK, TranslatedMessage, Translation, WritePage, rewrite,
 };

@@ -21,6 +21,7 @@ use crate::disk::{Disk, DiskFile, write_at};
 use crate::error::{REMEDY_PAGES, StoreError, is_full};
 use crate::format::{VERSION, crc, u32_at, u64_at};
 use crate::ids::{NodeId, PageFileSlot};
+use crate::replay_pages::ReplayPages;
 
 /// The most bytes in a slot: 512 index entries of 16 bytes.
 pub const PAGE_BYTES: usize = 8192;
@@ -351,6 +352,22 @@ impl PageAllocator {
 
     pub fn unwritten(&self, slot: PageFileSlot) -> Option<&Arc<[u8]>> {
         self.unwritten.get(&slot).map(|(bytes, _)| bytes)
+    }
+
+    /// Right after recovery: takes over the slots that the replay has taken and freed.
+    pub fn adopt(&mut self, replayed: &ReplayPages) {
+        // On a full disk, the file has not grown with the slots.
+        let beyond = (self.next..replayed.next).map(PageFileSlot);
+        let beyond: Vec<_> = beyond.filter(|slot| !self.is_named(*slot)).collect();
+        self.free.extend(beyond);
+        self.next = self.next.max(replayed.next);
+        let taken = replayed.taken();
+        self.free.retain(|slot| !taken.contains(*slot));
+        replayed.freed.iter().for_each(|slot| self.free(*slot));
+        for (slot, page) in &replayed.unwritten {
+            let writes = self.unwritten.get(slot).map_or(0, |(_, writes)| *writes);
+            self.unwritten.insert(*slot, (page.clone(), writes + 1));
+        }
     }
 
     pub fn read_begun(&mut self, slot: PageFileSlot) {

@@ -86,10 +86,11 @@ impl Node {
         Ok(node)
     }
 
-    /// Whether rescheduled timers have filled so many pages that a checkpoint should spill them,
-    /// even if the log has not grown enough for one.
+    /// Whether new messages or rescheduled timers have made so many index entries that a checkpoint
+    /// is due, even if the log has not grown enough for one.
     pub fn wants_checkpoint(&self) -> bool {
-        self.timer_progress.wants_checkpoint()
+        let state = &self.shards[ShardId::LOG].state;
+        self.timer_progress.wants_checkpoint() || self.page_cache.wants_checkpoint(state)
     }
 
     /// Returns the durable state as of the last applied log entry. Passes pages that are not in the
@@ -117,6 +118,7 @@ impl Node {
         shard_state.close_long_tails();
         self.page_cache.write(shard_state, write_page);
         self.timer_progress.checkpointed();
+        self.page_cache.checkpointed();
         let freed = shard_state.take_freed();
         let low_water = shard_state.index_min();
         let oldest = low_water.max(Index(1));

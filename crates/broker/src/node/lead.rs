@@ -40,14 +40,12 @@ impl Node {
         let facts = Fact::decode_all(facts)?;
         let log = &mut self.shards[ShardId::LOG];
         log.synced = log.synced.max(index);
-        // A follower never stops replaying, so its pages must leave the memory.
-        if log.awaits_commits {
-            self.page_cache.stored(&heads);
-            self.timer_progress.replayed(&facts);
-            for fact in &facts {
-                if let Fact::QueueHistory(fact) = fact {
-                    self.page_cache.kept(fact);
-                }
+        // Pages must leave the memory as they did in the lead that wrote these entries.
+        self.page_cache.stored(&heads);
+        self.timer_progress.replayed(&facts);
+        for fact in &facts {
+            if let Fact::QueueHistory(fact) = fact {
+                self.page_cache.kept(fact);
             }
         }
         self.apply_replayed(index, time, &heads, &facts)

@@ -19,6 +19,9 @@ const LOADED_PAGES_FACTOR: usize = 4;
 /// The search for closed pages visits each queue and each page, so it waits for this many new entries
 /// per queue, and for one per page.
 const ENTRIES_PER_QUEUE_MIN: usize = 16;
+/// A checkpoint is due when new entries could have filled the cache this often: 8 million entries.
+/// It also waits for this many times the entries that the search for closed pages waits for.
+const CHECKPOINT_FACTOR: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct PageCache {
@@ -27,6 +30,8 @@ pub(super) struct PageCache {
     pages_max: usize,
     /// The number of index entries that were added since pages were last written.
     new_entries: usize,
+    /// The number of those that were added before that, since the last checkpoint.
+    written_entries: usize,
 }
 
 impl Default for PageCache {
@@ -35,6 +40,7 @@ impl Default for PageCache {
             pages: VecDeque::new(),
             pages_max: PAGES_CACHED_MAX,
             new_entries: 0,
+            written_entries: 0,
         }
     }
 }
@@ -75,10 +81,26 @@ impl PageCache {
 
     /// Passes all closed pages that are not in the page file to `write`.
     pub fn write(&mut self, state: &mut ShardState, write: &mut dyn FnMut(Vec<u8>) -> PageSlot) {
-        self.new_entries = 0;
+        self.written_entries += std::mem::take(&mut self.new_entries);
         self.pages.extend(state.spill(write));
         self.evict(state);
     }
+
+    /// Whether a start would have to replay too many index entries.
+    pub fn wants_checkpoint(&self, state: &ShardState) -> bool {
+        let cached = self.pages_max.saturating_mul(PAGE_ENTRIES);
+        let entries = self.written_entries + self.new_entries;
+        entries / CHECKPOINT_FACTOR >= cached.max(search_cost(state))
+    }
+
+    pub fn checkpointed(&mut self) {
+        self.written_entries = 0;
+    }
+}
+
+/// The number of new entries that pays for a visit to each queue and each page.
+fn search_cost(state: &ShardState) -> usize {
+    state.queue_count() * ENTRIES_PER_QUEUE_MIN + state.spilled_count()
 }
 
 impl Node {
@@ -96,8 +118,7 @@ impl Node {
     ) -> Vec<PageSlot> {
         let (cache, state) = (&mut self.page_cache, &mut self.shards[ShardId::LOG].state);
         let entries_min = cache.pages_max.saturating_mul(PAGE_ENTRIES) / 4;
-        let search_cost = state.queue_count() * ENTRIES_PER_QUEUE_MIN + state.spilled_count();
-        if cache.new_entries < entries_min.max(search_cost) || self.disk_full {
+        if cache.new_entries < entries_min.max(search_cost(state)) || self.disk_full {
             return Vec::new();
         }
         cache.write(state, write);

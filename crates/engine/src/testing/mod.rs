@@ -6,5 +6,6 @@ mod fixture;
 pub(super) mod released;
 pub(super) mod simulation;
 mod slow_reads;
+mod start_memory;
 
 use super::*;

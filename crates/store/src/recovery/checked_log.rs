@@ -13,6 +13,7 @@ use crate::locked_disk::LockedDisk;
 use crate::log_writer::NextSegment;
 use crate::page_file::PageFile;
 use crate::replay::LogReplay;
+use crate::replay_pages::ReplayPages;
 use crate::segment::SegmentTable;
 use crate::{member, rewrite, takeover};
 
@@ -22,6 +23,7 @@ pub(crate) struct CheckedLog {
     /// `None`: the directory is new.
     found: Option<DirectoryCheck>,
     notes: Vec<String>,
+    pub pages: ReplayPages,
 }
 
 /// A checked and repaired directory; its next segment is not started yet.
@@ -56,13 +58,19 @@ impl CheckedLog {
         }
         let names = disk.list("").map_err(StoreError::io("", "list"))?;
         let files = segment_files(&*disk)?;
-        let mut found = None;
+        let (mut found, mut pages) = (None, ReplayPages::default());
         if let Some(node) = node_id(&*disk, &names, &files)? {
             let check = check_directory(&disk, node, &names, &files)?;
-            PageFile::open_existing(&*disk, node, &check.scan.named_pages())?;
+            let file = PageFile::open_existing(&*disk, node, &check.scan.named_pages())?;
+            pages = ReplayPages::new(file, &check.scan.kept);
             found = Some(check);
         }
-        Ok(CheckedLog { held, found, notes })
+        Ok(CheckedLog {
+            held,
+            found,
+            notes,
+            pages,
+        })
     }
 
     /// The disk with its lock.
@@ -77,6 +85,13 @@ impl CheckedLog {
 
     pub fn checkpoint(&self) -> Option<&CheckpointFile> {
         self.found.as_ref()?.scan.kept.last()
+    }
+
+    /// Takes the state of the current checkpoint, and frees that of the older one.
+    pub fn take_state(&mut self) -> Option<Vec<u8>> {
+        let (current, older) = self.found.as_mut()?.scan.kept.split_last_mut()?;
+        older.iter_mut().for_each(|it| it.state = Vec::new());
+        Some(std::mem::take(&mut current.state))
     }
 
     pub fn cut_end(&self) -> Option<&CutEnd> {

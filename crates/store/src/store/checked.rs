@@ -1,5 +1,6 @@
 //! The first half of a start: everything is read and checked, and nothing is changed. The owner
 //! restores its state before the second half, so that it can refuse a directory and leave it as it is.
+//! Only unused slots of the page file may be written before that.
 
 use std::sync::Arc;
 
@@ -12,11 +13,13 @@ use crate::error::StoreError;
 use crate::ids::{EntryStamp, LogIndex, LogShard};
 use crate::locked_disk::LockedDisk;
 use crate::log_entry::LogEntry;
+use crate::log_queue::{JobPriority, LogJob};
 use crate::log_thread::LogThread;
 use crate::member::{self, MemberFile, MemberRecord};
 use crate::pool::StorePool;
 use crate::recovery::CheckedLog;
 use crate::replay::LogReplay;
+use crate::replay_pages::ReplayPages;
 
 pub(super) type StartDriver = fn(LogThread, StorePool) -> Result<StoreDriver, StoreError>;
 
@@ -70,6 +73,16 @@ impl CheckedStore {
         self.log.checkpoint().map(|checkpoint| &*checkpoint.state)
     }
 
+    /// Takes that state, so that it needs no memory during the replay. An empty one is left.
+    pub fn take_state(&mut self) -> Option<Vec<u8>> {
+        self.log.take_state()
+    }
+
+    /// Where the replay writes and frees index pages.
+    pub fn pages(&mut self) -> &mut ReplayPages {
+        &mut self.log.pages
+    }
+
     /// Of the shard's last entry that the checkpoint contains.
     pub fn stamp(&self, shard: LogShard) -> EntryStamp {
         let row = self.log.checkpoint().and_then(|newest| newest.row(shard));
@@ -93,7 +106,15 @@ impl CheckedStore {
     }
 
     /// Repairs the end of the log and starts a segment.
-    pub fn open(self) -> Result<(Store, RecoveredStore), StoreError> {
-        Store::start(self)
+    pub fn open(mut self) -> Result<(Store, RecoveredStore), StoreError> {
+        let replayed = std::mem::take(self.pages());
+        let (mut store, recovered) = Store::start(self)?;
+        store.pages.adopt(&replayed);
+        for (slot, page) in replayed.unwritten {
+            store
+                .queue
+                .push(LogJob::Page(slot, page), JobPriority::Lazy);
+        }
+        Ok((store, recovered))
     }
 }

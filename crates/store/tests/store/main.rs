@@ -51,6 +51,7 @@ mod member_faults;
 mod member_model;
 mod read_cost;
 mod real_disk;
+mod replay_pages;
 mod replication;
 mod reuse;
 mod scrub;

@@ -235,7 +235,9 @@ fn a_crash_at_any_step_of_a_seal_loses_nothing() {
             let (last, _) = log.records.pop_last().unwrap();
             let index = LogIndex::new(last.index().number() - 1);
             let (term, time) = (Term(1), LogTime(1));
-            log.store.truncate(SHARD, EntryStamp { index, term, time }).unwrap();
+            log.store
+                .truncate(SHARD, EntryStamp { index, term, time })
+                .unwrap();
         }
         // The close fails if it has as many steps.
         let _ = log.store.close();
