@@ -186,6 +186,8 @@ pub enum CommandAnswer {
     Message(MessageRef),
     /// Oldest first.
     Found(Vec<FoundMessage>),
+    /// The messages of a search by key that has skipped a part of the log, oldest first.
+    FoundPartly(Vec<FoundMessage>),
     Delayed(DelayedMessages),
     Occurred(Box<JobOccurrence>),
     Bookmark(Box<Bookmark>),

@@ -112,6 +112,8 @@ pub struct BrokerEngine {
     next_tag: u64,
     /// The node's number of each running search, by tag. Numbers start again with each lead.
     searches: HashMap<u64, u64>,
+    /// When the log may next say that a search has skipped segments.
+    next_search_warning: Millis,
     /// Log entries that are not known to be synced, or in a member to be committed, with their size in bytes.
     unsynced: VecDeque<(Index, usize)>,
     unsynced_bytes: usize,

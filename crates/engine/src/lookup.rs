@@ -5,9 +5,14 @@ use broker::command_batch::{Destination, MessageHead};
 use broker::event::{LookupCandidate, Query};
 use broker::id::{MessageRef, Millis};
 use broker::refusal::Refusal;
-use store::{KeyExtractor, KeyQuery, RecordId, SearchError, SearchHit};
+use store::{KeyExtractor, KeyQuery, RecordId, SearchAnswer, SearchHit, StoreError};
 
 use super::{BrokerEngine, SHARD};
+
+/// A search reads this much of segments that have no index block yet, and skips the others.
+const UNINDEXED_BYTES_MAX: u64 = 1 << 30;
+/// The log says at most this often that a search has skipped segments.
+const WARNING_INTERVAL_MS: u64 = 60_000;
 
 /// How the key index gets the keys of a message.
 pub(super) const KEYS: KeyExtractor = KeyExtractor {
@@ -34,7 +39,7 @@ impl BrokerEngine {
             Query::Message(message) => match id(message) {
                 Some(id) => store.find(id, tag),
                 // Messages of the volatile shard are not in the log.
-                None => self.search_finished(tag, Ok(Vec::new())),
+                None => self.search_finished(tag, Ok(SearchAnswer::default())),
             },
             Query::Key {
                 search,
@@ -51,36 +56,45 @@ impl BrokerEngine {
                     from: store::LogIndex::new(from.0),
                     before: id(before).expect("the node names messages of the log"),
                     messages_max: search.messages_max as usize,
+                    unindexed_bytes_max: UNINDEXED_BYTES_MAX,
                 };
                 store.search(query, tag);
             }
         }
     }
 
-    pub(super) fn search_finished(&mut self, tag: u64, found: Result<Vec<SearchHit>, SearchError>) {
+    pub(super) fn search_finished(&mut self, tag: u64, found: Result<SearchAnswer, StoreError>) {
         // The lead that needed the answer may have ended.
         let Some(number) = self.searches.remove(&tag) else {
             return;
         };
-        let refusal = match found {
-            Ok(hits) => {
-                let candidate = |hit: SearchHit| LookupCandidate {
-                    message: MessageRef::from_u64(hit.message.number())
-                        .expect("the store names messages as the broker does"),
-                    meta: hit.meta,
-                };
-                let candidates: Vec<_> = hits.into_iter().map(candidate).collect();
-                return self.node.candidates(number, Ok(&candidates));
-            }
-            Err(SearchError::NotIndexed) => Refusal::LimitReached {
-                limit: "bytes of log without a key index",
-                max: store::UNINDEXED_BYTES_MAX,
-            },
-            Err(SearchError::Failed(error)) => {
+        let answer = match found {
+            Ok(answer) => answer,
+            Err(error) => {
                 tracing::error!(%error, "a message could not be searched");
-                Refusal::NoMessage
+                return self.node.candidates(number, Err(Refusal::NoMessage));
             }
         };
-        self.node.candidates(number, Err(refusal));
+        if answer.skipped_bytes > 0 {
+            self.node.candidates_skipped(number);
+            self.warn_of_skipped(answer.skipped_bytes);
+        }
+        let candidate = |hit: SearchHit| LookupCandidate {
+            message: MessageRef::from_u64(hit.message.number())
+                .expect("the store names messages as the broker does"),
+            meta: hit.meta,
+        };
+        let candidates: Vec<_> = answer.hits.into_iter().map(candidate).collect();
+        self.node.candidates(number, Ok(&candidates));
+    }
+
+    fn warn_of_skipped(&mut self, bytes: u64) {
+        let (now, megabytes) = (self.node.applied_time(), bytes.div_ceil(1 << 20));
+        if now >= self.next_search_warning {
+            self.next_search_warning = now.plus(WARNING_INTERVAL_MS);
+            tracing::warn!(
+                "a query by key has skipped {megabytes} MB of log that are not in the key index yet"
+            );
+        }
     }
 }

@@ -180,6 +180,7 @@ impl BrokerEngine {
             effects: Effects::default(),
             next_tag: 0,
             searches: HashMap::new(),
+            next_search_warning: Millis(0),
             unsynced: VecDeque::new(),
             unsynced_bytes: 0,
             bytes_until_eviction: 0,

@@ -283,6 +283,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::OldestTime(_)
         | CommandAnswer::Message(_)
         | CommandAnswer::Found(_)
+        | CommandAnswer::FoundPartly(_)
         | CommandAnswer::Occurred(_)
         | CommandAnswer::Bookmark(_)
         | CommandAnswer::Changes(_)

@@ -1,6 +1,5 @@
 //! Options, queries and completions: the types between the store and its owner.
 
-use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,6 +99,17 @@ pub struct KeyQuery {
     /// The end of the search: only messages before this one are found.
     pub before: RecordId,
     pub messages_max: usize,
+    /// After it has read this much of segments without an index block, the search skips such segments.
+    pub unindexed_bytes_max: u64,
+}
+
+/// The result of a search.
+#[derive(Clone, Debug, Default)]
+pub struct SearchAnswer {
+    /// Newest first.
+    pub hits: Vec<SearchHit>,
+    /// The size of the segments that were skipped, and may have more hits.
+    pub skipped_bytes: u64,
 }
 
 /// A message that was found.
@@ -109,34 +119,6 @@ pub struct SearchHit {
     /// The meta of the message in its log entry.
     pub meta: Box<[u8]>,
 }
-
-/// A search reads at most this many bytes of segments that have no index block yet.
-pub const UNINDEXED_BYTES_MAX: u64 = 1 << 30;
-
-/// Why a search failed.
-#[derive(Debug)]
-pub enum SearchError {
-    /// The search would have to read more than [`UNINDEXED_BYTES_MAX`].
-    NotIndexed,
-    Failed(StoreError),
-}
-
-impl From<StoreError> for SearchError {
-    fn from(error: StoreError) -> SearchError {
-        SearchError::Failed(error)
-    }
-}
-
-impl fmt::Display for SearchError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SearchError::NotIndexed => f.write_str("the key index is not complete yet"),
-            SearchError::Failed(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for SearchError {}
 
 /// The state that opening a store recovered.
 pub struct RecoveredStore {
@@ -230,7 +212,7 @@ pub enum Completion {
     /// Answer to [`Store::search`](crate::Store::search) and [`Store::find`](crate::Store::find).
     Found {
         tag: u64,
-        found: Result<Vec<SearchHit>, SearchError>,
+        found: Result<SearchAnswer, StoreError>,
     },
     /// A block of the key index could not be built; searches read its segment instead.
     KeyIndexFailed(StoreError),

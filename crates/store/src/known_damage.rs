@@ -1,6 +1,6 @@
 //! The damage that any read of an open store has found, as long as the damaged part exists.
 
-use crate::api::{Completion, SearchError};
+use crate::api::Completion;
 use crate::error::{LoadError, REMEDY_LOG, REMEDY_PAGES, StoreError};
 use crate::ids::{PageFileSlot, SegmentKey};
 use crate::store::Store;
@@ -86,8 +86,7 @@ impl Store {
                 ..
             }
             | Completion::Found {
-                found: Err(SearchError::Failed(error)),
-                ..
+                found: Err(error), ..
             }
             | Completion::KeyIndexFailed(error)
             | Completion::CheckpointFailed(error)

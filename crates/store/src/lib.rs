@@ -144,8 +144,7 @@ mod zeros_ahead;
 
 pub use api::{
     AppendDurability, Completion, EntryClass, ForEachKey, KeyExtractor, KeyQuery,
-    RecoveredCheckpoint, RecoveredStore, SearchError, SearchHit, ShardCheckpoint, StoreOptions,
-    UNINDEXED_BYTES_MAX,
+    RecoveredCheckpoint, RecoveredStore, SearchAnswer, SearchHit, ShardCheckpoint, StoreOptions,
 };
 pub use backup::{BackupFile, copy_backup_file, is_backup_file, seal_backup, unused_files};
 pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadAhead, ReadOnlyDisk};

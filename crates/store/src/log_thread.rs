@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use crate::api::{SearchError, SearchHit};
+use crate::api::SearchAnswer;
 use crate::checkpoint::{CheckpointFile, CheckpointShard};
 use crate::error::{LoadError, StoreError};
 use crate::ids::{LogIndex, LogShard, PageFileSlot, WriteNumber};
@@ -48,7 +48,7 @@ pub(crate) enum StoreEvent {
     },
     Found {
         ticket: EntriesTicket,
-        found: Result<Vec<SearchHit>, SearchError>,
+        found: Result<SearchAnswer, StoreError>,
     },
     KeyIndexFailed(StoreError),
     Checkpointed {

@@ -74,6 +74,8 @@ enum LogSpeed {
 pub struct HarnessLog {
     pub entries: Vec<ShardEntry>,
     pub records: HashMap<MessageRef, Vec<u8>>,
+    /// Searches report that they have skipped a part of the log.
+    is_partly_indexed: bool,
 }
 
 impl GatewayHarness {
@@ -127,6 +129,11 @@ impl GatewayHarness {
             connections: 0,
             has_sockets: false,
         }
+    }
+
+    /// From now on, searches report that they have skipped a part of the log.
+    pub fn lose_key_index(&mut self) {
+        self.event_loop.engine.log.is_partly_indexed = true;
     }
 
     /// Gives every user a signing secret.
@@ -730,6 +737,9 @@ impl HarnessEngine {
         let messages = match load {
             Load::Records(messages) => messages,
             Load::Candidates { number, query } => {
+                if self.log.is_partly_indexed {
+                    self.node.candidates_skipped(number);
+                }
                 let found = self.log.candidates(&query);
                 return self.node.candidates(number, Ok(&found));
             }

@@ -81,6 +81,11 @@ impl Node {
         self.shards[message.shard()].dispatch.record_lost(message);
     }
 
+    /// A log query has skipped a part of the log. Call it before [`Node::candidates`].
+    pub fn candidates_skipped(&mut self, number: u64) {
+        self.reads().candidates_skipped(number);
+    }
+
     /// The result of a log query, or the reason why it failed.
     pub fn candidates(&mut self, number: u64, found: Result<&[LookupCandidate], Refusal>) {
         self.reads().candidates(number, found);

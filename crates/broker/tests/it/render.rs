@@ -266,7 +266,9 @@ impl ScriptWorld {
                     Ok(CommandAnswer::Message(message)) => {
                         Some(format!("message {}", self.world.message_name(message)))
                     }
-                    Ok(CommandAnswer::Found(found)) => Some(self.render_found(what, &found)),
+                    Ok(CommandAnswer::Found(found) | CommandAnswer::FoundPartly(found)) => {
+                        Some(self.render_found(what, &found))
+                    }
                     Ok(CommandAnswer::Delayed(list)) => {
                         let row = |one: &DelayedMessage| {
                             let name = self.world.message_name(one.message);

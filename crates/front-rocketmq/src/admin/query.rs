@@ -37,6 +37,9 @@ const UNIQUE_MESSAGES_MAX: i32 = 32;
 const BYTES_MAX: usize = 15 << 20;
 /// A user's share of the queries that wait for their messages to be read.
 const READERS_MAX: usize = 16_384;
+/// The remark of a response whose search has skipped a part of the log.
+const PARTIAL_REMARK: &str =
+    "the key index is incomplete, so messages may be missing: try a shorter time range, or later";
 
 /// A query for a key.
 #[derive(Clone, Debug)]
@@ -49,6 +52,8 @@ pub struct MessageQuery {
     /// The message reference encoded in the unique key, for messages from other protocols; they are
     /// not indexed by unique key.
     named: Option<MessageRef>,
+    /// The search has skipped a part of the log.
+    is_partial: bool,
 }
 
 /// A query whose messages are being read.
@@ -84,7 +89,7 @@ pub fn query(
     let header = QueryMessage::parse(&request.command.ext)?;
     caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
     let Topic::Topic(address, _) = topic::find(scope.cx.names, &header.topic) else {
-        answer_no_match(responder, scope.cx);
+        answer_no_match(responder, None, scope.cx);
         return Ok(());
     };
     let is_unique = header.unique_key_query == Some(true);
@@ -111,6 +116,7 @@ pub fn query(
         kind,
         word: (&*header.key).into(),
         named: named.and_then(|key: UniqueKey| message_of_key(&key)),
+        is_partial: false,
     };
     let continuation = RequestContinuation::Query(Box::new(query));
     let command = |token| Command::Search { token, search };
@@ -127,6 +133,10 @@ pub fn queried(
 ) {
     let mut rest = match result {
         Ok(CommandAnswer::Found(found)) => found,
+        Ok(CommandAnswer::FoundPartly(found)) => {
+            query.is_partial = true;
+            found
+        }
         Ok(_) => Vec::new(),
         Err(refusal) => return responder.refuse(&(&refusal).into(), scope.cx),
     };
@@ -141,7 +151,7 @@ pub fn queried(
         return;
     }
     let Some(address) = scope.cx.topology.address_by_id(query.topic) else {
-        return answer_no_match(responder, scope.cx);
+        return answer_no_match(responder, None, scope.cx);
     };
     let user = scope.shared.connections.user(responder.session);
     if !scope.shared.queries.0.has_room(&user, READERS_MAX) {
@@ -213,16 +223,22 @@ impl RocketmqCoordinator {
     }
 
     fn answer_query(&self, reading: &QueryReader, cx: &mut Context<'_>) {
+        let remark = reading.query.is_partial.then_some(PARTIAL_REMARK);
         if reading.ends.is_empty() {
-            return answer_no_match(reading.responder, cx);
+            return answer_no_match(reading.responder, remark, cx);
         }
-        let header = QueryMessageResponse {
-            index_last_update_timestamp: cx.now.0 as i64,
-            index_last_update_phyoffset: self.traffic.newest().map_or(0, |m| m.as_u64() as i64),
+        // The Java client drops the remark of a success, but returns the time of the index.
+        let header = if reading.query.is_partial {
+            QueryMessageResponse::default()
+        } else {
+            QueryMessageResponse {
+                index_last_update_timestamp: cx.now.0 as i64,
+                index_last_update_phyoffset: self.traffic.newest().map_or(0, |m| m.as_u64() as i64),
+            }
         };
         reading
             .responder
-            .fields_and_body(None, &header, cx, |out, _| {
+            .fields_and_body(remark, &header, cx, |out, _| {
                 // Oldest first, as in Apache.
                 for (at, end) in reading.ends.iter().enumerate().rev() {
                     let start = at
@@ -265,8 +281,8 @@ impl MessageQuery {
 }
 
 /// Clients decode the header fields before they check the code.
-fn answer_no_match(responder: Responder, cx: &mut Context<'_>) {
-    let remark = "can not find message, maybe time range not correct";
+fn answer_no_match(responder: Responder, remark: Option<&str>, cx: &mut Context<'_>) {
+    let remark = remark.unwrap_or("can not find message, maybe time range not correct");
     let header = QueryMessageResponse::default();
     responder.fields_under(ResponseCode::QueryNotFound, Some(remark), &header, cx);
 }

@@ -215,3 +215,17 @@ fn foreign_messages_are_found_by_what_a_consumer_sees() {
     let elsewhere = query(&mut world, &mut rocket, "TBW102", &[("key", &unique)]);
     assert_eq!(elsewhere.code, 22);
 }
+
+#[test]
+fn an_incomplete_index_answers_with_what_it_has_and_says_so() {
+    let mut world = harness();
+    let mut client = RocketmqTestClient::new(&mut world);
+    client.send(&mut world, "T", 0, "KEYS\u{1}k", "a");
+    world.lose_key_index();
+    for (key, code, expected) in [("k", 0, vec![place("a", 0, 0)]), ("other", 22, vec![])] {
+        let found = query(&mut world, &mut client, "T", &[("key", key)]);
+        assert_eq!((found.code, places(&found)), (code, expected));
+        assert!(found.remark.starts_with("the key index is incomplete"));
+        assert_eq!(found.field("indexLastUpdateTimestamp"), "0");
+    }
+}

@@ -243,7 +243,7 @@ impl KeyBlockDraft {
 
     /// Sorts and writes the entries of a run, and clears the list.
     pub fn push_run(&mut self, entries: &mut Vec<KeyIndexEntry>) -> Result<(), StoreError> {
-        entries.sort_unstable();
+        entries.sort_unstable_by_key(|entry| entry.both());
         // A message may have a key twice.
         entries.dedup();
         let Some(last) = entries.last().copied() else {

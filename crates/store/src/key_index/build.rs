@@ -10,7 +10,7 @@ use crate::error::StoreError;
 use crate::file_window::SegmentLocation;
 
 /// Bytes of the segment per slice.
-const SLICE_BYTES: u64 = 1 << 20;
+pub(super) const SLICE_BYTES: u64 = 1 << 20;
 
 /// An unfinished block.
 pub(super) struct KeyBlockBuild {

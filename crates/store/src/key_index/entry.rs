@@ -56,7 +56,8 @@ impl KeyIndexEntry {
         KeyIndexEntry([(both >> 64) as u32, (both >> 32) as u32, both as u32])
     }
 
-    fn both(self) -> u128 {
+    /// A number with the same order, which compares faster.
+    pub fn both(self) -> u128 {
         let [high, middle, low] = self.0.map(u128::from);
         high << 64 | middle << 32 | low
     }

@@ -4,7 +4,8 @@
 //! their hashes. Each sealed segment has its own [`block`] in a file beside it: a sorted list of
 //! `hash → location of the message`. It is deleted with the segment, and rebuilt for a compacted
 //! one. Writing a message costs nothing here: a pool thread reads a segment after it was sealed,
-//! while the page cache still has it, in slices with pauses between them.
+//! while the page cache still has it, in slices with pauses between them. The pauses shrink when
+//! the index falls behind.
 //!
 //! A [`search`] reads the segments from the newest to the oldest until it has enough messages: one
 //! or two pages of 4 KB per segment. The active segment has no block: the search reads it, and
@@ -24,8 +25,8 @@
 //!
 //! - A search for a rare key looks at every segment in its time range: without a warm page cache,
 //!   two reads for each 64 MB of log.
-//! - While more than 1 GB of segments have no block, for instance after an upgrade from a version
-//!   without the index, a search that needs them fails with [`SearchError::NotIndexed`].
+//! - While many segments have no block, for instance after a full disk, a search skips some of them
+//!   and says so: see [`SearchAnswer::skipped_bytes`].
 
 mod block;
 mod build;
@@ -39,11 +40,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use self::block::{KeyBlock, KeyBlockOrigin};
-use self::build::KeyBlockBuild;
+use self::build::{KeyBlockBuild, SLICE_BYTES};
 use self::collected_keys::{CollectProgress, CollectedKeys};
 use self::search::KeyIndexSearch;
 use self::segments::IndexedSegments;
-use crate::api::{KeyExtractor, KeyQuery, SearchError, SearchHit};
+use crate::api::{KeyExtractor, KeyQuery, SearchAnswer};
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::ids::{NodeId, RecordId, SegmentKey};
@@ -53,10 +54,14 @@ use crate::spare_segments::SpareSegments;
 use crate::tasks::EntriesTicket;
 
 /// The pause after a slice, as a multiple of the slice's duration: the index uses at most a quarter
-/// of a core.
+/// of a core unless it is behind.
 const PAUSE_FACTOR: u32 = 3;
+/// The index is behind if this many sealed segments wait beside the one that it reads.
+const BEHIND_SEGMENTS: usize = 2;
+/// While it is behind, the pause is this fraction of the slice: it only lets a waiting load go first.
+const BEHIND_PAUSE_DIVISOR: u32 = 16;
 
-/// Pauses before building blocks: while the log lacks spare segments, and after a full disk.
+/// Pauses before building blocks: while the disk is full, and after blocks were removed for that.
 const SHORT_PAUSE: Duration = Duration::from_secs(1);
 const FULL_PAUSE: Duration = Duration::from_secs(600);
 
@@ -86,6 +91,8 @@ pub(crate) struct KeyIndex {
     /// Segments known to have a block; `None`: not listed yet.
     indexed: Option<BTreeSet<SegmentKey>>,
     build: Option<KeyBlockBuild>,
+    /// As of the beginning of the latest build.
+    is_behind: bool,
     /// The disk was full: no blocks are written before this time.
     paused_until: Option<Instant>,
     /// The keys that the last search had to read from a segment.
@@ -107,6 +114,7 @@ impl KeyIndex {
             searches: VecDeque::new(),
             indexed: None,
             build: None,
+            is_behind: false,
             paused_until: None,
             recent: None,
         }
@@ -126,8 +134,11 @@ impl KeyIndex {
                         .push_back(KeyIndexSearch::new(ticket, query, self));
                 }
                 KeyIndexRequest::Find { ticket, id } => {
-                    let found = self.log.find(id).map(|hit| hit.into_iter().collect());
-                    tell(found_event(ticket, found.map_err(SearchError::Failed)));
+                    let found = self.log.find(id).map(|hit| SearchAnswer {
+                        hits: hit.into_iter().collect(),
+                        skipped_bytes: 0,
+                    });
+                    tell(StoreEvent::Found { ticket, found });
                 }
                 KeyIndexRequest::Build => {}
             }
@@ -135,9 +146,19 @@ impl KeyIndex {
         let Some(mut search) = self.searches.pop_front() else {
             return self.build(tell);
         };
-        match search.turn(self) {
-            Some(found) => tell(found_event(search.ticket, found)),
+        let (ticket, read_before) = (search.ticket, search.read_bytes);
+        let found = search.turn(self);
+        // Searches must not starve the index: it reads as much as they had to, and a slice for each.
+        let slices = (search.read_bytes - read_before) / SLICE_BYTES + u64::from(found.is_some());
+        match found {
+            Some(found) => tell(StoreEvent::Found { ticket, found }),
             None => self.searches.push_back(search),
+        }
+        for _ in 0..slices {
+            self.build(tell);
+            if self.build.is_none() {
+                break;
+            }
         }
         Some(Duration::ZERO)
     }
@@ -156,7 +177,8 @@ impl KeyIndex {
         if let Some(rest) = self.paused_until.filter(|until| *until > start) {
             return Some(rest - start);
         }
-        if self.spares.is_short() {
+        // A missing spare is no reason to wait: one is missing whenever a segment was just sealed.
+        if self.spares.is_full() {
             return Some(SHORT_PAUSE);
         }
         let build = match self.build.take() {
@@ -176,7 +198,11 @@ impl KeyIndex {
                 }
             }
         }
-        Some(start.elapsed() * PAUSE_FACTOR)
+        Some(if self.is_behind {
+            start.elapsed() / BEHIND_PAUSE_DIVISOR
+        } else {
+            start.elapsed() * PAUSE_FACTOR
+        })
     }
 
     /// The disk is full: the log needs the space.
@@ -199,8 +225,10 @@ impl KeyIndex {
             let there: BTreeSet<_> = table.segments.iter().map(|segment| segment.key).collect();
             indexed.retain(|key| there.contains(key));
         }
-        let mut sealed = table.segments.iter().filter(|s| s.seal.is_some()).rev();
-        let segment = sealed.find(|segment| !indexed.contains(&segment.key))?;
+        let sealed = table.segments.iter().filter(|s| s.seal.is_some()).rev();
+        let mut waiting = sealed.filter(|segment| !indexed.contains(&segment.key));
+        let segment = waiting.next()?;
+        self.is_behind = waiting.take(BEHIND_SEGMENTS).count() == BEHIND_SEGMENTS;
         let origin = self.origin(segment.key, segment.base, segment.end);
         let recent = self.recent.take_if(|recent| recent.segment == segment.key);
         let mut collected = recent.unwrap_or_else(|| CollectedKeys::new(segment.key));
@@ -266,10 +294,6 @@ impl KeyIndex {
     }
 }
 
-fn found_event(ticket: EntriesTicket, found: Result<Vec<SearchHit>, SearchError>) -> StoreEvent {
-    StoreEvent::Found { ticket, found }
-}
-
 /// All block files, valid or not. Empty if the directory cannot be listed: then all are rebuilt.
 fn blocks(disk: &dyn Disk) -> BTreeSet<SegmentKey> {
     let names = disk.list("log").unwrap_or_default();
@@ -295,4 +319,32 @@ pub(crate) fn remove(disk: &dyn Disk) -> bool {
 pub(crate) fn remove_block(disk: &dyn Disk, key: SegmentKey) {
     // A file that is left does no harm; the next start removes it.
     let _ = disk.remove(&key.keys_file());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::segment::LogSegment;
+    use crate::sim_disk::SimDisk;
+
+    /// The request to build comes with a new segment, before its spare is replaced.
+    #[test]
+    fn blocks_are_built_while_a_spare_is_missing_and_sooner_when_many_wait() {
+        let (disk, mut table) = (Arc::new(SimDisk::new()), SegmentTable::default());
+        disk.create_dir("log").unwrap();
+        for number in 1..=4 {
+            let mut segment = LogSegment::begin(number, 0);
+            segment.seal = Some(segment.end);
+            disk.create(&segment.key.file()).unwrap();
+            table.push(segment);
+        }
+        let spares = Arc::new(SpareSegments::open(disk.clone(), 1 << 20).unwrap());
+        assert!(spares.is_short());
+        let table = Arc::new(Mutex::new(table));
+        let mut index = KeyIndex::new(disk.clone(), NodeId(1), table, spares, KeyExtractor::NONE);
+        for expected in [(1, true), (2, true), (3, false), (4, false)] {
+            index.work(vec![KeyIndexRequest::Build], &|_| {});
+            assert_eq!((blocks(&*disk).len(), index.is_behind), expected);
+        }
+    }
 }

@@ -1,13 +1,13 @@
 //! A search by key: segment by segment, newest first, until enough messages are found.
 //!
 //! Sealed segments are searched through their block. Segments without a block are read: the active
-//! one, and those whose block is not built yet.
+//! one, and those whose block is not built yet. Beyond the query's limit for that, they are skipped.
 
 use super::KeyIndex;
 use super::block::{DamagedKeyBlock, KeyBlock};
 use super::collected_keys::{CollectProgress, CollectedKeys};
 use super::entry::{KeyHash, KeyLocation};
-use crate::api::{KeyQuery, SearchError, SearchHit, UNINDEXED_BYTES_MAX};
+use crate::api::{KeyQuery, SearchAnswer};
 use crate::error::StoreError;
 use crate::ids::{LogIndex, LogTime, RecordId, RecordSlot};
 use crate::segment::SegmentRange;
@@ -26,9 +26,9 @@ pub(super) struct KeyIndexSearch {
     hash: KeyHash,
     /// The time range was converted to log indexes.
     is_bounded: bool,
-    hits: Vec<SearchHit>,
+    answer: SearchAnswer,
     /// Bytes read from segments without a block.
-    read_bytes: u64,
+    pub read_bytes: u64,
 }
 
 /// The source of a key's messages in one segment.
@@ -61,22 +61,22 @@ impl KeyIndexSearch {
             hash: KeyHash::of(index.log.node, query.scope, &query.word),
             query,
             is_bounded: false,
-            hits: Vec::new(),
+            answer: SearchAnswer::default(),
             read_bytes: 0,
         }
     }
 
     /// Searches up to [`SEGMENTS_PER_TURN`] segments; `None`: there are more.
-    pub fn turn(&mut self, index: &mut KeyIndex) -> Option<Result<Vec<SearchHit>, SearchError>> {
+    pub fn turn(&mut self, index: &mut KeyIndex) -> Option<Result<SearchAnswer, StoreError>> {
         match self.search_some(index) {
-            Ok(true) => Some(Ok(std::mem::take(&mut self.hits))),
+            Ok(true) => Some(Ok(std::mem::take(&mut self.answer))),
             Ok(false) => None,
             Err(error) => Some(Err(error)),
         }
     }
 
     /// `true`: the search is complete.
-    fn search_some(&mut self, index: &mut KeyIndex) -> Result<bool, SearchError> {
+    fn search_some(&mut self, index: &mut KeyIndex) -> Result<bool, StoreError> {
         if !self.is_bounded {
             self.bound_by_time(index)?;
             self.is_bounded = true;
@@ -88,10 +88,10 @@ impl KeyIndexSearch {
             };
             match self.search(index, &range) {
                 // The segment and its messages were deleted in the meantime.
-                Err(SearchError::Failed(error)) if error.is_missing() => {}
+                Err(error) if error.is_missing() => {}
                 searched => searched?,
             }
-            if self.hits.len() >= self.query.messages_max {
+            if self.answer.hits.len() >= self.query.messages_max {
                 return Ok(true);
             }
             let first = RecordId::new(self.query.shard, range.first, RecordSlot::new(0));
@@ -134,7 +134,7 @@ impl KeyIndexSearch {
         (range.last >= from).then_some(range)
     }
 
-    fn search(&mut self, index: &mut KeyIndex, range: &SegmentRange) -> Result<(), SearchError> {
+    fn search(&mut self, index: &mut KeyIndex, range: &SegmentRange) -> Result<(), StoreError> {
         let mut below = KeyLocation::new(range.behind(self.query.before.index()), 0);
         let mut source = match index.block(range) {
             Some(block) => KeySource::Block(block),
@@ -157,13 +157,13 @@ impl KeyIndexSearch {
                     continue;
                 };
                 if hit.message.index() < self.query.from
-                    || self.hits.len() >= self.query.messages_max
+                    || self.answer.hits.len() >= self.query.messages_max
                 {
                     return Ok(());
                 }
                 // Entries after the range are voided.
                 if hit.message < self.query.before && hit.message.index() <= range.last {
-                    self.hits.push(hit);
+                    self.answer.hits.push(hit);
                 }
             }
             match places.last() {
@@ -179,14 +179,15 @@ impl KeyIndexSearch {
         &mut self,
         index: &mut KeyIndex,
         range: &SegmentRange,
-    ) -> Result<Vec<KeyLocation>, SearchError> {
+    ) -> Result<Vec<KeyLocation>, StoreError> {
+        if self.read_bytes > self.query.unindexed_bytes_max {
+            self.answer.skipped_bytes += range.end;
+            return Ok(Vec::new());
+        }
         let recent = index.recent.take();
         let known = recent.filter(|known| known.segment == range.key && known.is_whole());
         let mut collected = known.unwrap_or_else(|| CollectedKeys::new(range.key));
-        if self.read_bytes > UNINDEXED_BYTES_MAX {
-            return Err(SearchError::NotIndexed);
-        }
-        self.read_bytes += range.end - collected.next;
+        self.read_bytes += range.end.saturating_sub(collected.next);
         let mut places = Vec::new();
         loop {
             let reach = index.extend(&mut collected, range, u64::MAX)?;

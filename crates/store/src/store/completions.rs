@@ -48,8 +48,10 @@ impl Store {
                     completions.push(Completion::PageLoaded { tag, slot, page });
                 }
                 StoreEvent::Found { ticket, mut found } => {
-                    if let Ok(hits) = &mut found {
-                        hits.retain(|hit| !self.is_outdated(ticket, hit.message));
+                    if let Ok(answer) = &mut found {
+                        answer
+                            .hits
+                            .retain(|hit| !self.is_outdated(ticket, hit.message));
                     }
                     let tag = ticket.tag;
                     completions.push(Completion::Found { tag, found });

@@ -8,8 +8,9 @@ use crate::tasks::EntriesTicket;
 
 impl Store {
     /// Searches messages by key; answered by [`Completion::Found`](crate::Completion::Found),
-    /// newest first. Fewer than `messages_max` results mean that there are no more. The owner must
-    /// check whether a message still exists, and compare its keys, since hashes can collide.
+    /// newest first. Fewer than `messages_max` results mean that there are no more, except in
+    /// skipped segments. The owner must check whether a message still exists, and compare its keys,
+    /// since hashes can collide.
     pub fn search(&mut self, query: KeyQuery, tag: u64) {
         let ticket = self.search_ticket(tag);
         self.tasks

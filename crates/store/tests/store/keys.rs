@@ -84,6 +84,41 @@ fn lost_blocks_are_made_anew() {
     }
 }
 
+/// The searches follow each other without a pause, and the index must still be completed.
+#[test]
+fn a_search_skips_what_it_cannot_read_in_time_and_says_so() {
+    let (disk, mut life) = indexed();
+    for name in &segments(&disk, ".keys")[1..] {
+        disk.remove(name).unwrap();
+    }
+    let query = KeyQuery {
+        shard: SHARD,
+        scope: 1,
+        word: b"every"[..].into(),
+        stored: LogTime(0)..=LogTime(u64::MAX),
+        from: LogIndex::ZERO,
+        before: RecordId::new(SHARD, LogIndex::MAX, RecordSlot::new(0)),
+        messages_max: usize::MAX,
+        unindexed_bytes_max: 0,
+    };
+    let (all, mut skipped) = (ids(1..=60), Vec::new());
+    life.store.search(query.clone(), 0);
+    for _ in 0..40 {
+        for completion in life.step() {
+            let Completion::Found { found, .. } = completion else {
+                continue;
+            };
+            let answer = found.unwrap();
+            let hits = Vec::from_iter(answer.hits.iter().rev().map(|hit| hit.message));
+            assert_eq!((hits.first(), hits.last()), (all.first(), all.last()));
+            assert_eq!(answer.skipped_bytes == 0, hits == all);
+            skipped.push(answer.skipped_bytes);
+            life.store.search(query.clone(), 0);
+        }
+    }
+    assert!(skipped[0] > 0 && skipped.last() == Some(&0), "{skipped:?}");
+}
+
 #[test]
 fn blocks_of_other_keys_are_made_anew() {
     let (disk, life) = indexed();
@@ -127,6 +162,7 @@ fn a_search_keeps_to_its_range() {
             from: LogIndex::new(first),
             before,
             messages_max: most,
+            unindexed_bytes_max: u64::MAX,
         };
         let hits = found(&mut life.store, query).unwrap();
         let hits: Vec<_> = hits.into_iter().map(|hit| hit.message).collect();
@@ -167,7 +203,7 @@ fn a_message_is_found_by_its_name() {
         let [Completion::Found { tag: 5, found }] = &completions[..] else {
             panic!("{completions:?}");
         };
-        let found = found.as_ref().unwrap();
+        let found = &found.as_ref().unwrap().hits;
         assert_eq!(
             found.iter().any(|hit| hit.message == id),
             is_there,

@@ -334,6 +334,7 @@ impl ModelledMember {
             from: LogIndex::ZERO,
             before: id(n, LogIndex::MAX.number(), 0),
             messages_max: usize::MAX,
+            unindexed_bytes_max: u64::MAX,
         };
         self.store.search(query, tag);
     }
@@ -408,7 +409,7 @@ impl ModelledMember {
             }
             Completion::Found { tag, found } => {
                 let (&AskedRead { shard: n, from, .. }, live) = self.answered(tag);
-                let Ok(hits) = found else {
+                let Ok(hits) = found.map(|it| it.hits) else {
                     return;
                 };
                 assert!(hits.is_sorted_by(|one, other| one.message > other.message));

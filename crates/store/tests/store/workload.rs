@@ -461,6 +461,7 @@ pub fn search(store: &mut Store, scope: u64, word: &str) -> Result<Vec<SearchHit
         from: LogIndex::ZERO,
         before: RecordId::new(SHARD, LogIndex::MAX, RecordSlot::new(0)),
         messages_max: usize::MAX,
+        unindexed_bytes_max: u64::MAX,
     };
     found(store, query)
 }
@@ -471,7 +472,9 @@ pub fn found(store: &mut Store, query: KeyQuery) -> Result<Vec<SearchHit>, Strin
         store.step();
         for completion in store.poll() {
             match completion {
-                Completion::Found { found, .. } => return found.map_err(|e| e.to_string()),
+                Completion::Found { found, .. } => {
+                    return found.map(|it| it.hits).map_err(|e| e.to_string());
+                }
                 Completion::Fault(error) => return Err(error.to_string()),
                 _ => {}
             }

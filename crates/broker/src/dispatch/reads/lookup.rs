@@ -20,6 +20,8 @@ pub(super) struct LogLookup {
     candidates: Vec<(MessageRef, PartitionId)>,
     /// Newest first.
     found: Vec<FoundMessage>,
+    /// A query has skipped a part of the log.
+    pub is_partial: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -41,6 +43,7 @@ impl LogLookup {
             messages_max: usize::MAX,
             candidates: Vec::new(),
             found: Vec::new(),
+            is_partial: false,
         }
     }
 
@@ -51,6 +54,7 @@ impl LogLookup {
             target: LookupTarget::Key { search, before },
             candidates: Vec::new(),
             found: Vec::new(),
+            is_partial: false,
         }
     }
 
@@ -76,7 +80,11 @@ impl LogLookup {
             Some(query) => ReadStep::Query(query, self),
             None => {
                 self.found.reverse();
-                ReadStep::Done(Ok(CommandAnswer::Found(self.found)))
+                ReadStep::Done(Ok(if self.is_partial {
+                    CommandAnswer::FoundPartly(self.found)
+                } else {
+                    CommandAnswer::Found(self.found)
+                }))
             }
         }
     }

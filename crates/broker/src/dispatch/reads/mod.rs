@@ -101,6 +101,13 @@ impl Reads {
         self.ready.push((session, token, lookup));
     }
 
+    /// A log query has skipped a part of the log.
+    pub fn candidates_skipped(&mut self, number: u64) {
+        if let Some((_, _, lookup)) = self.lookups.get_mut(&number) {
+            lookup.is_partial = true;
+        }
+    }
+
     /// The result of a log query, or the reason why it failed.
     pub fn candidates(&mut self, number: u64, found: Result<&[LookupCandidate], Refusal>) {
         let Some((session, token, mut lookup)) = self.lookups.remove(&number) else {
