@@ -444,6 +444,7 @@ impl Replica {
         self.review_doubt(store);
         self.note_change_done();
         self.note_alarms();
+        self.note_debts();
         self.answer_own_ticket();
         self.hand_over_if_worse();
         self.change_cluster(store);

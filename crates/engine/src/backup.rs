@@ -82,7 +82,8 @@ impl BrokerEngine {
 
     /// Whether the running backup should hurry, because this node needs the space of its files.
     pub fn is_backup_costly(&self) -> bool {
-        self.records.store.needs_space()
+        let kept_bytes_max = self.replica().map_or(u64::MAX, |it| it.whole_bytes_max());
+        self.records.store.needs_space() || self.space().kept_bytes > kept_bytes_max
     }
 
     /// The position of the log's end. It grows with the bytes that are written.

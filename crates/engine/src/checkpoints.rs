@@ -22,7 +22,12 @@ impl BrokerEngine {
         {
             self.abandon_backup();
         }
-        let must_wait = self.cleaner.must_publishers_wait(&self.records.store);
+        let mut must_wait = self.cleaner.must_publishers_wait(&self.records.store);
+        if let Some(member) = &mut self.member {
+            let live_bytes = self.cleaner.usage().live_bytes;
+            member.replica.set_space(live_bytes, must_wait);
+            must_wait |= member.replica.awaits_compaction();
+        }
         if self.node.set_awaits_space(must_wait) {
             // The next turn comes at once, and reads from the publishers again.
             self.cleaner.plan_again();

@@ -39,6 +39,7 @@ pub(super) struct SpaceNote {
 pub(super) struct OwnSpace {
     live_bytes: u64,
     is_in_debt: bool,
+    awaits_compaction: bool,
     /// Since then its disk is full of messages that the cluster has removed.
     stale_since: Option<Duration>,
 }
@@ -72,7 +73,26 @@ impl PeerState {
 impl Replica {
     /// Sets what the next status says about this member's log.
     pub fn set_space(&mut self, live_bytes: u64, is_in_debt: bool) {
+        if is_in_debt != self.space.is_in_debt {
+            (self.has_news, self.is_status_due) = (true, true);
+        }
         (self.space.live_bytes, self.space.is_in_debt) = (live_bytes, is_in_debt);
+    }
+
+    /// Whether publishers must wait, because each majority has a follower whose compaction does not keep up.
+    pub fn awaits_compaction(&self) -> bool {
+        self.space.awaits_compaction
+    }
+
+    pub(super) fn note_debts(&mut self) {
+        let is_connected = |voter| self.is_connected(voter);
+        let keeps_up = |voter| {
+            let space = self.peer(voter).and_then(PeerState::space);
+            is_connected(voter) && !space.is_some_and(|it| it.is_in_debt)
+        };
+        self.space.awaits_compaction = self.leadership.is_some()
+            && !self.quorum().has_majority(keeps_up)
+            && self.quorum().has_majority(is_connected);
     }
 
     /// How many connected members have an undamaged log that is synced up to `index`, apart from the node `except`.

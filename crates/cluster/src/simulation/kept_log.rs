@@ -151,3 +151,16 @@ fn only_connected_members_with_the_entry_are_intact_copies() {
     world.run(T);
     assert_eq!(count(&world, LogIndex::ZERO), 1);
 }
+
+#[test]
+fn publishers_wait_for_compaction_only_if_no_majority_keeps_up() {
+    let mut world = loaded(6, "ddd");
+    for (place, is_in_debt, waits) in [(1, true, false), (2, true, true), (1, false, false)] {
+        world.operate(place, |it| it.set_space(0, is_in_debt));
+        world.run(T / 24);
+        assert_eq!(world.replica(0).awaits_compaction(), waits);
+    }
+    world.crash(1, CrashLoss::Nothing);
+    world.run(T);
+    assert!(world.replica(0).awaits_compaction());
+}
