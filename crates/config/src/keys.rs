@@ -235,6 +235,7 @@ pub(super) const KEYS: [&str; 242] = [
     "limits.volatile_bytes",
     "limits.disk_free_bytes",
     "limits.disk_free_memory_percent",
+    "limits.disk_cleaning_percent",
     "compaction.garbage_bytes_min",
     "compaction.bytes_per_second",
     "scrub.bytes_per_second",

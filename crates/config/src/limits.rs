@@ -36,6 +36,8 @@ pub struct LimitsConfig {
     pub disk_free_bytes: u64,
     /// The same as a share of the memory of the machine or its container. The larger limit applies.
     pub disk_free_memory_percent: u64,
+    /// While more of that file system is used, the oldest messages of topics are deleted. 0: never.
+    pub disk_cleaning_percent: u64,
 }
 
 impl Default for LimitsConfig {
@@ -52,6 +54,7 @@ impl Default for LimitsConfig {
             volatile_bytes: 32 << 20,
             disk_free_bytes: 50_000_000,
             disk_free_memory_percent: 0,
+            disk_cleaning_percent: 0,
         }
     }
 }
@@ -76,6 +79,10 @@ impl LimitsConfig {
         }
         if self.sync_pause_us > 10_000 {
             let text = "limits.sync_pause_us must be at most 10000";
+            return Err(ConfigError::Value(text.into()));
+        }
+        if !matches!(self.disk_cleaning_percent, 0 | 30..=95) {
+            let text = "limits.disk_cleaning_percent must be 0, or from 30 to 95";
             return Err(ConfigError::Value(text.into()));
         }
         if !(1..=100).contains(&self.memory_percent) {

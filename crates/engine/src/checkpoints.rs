@@ -62,6 +62,9 @@ impl BrokerEngine {
         if self.is_witness() {
             return;
         }
+        if let Some(version) = self.replica().map(cluster::Replica::machine_version) {
+            self.node.set_machine_version(version);
+        }
         let store = &mut self.records.store;
         let NodeCheckpoint {
             state,

@@ -70,6 +70,7 @@ use store::{
 };
 
 pub use cleaning::SpaceUsage;
+pub use disk_shortage::LackingSpace;
 pub use error::EngineError;
 pub use member::{EngineRole, LeadChange};
 pub(crate) use repair::rebuild as rebuild_pages;

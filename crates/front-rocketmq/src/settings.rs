@@ -46,6 +46,8 @@ pub struct RocketmqSettings {
     pub delay_levels_ms: Vec<u64>,
     /// How long topics keep their messages; `None` is forever. The node removes them.
     pub retention_hours: Option<u64>,
+    /// The use of this node's disk above which the oldest messages are deleted. It is only shown.
+    pub disk_cleaning_percent: Option<u64>,
     pub removal: RemovalOccasions,
     /// The settings that tools may not change, by Apache's names.
     pub fixed_settings: Vec<String>,
@@ -119,6 +121,7 @@ impl Default for RocketmqSettings {
             timer_delay_ms_max: 3 * 24 * 60 * MINUTE,
             delay_levels_ms: seconds.into_iter().chain(minutes).collect(),
             retention_hours: Some(72),
+            disk_cleaning_percent: None,
             removal: RemovalOccasions::default(),
             fixed_settings: Vec::new(),
             has_all_topic_list: true,

@@ -112,7 +112,7 @@ impl ResourceMonitor {
             is_unreported: false,
             next_check: None,
             store_is_full: false,
-            shortage: DiskShortage::default(),
+            shortage: DiskShortage::new(config.limits.disk_cleaning_percent),
             disk_recovered_since: None,
             forced: Alarms::NONE,
             measured: Alarms::NONE,
@@ -144,8 +144,8 @@ impl ResourceMonitor {
         ResourceUsage::measure(&self.data_dir)
     }
 
-    /// What the histories of queues must give up, if the disk was measured since the last call.
-    pub fn take_disk_shortage(&mut self) -> Option<u64> {
+    /// What histories and topics must give up, if the disk was measured since the last call.
+    pub fn take_disk_shortage(&mut self) -> Option<engine::LackingSpace> {
         self.shortage.take()
     }
 
@@ -286,8 +286,14 @@ impl ResourceMonitor {
                 true => "too little for another segment of the log".to_owned(),
                 false => format!("limits.disk_free_bytes is {limit}"),
             };
+            let kept = match self.shortage.cleaning_percent {
+                0 => {
+                    "; RocketMQ topics lose no message to make room unless limits.disk_cleaning_percent is set"
+                }
+                _ => "",
+            };
             lines.push(format!(
-                "disk alarm, publishers blocked: {free} are free in {folder}; {reason}"
+                "disk alarm, publishers blocked: {free} are free in {folder}; {reason}{kept}"
             ));
         }
         for (is_over, name) in [
@@ -605,7 +611,8 @@ mod tests {
                 alarms(true, true),
                 &[
                     "disk alarm, publishers blocked: 1.2 MB are free in /srv/troika; \
-                   limits.disk_free_bytes is 50 MB",
+                   limits.disk_free_bytes is 50 MB; RocketMQ topics lose no message to make room unless \
+                   limits.disk_cleaning_percent is set",
                 ],
             ),
             (

@@ -2,9 +2,13 @@
 //!
 //! Dropped history leaves the disk only after two checkpoints. So it is dropped while there is still a margin above
 //! the limit of the alarm: a fixed one, and what the disk would lose meanwhile at its present speed.
+//!
+//! Topics give up messages only with `limits.disk_cleaning_percent`: above that use of the disk, or if the alarm would
+//! come first.
 
 use std::time::Instant;
 
+use engine::LackingSpace;
 use gateway::frontend::DiskUsage;
 
 const MARGIN_BYTES: u64 = 1 << 30;
@@ -18,12 +22,21 @@ pub(crate) struct DiskShortage {
     /// The free bytes at the last measurement.
     last: Option<(Instant, u64)>,
     /// `None` once it was taken.
-    bytes: Option<u64>,
+    bytes: Option<LackingSpace>,
+    /// 0: topics give up nothing.
+    pub cleaning_percent: u64,
 }
 
 impl DiskShortage {
+    pub fn new(cleaning_percent: u64) -> DiskShortage {
+        DiskShortage {
+            cleaning_percent,
+            ..DiskShortage::default()
+        }
+    }
+
     /// The result of a measurement since the last call.
-    pub fn take(&mut self) -> Option<u64> {
+    pub fn take(&mut self) -> Option<LackingSpace> {
         self.bytes.take()
     }
 
@@ -38,10 +51,19 @@ impl DiskShortage {
         let part = disk.total_bytes / DISK_PARTS;
         let margin = MARGIN_BYTES.min(part) + lost_bytes.min(part);
         let wanted = limit_bytes.saturating_add(margin.max(limit_bytes / 4));
+        let unused = disk.total_bytes / 100 * 100u64.saturating_sub(self.cleaning_percent);
+        let cleaned = match self.cleaning_percent {
+            0 => 0,
+            _ => unused
+                .max(limit_bytes.saturating_add(limit_bytes / 2).min(part) + lost_bytes.min(part)),
+        };
         // Operators block publishers with a limit that no disk can meet.
         self.bytes = Some(match limit_bytes < disk.total_bytes {
-            true => wanted.saturating_sub(disk.free_bytes),
-            false => 0,
+            true => LackingSpace {
+                margin_bytes: wanted.saturating_sub(disk.free_bytes),
+                cleaning_bytes: cleaned.saturating_sub(disk.free_bytes),
+            },
+            false => LackingSpace::default(),
         });
     }
 }
@@ -72,7 +94,32 @@ mod tests {
             };
             now += Duration::from_secs(1);
             shortage.measured(disk, limit * MB, now);
-            assert_eq!(shortage.take(), Some(short * MB), "{free} of {total} MB");
+            let lacking = shortage
+                .take()
+                .map(|it| (it.margin_bytes, it.cleaning_bytes));
+            assert_eq!(lacking, Some((short * MB, 0)), "{free} of {total} MB");
+        }
+    }
+
+    #[test]
+    fn topics_are_cleaned_above_the_ratio_or_before_the_alarm() {
+        for (free_bytes, limit, short) in
+            [(150, 50, 0), (140, 50, 10), (200, 160, 40), (400, 900, 0)]
+        {
+            let (mut shortage, total_bytes) = (DiskShortage::new(85), 1000);
+            shortage.measured(
+                DiskUsage {
+                    total_bytes,
+                    free_bytes,
+                },
+                limit,
+                Instant::now(),
+            );
+            assert_eq!(
+                shortage.take().unwrap().cleaning_bytes,
+                short,
+                "{free_bytes}"
+            );
         }
     }
 }

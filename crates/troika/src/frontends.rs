@@ -306,6 +306,7 @@ pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::Rocket
         has_ipv4_loopback: config.listeners.has_ipv4_loopback(ListenerName::Remoting),
         broker_port: config.listeners.remoting,
         retention_hours: retention_hours(&config.retention),
+        disk_cleaning_percent: Some(config.limits.disk_cleaning_percent).filter(|it| *it > 0),
         auto_create_topics: table.auto_create_topics,
         auto_create_groups: table.auto_create_groups,
         template_queues: table.default_queues as u32,

@@ -69,6 +69,9 @@ fn report(translation: &TranslatedSettings) {
     for key in &translation.keys {
         complain_plainly(&key.to_string());
     }
+    for difference in &translation.differences {
+        complain_plainly(&format!("note: {difference}"));
+    }
     for warning in &translation.warnings {
         complain_plainly(&format!("warning: {warning}"));
     }

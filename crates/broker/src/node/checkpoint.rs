@@ -1,5 +1,7 @@
 //! Checkpoints of a node: `state version | message version | [last extended entry] | topology | shard state`.
 
+use std::sync::Arc;
+
 use super::{Node, NodeConfig};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::event::PageSlot;
@@ -29,7 +31,7 @@ pub struct NodeCheckpoint<State = Vec<u8>> {
 /// The state of a checkpoint before its topology and its retained messages are encoded, which any thread can do.
 pub struct NodeSnapshot {
     topology: Topology,
-    shard_state: Vec<u8>,
+    shard_state: Vec<Arc<[u8]>>,
     retained: RetainedSets,
     last_extended: Option<Index>,
 }
@@ -48,8 +50,11 @@ impl NodeSnapshot {
             }
         }
         head.put_bytes(&topology);
-        let mut state = self.shard_state;
-        state.splice(..0, head);
+        let mut state = head;
+        state.reserve(self.shard_state.iter().map(|part| part.len()).sum());
+        for part in self.shard_state {
+            state.extend_from_slice(&part);
+        }
         self.retained.encode_section(&mut state);
         state
     }
@@ -114,18 +119,19 @@ impl Node {
         &mut self,
         write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> NodeCheckpoint<NodeSnapshot> {
+        let version = self.visible.machine_version();
         let shard_state = &mut self.shards[ShardId::LOG].state;
-        shard_state.close_long_tails();
+        shard_state.close_long_tails(version);
         self.page_cache.write(shard_state, write_page);
         self.timer_progress.checkpointed();
         self.page_cache.checkpointed();
         let freed = shard_state.take_freed();
+        let (encoded, retained) = shard_state.begin_encoding(version);
         let low_water = shard_state.index_min();
         let oldest = low_water.max(Index(1));
-        let mut encoded = Vec::new();
         let state = NodeSnapshot {
             topology: self.visible.clone(),
-            retained: shard_state.begin_encoding(&mut encoded),
+            retained,
             shard_state: encoded,
             last_extended: Some(shard_state.last_extended).filter(|last| *last >= oldest),
         };

@@ -32,12 +32,15 @@ use crate::id::ShardId;
 /// logged only where [`Topology::require_version`](crate::topology::Topology::require_version) allows it.
 ///
 /// `tests/golden` has a recorded log of each version, and a test pins its digest.
-pub const MACHINE_VERSION: u32 = 4;
+pub const MACHINE_VERSION: u32 = 5;
 /// The version with prepared branches, repeating jobs, and the options for removal.
 pub const MACHINE_VERSION_THIRD: u32 = 3;
 /// The version with annotations, [extended](crate::record::Envelope::is_extended) records, retained messages, and the
 /// bookmarks and histories of queues.
 pub const MACHINE_VERSION_FOURTH: u32 = 4;
+/// The version whose checkpoints have the store times of partitions and streams, and short pages of them. It applies
+/// batches like version 4.
+pub const MACHINE_VERSION_FIFTH: u32 = 5;
 
 /// A SHA-256 hash of the durable state of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

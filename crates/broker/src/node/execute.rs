@@ -328,8 +328,7 @@ impl Node {
     }
 
     pub(super) fn oldest_time(&self) -> CommandAnswer {
-        let partitions = self.shards[ShardId::LOG].state.partitions_after(None);
-        CommandAnswer::OldestTime(partitions.filter_map(|(_, pages)| pages.first_time()).min())
+        CommandAnswer::OldestTime(self.shards[ShardId::LOG].state.oldest_partition_time())
     }
 
     /// Whether the reference points into the applied part of the log.

@@ -120,7 +120,10 @@ use created_queues::CreatedQueues;
 use deferred_work::DeferredWork;
 use delayed_scans::DelayedScans;
 use deleted_targets::DeletedTargets;
-pub use digest::{MACHINE_VERSION, MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD, StateDigest};
+pub use digest::{
+    MACHINE_VERSION, MACHINE_VERSION_FIFTH, MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD,
+    StateDigest,
+};
 pub use entry_size::ENTRY_BYTES_MAX;
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
@@ -139,6 +142,7 @@ use recalls::RecallProgress;
 use republisher::Republisher;
 use retained::RetainedWork;
 use retention::RetentionProgress;
+pub use retention::{ShedMessages, SpaceDemand};
 use shard::{PendingEntry, Shard};
 use slice_digest::RequestedDigest;
 pub use slice_digest::{SliceDigest, StateSlice};
@@ -332,7 +336,8 @@ impl Node {
         self.shards[ShardId::LOG].awaits_commits = true;
     }
 
-    /// The version that the cluster has logged. A member sets it before it leads, and when it rises.
+    /// The version that the cluster has logged. A member sets it before it leads or writes a checkpoint, and when it
+    /// rises.
     pub fn set_machine_version(&mut self, version: u32) {
         self.planned.set_machine_version(version);
         self.visible.set_machine_version(version);
@@ -389,7 +394,7 @@ impl Node {
         }
         self.advanced = now;
         self.pending_loads.advance(now);
-        self.trim(now);
+        self.trim(now, effects);
         for shard in self.shards.values_mut() {
             if shard.dispatch.advance(&shard.state, now, records, effects) {
                 self.visible.exhaustions().filter_steps().end_turn();
@@ -485,10 +490,6 @@ impl Node {
                         .events
                         .push(Event::Changed(std::sync::Arc::new(change.clone())));
                 }
-                Fact::Trimmed {
-                    partition,
-                    below: _,
-                } => self.retention.trimmed(*partition),
                 Fact::QueueBookmarks(change) => self.decided_bookmarks.applied(change),
                 Fact::Retained(retained) => self.retained.applied(retained),
                 Fact::QueueHistory(fact) => self.page_cache.kept(fact),
@@ -502,6 +503,7 @@ impl Node {
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }
                 | Fact::Bookmark(_)
+                | Fact::Trimmed { .. }
                 | Fact::Started { .. }
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
@@ -563,7 +565,7 @@ impl Node {
         let others = [
             kept,
             idle,
-            self.retention.deadline(),
+            self.retention_deadline(),
             self.pending_loads.deadline(),
             self.deferred_work.deadline(),
             self.undelivered.deadline(),

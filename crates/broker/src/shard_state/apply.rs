@@ -3,7 +3,10 @@
 use std::ops::Range;
 
 use super::options::EnforcedOptions;
-use super::{Fact, HolderKey, IndexPages, SettleReason, ShardState, TransactionDecision};
+use super::{
+    Fact, HolderKey, IndexPages, PageOwner, SettleReason, ShardState, TransactionDecision,
+};
+use crate::band::Band;
 use crate::bookmark::BookmarkOwner;
 use crate::command_batch::{Destination, MessageHead};
 use crate::counters::StoredCounters;
@@ -138,6 +141,9 @@ impl ShardState {
         for fact in facts {
             self.apply_fact(fact, &mut applied);
         }
+        if !applied.partitions.is_empty() {
+            self.store_times.stored(index, self.time);
+        }
         self.timers.drop_emptied();
         if !self.recalls.is_empty() {
             self.recalls.drop_ended(&self.timers, self.time);
@@ -179,12 +185,15 @@ impl ShardState {
                     if queue.store((index, slot), head, time) {
                         self.expiring.insert(id);
                     }
+                    if queue.is_stream() {
+                        self.store_times.stored(self.applied, time);
+                    }
                     applied.touch(id);
                 }
                 Destination::Partition(id) => {
                     let entry =
                         IndexEntry::new(index, slot, summary.flags, head.size, summary.tag_hash);
-                    let partition = self.partitions.entry(id).or_default();
+                    let partition = self.partitions.get_or_default(id);
                     let position = partition.pages.push(entry, time);
                     partition.stored.count(head.size);
                     applied.partition_grown(slot, id, position);
@@ -220,6 +229,9 @@ impl ShardState {
                 if state.message_count() == 0 && !self.expiring.is_empty() {
                     state.backlog_expiry = None;
                     self.expiring.remove(queue);
+                }
+                if state.is_stream() {
+                    self.measure_front(PageOwner::Queue(*queue, Band::FIRST));
                 }
                 let (queue, range, reason) = (*queue, range.clone(), *reason);
                 applied.settled.push(SettledRange {
@@ -297,9 +309,10 @@ impl ShardState {
                     .settle_range(state.first..below, &mut self.freed);
                 state.first = state.first.max(below);
                 self.trim_leases(*partition, below);
+                self.measure_front(PageOwner::Partition(*partition));
             }
             Fact::Started { partition, at } => {
-                let state = self.partitions.entry(*partition).or_default();
+                let state = self.partitions.get_or_default(*partition);
                 if *at > state.pages.next() {
                     applied.trimmed += state.pages.settle_range(state.first..*at, &mut self.freed);
                     (state.pages, state.first) = (IndexPages::starting_at(*at), *at);
@@ -368,7 +381,7 @@ impl ShardState {
         match fact {
             TopologyFact::QueueSet { id, spec } => {
                 if self.owns_queue(*id) {
-                    let queue = self.queues.entry(*id).or_default();
+                    let queue = self.queues.get_or_default(*id);
                     queue.options = EnforcedOptions::of(spec);
                     if queue.is_stream() {
                         self.streams.insert(*id);

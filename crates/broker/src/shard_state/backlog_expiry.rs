@@ -65,8 +65,12 @@ impl QueueState {
 
 impl ShardState {
     pub(super) fn backlog_expiries(&self) -> Vec<(QueueId, &BacklogExpiry)> {
-        let expiry = |id: &QueueId| Some((*id, self.queues.get(id)?.backlog_expiry.as_deref()?));
-        self.expiring.iter().filter_map(expiry).collect()
+        let queues = self.queues_with_extras();
+        let expiries =
+            queues.filter_map(|(id, queue)| Some((id, queue.backlog_expiry.as_deref()?)));
+        expiries
+            .filter(|(id, _)| self.expiring.contains(id))
+            .collect()
     }
 
     pub(super) fn decode_backlog_expiries(

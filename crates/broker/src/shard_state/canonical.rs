@@ -16,7 +16,7 @@ impl ShardState {
             out.put_flag(self.streams.contains(&id));
         }
         out.put_number(self.partitions.len() as u64);
-        for (id, partition) in &self.partitions {
+        for (id, partition) in self.partitions.iter() {
             fact::put_partition(out, *id);
             out.put_number(partition.first.0);
             partition.pages.encode_positions(out);

@@ -1,10 +1,14 @@
 //! Encodes and decodes the shard state for checkpoints.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use super::bookmark::BookmarkTable;
 use super::branches::StoredBranches;
 use super::held::HeldMessages;
 use super::key_windows::KeyWindows;
 use super::ledger::LedgerTable;
+use super::store_times::StoreTimes;
 use super::{
     AnnotationTable, IndexPages, PageOwner, PartitionState, ProducerSequences, QueueBookmarkTable,
     QueueState, RecallMarks, ReplayTable, RetainedSets, RetainedTable, ShardState, Timers,
@@ -13,7 +17,10 @@ use super::{
 use crate::band::Band;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::MessageHead;
-use crate::id::{ConsumerGroupId, Index, MessageRef, Millis, Position, QueueId, ShardId};
+use crate::id::{
+    ConsumerGroupId, Index, MessageRef, Millis, PartitionId, Position, QueueId, ShardId,
+};
+use crate::node::{MACHINE_VERSION, MACHINE_VERSION_FIFTH};
 
 /// The tags of the sections at the end. A section without content is left out.
 const BRANCHES: u8 = 1;
@@ -28,6 +35,8 @@ const QUEUE_BOOKMARKS: u8 = 13;
 const RETAINED: u8 = 14;
 const HISTORIES: u8 = 15;
 const REPLAYS: u8 = 16;
+/// From machine version 5 on. It also keeps older programs from reading short pages of partitions and streams.
+const STORE_TIMES: u8 = 17;
 
 impl RetainedSets {
     /// The last section.
@@ -42,35 +51,53 @@ impl RetainedSets {
 impl ShardState {
     /// Encodes the shard state as of the last applied log entry. Call [`ShardState::spill`] first.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        self.begin_encoding(out).encode_section(out);
-    }
-
-    /// Encodes all but the retained messages. They can be many, so another thread appends them.
-    pub(crate) fn begin_encoding(&self, out: &mut Vec<u8>) -> RetainedSets {
-        out.put_number(self.applied.0);
-        out.put_number(self.time.0);
-        // The ids are copied, so that sorting does not read them from all over the map.
-        let mut queues: Vec<_> = self.queues.iter().map(|(id, queue)| (*id, queue)).collect();
-        queues.sort_unstable_by_key(|(id, _)| *id);
-        out.put_number(queues.len() as u64);
-        for (id, queue) in queues {
-            out.put_number(id.0);
-            queue.encode(out);
-            out.put_flag(self.expiring.contains(&id));
+        self.encode_start(out);
+        for id in self.queue_ids() {
+            encode_queue(id, &self.queues[&id], &self.expiring, out);
         }
         out.put_number(self.partitions.len() as u64);
-        for (id, partition) in &self.partitions {
-            fact::put_partition(out, *id);
-            out.put_number(partition.first.0);
-            partition.pages.encode(out);
+        for (id, partition) in self.partitions.iter() {
+            encode_partition(*id, partition, out);
         }
+        self.encode_rest(MACHINE_VERSION, out);
+        self.retained.sets().encode_section(out);
+    }
+
+    /// The bytes of [`ShardState::encode`] in parts, of which the unchanged ones are not encoded again. The retained
+    /// messages can be many, so another thread appends them.
+    pub(crate) fn begin_encoding(
+        &mut self,
+        machine_version: u32,
+    ) -> (Vec<Arc<[u8]>>, RetainedSets) {
+        let mut parts = vec![part_of(|out| self.encode_start(out))];
+        self.queues.encode(&mut parts, |id, queue, out| {
+            encode_queue(id, queue, &self.expiring, out)
+        });
+        parts.push(part_of(|out| out.put_number(self.partitions.len() as u64)));
+        self.partitions.encode(&mut parts, encode_partition);
+        parts.push(part_of(|out| self.encode_rest(machine_version, out)));
+        (parts, self.retained.sets().clone())
+    }
+
+    fn encode_start(&self, out: &mut Vec<u8>) {
+        out.put_number(self.applied.0);
+        out.put_number(self.time.0);
+        out.put_number(self.queues.len() as u64);
+    }
+
+    /// The queues that may have lower bands, counted releases or an expiring backlog, ascending.
+    pub(super) fn queues_with_extras(&self) -> impl Iterator<Item = (QueueId, &QueueState)> {
+        let queues = self.queues.changed_or(|it| it.has_extras);
+        queues.map(|(id, queue)| (id, &**queue))
+    }
+
+    fn encode_rest(&self, machine_version: u32, out: &mut Vec<u8>) {
         self.encode_cursors(out);
         self.timers.encode(out);
         self.producers.encode(out);
         self.encode_transactions(out);
         self.encode_forwards(out);
-        self.encode_newer_parts(out);
-        self.retained.sets().clone()
+        self.encode_newer_parts(machine_version, out);
     }
 
     pub(super) fn encode_cursors(&self, out: &mut Vec<u8>) {
@@ -114,17 +141,21 @@ impl ShardState {
 
     /// Writes nothing if no queue has priorities, recognises duplicates or counts all releases, and no
     /// address holds a message, so that older versions can read the state. They refuse to open others.
-    fn encode_newer_parts(&self, out: &mut Vec<u8>) {
-        let mut queues = self.queues.values();
-        let has_bands = queues.any(|queue| queue.pages.lower().next().is_some());
+    fn encode_newer_parts(&self, machine_version: u32, out: &mut Vec<u8>) {
+        let mut queues = self.queues_with_extras();
+        let has_bands = queues.any(|(_, queue)| queue.pages.lower().next().is_some());
         let has_keys = !self.keys.is_empty();
-        let mut queues = self.queues.values();
-        let has_releases = queues.any(|queue| queue.all_releases().next().is_some());
+        let mut queues = self.queues_with_extras();
+        let has_releases = queues.any(|(_, queue)| queue.all_releases().next().is_some());
         let mut sections = Vec::new();
         self.encode_sections(&mut sections);
         if !self.histories.is_empty() {
             sections.put_u8(HISTORIES);
             self.encode_histories(&mut sections);
+        }
+        if machine_version >= MACHINE_VERSION_FIFTH && !self.store_times.is_empty() {
+            sections.put_u8(STORE_TIMES);
+            self.store_times.encode(&mut sections);
         }
         let has_held = !self.held.is_empty() || !sections.is_empty() || !self.retained.is_empty();
         if has_bands || has_keys || has_releases || has_held {
@@ -188,8 +219,8 @@ impl ShardState {
     }
 
     fn encode_releases(&self, out: &mut Vec<u8>) {
-        let queues = self.queues.iter();
-        let releases = queues.flat_map(|(id, queue)| queue.all_releases().map(move |at| (*id, at)));
+        let queues = self.queues_with_extras();
+        let releases = queues.flat_map(|(id, queue)| queue.all_releases().map(move |at| (id, at)));
         let mut releases: Vec<_> = releases.collect();
         releases.sort_unstable();
         out.put_number(releases.len() as u64);
@@ -201,8 +232,8 @@ impl ShardState {
     }
 
     fn encode_lower_bands(&self, out: &mut Vec<u8>) {
-        let queues = self.queues.iter();
-        let bands = queues.flat_map(|(id, queue)| queue.pages.lower().map(move |band| (*id, band)));
+        let queues = self.queues_with_extras();
+        let bands = queues.flat_map(|(id, queue)| queue.pages.lower().map(move |band| (id, band)));
         let mut bands: Vec<_> = bands.collect();
         bands.sort_unstable_by_key(|(id, (band, _))| (*id, *band));
         out.put_number(bands.len() as u64);
@@ -259,7 +290,7 @@ impl ShardState {
             if reader.flag()? {
                 state.expiring.insert(id);
             }
-            state.queues.insert(id, Box::new(queue));
+            **state.queues.get_or_default(id) = queue;
         }
         for _ in 0..reader.count()? {
             let id = fact::partition(reader)?;
@@ -269,14 +300,8 @@ impl ShardState {
             state
                 .spilled
                 .extend(pages.spilled().map(|(at, slot)| (slot, (owner, at))));
-            state.partitions.insert(
-                id,
-                PartitionState {
-                    pages,
-                    first,
-                    ..PartitionState::default()
-                },
-            );
+            let partition = state.partitions.get_or_default(id);
+            (partition.pages, partition.first) = (pages, first);
         }
         for _ in 0..reader.count()? {
             let partition = fact::partition(reader)?;
@@ -342,10 +367,31 @@ impl ShardState {
                 QUEUE_BOOKMARKS => state.queue_bookmarks = QueueBookmarkTable::decode(reader)?,
                 HISTORIES => state.decode_histories(reader)?,
                 REPLAYS => state.replays = ReplayTable::decode(reader)?,
+                STORE_TIMES => {
+                    state.store_times = StoreTimes::decode(reader, (state.applied, state.time))?;
+                }
                 RETAINED => state.retained = RetainedTable::decode(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }
         }
         Ok(state)
     }
+}
+
+fn encode_queue(id: QueueId, queue: &QueueState, expiring: &BTreeSet<QueueId>, out: &mut Vec<u8>) {
+    out.put_number(id.0);
+    queue.encode(out);
+    out.put_flag(expiring.contains(&id));
+}
+
+fn encode_partition(id: PartitionId, partition: &PartitionState, out: &mut Vec<u8>) {
+    fact::put_partition(out, id);
+    out.put_number(partition.first.0);
+    partition.pages.encode(out);
+}
+
+fn part_of(encode: impl FnOnce(&mut Vec<u8>)) -> Arc<[u8]> {
+    let mut bytes = Vec::new();
+    encode(&mut bytes);
+    bytes.into()
 }

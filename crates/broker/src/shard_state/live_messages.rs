@@ -287,7 +287,7 @@ mod tests {
         for index in 1..=6_000 {
             let entry = entry(index);
             for queue in [3, 900].into_iter().filter(|queue| index % queue == 0) {
-                let queue = state.queues.entry(QueueId(queue)).or_default();
+                let queue = state.queues.get_or_default(QueueId(queue));
                 first_band(queue).push(entry, Millis(index));
             }
             let partition = PartitionId {
@@ -295,7 +295,7 @@ mod tests {
                 number: 1,
             };
             if index % 5 == 0 {
-                let partition = state.partitions.entry(partition).or_default();
+                let partition = state.partitions.get_or_default(partition);
                 partition.pages.push(entry, Millis(index));
             }
             if index % 11 == 0 {
@@ -384,7 +384,7 @@ mod tests {
             // An open transaction is committed, and coarse buckets are rescheduled to finer ones.
             for (index, _, head) in state.prepared.remove(&1).unwrap_or_default() {
                 let entry = IndexEntry::new(index, 0, EntryFlags::PERSISTENT, head.size, 0);
-                let queue = state.queues.entry(QueueId(3)).or_default();
+                let queue = state.queues.get_or_default(QueueId(3));
                 first_band(queue).push(entry, Millis(9999));
             }
             let buckets: Vec<_> = state.timers.all().map(|(bucket, _)| bucket).collect();

@@ -8,6 +8,7 @@
 //! Caveat: there is only one log shard. So forwards come only from that shard or from the volatile
 //! one, and the only participant of a transaction is the shard that decides it.
 
+mod aging;
 mod annotations;
 mod apply;
 mod backlog_expiry;
@@ -23,6 +24,7 @@ mod leases;
 mod ledger;
 mod live_messages;
 mod options;
+mod owner_table;
 mod pages;
 mod placements;
 mod producers;
@@ -36,6 +38,7 @@ mod retained;
 mod seen_records;
 mod slices;
 mod spilled;
+mod store_times;
 mod stored_contents;
 #[cfg(test)]
 mod tests;
@@ -53,14 +56,16 @@ pub use leases::{LeaseChange, LeaseTerms, PartitionLeases};
 pub use ledger::IntakeLedger;
 pub use live_messages::{LiveWalk, LiveWalkStep, SpanWalk};
 pub use options::{LengthLimits, Retention, ReturnRules};
+pub(crate) use pages::{
+    AgedRun, AgingIndex, DueTrim, MessageSpan, TimedPage, TrimBounds, TrimSize,
+};
 pub use pages::{
     EntryLookup, IndexMeasurement, IndexPages, MessagePosition, PAGE_ENTRIES, entries_from,
 };
-pub(crate) use pages::{MessageSpan, TimedPage};
 pub(crate) use placements::Placement;
 pub use queue::QueueState;
 pub(crate) use queue_bookmarks::QueueBookmarkTable;
-pub(crate) use queue_history::{HistoryBounds, QueueHistory};
+pub(crate) use queue_history::QueueHistory;
 pub use queue_history::{HistoryTrim, QueueHistoryFact};
 pub use rebuild::{PageRebuild, RebuildReport};
 pub use recalls::{RecallMark, RecallMarks};
@@ -88,15 +93,17 @@ use branches::StoredBranches;
 use held::HeldMessages;
 use key_windows::KeyWindows;
 use ledger::LedgerTable;
+use owner_table::{ChangeMark, OwnerTable};
 use placements::Placements;
 use producers::ProducerSequences;
 use queue_history::ReplayTable;
+use store_times::StoreTimes;
 
 pub struct ShardState {
     shard: ShardId,
     /// Boxed, because a map has up to twice as many slots, and moves them all when it grows.
-    queues: IdMap<QueueId, Box<QueueState>>,
-    partitions: BTreeMap<PartitionId, PartitionState>,
+    queues: OwnerTable<IdMap<QueueId, Box<QueueState>>>,
+    partitions: OwnerTable<BTreeMap<PartitionId, PartitionState>>,
     cursors: BTreeMap<(PartitionId, ConsumerGroupId), Position>,
     leases: BTreeMap<LeaseKey, PartitionLeases>,
     timers: Timers,
@@ -113,6 +120,9 @@ pub struct ShardState {
     retained: RetainedTable,
     histories: BTreeMap<QueueId, QueueHistory>,
     replays: ReplayTable,
+    store_times: StoreTimes,
+    /// The owners whose first page was trimmed while it was on disk. Not part of the encoded state.
+    unmeasured: BTreeSet<PageOwner>,
     /// Messages of open transactions, by transaction.
     prepared: BTreeMap<u64, Vec<(Index, u16, MessageHead)>>,
     /// Each has an entry in `prepared`.
@@ -127,7 +137,7 @@ pub struct ShardState {
     /// The owner and first position of each page in the page file.
     spilled: BTreeMap<PageSlot, (PageOwner, Position)>,
     pub(crate) placements: Placements,
-    /// Queues with messages that may expire.
+    /// Queues with messages that may expire. It is encoded with each queue, so it changes only together with that.
     expiring: BTreeSet<QueueId>,
     /// Not part of the encoded state: the topology has it.
     streams: BTreeSet<QueueId>,
@@ -151,14 +161,15 @@ struct PartitionState {
     first: Position,
     /// Messages stored since the node began to lead.
     stored: StoredCounters,
+    change_mark: ChangeMark,
 }
 
 impl ShardState {
     pub fn new(shard: ShardId) -> ShardState {
         ShardState {
             shard,
-            queues: IdMap::default(),
-            partitions: BTreeMap::new(),
+            queues: OwnerTable::default(),
+            partitions: OwnerTable::default(),
             cursors: BTreeMap::new(),
             leases: BTreeMap::new(),
             timers: Timers::default(),
@@ -174,6 +185,8 @@ impl ShardState {
             retained: RetainedTable::default(),
             histories: BTreeMap::new(),
             replays: ReplayTable::default(),
+            store_times: StoreTimes::default(),
+            unmeasured: BTreeSet::new(),
             prepared: BTreeMap::new(),
             branches: StoredBranches::default(),
             decided: BTreeMap::new(),
@@ -373,9 +386,10 @@ impl ShardState {
 
     /// The oldest log entry with a live message.
     pub fn index_min(&self) -> Index {
-        let queues = self.queues.values().flat_map(|queue| queue.pages.iter());
-        let queues = queues.filter_map(|(_, pages)| pages.index_min());
-        let partitions = self.partitions.values().filter_map(|p| p.pages.index_min());
+        let (queues, partitions) = (
+            self.queues.index_min().into_iter(),
+            self.partitions.index_min(),
+        );
         let prepared = self.prepared.values().flatten().map(|(index, ..)| *index);
         queues
             .chain(partitions)

@@ -10,12 +10,12 @@ use crate::topology::{
     Topology,
 };
 
-/// How many messages a partition or stream retains. Its last page is always retained.
+/// How many messages a partition or stream retains.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Retention {
     /// Older messages are removed.
     pub age_ms: Option<u64>,
-    /// The maximum size of the records in full pages; the oldest are removed first.
+    /// The oldest message is removed while the records of the others have this size.
     pub bytes_max: Option<u64>,
 }
 
@@ -214,7 +214,7 @@ impl ShardState {
     /// Takes the options of all queues from the topology, after the state was read from a
     /// checkpoint.
     pub fn restore_options(&mut self, topology: &Topology) {
-        for (id, queue) in &mut self.queues {
+        for (id, queue) in self.queues.iter_mut() {
             if let Some(known) = topology.queue_by_id(*id) {
                 queue.options = EnforcedOptions::of(&known.spec);
                 let options = known.spec.enforced_options();
@@ -230,6 +230,7 @@ impl ShardState {
             .filter(|(_, queue)| queue.is_stream())
             .map(|(id, _)| *id)
             .collect();
+        self.restore_store_times();
     }
 
     /// The queues that refuse messages when they are full, in no order.

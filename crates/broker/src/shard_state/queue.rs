@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use super::backlog_expiry::BacklogExpiry;
 use super::options::EnforcedOptions;
+use super::owner_table::ChangeMark;
 use super::{EntryLookup, IndexMeasurement, IndexPages, ReleaseCounts};
 use crate::band::{Band, PerBand};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
@@ -36,6 +37,7 @@ pub struct QueueState {
     marked_before: PositionSet,
     /// Messages stored since the node began to lead.
     stored: StoredCounters,
+    pub(super) change_mark: ChangeMark,
 }
 
 impl QueueState {

@@ -405,11 +405,14 @@ impl ShardState {
                 self.freed.push(*slot);
             }
             let front = owned.damaged.keys().next().copied();
+            let is_aging = self.aging(owner).is_some();
             let Some(pages) = self.pages_mut(owner) else {
                 continue;
             };
             let next = pages.next();
-            let rebuilt = PageReconstruction::new(pages, owned, &known).reconstruct();
+            let mut reconstruction = PageReconstruction::new(pages, owned, &known);
+            reconstruction.is_aging = is_aging;
+            let rebuilt = reconstruction.reconstruct();
             all.pages += rebuilt.pages;
             all.exact += rebuilt.exact;
             all.incomplete += rebuilt.incomplete;

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use super::owner_table::EncodedOwners;
 use super::{Bucket, IndexPages, PAGE_ENTRIES, ShardState};
 use crate::band::Band;
 use crate::bytes::Undecodable;
 use crate::event::PageSlot;
 use crate::id::{PartitionId, Position, QueueId};
 use crate::index_entry::IndexEntry;
+use crate::node::MACHINE_VERSION_FIFTH;
 
 /// If the tails of all queues together have more entries than this (2 MB), long ones are closed
 /// early.
@@ -43,6 +45,9 @@ impl ShardState {
             return Ok(None);
         };
         pages.loaded(first, entries)?;
+        if pages.before(first).is_none() && self.aging(owner).is_some() {
+            self.measure_front(owner);
+        }
         Ok(Some((owner, first)))
     }
 
@@ -71,24 +76,41 @@ impl ShardState {
         }
     }
 
-    /// Closes long tails of queues and histories if all tails together are too large, so that they
-    /// can be spilled. This saves memory when there are thousands of queues. Like partitions, streams
-    /// have only full pages.
-    pub fn close_long_tails(&mut self) {
-        let queues = self.queues.values().filter(|queue| !queue.is_stream());
-        let pages = queues.flat_map(|queue| queue.pages.iter());
-        let histories = self.histories.values().map(|history| &history.pages);
-        let pages = pages.map(|(_, pages)| pages).chain(histories);
-        let tails = pages.map(IndexPages::tail_length);
+    /// Closes long tails if all tails together are too large, so that they can be spilled. This saves
+    /// memory, and keeps checkpoints small, when there are thousands of queues.
+    pub fn close_long_tails(&mut self, machine_version: u32) {
         let entries_max = TAIL_ENTRIES_MAX.max(TAIL_ENTRIES_PER_PAGE * self.spilled.len());
-        if tails.sum::<usize>() <= entries_max {
+        let of_histories = self.histories.values().map(|it| it.pages.tail_length());
+        let entries = self.queues.tail_entries() + self.partitions.tail_entries();
+        if entries + of_histories.sum::<usize>() <= entries_max {
             return;
         }
-        let queues = self.queues.values_mut().filter(|queue| !queue.is_stream());
-        let pages = queues.flat_map(|queue| queue.pages.iter_mut());
-        let histories = self.histories.values_mut().map(|it| &mut it.pages);
-        let pages = pages.map(|(_, pages)| pages).chain(histories);
-        pages.for_each(|pages| pages.close_tail_of(EARLY_ENTRIES_MIN));
+        for owner in self.long_tails(machine_version) {
+            let pages = self.pages_mut(owner).expect("it has a tail");
+            pages.close_tail_of(EARLY_ENTRIES_MIN);
+        }
+    }
+
+    /// The tails that may be closed. Older programs rely on full pages in partitions and streams.
+    fn long_tails(&self, machine_version: u32) -> Vec<PageOwner> {
+        let takes_all = machine_version >= MACHINE_VERSION_FIFTH;
+        let has_long = |group: &EncodedOwners| group.tail_entries_max >= EARLY_ENTRIES_MIN;
+        let queues = self.queues.changed_or(has_long);
+        let queues = queues.filter(|(_, queue)| takes_all || !queue.is_stream());
+        let queues = queues.flat_map(|(id, queue)| {
+            let bands = queue.pages.iter();
+            bands.map(move |(band, pages)| (PageOwner::Queue(id, band), pages))
+        });
+        let partitions = self
+            .partitions
+            .changed_or(has_long)
+            .take_while(|_| takes_all);
+        let partitions = partitions.map(|(id, it)| (PageOwner::Partition(id), &it.pages));
+        let histories = self.histories.iter();
+        let histories = histories.map(|(id, it)| (PageOwner::History(*id), &it.pages));
+        let all = queues.chain(partitions).chain(histories);
+        let long = all.filter(|(_, pages)| pages.tail_length() >= EARLY_ENTRIES_MIN);
+        long.map(|(owner, _)| owner).collect()
     }
 
     pub fn queue_count(&self) -> usize {
@@ -105,30 +127,19 @@ impl ShardState {
         write: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> Vec<(PageOwner, Position)> {
         let mut spilled: Vec<(PageOwner, Position, PageSlot)> = Vec::new();
-        // Sorts only the queues that may have a page to write: most of very many have none.
-        let mut ids = Vec::new();
-        for (id, queue) in &mut self.queues {
-            let mut has_closed = false;
-            for (_, pages) in queue.pages.iter_mut() {
-                pages.shrink_tail();
-                has_closed |= pages.has_closed();
-            }
-            ids.extend(has_closed.then_some(*id));
-        }
-        ids.sort_unstable();
-        for id in ids {
-            let queue = self.queues.get_mut(&id).expect("a key of the map");
+        // The others have had all their pages written for the last checkpoint.
+        self.queues.visit_changed(|id, queue| {
             for (band, pages) in queue.pages.iter_mut() {
                 let owner = PageOwner::Queue(id, band);
                 let pages = pages.spill(write);
                 spilled.extend(pages.into_iter().map(|(at, slot)| (owner, at, slot)));
             }
-        }
-        for (id, partition) in &mut self.partitions {
-            let owner = PageOwner::Partition(*id);
+        });
+        self.partitions.visit_changed(|id, partition| {
+            let owner = PageOwner::Partition(id);
             let pages = partition.pages.spill(write);
             spilled.extend(pages.into_iter().map(|(at, slot)| (owner, at, slot)));
-        }
+        });
         for (bucket, timed) in self.timers.all_mut() {
             let owner = PageOwner::Timer(bucket);
             let pages = timed.spill(write);

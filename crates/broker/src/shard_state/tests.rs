@@ -152,14 +152,14 @@ fn long_tails_are_spilled_above_the_total_limit() {
     ] {
         let mut state = ShardState::new(ShardId::LOG);
         for id in 1..=queues {
-            let queue = state.queues.entry(QueueId(id * 2)).or_default();
+            let queue = state.queues.get_or_default(QueueId(id * 2));
             let pages = queue.pages.get_mut(Band::FIRST).unwrap();
             (0..length).for_each(|number| {
                 pages.push(entry(number), Millis(1));
             });
         }
         let mut written = 0;
-        state.close_long_tails();
+        state.close_long_tails(crate::node::MACHINE_VERSION);
         let spilled = state.spill(&mut |bytes| {
             assert_eq!(bytes.len() as u64, length * IndexEntry::BYTES as u64);
             written += 1;
@@ -184,13 +184,13 @@ fn tails_are_closed_later_as_a_backlog_grows() {
     let (mut written, mut last_bytes) = (0, 0);
     for _checkpoint in 0..40 {
         for id in 1..=1_000 {
-            let queue = state.queues.entry(QueueId(id * 2)).or_default();
+            let queue = state.queues.get_or_default(QueueId(id * 2));
             let pages = queue.pages.get_mut(Band::FIRST).unwrap();
             for _ in 0..140 {
                 pages.push(entry, Millis(1));
             }
         }
-        state.close_long_tails();
+        state.close_long_tails(crate::node::MACHINE_VERSION);
         let spilled = state.spill(&mut |bytes| {
             (written, last_bytes) = (written + 1, bytes.len());
             PageSlot(written)

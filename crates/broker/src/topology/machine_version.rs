@@ -11,6 +11,10 @@ impl Topology {
         self.machine_version = version;
     }
 
+    pub(crate) fn machine_version(&self) -> u32 {
+        self.machine_version
+    }
+
     /// Ask before anything is logged that only `version` can apply. `feature` names it for the client, such as
     /// "a prepared transaction".
     pub fn require_version(&self, version: u32, feature: &'static str) -> Result<(), Refusal> {

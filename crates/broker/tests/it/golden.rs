@@ -13,7 +13,7 @@ use broker::id::{
     QueueId, ShardId,
 };
 use broker::index_entry::EntryFlags;
-use broker::node::{Node, NodeConfig};
+use broker::node::{MACHINE_VERSION, MACHINE_VERSION_FOURTH, Node, NodeConfig};
 use broker::position_set::PositionSet;
 use broker::shard_state::{Bucket, Fact, ReleaseCounts, SettleReason, TransactionDecision};
 use broker::topology::{
@@ -284,6 +284,7 @@ pub fn bytes(hex: &str) -> Vec<u8> {
 fn a_state_keeps_its_bytes() {
     let mut node = Node::new(config());
     replay(&mut node);
+    node.set_machine_version(MACHINE_VERSION_FOURTH);
     let mut pages = Vec::new();
     let checkpoint = node.checkpoint(&mut |page| {
         pages.push(page);
@@ -303,6 +304,7 @@ fn a_state_keeps_its_bytes() {
 
     // The decoded state is encoded to the same bytes.
     let mut restored = Node::restore(config(), &bytes(&golden)).unwrap();
+    restored.set_machine_version(MACHINE_VERSION_FOURTH);
     let again = restored.checkpoint(&mut |_| panic!("every full page has its place"));
     assert_eq!(hex(&again.state), golden);
     let topology = restored.topology();
@@ -316,6 +318,12 @@ fn a_state_keeps_its_bytes() {
         JOBS
     );
     assert_eq!(again.low_water, Index(2));
+
+    // Machine version 5 appends the store times.
+    node.set_machine_version(MACHINE_VERSION);
+    let newer = node.checkpoint(&mut |_| panic!("every full page has its place"));
+    let appended = newer.state.strip_prefix(&checkpoint.state[..]).unwrap();
+    assert_eq!(hex(appended), "XX\n");
 }
 
 #[test]

@@ -31,6 +31,7 @@ mod recalls;
 mod removals;
 mod render;
 mod retained;
+mod retention;
 mod rng;
 mod rule_targets;
 mod script;

@@ -103,7 +103,10 @@ impl ScriptWorld {
                 QueueHistoryCommand::CancelReplay(number.parse().expect("a number"))
             }
             ["shortage", bytes] => {
-                return (self.world.node).set_disk_shortage(bytes.parse().expect("a number"));
+                return (self.world.node).set_space_demand(broker::node::SpaceDemand {
+                    history_bytes: bytes.parse().expect("a number"),
+                    ..Default::default()
+                });
             }
             ["replays"] => return self.report_replays(),
             _ => panic!("no verb {line}"),

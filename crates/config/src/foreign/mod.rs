@@ -52,6 +52,8 @@ pub struct TranslatedSettings {
     pub keys: Vec<TranslatedKey>,
     /// What the operator should know about them.
     pub warnings: Vec<String>,
+    /// Defaults of the other broker that the file relies on, and that Troika does not share.
+    pub differences: Vec<&'static str>,
 }
 
 /// What has become of one foreign key. It has no value, which could be a password.

@@ -21,7 +21,7 @@ const RELEASE_COMMIT: &str = "e13c1b2e";
 const PREVIOUS_VARIABLE: &str = "TROIKA_PREVIOUS_BINARY";
 
 const HOLD: &str = "machine_version_max = 1\n";
-const REFUSAL: &str = "the log uses machine version 4, which this program lacks";
+const REFUSAL: &str = "the log uses machine version 5, which this program lacks";
 
 pub const SCENARIOS: &[ClusterCase] = &[
     ClusterCase {
@@ -80,7 +80,7 @@ fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
     let name = trial.cluster.nodes[0].name.clone();
     wait_for_obstacle(
         &mut trial.cluster,
-        &format!("{name} runs a program without machine version 4"),
+        &format!("{name} runs a program without machine version 5"),
     )?;
     restart(trial, 2, Some(&old), "")?;
     lead(trial, 2)?;
@@ -244,13 +244,13 @@ fn wait_for_obstacle(cluster: &mut TestCluster, words: &str) -> Result<(), Strin
 fn wait_for_equal_digests(trial: &mut ClusterTrial) -> Result<String, String> {
     trial
         .cluster
-        .wait("all have machine version 4 and equal digests", |cluster| {
+        .wait("all have machine version 5 and equal digests", |cluster| {
             cluster.nodes.iter().try_for_each(|node| {
                 let seen = SeenCluster::by(node)?;
                 let is_equal = |member: &serde_json::Value| {
-                    member["digest"] == "equal" && member["machine_version"] == 4
+                    member["digest"] == "equal" && member["machine_version"] == 5
                 };
-                let is_done = seen.0["machine_version"] == 4
+                let is_done = seen.0["machine_version"] == 5
                     && seen.0["upgrade_waits_for"] == serde_json::json!([])
                     && seen.0["counters"]["digests"].as_u64() >= Some(2)
                     && seen.members().iter().all(is_equal);

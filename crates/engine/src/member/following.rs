@@ -12,6 +12,8 @@ const APPLIED_BYTES_MAX: usize = 2 << 20;
 const ENTRY_BYTES_MIN: usize = 1 << 10;
 /// A digest counts as this many more.
 const DIGEST_BYTES: usize = APPLIED_BYTES_MAX / 4;
+/// One call loads at most this many pages that retention has trimmed.
+const TRIMMED_PAGES_MAX: usize = 32;
 
 impl BrokerEngine {
     pub(super) fn drive_follower(
@@ -19,6 +21,12 @@ impl BrokerEngine {
         now: Millis,
     ) -> Result<Option<LeadChange>, EngineError> {
         self.apply_committed()?;
+        for _ in 0..TRIMMED_PAGES_MAX {
+            let Some(slot) = self.node.take_trimmed_page() else {
+                break;
+            };
+            self.load(broker::event::Load::Page(slot));
+        }
         if !self.node.is_reading() {
             // An ended lead has asked for these.
             self.records.loaded.clear();

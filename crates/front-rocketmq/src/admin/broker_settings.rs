@@ -39,6 +39,7 @@ pub fn broker_properties(
     shared: &RocketmqCoordinator,
 ) -> BTreeMap<&'static str, String> {
     let settings = &shared.settings;
+    let cleaning = settings.disk_cleaning_percent;
     let mut properties = BTreeMap::from([
         ("brokerClusterName", settings.cluster.to_string()),
         ("brokerIP1", caller.host.ip().to_string()),
@@ -46,7 +47,7 @@ pub fn broker_properties(
             tools::PERMISSION,
             shared.tools.permission(caller.broker_group).to_string(),
         ),
-        ("cleanFileForciblyEnable", "false".to_owned()),
+        ("cleanFileForciblyEnable", cleaning.is_some().to_string()),
         ("enablePropertyFilter", "true".to_owned()),
         ("filterServerNums", "0".to_owned()),
         ("flushDiskType", "SYNC_FLUSH".to_owned()),
@@ -64,6 +65,7 @@ pub fn broker_properties(
             .iter()
             .map(|key| (key.name, (key.get)(settings))),
     );
+    properties.extend(cleaning.map(|it| ("diskSpaceCleanForciblyRatio", it.to_string())));
     properties.extend(role_properties(caller, shared));
     let role = shared.groups.serving.role.as_ref();
     let port = role.and_then(|role| role.replication_port);

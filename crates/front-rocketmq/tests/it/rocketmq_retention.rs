@@ -2,7 +2,6 @@
 //! group.
 
 use broker::node::MACHINE_VERSION_THIRD;
-use broker::shard_state::PAGE_ENTRIES;
 use broker::topology::{AddressSpec, TopologyChange};
 use front_rocketmq::RocketmqSettings;
 use remoting::RequestCode as Code;
@@ -33,10 +32,9 @@ fn update(world: &mut GatewayHarness, topic: &str, attributes: &str) {
     assert_eq!(ask(world, Code::UpdateAndCreateTopic, &fields).0, 0);
 }
 
-/// Retention removes whole pages, and never the last one.
 fn fill(world: &mut GatewayHarness, topic: &str) {
     let mut client = RocketmqTestClient::new(world);
-    for _ in 0..=PAGE_ENTRIES {
+    for _ in 0..3 {
         client.send(world, topic, 0, "", "x");
     }
 }
@@ -65,7 +63,7 @@ fn a_topic_keeps_its_messages_for_its_own_hours() {
     assert_eq!(after(HOUR_MS), [true; 4]);
 }
 
-/// Whether a new page of messages is removed after each of these numbers of hours, which add up.
+/// Whether new messages are removed after each of these numbers of hours, which add up.
 fn trimmed_after<const N: usize>(
     world: &mut GatewayHarness,
     topic: &str,

@@ -1,6 +1,5 @@
 //! Tests of changes under a pop, a notification or a pull that waits.
 
-use broker::shard_state::PAGE_ENTRIES;
 use broker::topology::{PermissionSpec, TopologyChange, UserSpec};
 use remoting::RequestCode as Code;
 
@@ -194,9 +193,9 @@ fn a_pop_that_waits_follows_the_queues_of_its_topic_and_keeps_its_time() {
 fn an_ordered_pop_continues_when_retention_removes_the_message_that_blocks_it() {
     let mut test = WaitingTest::new();
     test.world.retain_for(3_600_000);
-    for number in 0..=PAGE_ENTRIES {
-        test.send(0, &number.to_string());
-    }
+    test.send(0, "0");
+    test.world.advance_time(10_000);
+    test.send(0, "1");
     let ordered = [
         ("order", "true"),
         ("maxMsgNums", "1"),
@@ -204,7 +203,7 @@ fn an_ordered_pop_continues_when_retention_removes_the_message_that_blocks_it() 
     ];
     test.wait(Code::PopMessage, &ordered);
     assert_eq!(test.answers()[0].bodies(), ["0"]);
-    test.world.advance_time(3_720_000);
+    test.world.advance_time(3_595_000);
     let mut late = RocketmqTestClient::new(&mut test.world);
     let popped = late.request(
         &mut test.world,
@@ -212,7 +211,7 @@ fn an_ordered_pop_continues_when_retention_removes_the_message_that_blocks_it() 
         &pop_fields(&ordered),
         &[],
     );
-    assert_eq!(popped.bodies(), [PAGE_ENTRIES.to_string()]);
+    assert_eq!(popped.bodies(), ["1"]);
     let acknowledged = late.request(&mut test.world, Code::AckMessage, &pop_fields(&[]), &[]);
     assert_eq!(acknowledged.code, 208);
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::NoteTag;
 use engine::clock::since_boot;
-use engine::{BrokerEngine, EngineRole, LeadChange};
+use engine::{BrokerEngine, EngineRole, LackingSpace, LeadChange};
 use gateway::event_loop::EventLoop;
 use gateway::frontend::Alarms;
 
@@ -117,21 +117,20 @@ impl Reactor {
 
     /// After each measurement of the disk, tells the engine and the other members how much it lacks.
     pub(super) fn share_disk_shortage(&mut self) {
-        let Some(own_bytes) = self.monitor.take_disk_shortage() else {
+        let Some(own) = self.monitor.take_disk_shortage() else {
             return;
         };
         let EventLoop { engine, now, .. } = &mut self.event_loop;
         if let Some(cluster) = &mut self.cluster {
-            cluster.set_note(NoteTag::DiskShortage, own_bytes.to_le_bytes().into());
+            cluster.set_note(NoteTag::DiskShortage, engine.shortage_note(own));
         }
         let reports = engine.replica().into_iter().flat_map(|it| it.reports());
         let shortages = reports.filter_map(|(member, report)| {
             let note = report?.notes.get(NoteTag::DiskShortage)?;
-            let bytes = u64::from_le_bytes(note.try_into().ok()?);
-            member.has_data().then_some(bytes)
+            member.has_data().then(|| LackingSpace::of_note(note))
         });
-        let reported_bytes = shortages.max().unwrap_or(0);
-        engine.set_disk_shortage(own_bytes, reported_bytes, *now);
+        let reported = shortages.fold(LackingSpace::default(), LackingSpace::with);
+        engine.set_disk_shortage(own, reported, *now);
     }
 
     /// How long a poll may block for the cluster's sake.

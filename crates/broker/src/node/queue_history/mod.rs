@@ -1,21 +1,19 @@
-//! What the leader does with the [histories of queues](crate::queue_history): it `reads` them, runs their `replays`,
-//! and trims them by their `retention` and when a disk fills.
+//! What the leader does with the [histories of queues](crate::queue_history): it `reads` them, and runs their
+//! `replays`.
 
 mod loading;
 mod reads;
 mod replays;
-mod retention;
 
 use std::collections::VecDeque;
 
 use super::Node;
 use super::batch_context::BatchContext;
 use crate::event::{Effects, Records};
-use crate::id::{MessageRef, Millis, SessionId, Token};
+use crate::id::{MessageRef, Millis, Position, QueueId, SessionId, Token};
 use crate::queue_history::QueueHistoryCommand;
 use reads::PendingRead;
 use replays::RunningReplay;
-use retention::HistoryRetention;
 
 #[derive(Default)]
 pub(super) struct HistoryWork {
@@ -24,7 +22,6 @@ pub(super) struct HistoryWork {
     replays: VecDeque<RunningReplay>,
     /// That of the last replay that this lead has started.
     last_number: u64,
-    retention: HistoryRetention,
     /// A replay can continue without waiting for anything.
     pub needs_step: bool,
     /// When a replay that waits for time, room or the end of an alarm looks again.
@@ -33,8 +30,13 @@ pub(super) struct HistoryWork {
 
 impl HistoryWork {
     pub fn deadline(&self) -> Option<Millis> {
-        let deadlines = [self.resumes, self.retention.deadline()];
-        deadlines.into_iter().flatten().min()
+        self.resumes
+    }
+
+    /// The first message of a history that a running replay still needs.
+    pub fn held_from(&self, queue: QueueId) -> Option<Position> {
+        let replays = self.replays.iter();
+        replays.filter_map(|replay| replay.holds(queue)).min()
     }
 
     /// The records that must stay in memory after their load.
@@ -78,7 +80,6 @@ impl Node {
         if !self.histories.replays.is_empty() {
             self.run_replays(now, records, effects);
         }
-        self.trim_histories(now, effects);
     }
 
     pub(super) fn history_record_gone(&mut self, message: MessageRef) {

@@ -59,7 +59,8 @@ impl IndexPages {
                 return LiveScanResult::Pause(*first);
             }
             *pages_left -= 1;
-            report(page.index_min, page.index_max, page.live_bytes());
+            let (index_min, bytes) = self.live_part(*first, page);
+            report(index_min, page.index_max, bytes);
         }
         *pages_left = pages_left.saturating_sub(1);
         for entry in self.tail_live() {

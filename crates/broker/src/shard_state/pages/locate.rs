@@ -1,7 +1,7 @@
 //! Finds the position of a message in a partition by its place in the log, so that positions need
 //! not be stored per message.
 
-use super::{EntryLookup, IndexPages, PAGE_ENTRIES};
+use super::{EntryLookup, IndexPages};
 use crate::event::PageSlot;
 use crate::id::{Index, Position};
 use crate::index_entry::IndexEntry;
@@ -57,22 +57,10 @@ impl IndexPages {
         MessagePosition::Absent
     }
 
-    /// The start of the first page whose last log entry is at or after `index`.
+    /// The end of the pages whose last log entry is before `index`.
     fn page_up_to(&self, index: Index) -> Position {
-        let Some((oldest, _)) = self.closed.first_key_value() else {
-            return self.tail_first;
-        };
-        // Pages of a partition are full and without gaps.
-        let page = |number: u64| Position(oldest.0 + number * PAGE_ENTRIES as u64);
-        let (mut low, mut high) = (0, (self.tail_first.0 - oldest.0) / PAGE_ENTRIES as u64);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            match self.page_of(page(middle)) {
-                Some((_, found)) if found.index_max >= index => high = middle,
-                Some(_) | None => low = middle + 1,
-            }
-        }
-        page(low)
+        let earlier = self.last_page_where(|page| page.index_max < index);
+        earlier.map_or(Position(0), |(first, page)| page.end(first))
     }
 
     /// The oldest log entry with a message in this partition.

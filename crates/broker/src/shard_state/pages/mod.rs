@@ -5,13 +5,13 @@
 //! a bit and never reads a spilled page. A page without live entries is removed.
 //!
 //! A tail can be closed before it is full, so that thousands of queues need not each keep a tail in
-//! memory ([`IndexPages::close_tail_of`]). This is done for queues and histories only: in partitions and timer
-//! buckets every page except the tail is full.
+//! memory ([`IndexPages::close_tail_of`]). Only in timer buckets, every page except the tail is full.
 
 mod bits;
 mod body_sizes;
 mod canonical;
 mod encode;
+mod front;
 mod live;
 mod locate;
 mod measurement;
@@ -21,6 +21,7 @@ mod rebuild;
 mod tests;
 mod time;
 mod timed;
+mod trim;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -32,11 +33,13 @@ use crate::index_entry::IndexEntry;
 use bits::PageBits;
 pub use encode::entries_from;
 pub(super) use encode::entry;
+use front::PageRemainder;
 pub(super) use live::LiveScanResult;
 pub use locate::MessagePosition;
 pub use measurement::IndexMeasurement;
 pub(crate) use packed::MessageSpan;
 pub(crate) use timed::TimedPage;
+pub(crate) use trim::{AgedRun, AgingIndex, DueTrim, TrimBounds, TrimSize};
 
 /// The number of entries in a full page.
 pub const PAGE_ENTRIES: usize = 512;
@@ -56,6 +59,7 @@ pub struct IndexPages {
     live: u64,
     /// The total record size of all closed pages.
     closed_bytes: u64,
+    remainder: Option<Box<PageRemainder>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -114,6 +118,7 @@ impl IndexPages {
             tail_time: Millis(0),
             live: 0,
             closed_bytes: 0,
+            remainder: None,
         }
     }
 
@@ -193,6 +198,25 @@ impl IndexPages {
     fn page_of(&self, position: Position) -> Option<(Position, &IndexPage)> {
         let (first, page) = self.closed.range(..=position).next_back()?;
         (position < page.end(*first)).then_some((*first, &**page))
+    }
+
+    /// The last closed page for which `is_early` holds. It must hold for all pages before that one.
+    fn last_page_where(
+        &self,
+        is_early: impl Fn(&IndexPage) -> bool,
+    ) -> Option<(Position, &IndexPage)> {
+        let oldest = self.closed.first_key_value()?.0;
+        let (mut low, mut high, mut found) = (oldest.0, self.tail_first.0, None);
+        while low < high {
+            let middle = low.midpoint(high);
+            match self.closed.range(Position(middle)..).next() {
+                Some((first, page)) if is_early(page) => {
+                    (low, found) = (page.end(*first).0, Some((*first, &**page)));
+                }
+                Some(_) | None => high = middle,
+            }
+        }
+        found
     }
 
     pub fn get(&self, position: Position) -> EntryLookup {
@@ -391,16 +415,8 @@ impl IndexPages {
                 spilled.push((*first, slot));
             }
         }
-        self.shrink_tail();
-        spilled
-    }
-
-    pub(super) fn shrink_tail(&mut self) {
         self.tail.shrink_to_fit();
-    }
-
-    pub(super) fn has_closed(&self) -> bool {
-        !self.closed.is_empty()
+        spilled
     }
 
     /// The slots of all pages in the page file.
@@ -417,7 +433,11 @@ impl IndexPages {
 
     /// The oldest log entry to which a live index entry may refer.
     pub fn index_min(&self) -> Option<Index> {
-        let closed = self.closed.values().map(|page| page.index_min);
+        let closed = self.closed.iter();
+        let closed = closed.map(|(first, page)| {
+            self.remainder_of(*first, page)
+                .map_or(page.index_min, |it| it.index_min)
+        });
         closed
             .chain(self.tail.iter().map(|entry| entry.index()))
             .min()

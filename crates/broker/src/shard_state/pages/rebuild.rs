@@ -103,11 +103,20 @@ impl IndexPages {
         }
     }
 
+    /// Lets the page at `first` begin at a later position. Its content must be replaced next.
+    pub(in crate::shard_state) fn shorten(&mut self, first: Position, later: Position) {
+        if let Some(mut page) = self.closed.remove(&first) {
+            page.length -= (later.0 - first.0) as u16;
+            self.closed.insert(later, page);
+        }
+    }
+
     /// Replaces the content of a page with these entries, all of them live.
     pub(in crate::shard_state) fn put_live(&mut self, first: Position, entries: &[IndexEntry]) {
         let Some(mut page) = self.closed.remove(&first) else {
             return;
         };
+        self.remainder = None;
         self.live -= u64::from(page.live);
         self.closed_bytes -= page.bytes;
         let Some(last) = entries.last() else {

@@ -87,16 +87,7 @@ impl IndexPages {
         if let Some(tail) = self.timed_tail().filter(|tail| tail.time < time) {
             return Some(tail);
         }
-        let (mut low, mut high, mut found) = (0, self.tail_first.0, None);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            match self.closed.range(Position(middle)..).next() {
-                Some((first, page)) if page.time < time => {
-                    (low, found) = (first.0 + 1, Some(TimedPage::closed(*first, page)));
-                }
-                Some(_) | None => high = middle,
-            }
-        }
-        found
+        let (first, page) = self.last_page_where(|page| page.time < time)?;
+        Some(TimedPage::closed(first, page))
     }
 }

@@ -10,16 +10,13 @@ mod replays;
 
 use std::ops::Bound;
 
-use super::{IndexPages, PageOwner, ShardState, TimedPage};
+use super::{AgingIndex, DueTrim, IndexPages, PageOwner, ShardState, TimedPage};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::event::PageSlot;
 use crate::id::{Millis, Position, QueueId};
 use crate::queue_history::HistorySize;
 pub use fact::{HistoryTrim, QueueHistoryFact};
 pub(crate) use replays::ReplayTable;
-
-/// One trim removes at most this many pages.
-const TRIMMED_PAGES_MAX: usize = 4096;
 
 #[derive(Default)]
 pub(crate) struct QueueHistory {
@@ -29,15 +26,6 @@ pub(crate) struct QueueHistory {
     /// The sizes of all records that were ever added, and trimmed.
     added_bytes: u64,
     trimmed_bytes: u64,
-}
-
-/// What a history must lose.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct HistoryBounds {
-    pub settled_before: Millis,
-    /// Messages from here on stay whatever their age is.
-    pub held_from: Position,
-    pub bytes_max: u64,
 }
 
 impl QueueHistory {
@@ -70,12 +58,10 @@ impl QueueHistory {
     }
 
     pub fn size(&self) -> HistorySize {
-        let first = self.first();
-        let time = |page: TimedPage<'_>| page.entry(first).map_or(page.time, |it| page.time_of(it));
         HistorySize {
             messages: self.pages.live(),
             bytes: self.bytes(),
-            oldest: self.pages_from(first).next().map(time),
+            oldest: self.aging().oldest_time(),
         }
     }
 
@@ -91,41 +77,20 @@ impl QueueHistory {
         Ok(self.next_from(Position(page.positions.start.0 + earlier as u64)))
     }
 
-    /// The trim that is due, and a page with which it could go further.
-    pub fn due_trim(&self, bounds: HistoryBounds) -> (Option<HistoryTrim>, Option<PageSlot>) {
-        let is_old = |time, position| time < bounds.settled_before && position < bounds.held_from;
-        let first = self.first();
-        // `left` is the size from `below` on. Both begin with the page.
-        let (mut below, mut left, mut wanted) = (Position(0), self.pages.bytes(), None);
-        let mut pages = self.pages_from(first).peekable();
-        for _ in 0..TRIMMED_PAGES_MAX {
-            let Some(page) = pages.next() else { break };
-            let newest = pages.peek().map_or(self.last_time, |next| next.time);
-            let (last, rest) = (Position(page.positions.end.0 - 1), left - page.bytes());
-            if is_old(newest, last) || rest >= bounds.bytes_max {
-                (below, left) = (page.positions.end, rest);
-                continue;
-            }
-            let entries = page.entries.unwrap_or_else(|slot| {
-                let is_large = left.min(self.bytes()) > bounds.bytes_max;
-                let is_due = is_large || is_old(page.time, page.positions.start.max(first));
-                wanted = is_due.then_some(slot);
-                &[]
-            });
-            for (position, entry) in (page.positions.start.0..).map(Position).zip(entries) {
-                let is_due = left > bounds.bytes_max || is_old(page.time_of(*entry), position);
-                if position >= first && !is_due {
-                    break;
-                }
-                (below, left) = (position.next(), left - u64::from(entry.size()));
-            }
-            if below < page.positions.end {
-                break;
-            }
+    pub(super) fn aging(&self) -> AgingIndex<'_> {
+        AgingIndex {
+            pages: &self.pages,
+            store_times: None,
+            last_time: self.last_time,
         }
-        let bytes = self.added_bytes.saturating_sub(left);
-        let trim = (below > first).then_some(HistoryTrim { below, bytes });
-        (trim, wanted)
+    }
+
+    pub(super) fn logged_trim(&self, trim: &DueTrim) -> HistoryTrim {
+        let left = self.aging().bytes() - trim.bytes;
+        HistoryTrim {
+            below: trim.positions.end,
+            bytes: self.added_bytes.saturating_sub(left),
+        }
     }
 
     fn trim(&mut self, trim: HistoryTrim, freed: &mut Vec<PageSlot>) {
@@ -202,6 +167,7 @@ impl ShardState {
             QueueHistoryFact::Trimmed { queue, trim } => {
                 if let Some(history) = self.histories.get_mut(queue) {
                     history.trim(*trim, &mut self.freed);
+                    self.measure_front(PageOwner::History(*queue));
                 }
             }
             QueueHistoryFact::ReplayStarted { number, order } => {

@@ -34,6 +34,8 @@ pub(super) struct PageReconstruction<'a> {
     known: &'a KnownEntries<'a>,
     /// Pages that are not rebuilt yet.
     open: BTreeSet<Position>,
+    /// The owner loses only its oldest messages, and the others must keep their offsets.
+    pub is_aging: bool,
 }
 
 /// Adjacent pages.
@@ -51,6 +53,7 @@ impl<'a> PageReconstruction<'a> {
             damaged: owned,
             known,
             open,
+            is_aging: false,
         }
     }
 
@@ -68,6 +71,8 @@ impl<'a> PageReconstruction<'a> {
                 for (first, entries) in split_by_page(self.pages, &run, &entries) {
                     self.put(first, entries.into());
                 }
+            } else if self.is_aging {
+                self.restore_trimmed(&run);
             }
         }
         let exact = pages - self.open.len() as u64;
@@ -238,6 +243,29 @@ impl<'a> PageReconstruction<'a> {
         (fits && all_live && is_plain).then_some(entries)
     }
 
+    /// Rebuilds the first pages of a partition or stream, whose trimmed messages the log may have lost. The live
+    /// ones are the last that were found.
+    fn restore_trimmed(&mut self, run: &PageRun) {
+        let (front, last) = (run[0], run[run.len() - 1]);
+        let first = self.pages.next_live(Position(0)).unwrap_or(front);
+        let end = self.pages.page_range(last).end;
+        let live: u64 = run.iter().map(|first| self.pages.live_on(*first)).sum();
+        let found = self.found_for(run);
+        let is_known = self.is_known_after(last) && !self.damaged.unreadable;
+        if first < front || first.0 + live != end.0 || (found.len() as u64) < live || !is_known {
+            return;
+        }
+        let found = &found[found.len() - live as usize..];
+        let entries: Vec<IndexEntry> = found.iter().map(|found| found.entry).collect();
+        self.open.retain(|first| !(front..end).contains(first));
+        self.pages.shorten(front, first);
+        let run = [&[first], &run[1..]].concat();
+        for (first, entries) in split_by_page(self.pages, &run, &entries) {
+            self.pages.put_live(first, entries);
+            self.put(first, entries.into());
+        }
+    }
+
     /// Whether the entries before this page are known, so that none of them is among the messages
     /// found.
     fn is_known_before(&self, first: Position) -> bool {
@@ -271,6 +299,7 @@ impl<'a> PageReconstruction<'a> {
             damaged: mut owned,
             open,
             known: _,
+            is_aging: _,
         } = self;
         let runs = runs(pages, &open);
         let (mut redelivered, mut lived) = (0, 0);

@@ -551,3 +551,41 @@ fn pages_of_all_priorities_are_rebuilt() {
     );
     assert_eq!(standing(&state), standing(&expected_state(written())));
 }
+
+#[test]
+fn a_trimmed_page_of_a_partition_keeps_its_offsets_without_its_first_entries() {
+    let address = crate::id::AddressId(1);
+    let partition = PartitionId { address, number: 0 };
+    let heads = [head(Destination::Partition(partition))];
+    for (slots, oldest) in [(&[0][..], 301), (&[0], 200), (&[0, 1], 200)] {
+        let mut state = ShardState::new(ShardId::LOG);
+        for index in 1..=1100 {
+            state.apply(Index(index), TIME, &heads, &[]);
+        }
+        let (file, below) = (spill(&mut state), Position(300));
+        state.apply(
+            Index(1101),
+            TIME,
+            &[],
+            &[Fact::Trimmed { partition, below }],
+        );
+        assert_eq!(state.take_unmeasured(), Some(PageSlot(0)));
+        let mut rebuilding = begin(&state, &file, slots);
+        for index in oldest..=1100 {
+            let heads = vec![(0, heads[0].clone())];
+            state.note_whole(&mut rebuilding, Index(index), TIME, heads, &[]);
+        }
+        let rebuilt = state.rebuild(rebuilding);
+        assert_eq!((rebuilt.exact, rebuilt.lost), (slots.len() as u64, 0));
+        let state = expected_state((state, file));
+        let (pages, _) = state.partition(partition).unwrap();
+        assert_eq!(pages.live(), 800);
+        for offset in 300..1100 {
+            let found = pages.locate(Index(offset + 1), 0);
+            assert_eq!(
+                found,
+                crate::shard_state::MessagePosition::At(Position(offset))
+            );
+        }
+    }
+}

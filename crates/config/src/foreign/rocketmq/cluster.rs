@@ -205,6 +205,8 @@ fn merge(
             }
         }
         shared.keys.extend(own.keys);
+        shared.differences.extend(own.differences);
+        shared.differences.dedup();
         own.users.retain(|user| {
             shared
                 .users

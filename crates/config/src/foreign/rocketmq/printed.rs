@@ -44,6 +44,13 @@ pub fn properties(config: &ServerConfig, part: RocketmqPart) -> String {
     if config.retention.hours > 0 {
         add("fileReservedTime", &config.retention.hours);
     }
+    if config.limits.disk_cleaning_percent > 0 {
+        add("cleanFileForciblyEnable", &true);
+        add(
+            "diskSpaceCleanForciblyRatio",
+            &config.limits.disk_cleaning_percent,
+        );
+    }
     let anonymous = config.access.anonymous_networks.as_ref();
     add(
         "aclEnable",

@@ -54,6 +54,40 @@ fn names(listeners: impl Iterator<Item = (ListenerName, u16)>) -> String {
 }
 
 #[test]
+fn only_its_switch_turns_forced_cleaning_on() {
+    for (conf, percent, differences) in [
+        ("brokerName=a", 0, 1),
+        ("diskSpaceCleanForciblyRatio=70", 0, 1),
+        (
+            "cleanFileForciblyEnable=false\ndiskSpaceCleanForciblyRatio=70",
+            0,
+            0,
+        ),
+        ("cleanFileForciblyEnable=true", 85, 0),
+        (
+            "diskSpaceCleanForciblyRatio=70\ncleanFileForciblyEnable=true",
+            70,
+            0,
+        ),
+        (
+            "cleanFileForciblyEnable=true\ndiskSpaceCleanForciblyRatio=99",
+            85,
+            0,
+        ),
+    ] {
+        assert_eq!(
+            load(conf, "").unwrap().limits.disk_cleaning_percent,
+            percent,
+            "{conf}"
+        );
+        let found = translate_bytes(Path::new("f"), conf.as_bytes()).unwrap();
+        assert_eq!(found.differences.len(), differences, "{conf}");
+    }
+    let refused = load("", "limits.disk_cleaning_percent = 5").unwrap_err();
+    assert!(refused.contains("from 30 to 95"), "{refused}");
+}
+
+#[test]
 fn every_setting_arrives_and_is_printed_under_its_own_name() {
     let config = load(EVERY_KIND, "").unwrap();
     let printed = properties(&config, RocketmqPart::Broker);

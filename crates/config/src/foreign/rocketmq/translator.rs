@@ -20,6 +20,11 @@ use crate::{DelayLevels, ListenerName, ReplicationRole};
 
 pub(super) const ANONYMOUS: &str = "access.anonymous_networks";
 pub(super) const BIND: &str = "listeners.bind_of";
+const CLEANING: &str = "limits.disk_cleaning_percent";
+const CLEANING_SWITCH: &str = "cleanFileForciblyEnable";
+const CLEANING_RATIO: &str = "diskSpaceCleanForciblyRatio";
+/// RocketMQ keeps the ratio within these, and its default is the highest.
+const CLEANING_PERCENTS: RangeInclusive<i64> = 30..=85;
 /// A report shows this much of an unknown key.
 const SHOWN_CHARS_MAX: usize = 64;
 
@@ -27,6 +32,8 @@ const UNREPLICATED: &str = "a single node has no second copy. Masters and slaves
     [cluster] nor standby; for a cluster, `troika import` with the files of all brokers prints the configuration";
 const OPEN: &str = "RocketMQ clients on other machines need no credentials, because the file has no aclEnable=true; \
     [[users]] end that, unless access.anonymous_networks is set: remove it from an imported troika.toml";
+const UNCLEANED: &str = "on a full disk Troika refuses sends, while RocketMQ by default deletes the oldest messages; \
+    for that, set cleanFileForciblyEnable=true or limits.disk_cleaning_percent = 85";
 
 struct BrokerConfTranslator<'a> {
     file: &'a BrokerConfFile,
@@ -79,6 +86,9 @@ pub(super) fn translate(
         });
     }
     let mut found = translator.found;
+    if part == RocketmqPart::Broker && file.value(CLEANING_SWITCH).is_none() {
+        found.differences.push(UNCLEANED);
+    }
     let is_decided = above.has_users || above.has_anonymous.is_some() || above.has_trust;
     if part == RocketmqPart::Broker && !is_decided && !above.is_in_image {
         admit_network(&mut found);
@@ -265,6 +275,17 @@ impl BrokerConfTranslator<'_> {
             "fileReservedTime" => {
                 self.take_nearest("retention.hours", within(0, i32::MAX as u64)?, 1..=i64::MAX)
             }
+            CLEANING_SWITCH if !choice(value)? => self.take(CLEANING, 0),
+            CLEANING_SWITCH => match self.file.value(CLEANING_RATIO) {
+                Some(_) => Taken(CLEANING.into()),
+                None => self.take(CLEANING, *CLEANING_PERCENTS.end()),
+            },
+            CLEANING_RATIO if self.is_on(CLEANING_SWITCH) => {
+                self.take_nearest(CLEANING, within(0, 100)?, CLEANING_PERCENTS)
+            }
+            CLEANING_RATIO => Omitted(format!(
+                "a full disk refuses sends; to delete the oldest messages instead, set {CLEANING_SWITCH}=true"
+            )),
             "initAuthenticationUser" => self.first_user(value)?,
             "authenticationProvider"
             | "authenticationMetadataProvider"

@@ -4,14 +4,15 @@
 //! - Offsets have no gaps, and their messages do not change.
 //! - A filter skips no message that it matches.
 //! - A sequence is the id of the publisher's last stored entry.
-//! - Retention removes only whole pages at the start, and leaves one.
+//! - Retention removes only messages at the start, and leaves the size limit.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::super::failure::{SimFailure, SimResult, ensure};
 
-const PAGE_MESSAGES: u64 = 512;
+/// The limit is 4000 bytes, and no message takes more than 80 with its envelope.
+const KEPT_MESSAGES_MIN: u64 = 50;
 
 /// A message or a batch. Its index is its publishing id.
 pub(in crate::testing::simulation) struct JudgedEntry {
@@ -132,8 +133,7 @@ impl StreamJudge {
     pub fn check_end(&self, kept: Range<u64>) -> SimResult {
         let is_trimmed = kept.start > 0;
         ensure(
-            kept.start.is_multiple_of(PAGE_MESSAGES)
-                && (!is_trimmed || kept.end - kept.start >= PAGE_MESSAGES),
+            !is_trimmed || kept.end - kept.start >= KEPT_MESSAGES_MIN,
             || format!("retention has left {kept:?}"),
         )?;
         // The publishers with an entry that retention has left. All their later ones must be there.
@@ -169,7 +169,7 @@ fn each_violation_in_a_stream_is_found() {
         (|it| it.message_read(2, 1, 0), "at 2, and 0 at 0"),
         (|it| it.check_end(0..2), "0 is lost"),
         (|it| it.check_end(0..3), "1 is lost"),
-        (|it| it.check_end(512..600), "retention"),
+        (|it| it.check_end(560..600), "retention"),
         (|it| it.answered(0, false), "refused and stored"),
         (|it| it.sequence_read(0, it.last_stored(0), 0), "sequence"),
         (
