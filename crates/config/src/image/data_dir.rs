@@ -233,7 +233,7 @@ impl DataPlaces<'_> {
         let (specific, vague) = dirs.split_at(specific);
         let mut ranked = specific.iter().chain([&own]).chain(vague);
         if let Some(lasting) = ranked.find(|dir| self.mounts.kind_of(dir) == MountKind::Lasting) {
-            return lasting.clone();
+            return self.inner_dir(lasting).unwrap_or_else(|| lasting.clone());
         }
         let mounted = self.mounts.folders();
         let is_mounted = |dir: &&PathBuf| {
@@ -252,9 +252,35 @@ impl DataPlaces<'_> {
         found.or(configured).unwrap_or_else(|| self.own_dir())
     }
 
+    /// The directory on the innermost volume for RabbitMQ's data, if `dir` is beside that volume. RabbitMQ's cluster
+    /// operator mounts its claim inside an `emptyDir`, and the mount table does not always tell the two apart.
+    fn inner_dir(&self, dir: &Path) -> Option<PathBuf> {
+        let outer = dir
+            .parent()
+            .filter(|outer| self.substitute_in(outer) == dir)?;
+        if self.is_chosen || dir == self.own {
+            return None;
+        }
+        let inner = self.mounts.folders().into_iter().filter(|point| {
+            *point != outer
+                && point.starts_with(outer)
+                && (point.ends_with("mnesia") || is_of_node(point))
+                && self.mounts.kind_of(point) == MountKind::Lasting
+        });
+        Some(self.substitute_in(inner.max_by_key(|point| point.components().count())?))
+    }
+
     fn loss(&self, data_dir: &Path, dirs: &[PathBuf]) -> Option<String> {
         let place = match self.mounts.kind_of(data_dir) {
-            MountKind::Lasting | MountKind::ReadOnly => return None,
+            MountKind::ReadOnly => return None,
+            MountKind::Lasting => {
+                return Some(format!(
+                    "the data directory {} is outside the volume for RabbitMQ's data, and may end with the pod or \
+                     container; stop the server, and move its files to {}",
+                    data_dir.display(),
+                    self.inner_dir(data_dir)?.display()
+                ));
+            }
             MountKind::Anonymous => "on no volume but an anonymous one",
             MountKind::Temporary => "on no volume",
         };

@@ -76,8 +76,21 @@ fn new_data_goes_to_the_mounted_volume() {
     for (mounts, folder) in [
         (
             "var/lib/rabbitmq/mnesia var/lib/rabbitmq",
+            "var/lib/rabbitmq/mnesia",
+        ),
+        (
+            "var/lib/rabbitmq:pod var/lib/rabbitmq/mnesia",
+            "var/lib/rabbitmq/mnesia",
+        ),
+        (
+            "var/lib/rabbitmq var/lib/rabbitmq/mnesia:anonymous",
             "var/lib/rabbitmq",
         ),
+        (
+            "var/lib/rabbitmq var/lib/rabbitmq/mnesia var/lib/rabbitmq/mnesia/rabbit@a",
+            "var/lib/rabbitmq/mnesia/rabbit@a",
+        ),
+        ("bitnami bitnami/rabbitmq/mnesia", "bitnami/rabbitmq/mnesia"),
         ("var/lib/rabbitmq/mnesia", "var/lib/rabbitmq/mnesia"),
         (
             "var/lib/rabbitmq/mnesia/rabbit@a",
@@ -174,6 +187,22 @@ fn existing_data_is_found_and_other_data_is_named() {
     assert_eq!(data.unused.len(), parts.len(), "{:?}", data.unused);
     for (line, part) in data.unused.iter().zip(parts) {
         assert!(line.contains(part), "{line}");
+    }
+}
+
+#[test]
+fn data_beside_an_inner_volume_is_used_and_reported_until_it_is_moved() {
+    let (outer, inner) = ("var/lib/rabbitmq/troika", "var/lib/rabbitmq/mnesia/troika");
+    for kind in ["", ":pod"] {
+        let container = TestContainer::new();
+        let mounts = format!("var/lib/rabbitmq{kind} var/lib/rabbitmq/mnesia");
+        container.write(&format!("{outer}/node"), "");
+        let (dir, data) = container.choose(&mounts, |_| {});
+        assert_eq!(dir, outer);
+        assert!(data.loss.unwrap().ends_with(inner));
+        fs::rename(container.path(outer), container.path(inner)).unwrap();
+        let (dir, data) = container.choose(&mounts, |_| {});
+        assert_eq!((&*dir, data.loss, data.unused), (inner, None, Vec::new()));
     }
 }
 
