@@ -18,8 +18,8 @@ def prepare(s, base, **options):
     return channel, queue
 
 
-def set_policy(s, name, pattern, definition, *options, command="set_policy"):
-    s.rabbitmqctl(command, s.name(name), f"^{pattern}$", json.dumps(definition), *options)
+def set_policy(s, name, pattern, definition, *options, command="set_policy", warning=None):
+    s.rabbitmqctl(command, s.name(name), f"^{pattern}$", json.dumps(definition), *options, warning=warning)
 
 
 def publish(channel, queue, *bodies):
@@ -82,7 +82,9 @@ def operator(s):
     refuses(s, channel, queue, b"2")
     s.rabbitmqctl("clear_operator_policy", s.name("narrow"))
     publish(channel, queue, b"3")
-    set_policy(s, "higher", queue, {"max-length": 2, **refusing}, "--priority", "1")
+    warning = f'policy "{s.name("higher")}" replaces policy "{s.name("wide")}" for queue "{queue}"'
+    warning += "; this sets max-length"
+    set_policy(s, "higher", queue, {"max-length": 2, **refusing}, "--priority", "1", warning=warning)
     refuses(s, channel, queue, b"4")
     for name in ("wide", "higher"):
         s.rabbitmqctl("clear_policy", s.name(name))

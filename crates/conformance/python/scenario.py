@@ -47,10 +47,11 @@ class Scenario:
         print("OPERATE", *words, flush=True)
         self.equal("DONE", sys.stdin.readline().strip(), "the harness's answer")
 
-    def rabbitmqctl(self, *words):
+    def rabbitmqctl(self, *words, warning=None):
         """Runs the server's `rabbitmqctl`, and returns what it prints."""
         done = subprocess.run([self.args["troikactl"], "--quiet", *words], capture_output=True, text=True)
-        self.equal((0, ""), (done.returncode, done.stderr), f"rabbitmqctl {words[0]}")
+        expected = f"Warning: {warning}\n" if warning else ""
+        self.equal((0, expected), (done.returncode, done.stderr), f"rabbitmqctl {words[0]}")
         return done.stdout
 
     def ok(self, what):

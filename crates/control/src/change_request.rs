@@ -96,7 +96,7 @@ impl ControlState {
                 vhost,
                 operator,
                 name,
-            } => policies::delete(handle, vhost, policies::layer(*operator), name).map(done),
+            } => policies::delete(handle, vhost, policies::layer(*operator), name).map(warned),
             ChangeRequest::AddUser(change) => {
                 users::add_user(handle, change).map(|()| of_tags(change))
             }

@@ -65,6 +65,7 @@ pub mod operations;
 pub(crate) mod page;
 pub(crate) mod parameters;
 mod policies;
+mod policy_overlaps;
 mod policy_preview;
 mod policy_rights;
 pub mod queries;

@@ -12,6 +12,7 @@ use server::stored_policy::StoredPolicy;
 
 use super::changes::change_in;
 use super::lists::scope;
+use super::policy_overlaps::overlap_warnings;
 use super::policy_preview::{history_warnings, preview_change};
 use crate::author::AuthorRights;
 use crate::error::ControlError;
@@ -24,7 +25,7 @@ pub(super) fn layer(is_operator: bool) -> PolicyLayer {
     }
 }
 
-/// Returns a warning for keys without effect.
+/// Returns warnings for keys without effect, and for overlaps with other policies.
 pub(super) fn set(
     handle: &ControlHandle,
     vhost: &str,
@@ -51,8 +52,10 @@ pub(super) fn set(
         .history_ms
         .or(spec.options.history_bytes_max)
         .is_some();
-    change_in(handle, scope.namespace(), TopologyChange::SetPolicy(spec))?;
+    let change = TopologyChange::SetPolicy(spec);
     let mut warnings = warnings(&policy.definition);
+    warnings.extend(overlap_warnings(scope, layer, &policy.name, &change));
+    change_in(handle, scope.namespace(), change)?;
     if has_history || scope.queues().any(|queue| queue.spec.keeps_history()) {
         let changed = handle.ask(TakeTopology)?;
         let options = scope.queues().filter_map(|before| {
@@ -88,21 +91,28 @@ fn to_spec(
     policy.to_spec(layer).map_err(ControlError::Invalid)
 }
 
+/// Returns warnings for the policies that apply instead.
 pub(super) fn delete(
     handle: &ControlHandle,
     vhost: &str,
     layer: PolicyLayer,
     name: &str,
-) -> Result<(), ControlError> {
+) -> Result<Vec<String>, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let namespace = scope(&topology, vhost)?.namespace();
+    let scope = scope(&topology, vhost)?;
     let change = TopologyChange::DeletePolicy {
         layer,
         name: name.into(),
     };
-    match change_in(handle, namespace, change)? {
+    let warnings = overlap_warnings(scope, layer, name, &change);
+    match change_in(handle, scope.namespace(), change)? {
         CommandAnswer::Topology(TopologyAnswer::Deleted { existed: false }) => Err(no_policy(name)),
-        _ => Ok(()),
+        _ => {
+            for warning in &warnings {
+                tracing::warn!(vhost, name, "policy: {warning}");
+            }
+            Ok(warnings)
+        }
     }
 }
 

@@ -15,6 +15,7 @@ use broker::topology::{
 use server::mailbox::ControlHandle;
 
 use super::messages::dead_letter_path::{DeadEnd, DeadEnds};
+use super::policy_overlaps::overlap_warnings;
 use super::queries::{MEASURED_MAX, MeasureQueues, ReportQueues, SLICE_MAX};
 use crate::error::ControlError;
 
@@ -30,6 +31,7 @@ pub(super) fn preview_change(
     change: &TopologyChange,
 ) -> Result<PolicyPreview, ControlError> {
     let plan = topology.scope(namespace).plan(change)?;
+    let mut warnings = overlap_warnings(topology.scope(namespace), layer, name, change);
     plan.facts.iter().for_each(|fact| topology.apply(fact));
     let scope = topology.scope(namespace);
     let policy_of = |applied: Option<&AppliedPolicies>| {
@@ -61,6 +63,8 @@ pub(super) fn preview_change(
         let next = policy_of(then.as_ref().map(|policies| &policies.applied));
         exchanges.add(&spec.name, present, next);
     }
+    let options = changed.iter().map(|(queue, options)| (*queue, options));
+    warnings.extend(history_warnings(options, "would be"));
     let mut ends = DeadEnds::new(&topology);
     Ok(PolicyPreview {
         queues: queues.gained,
@@ -76,10 +80,7 @@ pub(super) fn preview_change(
         excess: count_excess(handle, &changed, &mut ends)?,
         dead_ends: dead_ends(&changed, &mut ends),
         expiring: find_expiring(handle, &changed)?,
-        warnings: history_warnings(
-            changed.iter().map(|(queue, options)| (*queue, options)),
-            "would be",
-        ),
+        warnings,
     })
 }
 

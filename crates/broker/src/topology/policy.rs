@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::TopologyScope;
 use super::deduplication::DeduplicationSpec;
 use super::options::UnknownOption;
+use super::policy_index::Policy;
 use super::queue_options::{
     DeadLetter, DeadLetterStrategy, Overflow, QueueOptions, QueueType, RetryDelay,
 };
@@ -50,6 +51,10 @@ impl PolicySpec {
             arguments: Arc::default(),
             unknown_options: Box::default(),
         }
+    }
+
+    fn is_for_queues_of(&self, queue_type: QueueType) -> bool {
+        self.targets.queues && !self.excluded.contains(&queue_type)
     }
 }
 
@@ -286,6 +291,21 @@ impl TopologyScope<'_> {
         self.match_address(name, &mut 0)
     }
 
+    /// Whether a policy matches the type and the name of a queue, whatever its priority.
+    pub fn policy_matches_queue(&self, policy: &Policy, spec: &QueueSpec) -> bool {
+        policy.spec.is_for_queues_of(spec.queue_type) && self.policy_matches(policy, &spec.name)
+    }
+
+    /// Whether a policy matches an address, whatever its priority.
+    pub fn policy_matches_address(&self, policy: &Policy, name: &str) -> bool {
+        policy.spec.targets.addresses && self.policy_matches(policy, name)
+    }
+
+    fn policy_matches(&self, policy: &Policy, name: &str) -> bool {
+        name.starts_with(&*policy.prefix)
+            && policy.matches(name, &mut 0, self.topology().exhaustions())
+    }
+
     /// Adds the steps of the patterns to `steps`.
     pub(super) fn match_queue(
         &self,
@@ -295,9 +315,7 @@ impl TopologyScope<'_> {
         if spec.name.is_empty() || spec.for_replies {
             return None;
         }
-        let is_target = |policy: &PolicySpec| {
-            policy.targets.queues && !policy.excluded.contains(&spec.queue_type)
-        };
+        let is_target = |policy: &PolicySpec| policy.is_for_queues_of(spec.queue_type);
         MatchingPolicies::find(*self, is_target, &spec.name, steps).merge_queue(spec)
     }
 

@@ -120,6 +120,70 @@ fn dead_letters_that_match_no_binding_are_counted() {
 }
 
 #[test]
+fn a_change_of_a_policy_names_its_overlaps_with_others() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, _) = start(dir);
+    for words in [
+        "queue declare jobs",
+        "queue declare jobs2",
+        "exchange declare x --type topic",
+    ] {
+        done(dir, words);
+    }
+    for (words, expected) in [
+        (
+            r#"set dlx ^jobs {"dead-letter-exchange":"x","max-length":9}"#,
+            "",
+        ),
+        (r#"set other ^other {"max-length":1}"#, ""),
+        (
+            r#"set streams ^jobs {"max-length-bytes":9} --apply-to streams"#,
+            "",
+        ),
+        (
+            r#"set brief ^jobs$ {"message-ttl":9,"max-length":9}"#,
+            r#"policy "brief" replaces policy "dlx" for queue "jobs"; this removes dead-letter-exchange; this sets message-ttl"#,
+        ),
+        (
+            "delete brief",
+            r#"policy "dlx" replaces policy "brief" for queue "jobs"; this removes message-ttl; this sets dead-letter-exchange"#,
+        ),
+        (
+            r#"set late ^jobs {"message-ttl":9}"#,
+            r#"policy "late" has no effect on queue "jobs" and 1 more: policy "dlx" has the same priority and sorts first"#,
+        ),
+        ("delete late", ""),
+        (r#"set keep ^jobs$ {"history":"1h"} --operator"#, ""),
+        (
+            r#"set keep ^jobs$ {"history":"1h","max-length":10} --operator"#,
+            r#"for queue "jobs", policy "dlx" prevails with its max-length"#,
+        ),
+        (
+            r#"set high ^x$ {"alternate-exchange":"a"} --priority 2"#,
+            "",
+        ),
+        (
+            r#"set low ^x$ {"alternate-exchange":"b"} --priority 1"#,
+            r#"policy "low" has no effect on exchange "x": policy "high" has the higher priority 2"#,
+        ),
+        (
+            r#"set high ^x$ {"alternate-exchange":"a"} --priority 0"#,
+            r#"policy "low" replaces policy "high" for exchange "x"; this sets alternate-exchange"#,
+        ),
+    ] {
+        for option in [" --dry-run", ""] {
+            let said = warnings(dir, &format!("policy {words}{option}"));
+            let said = said
+                .split_once("warning: ")
+                .map_or("", |(_, text)| text.trim_end());
+            assert_eq!(said, expected, "{words}{option}");
+        }
+    }
+    server.process.end();
+}
+
+#[test]
 fn a_preview_names_displaced_policies_and_dead_letters_without_a_queue() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
