@@ -388,7 +388,8 @@ impl Shard {
         head.summary.flags.has(EntryFlags::PERSISTENT)
             || destinations.any(|destination| match destination {
                 Destination::Queue(queue) => {
-                    self.state.is_stream(*queue) || self.state.is_in_intake(*queue)
+                    self.has_log()
+                        && (self.state.syncs_all(*queue) || self.state.is_in_intake(*queue))
                 }
                 Destination::Partition(_) | Destination::Timer(_) => true,
             })

@@ -124,11 +124,16 @@ pub(super) struct EnforcedOptions {
     /// Present if and only if the queue is a stream.
     retention: Option<Box<Retention>>,
     keeps_history: bool,
+    syncs_all: bool,
 }
 
 impl EnforcedOptions {
     pub fn of(spec: &QueueSpec) -> EnforcedOptions {
         let options = &*spec.enforced_options();
+        let syncs_all = match spec.queue_type {
+            QueueType::Classic => false,
+            QueueType::Quorum | QueueType::Stream => true,
+        };
         if spec.queue_type == QueueType::Stream {
             return EnforcedOptions {
                 retention: Some(Box::new(Retention {
@@ -136,6 +141,7 @@ impl EnforcedOptions {
                     bytes_max: options.body_bytes_max,
                 })),
                 is_single_active: options.single_active_consumer,
+                syncs_all,
                 ..EnforcedOptions::default()
             };
         }
@@ -149,6 +155,7 @@ impl EnforcedOptions {
             length_limits: LengthLimits::of(options).map(Box::new),
             retention: None,
             keeps_history: spec.keeps_history(),
+            syncs_all,
         }
     }
 
@@ -238,6 +245,11 @@ impl ShardState {
         let refuses = |queue: &QueueState| queue.length_limits().is_some_and(LengthLimits::refuses);
         let queues = self.queues.iter();
         queues.filter_map(move |(id, queue)| refuses(queue).then_some(*id))
+    }
+
+    /// Whether the queue syncs a message before its confirm even if the message is not persistent.
+    pub fn syncs_all(&self, queue: QueueId) -> bool {
+        self.queue(queue).is_some_and(|it| it.options.syncs_all)
     }
 
     pub fn is_stream(&self, queue: QueueId) -> bool {

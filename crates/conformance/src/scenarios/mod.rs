@@ -527,6 +527,11 @@ fn by_subject() -> Vec<Case> {
     cross_protocol::matrix(&mut cases);
     cross_protocol::counters(&mut cases);
     cases.push(plain(ProgramLanguage::Python, "timelines"));
+    cases.push(Case {
+        name: "never_lose destinations".into(),
+        setup: ServerSetup::Forgetful,
+        ..plain(ProgramLanguage::Python, "confirmed_destinations")
+    });
     for (label, what, machine, environment) in [
         (
             "full disk",
