@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use amqp10::MIN_MAX_FRAME_SIZE;
+use amqp10::{MIN_MAX_FRAME_SIZE, condition};
 use broker::counters::ClientCounters;
 use broker::id::{ConsumerId, Millis, NamespaceId, SessionId, Token};
 use broker::map::IdMap;
@@ -46,6 +46,8 @@ pub(crate) struct Amqp10ClientState {
     pub jms: JmsClient,
     /// Closes the connection after the current frame or event.
     pub failure: Option<Amqp10Error>,
+    /// The connection ends for a stop or a drain.
+    pub is_dismissed: bool,
 }
 
 impl Amqp10ClientState {
@@ -76,7 +78,17 @@ impl Amqp10ClientState {
             renewal: None,
             jms: JmsClient::new(namespace),
             failure: None,
+            is_dismissed: false,
         }
+    }
+
+    /// Closes the connection for a stop or a drain.
+    pub fn dismiss(&mut self, reason: &str) {
+        self.is_dismissed = true;
+        self.fail(Amqp10Error::new(
+            condition::CONNECTION_FORCED,
+            reason.to_owned(),
+        ));
     }
 
     /// Empty before the login.

@@ -279,7 +279,13 @@ impl Frontend for Amqp10Frontend {
         }
     }
 
+    fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.with(session, cx, |_, scope| scope.client.dismiss(reason));
+    }
+
     fn stopping(&mut self, cx: &mut Context<'_>) {
-        self.disconnect_all(cx, |_| Some("the broker is stopping".to_owned()));
+        self.with_each(cx, |_, scope| {
+            scope.client.dismiss("the broker is stopping")
+        });
     }
 }

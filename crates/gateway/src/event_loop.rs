@@ -31,7 +31,7 @@ mod recording;
 
 use std::collections::BTreeSet;
 
-use broker::command_batch::CommandBatch;
+use broker::command_batch::{Command, CommandBatch};
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
 use broker::exhaustion::FilterSteps;
@@ -505,8 +505,19 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.with_context(|_, cx| cx.new_consumer())
     }
 
-    /// Informs the front ends that the server stops.
+    /// Closes a connection because its node is drained or stops. That costs no more than a crash: see
+    /// [`Command::Dismiss`].
+    pub fn dismiss(&mut self, session: SessionId, reason: &str) {
+        self.commands.push(session, Command::Dismiss);
+        self.with_frontend(session, |frontend, cx| {
+            frontend.dismiss(session, reason, cx)
+        });
+    }
+
+    /// Informs the broker and the front ends that the server stops.
     pub fn stopping(&mut self) {
+        self.commands
+            .push(SessionId::default(), Command::DismissAll);
         self.for_each_frontend(|frontend, cx| frontend.stopping(cx));
     }
 

@@ -566,6 +566,11 @@ pub trait Frontend: OperatedFrontend {
 
     fn memory_measured(&mut self, _memory: ProcessMemory) {}
 
+    /// Closes a connection because its node is drained or stops. Its unsettled deliveries must only be released.
+    fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.disconnect(session, reason, cx);
+    }
+
     /// The server stops: peers are notified if the protocol allows it. Each connection is closed
     /// once its output is sent, and then gets `closed`.
     fn stopping(&mut self, _cx: &mut Context<'_>) {}

@@ -621,6 +621,12 @@ impl GatewayHarness {
         self.run();
     }
 
+    /// Closes a connection as a drain of its node does.
+    pub fn dismiss(&mut self, session: SessionId) {
+        self.event_loop.dismiss(session, "maintenance");
+        self.run();
+    }
+
     /// From now on, input is read and the log is synced only by [`GatewayHarness::read_turn`] and
     /// [`GatewayHarness::sync`].
     pub fn use_sockets(&mut self) {

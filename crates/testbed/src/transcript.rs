@@ -228,6 +228,7 @@ impl Conversation {
                 }))
             }
             "stop" => world.stop(),
+            "dismiss" => world.dismiss(self.clients[words.word()].client.session()),
             // Must precede the first client.
             "amqp-settings" => {
                 *world = GatewayHarness::new(frontends_with(transcript_amqp::settings(words)));

@@ -311,6 +311,11 @@ pub enum Command {
     /// Stops deliveries to this session until `Resume`.
     Pause,
     Resume,
+    /// The server is about to end this session for a drain. From now on, its releases count no failed
+    /// attempts, and its end deletes nothing durable. Not answered.
+    Dismiss,
+    /// Dismisses every session of this lead, because the server stops. Not answered.
+    DismissAll,
     /// Ends the session: detaches its consumers, deletes its exclusive queues and releases its
     /// unsettled deliveries. A front end that wants these attempts counted must settle the
     /// deliveries first. Answered when all this is durable, which can take a while for many

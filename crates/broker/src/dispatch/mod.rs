@@ -25,6 +25,7 @@ mod consumers;
 mod delivery_marks;
 mod delivery_step;
 mod demand;
+mod dismissals;
 mod drains;
 mod expiry_sweep;
 mod filters;
@@ -67,6 +68,7 @@ use consumers::{ConsumerTable, SessionDispatch};
 use delivery_marks::DeliveryMarks;
 use delivery_step::{DELIVERED_BYTES_MAX, fresh_bytes_max};
 pub(crate) use demand::DemandWatch;
+use dismissals::Dismissals;
 use expiry_sweep::ExpirySweep;
 pub(crate) use filters::FilterEvaluator;
 use group_leases::GroupLeases;
@@ -99,6 +101,7 @@ pub struct Dispatch {
     queues: IdMap<QueueId, Box<QueueDispatch>>,
     consumers: ConsumerTable,
     sessions: IdMap<SessionId, SessionDispatch>,
+    pub(crate) dismissals: Dismissals,
     /// Queues that may have a message to deliver.
     dirty: VecDeque<QueueId>,
     /// Queues that wait for a record or a page.
@@ -147,6 +150,7 @@ impl Dispatch {
             queues: IdMap::default(),
             consumers: IdMap::default(),
             sessions: IdMap::default(),
+            dismissals: Dismissals::default(),
             dirty: VecDeque::new(),
             stalled: Vec::new(),
             waiting: VecDeque::new(),

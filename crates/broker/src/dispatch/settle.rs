@@ -61,10 +61,14 @@ impl Dispatch {
             | DeliveryOutcome::ReleaseFailed
             | DeliveryOutcome::ReleaseCounted
             | DeliveryOutcome::ReleaseUntouched => {
+                let uncounted = &DeliveryOutcome::ReleaseUntouched;
+                let is_excused = outcome != uncounted && self.dismissals.contains(session);
+                let outcome = if is_excused { uncounted } else { outcome };
                 for position in positions {
                     if let Some(Settleable::Leased { redelivered }) =
                         self.settleable(session, queue, *position, shard_state)
                     {
+                        let redelivered = redelivered || is_excused;
                         self.return_delivery(queue, *position, outcome, redelivered, shard_state);
                     } else {
                         self.release_prepared(session, queue, *position);

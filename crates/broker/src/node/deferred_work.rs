@@ -182,12 +182,16 @@ impl Node {
         }
     }
 
-    /// Whether a command must wait for a settlement of its session. Publishes, `Pause` and `Resume`
-    /// never wait.
+    /// Whether a command must wait for a settlement of its session. Publishes, `Pause`, `Resume`
+    /// and dismissals never wait.
     pub(super) fn must_wait(&self, session: SessionId, command: &Command) -> bool {
         !matches!(
             command,
-            Command::Publish { .. } | Command::Pause | Command::Resume
+            Command::Publish { .. }
+                | Command::Pause
+                | Command::Resume
+                | Command::Dismiss
+                | Command::DismissAll
         ) && self.deferred_work.deferred_commands.contains_key(&session)
             && !matches!(command, Command::Stream(it) if matches!(**it, StreamCommand::Append(_)))
     }
@@ -422,15 +426,20 @@ impl Node {
                 session,
                 at_most: OWNED_MAX,
             };
-            // Ending a session is never refused.
-            let _ = self.change(NamespaceId::DEFAULT, &change, context);
+            self.delete_left_by(session, NamespaceId::DEFAULT, &change, context);
             has_more = self.planned.owned_by(session).next().is_some();
         }
         if has_more {
             self.deferred_work
                 .waiting
                 .push_back(DeferredJob::End(session, token));
-        } else if let Some(token) = token {
+            return;
+        }
+        self.shards[ShardId::LOG]
+            .dispatch
+            .dismissals
+            .session_ended(session);
+        if let Some(token) = token {
             self.barrier_after_removals(session, token, context);
         }
     }
@@ -459,6 +468,7 @@ impl Node {
     fn delete_unused(&mut self, id: QueueId, session: SessionId, context: &mut BatchContext<'_>) {
         let queue = self.planned.queue_by_id(id);
         if queue.is_some_and(|queue| queue.spec.ends_with_consumers())
+            && !self.spares(id, session)
             && self.is_forwarding_from(id)
         {
             let next = AfterRemovals::DeleteUnused(id);
@@ -479,14 +489,18 @@ impl Node {
         };
         let shard = self.shard(id);
         let status = shard.dispatch.status(id, &shard.state);
-        if !queue.spec.ends_with_consumers() {
+        if !queue.spec.ends_with_consumers() || self.spares(id, session) {
             self.watch_idle(id, context.now);
         } else if status.is_none_or(|status| status.consumers == 0) {
             self.deferred_work.spent += DELETE_COST;
             self.report_auto_delete(id, session, context);
             let (namespace, name) = (queue.spec.namespace, queue.spec.name.clone());
-            // Cannot be refused: the queue exists and the deletion has no condition.
-            let _ = self.change(namespace, &TopologyChange::DeleteQueue { name }, context);
+            self.delete_left_by(
+                session,
+                namespace,
+                &TopologyChange::DeleteQueue { name },
+                context,
+            );
         }
     }
 

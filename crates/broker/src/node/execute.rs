@@ -126,6 +126,8 @@ impl Node {
             CountDrop(reason) => self.count_drops(reason, 1),
             Pause => self.in_all_shards(|it, _| it.pause_session(session)),
             Resume => self.in_all_shards(|it, state| it.resume_session(session, state)),
+            Dismiss => self.dismiss(session),
+            DismissAll => self.in_log_shard(|it, _| it.dismissals.add_all()),
             End { token } => {
                 if self.recorder.is_on() {
                     self.record_end(session);

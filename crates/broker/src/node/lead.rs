@@ -98,6 +98,7 @@ impl Node {
         self.restore_retained();
         self.restore_replays(now);
         self.delete_outlived_queues();
+        self.delete_outlived_addresses();
         let closed: Vec<_> = self.planned.closed_namespaces().collect();
         for namespace in closed {
             self.empty_namespace(namespace);

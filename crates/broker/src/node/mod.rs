@@ -27,6 +27,7 @@
 //! forward) is settled and stored in a log entry after that of the transaction. After a crash
 //! between the two, the message is redelivered; the commit was not answered in this case.
 
+mod auto_delete;
 mod batch_context;
 mod bookmark;
 mod branches;
@@ -102,7 +103,8 @@ use crate::dispatch::{PendingLoads, Reads, Removal};
 use crate::drops::DropReason;
 use crate::event::{Effects, Event, OrphanedMessages, Records};
 use crate::id::{
-    Durability, Index, MessageRef, Millis, NamespaceId, QueueId, SessionId, ShardId, Token,
+    AddressId, Durability, Index, MessageRef, Millis, NamespaceId, QueueId, SessionId, ShardId,
+    Token,
 };
 use crate::per_shard::PerShard;
 use crate::schedule::JobGuard;
@@ -213,6 +215,8 @@ pub struct Node {
     latest_route: Route,
     /// The version of `planned` in which the targets of routing rules were last looked for.
     targets_checked: u64,
+    /// The last address that this lead has deleted at its beginning.
+    last_outlived: Option<AddressId>,
     page_cache: PageCache,
     /// When to check whether a queue has reached its idle limit.
     idle: BTreeSet<(Millis, QueueId)>,
@@ -302,6 +306,7 @@ impl Node {
             next_partition: 0,
             latest_route: Route::default(),
             targets_checked: 0,
+            last_outlived: None,
             page_cache: PageCache::default(),
             idle: BTreeSet::new(),
             idle_at: BTreeMap::new(),
@@ -328,7 +333,7 @@ impl Node {
     }
 
     /// The node is a member of a cluster, where the end of a lead must not lose what applications share.
-    /// From now on only objects with an owner, and non-durable auto-delete ones, are volatile, and every
+    /// From now on only objects with an owner, and non-durable auto-delete queues, are volatile, and every
     /// log entry waits for its commit.
     pub fn set_replicated(&mut self) {
         self.planned.set_replicated();

@@ -1,11 +1,12 @@
 //! Which queues, addresses and bindings are logged.
 //!
 //! A single node logs what is declared as durable. In a cluster the end of a lead must not lose what
-//! applications share, so only objects with an owner and non-durable auto-delete ones are volatile. The
-//! others are logged, but shown and compared as declared.
+//! applications share, so only objects with an owner and non-durable auto-delete queues are volatile. The
+//! others are logged, but shown and compared as declared. That includes auto-delete addresses: a logged
+//! queue may be bound to one at any time, and must keep that binding.
 
 use super::spec::{AddressSpec, BindingTarget, QueueSpec};
-use super::{Binding, Topology};
+use super::{Address, Binding, Topology};
 use crate::id::{AddressId, Durability, SessionId};
 
 /// The durability that a new queue or address gets.
@@ -25,16 +26,30 @@ impl Topology {
         self.is_replicated
     }
 
-    pub(super) fn grant(
+    pub(super) fn grant_queue(&self, spec: &QueueSpec) -> DurabilityGrant {
+        self.grant(spec.durability, spec.owner, spec.auto_delete)
+    }
+
+    pub(super) fn grant_address(&self, spec: &AddressSpec) -> DurabilityGrant {
+        self.grant(spec.durability, spec.owner, false)
+    }
+
+    /// The auto-delete addresses that are logged only for the sake of their bindings, and have none.
+    pub(crate) fn outlived_addresses(&self) -> impl Iterator<Item = &Address> {
+        let addresses = self.addresses.values().map(|address| &**address);
+        addresses.filter(|it| it.spec.granted_durable && it.spec.auto_delete && !self.is_bound(it))
+    }
+
+    fn grant(
         &self,
         requested: Durability,
         owner: Option<SessionId>,
-        auto_delete: bool,
+        ends_with_consumers: bool,
     ) -> DurabilityGrant {
         let (durability, exceeds_request) = match (owner, requested) {
             // An object with an owner is deleted with its session.
             (Some(_), _) => (Durability::Volatile, false),
-            (None, Durability::Volatile) if self.is_replicated && !auto_delete => {
+            (None, Durability::Volatile) if self.is_replicated && !ends_with_consumers => {
                 (Durability::Durable, true)
             }
             (None, requested) => (requested, false),

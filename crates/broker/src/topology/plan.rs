@@ -178,9 +178,7 @@ impl TopologyScope<'_> {
     }
 
     fn plan_declare_queue(&self, spec: &QueueSpec) -> Result<TopologyPlan, Refusal> {
-        let grant = self
-            .topology
-            .grant(spec.durability, spec.owner, spec.auto_delete);
+        let grant = self.topology.grant_queue(spec);
         let spec = QueueSpec {
             namespace: self.namespace(),
             durability: grant.durability,

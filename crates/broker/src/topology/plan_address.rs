@@ -23,9 +23,7 @@ impl TopologyScope<'_> {
         assert_eq!(spec.router == Router::RecentHistory, spec.history.is_some());
         assert!(spec.router != Router::Deduplicating || spec.deduplication.is_some());
         refuse_default(&spec.name)?;
-        let grant = self
-            .topology
-            .grant(spec.durability, spec.owner, spec.auto_delete);
+        let grant = self.topology.grant_address(spec);
         let spec = AddressSpec {
             namespace: self.namespace(),
             durability: grant.durability,

@@ -140,6 +140,10 @@ impl Amqp10Session {
                 self.stale_credit.push(handle);
             }
         }
+        // A default outcome can remove the messages, which a crash would have kept.
+        if outcome.is_none() && scope.client.is_dismissed {
+            return scope.settle(queue, Positions::Many(positions), DeliveryOutcome::Release);
+        }
         let mut outcome = link
             .node
             .outcome(outcome.unwrap_or(&link.default_outcome), queue, scope);

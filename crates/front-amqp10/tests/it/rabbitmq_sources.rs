@@ -412,3 +412,47 @@ fn a_client_of_amqp_0_9_1_gets_a_direct_reply() {
     );
     assert!(requester.receive(node).concat().contains("answer"));
 }
+
+#[test]
+fn a_quorum_queue_or_stream_accepts_a_message_without_a_header_after_its_sync() {
+    for queue_type in ["quorum", "stream"] {
+        let node = &mut filled(queue_type);
+        let mut peer = Amqp10Peer::open(node);
+        peer.attach(node, sender(0, "/queues/f"));
+        let mut payload = Vec::new();
+        write_section(descriptor::DATA, Value::Binary(b"a"), &mut payload);
+        node.stop_log();
+        let transfer = peer.new_transfer(0);
+        assert_eq!(peer.transfer(node, transfer, &payload), "");
+        node.continue_log();
+        assert_eq!(peer.read(node), "disposition 0..0 accepted");
+    }
+}
+
+#[test]
+fn a_planned_stop_applies_no_default_outcome() {
+    for (ending, left) in [("client", 0), ("drain", 3), ("stop", 3)] {
+        let node = &mut filled("classic");
+        let mut peer = Amqp10Peer::open(node);
+        let source = Some(Source {
+            address: Some("/queues/f"),
+            default_outcome: Some(Outcome::Accepted),
+            ..Source::default()
+        });
+        peer.attach(
+            node,
+            Attach {
+                source,
+                ..receiver(0, "")
+            },
+        );
+        peer.flow(node, credit(0, 0, 3));
+        match ending {
+            "drain" => node.dismiss(peer.session),
+            "stop" => node.stop(),
+            _ => {}
+        }
+        node.disconnect(peer.session);
+        assert_eq!(counts(node, "f"), (left, 0), "{ending}");
+    }
+}

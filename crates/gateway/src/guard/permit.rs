@@ -172,6 +172,8 @@ impl Rights {
             Command::Publish { .. }
             | Command::PublishTooLarge { .. }
             | Command::Unrouted(_)
+            | Command::Dismiss
+            | Command::DismissAll
             | Command::Begin
             | Command::BeginTooLarge
             | Command::QueueHistory { .. }

@@ -41,7 +41,7 @@ pub(super) enum LeadPhase {
     Absent,
     /// The engine leads, for the server's own changes alone.
     Preparing(BackgroundJob<Result<PreparedLead, ServerError>>),
-    /// The same, until the queues exist to which composite destinations forward.
+    /// The same, until the queues exist to which composite destinations forward, and outlived addresses are gone.
     AwaitingTargets(PreparedLead),
     Serving,
     /// The engine follows, and serves reads: see [`slave`](super::slave).
@@ -125,7 +125,8 @@ impl Reactor {
     /// With a full disk nothing is published, and consumers must not wait.
     fn serve_with_targets(&mut self, prepared: PreparedLead) {
         let engine = &self.event_loop.engine;
-        match engine.node().is_creating_targets() && !engine.disk_full() {
+        let node = engine.node();
+        match (node.is_creating_targets() || node.is_deleting_outlived()) && !engine.disk_full() {
             true => self.phase = LeadPhase::AwaitingTargets(prepared),
             false => self.begin_serving(prepared),
         }

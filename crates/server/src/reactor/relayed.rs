@@ -86,8 +86,7 @@ impl Reactor {
         }
     }
 
-    /// Closes the clients that came through a member, or with `None` those that dialled this node, as an
-    /// operator does.
+    /// Dismisses the clients that came through a member, or with `None` those that dialled this node.
     pub(super) fn disconnect_clients(&mut self, member: Option<u64>, reason: &str) {
         for slot in self.clients_of(member) {
             match self.event_loop.connections.at(slot) {
@@ -95,9 +94,7 @@ impl Reactor {
                     session,
                     stage: ConnectionStage::Open { .. },
                     ..
-                }) => self.event_loop.with_frontend(session, |frontend, cx| {
-                    frontend.disconnect(session, reason, cx)
-                }),
+                }) => self.event_loop.dismiss(session, reason),
                 _ => self.remove_connection(slot),
             }
         }

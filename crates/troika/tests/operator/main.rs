@@ -53,6 +53,7 @@ mod mqtt_objects;
 mod name_servers;
 mod panic_alarm;
 mod password;
+mod planned_stops;
 mod ports;
 mod process;
 mod rabbitmq_conf;

@@ -36,6 +36,7 @@ fn a_cluster_logs_all_shared_objects_and_shows_them_as_declared() {
             make(&mut topology, &changes);
             let scope = topology.scope(NamespaceId::DEFAULT);
             let (queue, address) = (scope.queue("x").unwrap(), scope.address("x").unwrap());
+            let is_shared = topology.is_replicated() && owner.is_none();
             let binding = topology.bindings().next().unwrap();
             assert_eq!(
                 [
@@ -43,7 +44,7 @@ fn a_cluster_logs_all_shared_objects_and_shows_them_as_declared() {
                     address.spec.durability,
                     binding.durability
                 ],
-                [stored; 3]
+                [stored, if is_shared { Durable } else { stored }, stored]
             );
             let shown = [
                 queue.spec.is_declared_durable(),

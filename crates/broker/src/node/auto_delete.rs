@@ -1,0 +1,79 @@
+//! Deletions that no client asks for: of what a session leaves behind, and of what a lead leaves behind.
+
+use super::Node;
+use super::batch_context::BatchContext;
+use crate::id::{Durability, NamespaceId, QueueId, SessionId, ShardId};
+use crate::topology::{TopologyChange, UnusedCondition};
+
+/// A new lead deletes at most this many addresses, so that it does not stall. Later leads delete the others.
+const OUTLIVED_ADDRESSES_MAX: usize = 4096;
+
+impl Node {
+    /// Executes [`Command::Dismiss`](crate::command_batch::Command::Dismiss).
+    pub(super) fn dismiss(&mut self, session: SessionId) {
+        // A session that has nothing may have ended already, and would never be forgotten.
+        let has_consumed = (self.shards.values()).any(|shard| shard.dispatch.has_session(session));
+        if has_consumed || self.planned.owned_by(session).next().is_some() {
+            self.shards[ShardId::LOG].dispatch.dismissals.add(session);
+        }
+    }
+
+    /// Whether an auto-delete queue stays although this session had its last consumer.
+    pub(super) fn spares(&self, queue: QueueId, session: SessionId) -> bool {
+        queue.durability() == Durability::Durable && self.is_dismissed(session)
+    }
+
+    fn is_dismissed(&self, session: SessionId) -> bool {
+        let log = &self.shards[ShardId::LOG];
+        log.dispatch.dismissals.contains(session)
+    }
+
+    /// Deletes objects that a session no longer uses, and the auto-delete addresses that lose their last binding by
+    /// this. A dismissed session deletes only the volatile ones.
+    pub(super) fn delete_left_by(
+        &mut self,
+        session: SessionId,
+        namespace: NamespaceId,
+        deletion: &TopologyChange,
+        context: &mut BatchContext<'_>,
+    ) {
+        let Ok(mut plan) = self.planned.scope(namespace).plan(deletion) else {
+            return;
+        };
+        if self.is_dismissed(session) {
+            (plan.facts).retain(|fact| fact.durability() == Durability::Volatile);
+        }
+        let start = context.log_draft().facts.len();
+        self.log_facts(plan.facts, None, context);
+        context.log_draft().keep_together(start);
+    }
+
+    /// Deletes the non-durable auto-delete addresses that have neither bindings nor delayed messages when a lead
+    /// begins. Their queues have ended with the last lead, so nothing else would delete them.
+    pub(super) fn delete_outlived_addresses(&mut self) {
+        let outlived = self.planned.outlived_addresses();
+        let outlived = outlived.filter(|address| self.held_by(address.id) == 0);
+        let names = outlived.map(|address| {
+            (
+                address.id,
+                address.spec.namespace,
+                address.spec.name.clone(),
+            )
+        });
+        for (id, namespace, name) in Vec::from_iter(names.take(OUTLIVED_ADDRESSES_MAX)) {
+            let condition = UnusedCondition::Required;
+            self.plan(
+                namespace,
+                &TopologyChange::DeleteAddress { name, condition },
+            );
+            self.last_outlived = Some(id);
+        }
+    }
+
+    /// Whether front ends still see an address that this lead has deleted at its beginning. Clients must wait:
+    /// a declaration of that address would be answered, and have no effect.
+    pub fn is_deleting_outlived(&self) -> bool {
+        self.last_outlived
+            .is_some_and(|id| self.visible.address_by_id(id).is_some())
+    }
+}
