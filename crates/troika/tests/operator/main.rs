@@ -25,6 +25,7 @@ mod deploy;
 mod description;
 mod elected_brokers;
 mod federation_links;
+mod forced_cleaning;
 mod formation;
 mod forwarding;
 mod grpc;
