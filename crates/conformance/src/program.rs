@@ -244,6 +244,11 @@ impl RunningProgram {
         self.process.kill();
     }
 
+    /// The lines that have arrived, without a wait. They are not kept in `output`.
+    pub fn take_lines(&mut self) -> Vec<String> {
+        self.lines.try_iter().collect()
+    }
+
     /// Sends a line to the program.
     pub fn send_line(&mut self, line: &str) {
         // If the program has ended, the next event says so.

@@ -1,4 +1,4 @@
-//! The project's own commands: `cargo xtask check`, `test`, `ci`, `bench`, `differential` and `dist`.
+//! The project's own commands: `cargo xtask check`, `test`, `ci`, `bench`, `soak`, `differential` and `dist`.
 //!
 //! `check` runs no tests: format, lints and tidy. `test` runs the Rust tests of the workspace beside a few
 //! scenarios of crate `conformance` with real clients; `--all` adds the other scenarios, and the checks of the
@@ -7,7 +7,7 @@
 //! Nothing is skipped silently: root installs missing tools from Debian packages, and the run lists each
 //! test that the machine cannot run, with the command that mends it. Such a test fails `ci`.
 //! `bench` compares the speed with the original brokers, `differential` the answers. `dist` makes the
-//! packages of a release. `hot-functions` updates a list for the linker.
+//! packages of a release. `hot-functions` updates a list for the linker. `soak` simulates a year of operation.
 
 mod bench;
 mod console;
@@ -20,6 +20,7 @@ mod hot_functions;
 mod lint;
 mod package;
 mod peers;
+mod soak;
 mod test;
 mod tidy;
 
@@ -53,13 +54,16 @@ fn main() -> ExitCode {
         Some((&"ci", rest)) => test::run(rest, TestScope::Everything),
         Some((&"part", [name, troika])) => test::run_part(name, troika),
         Some((&"bench", rest)) => bench::run(rest),
+        Some((&"soak", rest)) => soak::run(rest),
         Some((&"differential", rest)) => differential::run(rest),
         Some((&"hot-functions", [])) => hot_functions::update(),
         Some((&"dist", rest)) => package::dist(rest),
         _ => Err(format!(
-            "{USAGE}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}",
+            "{USAGE}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}",
             bench::USAGE,
             bench::HELP,
+            soak::USAGE,
+            soak::HELP,
             differential::USAGE,
             differential::HELP,
             package::USAGE,

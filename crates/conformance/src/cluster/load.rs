@@ -177,6 +177,13 @@ const STREAM: LoadClient = LoadClient {
     ..PIKA
 };
 
+/// The Python program that [`super::soak`] drives itself.
+pub const SOAK: LoadClient = LoadClient {
+    program: "soak",
+    flows: &[],
+    ..PIKA
+};
+
 /// What only ActiveMQ has.
 pub const ACTIVEMQ_CLIENTS: &[LoadClient] = &[
     LoadClient {

@@ -34,15 +34,14 @@ const DISK_MEGABYTES: u32 = 120;
 const HOLDER: &str = r#"mount -t tmpfs -o "size=$1m" disk "$0"; mount -t tmpfs shm /dev/shm
 mount --bind "$2" /etc/hosts; hostname "$3"; echo READY; exec cat"#;
 
+const SMALL_LIMITS: &str = "[limits]\ndisk_free_bytes = 4000000\n";
+
 const CONFIGURATION: &str = r#"
 [listeners]
 bind = "0.0.0.0"
 
 [access]
 anonymous_networks = ["10.77.0.0/24"]
-
-[limits]
-disk_free_bytes = 4000000
 
 [[users]]
 name = "ann"
@@ -75,6 +74,10 @@ pub struct NodeMachine {
     pub host: String,
     /// For the next configuration.
     pub role: MachineRole,
+    /// The next configuration has only addresses and a user: no lower disk limit, and no faster elections.
+    pub has_default_settings: bool,
+    /// The next server sees [`NodeMachine::move_clock`] at once, because it reads a file whenever it reads the time.
+    pub has_prompt_clock: bool,
     /// Of the last start.
     pub program: ServerProgram,
     /// The ordinary server of the next start, and the command line.
@@ -113,6 +116,8 @@ impl NodeMachine {
             address,
             host: host_name(number),
             role: MachineRole::Voter,
+            has_default_settings: false,
+            has_prompt_clock: false,
             program: ServerProgram::Ordinary,
             binary: binary.canonicalize().map_err(at_path(binary))?,
             dir,
@@ -128,11 +133,19 @@ impl NodeMachine {
     /// Writes the configuration, for the next start. Without `nodes` it is that of a single node.
     pub fn configure(&self, nodes: &[&str], more: &str) -> Result<(), String> {
         let dir = self.dir.display();
-        let mut text = format!("data_dir = \"{dir}/disk/data\"\n{CONFIGURATION}{more}");
+        let limits = if self.has_default_settings {
+            ""
+        } else {
+            SMALL_LIMITS
+        };
+        let mut text = format!("data_dir = \"{dir}/disk/data\"\n{limits}{CONFIGURATION}{more}");
         if !nodes.is_empty() {
             let (name, timeout) = (&self.name, ELECTION_TIMEOUT.as_millis());
             text += &format!("\n[cluster]\nnodes = {nodes:?}\nadvertise = \"{name}\"\n");
-            text += &format!("secret_file = \"{dir}/secret\"\nelection_timeout_ms = {timeout}\n");
+            text += &format!("secret_file = \"{dir}/secret\"\n");
+            if !self.has_default_settings {
+                text += &format!("election_timeout_ms = {timeout}\n");
+            }
             text += match self.role {
                 MachineRole::Voter => "",
                 MachineRole::Learner => "role = \"learner\"\n",
@@ -184,6 +197,7 @@ impl NodeMachine {
             .env("NO_FAKE_STAT", "1")
             // A fault then finds entries that are not synced.
             .env("FORGETFUL_SYNC_MS", "10");
+        command.envs(self.has_prompt_clock.then_some(("FAKETIME_NO_CACHE", "1")));
         self.program = program;
         self.launch(&command)
     }
@@ -254,6 +268,11 @@ impl NodeMachine {
         self.server.is_some() && !self.is_paused
     }
 
+    /// The process id of its server.
+    pub fn server_id(&self) -> Option<u32> {
+        self.server.as_ref().map(|server| server.child.id())
+    }
+
     pub fn has_ended_by_itself(&mut self) -> bool {
         self.server
             .as_mut()
@@ -290,6 +309,13 @@ impl NodeMachine {
             self.dir.display()
         )
         .into()
+    }
+
+    /// Mounts an empty disk of another size, before a server runs.
+    pub fn replace_disk(&self, megabytes: u64) -> Result<(), String> {
+        let mut mount = Command::new("mount");
+        mount.args(["-t", "tmpfs", "-o", &format!("size={megabytes}m"), "disk"]);
+        process::output(&mut self.inside(mount.arg(self.dir.join("disk")))).map(drop)
     }
 
     /// Removes the data directory.

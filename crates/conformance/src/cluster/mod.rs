@@ -6,7 +6,7 @@
 //!
 //! [`rounds`] runs all [`faults`] and [`member_changes`] against one cluster with all clients. [`requirements`] has one
 //! scenario for each promise about failures, and [`operations`] those for an operator's tasks and mistakes.
-//! [`pair_rounds`] and [`masters_rounds`] have the rounds for two machines.
+//! [`pair_rounds`] and [`masters_rounds`] have the rounds for two machines. [`soak`] simulates months.
 //!
 //! Invariants:
 //! - Times are reported, and never asserted. A machine that starves a node causes an election at any moment, so no
@@ -43,6 +43,7 @@ mod relays;
 mod replays;
 mod requirements;
 mod rounds;
+pub mod soak;
 mod status;
 mod streams;
 mod two_machines;
@@ -105,6 +106,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         pair_rounds::SCENARIOS,
         elected_brokers::SCENARIOS,
         formation::SCENARIOS,
+        soak::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

@@ -222,6 +222,7 @@ const LONGEST: &[&str] = &[
     "cluster of two, rounds",
     "amqp_shovel_rounds",
     "cluster faults",
+    "cluster soak",
     "cluster of two",
     "networks.",
     "console",

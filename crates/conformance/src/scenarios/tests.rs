@@ -154,6 +154,7 @@ fn every_program_on_disk_is_run() {
         "xa.Stopping".into(),
         "openwire.XaClients".into(),
         "Lines".into(),
+        "SoakFlow".into(),
         "RepeatingJobs".into(),
         "RecalledMessages".into(),
         "XaRole".into(),
