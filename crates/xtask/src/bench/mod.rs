@@ -43,6 +43,7 @@ mod report;
 mod rocketmq_features;
 mod routing;
 mod scenarios;
+mod space;
 mod stream;
 mod threads;
 mod traces;
@@ -59,7 +60,7 @@ pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
                          [operator] [instructions] [logins] [threads] [traces] [replay] [limit]
-                         [lean] [replication] [machines]
+                         [lean] [replication] [machines] [space]
                          [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--troika FILE] [--packaged FILE]";
@@ -69,7 +70,7 @@ pub const HELP: &str =
         more machines, bridges, I/O threads, memory, the operator's jobs, beside a bare program (limit):
         all of these if none is named; writes their tables and charts in docs.
         Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
-        printed, amqp-features, replay, routing, instructions and logins
+        printed, amqp-features, replay, routing, instructions, logins and space
         --address A  where the peer takes the user guest, and --pid N its process on this machine
         --name X     the peer's product and version; without it, its results are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
@@ -113,6 +114,8 @@ pub enum BenchSubject {
     Memory,
     /// 100 million messages in a topic. It needs 40 GB of disk, and so runs only by name.
     Backlog,
+    /// How disk and memory follow the messages.
+    Space,
     Routing,
     Operator,
     /// The history of a queue.
@@ -127,7 +130,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 26] = [
+    const ALL: [BenchSubject; 27] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -147,6 +150,7 @@ impl BenchSubject {
         BenchSubject::Traces,
         BenchSubject::Memory,
         BenchSubject::Backlog,
+        BenchSubject::Space,
         BenchSubject::Routing,
         BenchSubject::Operator,
         BenchSubject::Replay,
@@ -165,6 +169,7 @@ impl BenchSubject {
                 | BenchSubject::Routing
                 | BenchSubject::Instructions
                 | BenchSubject::Logins
+                | BenchSubject::Space
         )
     }
 
@@ -189,6 +194,7 @@ impl BenchSubject {
             BenchSubject::Traces => "traces",
             BenchSubject::Memory => "memory",
             BenchSubject::Backlog => "backlog",
+            BenchSubject::Space => "space",
             BenchSubject::Routing => "routing",
             BenchSubject::Operator => "operator",
             BenchSubject::Replay => "replay",
@@ -351,6 +357,10 @@ fn number(word: &str, value: &str) -> Result<u64, String> {
 
 pub fn run(words: &[&str]) -> Result<(), String> {
     let plan = BenchPlan::parse(words)?;
+    if plan.subjects.contains(&BenchSubject::Space) {
+        // It may start this program again, so it precedes all measurements.
+        conformance::toolchain::rights::acquire()?;
+    }
     for subject in plan.subjects.clone() {
         println!("bench {}", subject.name());
         let mut plan = plan.clone();
@@ -377,6 +387,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Traces => traces::run(&plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Backlog => backlog::run(&plan)?,
+            BenchSubject::Space => space::run(&plan)?,
             BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,
             BenchSubject::Replay => replay::run(&plan)?,

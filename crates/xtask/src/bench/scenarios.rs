@@ -73,6 +73,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         | BenchSubject::Routing
         | BenchSubject::Operator
         | BenchSubject::Backlog
+        | BenchSubject::Space
         | BenchSubject::Limit
         | BenchSubject::Replay
         | BenchSubject::Instructions => (LoadProtocol::Amqp, ComparedBroker::Troika),
@@ -304,6 +305,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Routing
         | BenchSubject::Operator
         | BenchSubject::Backlog
+        | BenchSubject::Space
         | BenchSubject::Limit
         | BenchSubject::Replay
         | BenchSubject::Instructions => Vec::new(),
