@@ -15,8 +15,10 @@ use crate::{paths, process, program};
 
 /// The last commit whose program has only machine version 1.
 const PREVIOUS_COMMIT: &str = "7ddd63be";
-/// The last release, with machine version 3.
+/// The release with machine version 3.
 const RELEASE_COMMIT: &str = "e13c1b2e";
+/// The last release, with machine version 4.
+const LAST_RELEASE_COMMIT: &str = "b3e03e10";
 /// Names a binary of the commit that the chosen scenario needs, which is then not built.
 const PREVIOUS_VARIABLE: &str = "TROIKA_PREVIOUS_BINARY";
 
@@ -36,14 +38,19 @@ pub const SCENARIOS: &[ClusterCase] = &[
     ClusterCase {
         is_long: true,
         needs: &[ScenarioNeed::NodePackages],
-        ..ClusterCase::new(
-            "upgrade of three nodes of the last release",
-            three_of_release,
-        )
+        ..ClusterCase::new("upgrade of three nodes of e13c1b2e", three_of_release)
     },
     ClusterCase {
         is_long: true,
-        ..ClusterCase::new("upgrade of two nodes of the last release", two_of_release)
+        ..ClusterCase::new("upgrade of two nodes of e13c1b2e", two_of_release)
+    },
+    ClusterCase {
+        is_long: true,
+        ..ClusterCase::new("upgrade of three nodes of b3e03e10", three_of_last_release)
+    },
+    ClusterCase {
+        is_long: true,
+        ..ClusterCase::new("upgrade of a pair of b3e03e10", pair_of_last_release)
     },
 ];
 
@@ -108,12 +115,9 @@ fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
     wait_for_equal_digests(trial)
 }
 
-/// Gives all nodes the last release, and returns this program.
-fn install_release(cluster: &mut TestCluster) -> Result<PathBuf, String> {
-    let (old, new) = (
-        previous_binary(RELEASE_COMMIT)?,
-        cluster.nodes[0].binary.clone(),
-    );
+/// Gives all nodes a release, and returns this program.
+fn install_release(cluster: &mut TestCluster, commit: &str) -> Result<PathBuf, String> {
+    let (old, new) = (previous_binary(commit)?, cluster.nodes[0].binary.clone());
     for node in NODES {
         cluster.nodes[node].binary = old.clone();
     }
@@ -121,12 +125,12 @@ fn install_release(cluster: &mut TestCluster) -> Result<PathBuf, String> {
 }
 
 fn three_of_release(trial: &mut ClusterTrial) -> Result<String, String> {
-    let new = install_release(&mut trial.cluster)?;
+    let new = install_release(&mut trial.cluster, RELEASE_COMMIT)?;
     trial.found_with_load()?;
     trial.cluster.make_leader(0)?;
     restart(trial, 2, Some(&new), "")?;
     // Each program follows the other.
-    // The leader refuses AMQP 1.0: the last release by naming the version that it speaks.
+    // The leader refuses AMQP 1.0: the release by naming the version that it speaks.
     for (leader, refusal) in [(2, "must be upgraded first"), (0, "0-9-1")] {
         lead(trial, leader)?;
         expect_of_amqp10(&trial.cluster, refusal)?;
@@ -158,7 +162,7 @@ fn expect_of_amqp10(cluster: &TestCluster, words: &str) -> Result<(), String> {
 /// The second node has no vote, and gets one with the machine version.
 fn two_of_release(trial: &mut ClusterTrial) -> Result<String, String> {
     let cluster = &mut trial.cluster;
-    let new = install_release(cluster)?;
+    let new = install_release(cluster, RELEASE_COMMIT)?;
     cluster.members = vec![0, 1];
     for machine in &cluster.nodes[..2] {
         machine.configure(&[&cluster.nodes[0].name], "")?;
@@ -181,6 +185,54 @@ fn two_of_release(trial: &mut ClusterTrial) -> Result<String, String> {
     })?;
     trial.cluster.nodes[0].stop()?;
     trial.wait_for_clients()?;
+    Ok(String::new())
+}
+
+fn three_of_last_release(trial: &mut ClusterTrial) -> Result<String, String> {
+    let new = install_release(&mut trial.cluster, LAST_RELEASE_COMMIT)?;
+    let old = trial.cluster.nodes[0].binary.clone();
+    trial.found_with_load()?;
+    trial.cluster.make_leader(0)?;
+    // Each program follows the other, and reads what the other has written.
+    for binary in [&new, &old] {
+        restart(trial, 2, Some(binary), "")?;
+        lead(trial, 2)?;
+    }
+    restart(trial, 1, Some(&new), "")?;
+    // Each program copies a cluster that the other leads.
+    for (leader, binary) in [(1, &old), (0, &new)] {
+        lead(trial, leader)?;
+        trial.cluster.kill(2);
+        trial.cluster.nodes[2].wipe()?;
+        trial.cluster.nodes[2].binary = binary.clone();
+        trial.cluster.start(2)?;
+        trial.wait_for_recovery()?;
+    }
+    restart(trial, 0, Some(&new), "")?;
+    wait_for_equal_digests(trial)
+}
+
+fn pair_of_last_release(trial: &mut ClusterTrial) -> Result<String, String> {
+    let cluster = &mut trial.cluster;
+    let new = install_release(cluster, LAST_RELEASE_COMMIT)?;
+    cluster.members = vec![0, 1];
+    for node in [0, 1] {
+        configure(cluster, node, "")?;
+    }
+    trial.found_with_load()?;
+    // Each program serves alone, and the new one after its upgrade, too.
+    for node in [1, 0, 1] {
+        trial.cluster.wait("the pair is in step", |cluster| {
+            let seen = SeenCluster::by(&cluster.nodes[1 - node])?.0;
+            expect(seen["pair"]["state"] == "in-step", seen)
+        })?;
+        trial.cluster.nodes[node].stop()?;
+        trial.wait_for_clients()?;
+        trial.cluster.nodes[node].binary = new.clone();
+        trial.cluster.start(node)?;
+        trial.wait_for_recovery()?;
+        trial.keep_more()?;
+    }
     Ok(String::new())
 }
 

@@ -177,6 +177,8 @@ fn only_directories_of_f290469_are_upgraded() {
         ("b27e9dff/first-run", false),
         ("e13c1b2e/data", false),
         ("e13c1b2e/first-run", false),
+        ("b3e03e10/data", false),
+        ("b3e03e10/first-run", false),
     ] {
         let disk = on_simulated_disk(&released(fixture));
         let found = store::inspect(held(&disk)).unwrap();

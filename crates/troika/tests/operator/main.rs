@@ -64,6 +64,7 @@ mod rabbitmqctl;
 mod read_back;
 mod relay;
 mod released_members;
+mod released_protocols;
 mod reload;
 #[path = "../../../../fuzz/replay.rs"]
 mod replay;

@@ -8,6 +8,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::control::{fields, troika};
+use crate::released_protocols::check_protocols;
 use crate::server::OperatorServer;
 use crate::upgrade::{copy, fixture};
 use crate::waiting::Polling;
@@ -27,7 +28,7 @@ const MEMBERS: [&str; 3] = [
 ];
 
 /// Repeats a command until it succeeds with such an answer: a cluster elects first, and bridges take a moment.
-fn until(dir: &Path, words: &str, holds: impl Fn(&Value) -> bool) -> Value {
+pub fn until(dir: &Path, words: &str, holds: impl Fn(&Value) -> bool) -> Value {
     let polling = Polling::start();
     loop {
         let output = troika(dir, &format!("{words} --json"));
@@ -39,20 +40,20 @@ fn until(dir: &Path, words: &str, holds: impl Fn(&Value) -> bool) -> Value {
     }
 }
 
-fn ask(dir: &Path, words: &str) -> Value {
+pub fn ask(dir: &Path, words: &str) -> Value {
     until(dir, words, |_| true)
 }
 
-fn rows(answer: &Value) -> impl Iterator<Item = &Value> {
+pub fn rows(answer: &Value) -> impl Iterator<Item = &Value> {
     answer.as_array().unwrap().iter()
 }
 
-fn row<'a>(answer: &'a Value, field: &str, value: &str) -> &'a Value {
+pub fn row<'a>(answer: &'a Value, field: &str, value: &str) -> &'a Value {
     let found = rows(answer).find(|row| row[field] == value);
     found.unwrap_or_else(|| panic!("no {value} in {answer}"))
 }
 
-fn holds(dir: &Path, queue: &str, bodies: &[&str]) {
+pub fn holds(dir: &Path, queue: &str, bodies: &[&str]) {
     until(dir, &format!("queue peek {queue}"), |messages| {
         rows(messages).map(|it| &it["payload"]).eq(bodies)
     });
@@ -158,25 +159,52 @@ fn a_node_of_e13c1b2e_goes_on() {
 }
 
 #[test]
-fn a_cluster_of_e13c1b2e_goes_on() {
-    // Another checkout may need the same addresses.
+fn a_node_of_b3e03e10_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let _server = start(dir.path(), "b3e03e10/node", "");
+    check_everything(dir.path());
+    check_protocols(dir.path());
+}
+
+/// `check_more` gets the directory of the first member.
+fn check_members(folder: &str, members: &[&str], check_more: fn(&Path)) {
+    // Another test or checkout may need the same addresses.
     let turn = File::open(std::env::temp_dir()).unwrap();
     turn.lock().unwrap();
-    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let servers = [0, 1, 2].map(|at| {
-        let (dir, own) = (dirs[at].path(), MEMBERS[at]);
+    let dirs = Vec::from_iter(members.iter().map(|_| tempfile::tempdir().unwrap()));
+    let servers = Vec::from_iter(members.iter().enumerate().map(|(at, own)| {
+        let dir = dirs[at].path();
         fs::write(dir.join("secret"), "0123456789abcdef").unwrap();
         let config = format!(
-            "cluster = {{ nodes = {MEMBERS:?}, advertise = {own:?}, listen = {own:?}, secret_file = \"secret\" }}"
+            "cluster = {{ nodes = {members:?}, advertise = {own:?}, listen = {own:?}, secret_file = \"secret\" }}"
         );
-        start(dir, &format!("e13c1b2e/cluster/{}", at + 1), &config)
-    });
+        start(dir, &format!("{folder}/{}", at + 1), &config)
+    }));
     check_everything(dirs[0].path());
+    check_more(dirs[0].path());
     until(dirs[0].path(), "cluster status", |status| {
-        status["next_failure"] == "any one node can fail"
+        match members.len() {
+            2 => status["pair"]["state"] == "in-step",
+            _ => status["next_failure"] == "any one node can fail",
+        }
     });
     for server in servers {
         let log = server.log();
         assert!(!log.contains("joins anew"), "{log}");
     }
+}
+
+#[test]
+fn a_cluster_of_e13c1b2e_goes_on() {
+    check_members("e13c1b2e/cluster", &MEMBERS, |_| {});
+}
+
+#[test]
+fn a_cluster_of_b3e03e10_goes_on() {
+    check_members("b3e03e10/cluster", &MEMBERS, check_protocols);
+}
+
+#[test]
+fn a_pair_of_b3e03e10_goes_on() {
+    check_members("b3e03e10/pair", &MEMBERS[..2], check_protocols);
 }

@@ -24,14 +24,14 @@ use crate::server::{OperatorProcess, free_address};
 use crate::waiting::Polling;
 
 /// Oldest first. Each list has the steps of the one before, in the same order, so one run checks them all.
-const RELEASES: [&str; 2] = ["b27e9dff", "e13c1b2e"];
+const RELEASES: [&str; 3] = ["b27e9dff", "e13c1b2e", "b3e03e10"];
 
 /// Has every key of `[[users]]` and `[[vhosts]]`, which the list of settings leaves out.
 const CONFIG: &str = r#"
 data_dir = "data"
 access.anonymous_networks = ["127.0.0.0/8", "::1"]
 tls = { certificate = "tls/server.pem", key = "tls/server-key.pem", client_ca = "tls/ca.pem" }
-listeners = { amqps = 0, openwires = 0, management_tls = 0 }
+listeners = { amqps = 0, openwires = 0, management_tls = 0, mqtts = 0, stream = 0 }
 
 [[users]]
 name = "guest"
