@@ -26,6 +26,37 @@ tests:
         alertname: TroikaQueueWithoutConsumer
         exp_alerts: []
 
+  - name: a disk that is nearly full, and publishers that are slowed again and again
+    interval: 1m
+    input_series:
+      - series: 'rabbitmq_disk_space_available_bytes{instance="a"}'
+        values: "900000000x12 5000000000x20"
+      - series: 'troika_disk_warning_free_bytes{instance="a"}'
+        values: "1050000000x32"
+      - series: 'troika_compaction_slows_publishers{instance="a"}'
+        values: "1 0 1 0 1 0 1 0 1 0 1 0x20"
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: TroikaDiskNearlyFull
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "The disk of a is nearly full: 900MB are free"
+              description: "`troika` there names the largest owners, and what to do."
+      - eval_time: 10m
+        alertname: TroikaPublishersSlowed
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "Compaction slows the publishers at a"
+              description: "Garbage arises faster than the disk can compact it."
+      - eval_time: 25m
+        alertname: TroikaDiskNearlyFull
+        exp_alerts: []
+      - eval_time: 25m
+        alertname: TroikaPublishersSlowed
+        exp_alerts: []
+
   - name: damage that lasts
     interval: 1m
     input_series:

@@ -23,7 +23,23 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Publishers at {{ $labels.instance }} are blocked: disk alarm"
-          description: "Free some space on the disk with the data directory."
+          description: "`troika` there names the largest owners, and what to do."
+
+      - alert: TroikaDiskNearlyFull
+        expr: rabbitmq_disk_space_available_bytes < troika_disk_warning_free_bytes
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full: {{ $value | humanize }}B are free"
+          description: "`troika` there names the largest owners, and what to do."
+
+      - alert: TroikaPublishersSlowed
+        expr: avg_over_time(troika_compaction_slows_publishers[10m]) > 0.25
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compaction slows the publishers at {{ $labels.instance }}"
+          description: "Garbage arises faster than the disk can compact it."
 
       - alert: TroikaLogDamaged
         expr: troika_log_damaged == 1

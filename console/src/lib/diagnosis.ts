@@ -1,6 +1,6 @@
 // What the server finds wrong with itself. It judges, as for the command `troika`.
 
-import type { Diagnosis, Finding } from './answers';
+import type { Diagnosis, DiskOwner, Finding } from './answers';
 import { get } from './api';
 import { faultText } from './bridges';
 import { bytes } from './format';
@@ -11,11 +11,12 @@ import { t } from './words.svelte';
 export type { Diagnosis, Finding };
 
 const OF_CLUSTER = ['no_leader', 'cluster_at_risk', 'member_absent', 'member_lags', 'member_alarm'] as const;
+const OF_DISK = ['disk_alarm', 'disk_nearly_full', 'publishers_slowed'] as const;
 
 /** Those for which the catalogues have words. */
 const PROBLEMS = [
   'memory_alarm',
-  'disk_alarm',
+  ...OF_DISK,
   'suspended',
   'port_taken',
   'nothing_acknowledged',
@@ -45,6 +46,8 @@ export const problemOf = ({ code }: Finding): Problem | undefined => PROBLEMS.fi
 
 const isOfCluster = (code: Finding['code']): boolean => OF_CLUSTER.some((one) => one === code);
 
+export const isOfDisk = ({ code }: Pick<Finding, 'code'>): boolean => OF_DISK.some((one) => one === code);
+
 export const diagnose = (signal: AbortSignal): Promise<Diagnosis> => get('/troika/diagnosis', signal);
 
 /** What the words of a problem contain. */
@@ -69,8 +72,9 @@ export function subjectOf({
   group,
   target,
   bridge_kind: bridge,
-}: Finding): { kind: Kind | 'bridge' | 'cluster'; name: string; href: string } | undefined {
+}: Finding): { kind: Kind | 'bridge' | 'cluster' | 'disk'; name: string; href: string } | undefined {
   if (isOfCluster(code)) return { kind: 'cluster', name: t('page.cluster'), href: to(['cluster']) };
+  if (isOfDisk({ code })) return { kind: 'disk', name: t('disk'), href: to(['disk']) };
   if (vhost && bridge && target)
     return { kind: 'bridge', name: target, href: to(['bridges', vhost, bridge, target]) };
   if (vhost && queue) {
@@ -79,4 +83,11 @@ export function subjectOf({
   }
   if (vhost && group) return { kind: 'group', name: group, href: to(['groups', vhost, group]) };
   return undefined;
+}
+
+/** The address of the page with the messages of an owner, if there is one. */
+export function pageOfOwner({ kind, vhost, name }: DiskOwner): string | undefined {
+  if (vhost && name) return to([kind === 'topic' ? 'topics' : 'queues', vhost, name]);
+  if (kind === 'scheduled') return to(['messages'], { view: 'scheduled' });
+  return kind === 'retained' ? to(['mqtt'], { view: 'retained' }) : undefined;
 }

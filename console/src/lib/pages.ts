@@ -29,6 +29,7 @@ const PAGES: Record<string, [Load<Page>, ...string[]]> = {
   bridges: [() => import('../pages/Bridges.svelte')],
   'bridges/': [() => import('../pages/Bridge.svelte'), 'vhost', 'kind', 'name'],
   cluster: [() => import('../pages/Cluster.svelte')],
+  disk: [() => import('../pages/Disk.svelte')],
   start: [() => import('../pages/Start.svelte')],
   settings: [() => import('../pages/Settings.svelte')],
 };

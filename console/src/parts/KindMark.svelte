@@ -4,7 +4,7 @@
   import { t } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
 
-  const { kind }: { kind: Kind | 'bridge' | 'cluster' } = $props();
+  const { kind }: { kind: Kind | 'bridge' | 'cluster' | 'disk' } = $props();
 </script>
 
 <span class="kind" data-kind={kind} title={t(`kind.${kind}`)}>

@@ -1,8 +1,8 @@
 <!-- What is wrong, for how long, and what can be done. -->
 <script lang="ts">
   import { now } from '../lib/clock';
-  import { type Finding, problemOf, valuesOf } from '../lib/diagnosis';
-  import { duration, exactTime } from '../lib/format';
+  import { type Finding, pageOfOwner, problemOf, valuesOf } from '../lib/diagnosis';
+  import { bytes, duration, exactTime } from '../lib/format';
   import { t } from '../lib/words.svelte';
 
   const { finding }: { finding: Finding } = $props();
@@ -22,8 +22,20 @@
         · {t('verdict.oldest', { time: duration(Math.max(now() - finding.oldest_ms, 0), 1) })}
       </time>
     {/if}
+    {#each finding.owners ?? [] as owner, at (at)}
+      <small class="line">
+        <a class="name" href={pageOfOwner(owner)}>{t(`owner.${owner.kind}`)} {owner.name}</a> · {bytes(
+          owner.bytes,
+        )}
+      </small>
+    {/each}
   </span>
-  {#if problem}<small>{t(`advice.${problem}`)}</small>{/if}
+  {#if problem}<small>
+      {#each finding.remedies ?? [] as remedy, at (at)}<span class="line">
+          {t(`remedy.${remedy}`)}
+        </span>{/each}
+      {t(`advice.${problem}`)}
+    </small>{/if}
 </div>
 
 <style>
@@ -32,6 +44,12 @@
     grid-template-columns: 1.3fr 1fr;
     align-items: baseline;
     gap: 0.1rem 1.25rem;
+  }
+  .line {
+    display: block;
+  }
+  a {
+    color: var(--ink);
   }
   time {
     display: inline-block;

@@ -7,10 +7,11 @@ use serde_json::Value;
 
 use crate::answer::{
     AuditRow, BackupFileRow, BegunBackup, BindingRow, CertificateRow, ChangeOutcome, ChannelRow,
-    ConnectionRow, ConsumerRow, DeadLetterRow, DeadLetterTotal, Diagnosis, ExchangeRow,
-    Explanation, FreedTable, GroupRow, LogLine, LogPosition, MessageRow, OpenedTap, PolicyPreview,
-    QueueRow, RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow, ShownGroup,
-    ShownQueue, ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
+    ConnectionRow, ConsumerRow, DeadLetterRow, DeadLetterTotal, Diagnosis, DiskReport, DiskStatus,
+    ExchangeRow, Explanation, FreedTable, GroupRow, LogLine, LogPosition, MessageRow, OpenedTap,
+    PolicyPreview, QueueRow, RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow,
+    ShownGroup, ShownQueue, ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow,
+    VhostAdmission, VhostRow,
 };
 use crate::client::ControlClientError;
 use crate::message_hash::{HashRequest, MessageHashes};
@@ -159,6 +160,14 @@ pub fn status() -> Question<NoRow, ServerStatus> {
 
 pub fn diagnose() -> Question<NoRow, Diagnosis> {
     Question::new(ControlRequest::Diagnose)
+}
+
+pub fn disk() -> Question<NoRow, DiskReport> {
+    Question::new(ControlRequest::Disk)
+}
+
+pub fn own_disk() -> Question<NoRow, Option<DiskStatus>> {
+    Question::new(ControlRequest::OwnDisk)
 }
 
 pub fn show_queue(vhost: String, name: String) -> Question<NoRow, ShownQueue> {

@@ -88,6 +88,10 @@ pub enum ControlRequest {
     Change(ChangeRequest),
     /// Returns what is wrong, with what to do about it.
     Diagnose,
+    /// Returns what the disks of all nodes hold, and the largest owners.
+    Disk,
+    /// Returns what the disk of this node holds. Members ask each other.
+    OwnDisk,
     /// What [`ChangeRequest::FreeTable`] would do.
     PreviewTableFreeing {
         table: String,

@@ -105,7 +105,7 @@ macro_rules! named {
 named! {
     add_answers:
     answer::{
-        AuditRow, CertificateRow, ChangeOutcome, DeadLetterRow, DestinationRow, Diagnosis,
+        AuditRow, CertificateRow, ChangeOutcome, DeadLetterRow, DestinationRow, Diagnosis, DiskReport,
         ConsumerRow, Explanation, FlowGraph, FoundMessages, GroupRow, LogExcerpt, MessageRow, PolicyPreview, RightsRow,
         SettingRow, RatedGroup, RatedTopic, TopicRow, TransferOutcome,
     }

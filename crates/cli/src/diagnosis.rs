@@ -57,6 +57,9 @@ pub fn print_findings(diagnosis: &Diagnosis) {
             (since, _) => format!(", since {}", at(since)),
         };
         say!("- {}{time}", shown_text(&finding.text));
+        for remedy in finding.remedies.iter().flatten() {
+            say!("  {}", remedy.advice());
+        }
         if let Some(command) = advice(finding) {
             say!("  {command}");
         }
@@ -93,7 +96,9 @@ fn advice(finding: &Finding) -> Option<String> {
         [&finding.queue, &finding.group].map(|name| argument(name.as_deref().unwrap_or_default()));
     Some(match finding.code {
         FindingCode::MemoryAlarm => "troika list queues --sort=-ready".to_owned(),
-        FindingCode::DiskAlarm => "troika status".to_owned(),
+        FindingCode::DiskAlarm | FindingCode::DiskNearlyFull | FindingCode::PublishersSlowed => {
+            "troika disk".to_owned()
+        }
         FindingCode::CertificateBroken | FindingCode::CertificateExpires => {
             "troika list certificates".to_owned()
         }

@@ -15,6 +15,7 @@ pub mod consent;
 pub mod dead_letters;
 pub mod definitions;
 mod diagnosis;
+mod disk;
 mod done;
 pub mod explain;
 pub mod failure;
@@ -83,6 +84,7 @@ pub use changes::{
 pub use dead_letters::{DeadLettersVerb, dead_letters};
 pub use definitions::{DefinitionsVerb, definitions, join_definitions};
 pub use diagnosis::diagnose;
+pub use disk::{DiskOptions, disk};
 pub use explain::{ExplainOptions, explain};
 pub use group::{GroupVerb, change_group};
 pub use history::{ChangesOptions, changes};

@@ -13,6 +13,7 @@ use terminal::table::{row, table_below};
 use super::ServerOptions;
 use super::cluster::role_line;
 use super::diagnosis::print_findings;
+use super::disk::disk_line;
 use super::output::{WatchOption, print_json, shown_text};
 use crate::failure::CommandFailure;
 
@@ -63,6 +64,9 @@ fn print_status(status: &ServerStatus) {
         say!("{}", role_line(cluster));
     }
     say!("{}", ports_line(status));
+    if let Some(disk) = &status.disk {
+        say!("{}", disk_line(disk));
+    }
     if status
         .cluster
         .as_ref()

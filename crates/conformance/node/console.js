@@ -714,6 +714,7 @@ const PAGES = [
   ['bridges'],
   ['bridges', '/', 'shovel', hostile],
   ['cluster'],
+  ['disk'],
   ['start'],
   ['settings'],
   ...['configuration', 'definitions', 'changes', 'log'].map((view) => ['settings', { view }]),

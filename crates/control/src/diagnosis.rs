@@ -17,7 +17,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use api::answer::{BrokerListing, Diagnosis, DiagnosisStatus, Finding, FindingCode};
+use api::answer::{
+    BrokerListing, Diagnosis, DiagnosisStatus, DiskState, DiskStatus, Finding, FindingCode,
+};
 use broker::id::ConsumerGroupId;
 use broker::topology::Topology;
 use config::ImageData;
@@ -30,6 +32,7 @@ use server::tls::ServerTls;
 
 use super::queries::{FindNamespace, ReportDamage, TakeOverview, TakeTime};
 use super::{cluster, lists};
+use crate::disk::{MeasureDisk, findings};
 use crate::error::ControlError;
 use crate::rabbitmq::objects::milliseconds;
 use crate::service::ControlState;
@@ -48,6 +51,8 @@ enum Harm {
     MessagesLost,
     /// Some clients get errors.
     ClientsRefused,
+    /// Publishers are slowed, or will be blocked. Only a node's own findings have it: older members cannot read it.
+    PublishersAtRisk,
     MessagesWait,
     /// Nothing yet.
     Later,
@@ -96,7 +101,9 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
         row: Finding::new(FindingCode::DataUnused, text),
     }));
     found.extend((state.proxy_fault)().map(name_servers::no_broker));
-    found.extend(blocked(handle, &state.data_dir)?);
+    let disk = handle.ask(MeasureDisk)?.unwrap_or_default();
+    found.extend(disk_warnings(state, &disk)?);
+    found.extend(blocked(handle, &state.data_dir, &disk)?);
     sort(&mut found);
     let status = match found.first().map(|worst| worst.harm) {
         Some(Harm::ClientsBlocked) => DiagnosisStatus::Critical,
@@ -169,8 +176,28 @@ fn sort(findings: &mut [RankedFinding]) {
     findings.sort_by_key(|finding| (finding.harm, Reverse(finding.row.messages)));
 }
 
+/// What precedes the disk alarm.
+fn disk_warnings(
+    state: &ControlState,
+    disk: &DiskStatus,
+) -> Result<Vec<RankedFinding>, ControlError> {
+    let mut found = Vec::new();
+    if disk.state == DiskState::NearlyFull {
+        let warning = findings::nearly_full(disk, &state.data_dir);
+        found.push(findings::explained(warning, disk, &state.handle)?);
+    }
+    found.extend(disk.slows_publishers.then(|| findings::slowed(disk)));
+    let harm = Harm::PublishersAtRisk;
+    let ranked = |row| RankedFinding { harm, row };
+    Ok(found.into_iter().map(ranked).collect())
+}
+
 /// What stops all publishers, or all new clients.
-fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<RankedFinding>, ControlError> {
+fn blocked(
+    handle: &ControlHandle,
+    data_dir: &Path,
+    disk: &DiskStatus,
+) -> Result<Vec<RankedFinding>, ControlError> {
     let overview = handle.ask(InAnyRole(TakeOverview))?;
     let (usage, limits) = (overview.usage, overview.limits);
     let since = |since: Option<Instant>| since.map(milliseconds);
@@ -207,13 +234,14 @@ fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<RankedFinding>
             size(free),
             megabytes(limit)
         );
-        found.push(Finding {
+        let alarm = Finding {
             since_ms: Some(since(overview.alarms_since.disk)),
             path: Some(path.into_owned()),
             free_bytes: Some(free),
             limit_bytes: Some(Some(limit)),
             ..Finding::new(FindingCode::DiskAlarm, text)
-        });
+        };
+        found.push(findings::explained(alarm, disk, handle)?);
     }
     if overview.ports.is_suspended {
         let text = "the server accepts no connections: an operator has suspended its listeners";

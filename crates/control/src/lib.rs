@@ -47,6 +47,7 @@ mod cluster;
 pub(crate) mod definitions;
 mod details;
 mod diagnosis;
+pub mod disk;
 pub mod error;
 mod execute;
 pub mod flows;

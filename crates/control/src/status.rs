@@ -12,6 +12,7 @@ use gateway::frontend::Protocol;
 use server::mailbox::{ControlHandle, InAnyRole, LoopEnded, TakeTopology};
 use server::usage::usable_memory_bytes;
 
+use super::disk::MeasureDisk;
 use super::kinds::is_exchange;
 use super::queries::{FindNamespace, TakeOverview};
 use super::service::ControlState;
@@ -45,6 +46,7 @@ pub(super) fn status(state: &ControlState) -> Result<ServerStatus, LoopEnded> {
         usable_memory_bytes: usable_memory_bytes(),
         disk_free_bytes: usage.disk.map(|disk| disk.free_bytes),
         disk_free_limit_bytes: limits.disk_free_bytes,
+        disk: state.handle.ask(MeasureDisk)?,
         is_suspended: overview.ports.is_suspended,
         connections: overview.connections,
         vhosts: 0,

@@ -453,6 +453,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/cluster":
         get(Monitoring, troika::cluster, "Who leads, and who lags; nothing on a single node") by NodeAlone;
     "/troika/diagnosis": get(Monitoring, troika::diagnosis, "What is wrong") by Node;
+    "/troika/disk": get(Monitoring, troika::disk, "What the disks hold, and the largest owners") by Node;
     "/troika/explain/{vhost}": ask(Vhost, troika::explain, "How a message would be routed");
     "/troika/messages": get(Administrator, troika::find, "Messages that match, with their queues and topics");
     "/troika/messages/{vhost}/{name}":

@@ -5,7 +5,7 @@
 //! and to remove them, write to put them elsewhere.
 
 use api::answer::{
-    ChangeOutcome, DeadLetterRow, Diagnosis, Explanation, FoundMessages, MessageRow,
+    ChangeOutcome, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages, MessageRow,
     TransferOutcome,
 };
 use api::bodies::TransferFields;
@@ -39,6 +39,10 @@ const BODIES_BYTES_MAX: usize = 64 << 20;
 
 pub(super) fn diagnosis(request: &ApiRequest) -> ApiResult<Diagnosis> {
     Ok(ApiReply::json(&request.ask(&question::diagnose())?.result))
+}
+
+pub(super) fn disk(request: &ApiRequest) -> ApiResult<DiskReport> {
+    Ok(ApiReply::json(&request.ask(&question::disk())?.result))
 }
 
 pub(super) fn cluster(request: &ApiRequest) -> ApiResult<Option<ClusterStatus>> {

@@ -8,6 +8,7 @@ mod meeting;
 use std::any::Any;
 use std::rc::Rc;
 
+use control::disk::watch::DiskWatch;
 use control::rabbitmq::definitions::load::{check, load, read};
 use control::service::{ControlService, ControlState};
 use http::service::{HttpService, WebPages};
@@ -52,10 +53,18 @@ pub fn start_services(
     if let Err(error) = &control {
         tracing::warn!("`troika status` cannot reach this server: {error}");
     }
+    let watch = DiskWatch::start(state.handle.clone(), state.data_dir.clone());
+    if let Err(error) = &watch {
+        tracing::warn!("the log will not warn before the disk fills: {error}");
+    }
     let pages = WebPages {
         console: pages::CONSOLE,
         guides: pages::GUIDES,
     };
     let http = HttpService::start(context, state, &pages);
-    Ok(Box::new((control.ok(), http.map_err(ServerError::Http)?)))
+    Ok(Box::new((
+        control.ok(),
+        watch.ok(),
+        http.map_err(ServerError::Http)?,
+    )))
 }

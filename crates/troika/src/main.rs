@@ -63,6 +63,7 @@ enum Verb {
     /// Start a server
     Serve(serve::ServeOptions),
     Status(cli::StatusOptions),
+    Disk(cli::DiskOptions),
     List(cli::ListOptions),
     Explain(cli::ExplainOptions),
     Send(cli::SendOptions),
@@ -223,6 +224,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::HashPassword) => cli::password::hash_password()?,
         Some(Verb::Certificates(options)) => certificates::certificates(&options)?,
         Some(Verb::Status(options)) => cli::status(&options)?,
+        Some(Verb::Disk(options)) => cli::disk(&options)?,
         Some(Verb::List(options)) => cli::list(&options)?,
         Some(Verb::Queue(verb)) => cli::change_queue(verb)?,
         Some(Verb::Connection(verb)) => cli::change_connection(verb)?,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::present;
+use super::{DiskOwner, DiskRemedy, present};
 use crate::bridge::{BridgeFault, BridgeKind};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -106,6 +106,12 @@ pub struct Finding {
     /// The command that frees it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
+    /// Whose messages take the most space on a disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owners: Option<Vec<DiskOwner>>,
+    /// What frees that disk, the best first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remedies: Option<Vec<DiskRemedy>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -114,6 +120,8 @@ pub struct Finding {
 pub enum FindingCode {
     MemoryAlarm,
     DiskAlarm,
+    DiskNearlyFull,
+    PublishersSlowed,
     Suspended,
     PortTaken,
     FrontendPanic,

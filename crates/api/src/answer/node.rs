@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::DiskStatus;
 use crate::cluster::ClusterStatus;
 use crate::rabbitmq::RabbitEnvironment;
 
@@ -28,6 +29,9 @@ pub struct ServerStatus {
     pub usable_memory_bytes: Option<u64>,
     pub disk_free_bytes: Option<u64>,
     pub disk_free_limit_bytes: u64,
+    /// Absent if the system does not report the size of the disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<DiskStatus>,
     /// An operator has suspended the listeners.
     pub is_suspended: bool,
     /// Like the other totals, 0 on a node of a cluster that does not lead.

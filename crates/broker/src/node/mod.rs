@@ -62,6 +62,7 @@ mod live;
 mod loads;
 mod local_cursors;
 mod offline;
+mod owner_sizes;
 mod page_cache;
 mod partition_start;
 mod pending_barriers;

@@ -24,6 +24,7 @@ mod leases;
 mod ledger;
 mod live_messages;
 mod options;
+pub mod owner_sizes;
 mod owner_table;
 mod pages;
 mod placements;

@@ -19,6 +19,8 @@ impl RequestPlace {
             | ControlRequest::Node
             | ControlRequest::Affiliation(_)
             | ControlRequest::Diagnose
+            | ControlRequest::Disk
+            | ControlRequest::OwnDisk
             | ControlRequest::ReadLog { .. }
             | ControlRequest::ReadAudit
             | ControlRequest::Backup(_) => RequestPlace::Node,

@@ -20,6 +20,7 @@ mod activemq;
 mod bridges;
 mod catalog;
 mod cluster;
+mod disk;
 mod family;
 mod logins;
 mod memory;
@@ -229,7 +230,9 @@ impl Metrics {
                 Ok(())
             }
             MetricsPage::Aggregated => rabbitmq::aggregated(scrape, out),
-            MetricsPage::PerObject => rabbitmq::per_object(scrape, out),
+            MetricsPage::PerObject => {
+                rabbitmq::per_object(scrape, out).and_then(|()| disk::write_owners(scrape, out))
+            }
             MetricsPage::Detailed(selection) => rabbitmq::detailed(selection, scrape, out),
             MetricsPage::MemoryBreakdown => rabbitmq::memory_breakdown(scrape, out),
             MetricsPage::Activemq => activemq::write(scrape, out),

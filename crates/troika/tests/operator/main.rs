@@ -23,6 +23,7 @@ mod default_passwords;
 mod default_ports;
 mod deploy;
 mod description;
+mod disk;
 mod elected_brokers;
 mod federation_links;
 mod forced_cleaning;

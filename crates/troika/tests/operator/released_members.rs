@@ -143,7 +143,7 @@ fn check_everything(dir: &Path) {
     }
 }
 
-fn start(dir: &Path, folder: &str, config: &str) -> OperatorServer {
+pub fn start(dir: &Path, folder: &str, config: &str) -> OperatorServer {
     copy(&fixture(folder), &dir.join("data"));
     fs::write(dir.join("troika.toml"), format!("{config}\n{CONFIG}")).unwrap();
     let mut server = OperatorServer::start(dir, "log", &[]);
@@ -188,6 +188,13 @@ fn check_members(folder: &str, members: &[&str], check_more: fn(&Path)) {
             _ => status["next_failure"] == "any one node can fail",
         }
     });
+    // In any role, a member shows the disks of all and the owners.
+    for dir in &dirs {
+        until(dir.path(), "disk", |report| {
+            let known = rows(&report["nodes"]).filter(|node| node["disk"].is_object());
+            known.count() == members.len() && rows(&report["owners"]).count() == 10
+        });
+    }
     for server in servers {
         let log = server.log();
         assert!(!log.contains("joins anew"), "{log}");

@@ -56,6 +56,13 @@ fn scaled(value: u64, part: u64, whole: u64) -> u64 {
 }
 
 impl IndexMeasurement {
+    /// The total size of the records.
+    pub fn record_bytes(&self) -> u64 {
+        let known = self.counted.messages + self.estimated;
+        let bytes = self.counted.record_bytes + self.estimated_record_bytes;
+        scaled(bytes, self.messages, known)
+    }
+
     /// The total size of the bodies.
     pub fn body_bytes(&self) -> u64 {
         let counted = &self.counted;

@@ -1,1 +1,0 @@
-import{Cn as e,Dn as t,Fn as n,Ln as r,On as i,Pn as a,Tn as o,fn as s,g as c,ln as l,un as u}from"../console.js";var d=s(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(s,f){n(f,!0);var p=d(),m=o(p),h=t(m,!0),g=i(m,2);c(g,{get text(){return f.text}}),r(p),e(e=>l(h,e),[()=>f.text.trimEnd()]),u(s,p),a()}export{f as t};

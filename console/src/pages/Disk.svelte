@@ -1,0 +1,76 @@
+<!-- What the disk of each node holds, and whose messages take the most space. It needs no leader. -->
+<script lang="ts">
+  import type { DiskReport } from '../lib/answers';
+  import { get } from '../lib/api';
+  import { diagnose, isOfDisk, pageOfOwner } from '../lib/diagnosis';
+  import { bytes } from '../lib/format';
+  import { live, polled } from '../lib/live.svelte';
+  import { t } from '../lib/words.svelte';
+  import DiskParts from '../parts/DiskParts.svelte';
+  import Failure from '../parts/Failure.svelte';
+  import Loading from '../parts/Loading.svelte';
+  import Name from '../parts/Name.svelte';
+  import Problem from '../parts/Problem.svelte';
+  import Title from '../parts/Title.svelte';
+
+  const PAUSE_MS = 5000;
+
+  const report = polled((signal) => get<DiskReport>('/troika/disk', signal), PAUSE_MS);
+  const diagnosis = live(diagnose);
+  const findings = $derived(diagnosis.error ? [] : (diagnosis.data?.findings.filter(isOfDisk) ?? []));
+</script>
+
+<Title title={t('disk')} />
+
+<Failure error={report.error} />
+{#each findings as finding (finding.code)}
+  <div class={['verdict', finding.code === 'disk_alarm' ? 'critical' : 'warning']}><Problem {finding} /></div>
+{/each}
+
+{#if report.data}
+  <div class="nodes">
+    {#each report.data.nodes as node, at (at)}<DiskParts {node} />{/each}
+  </div>
+
+  <section>
+    <h2>{t('disk.owners')}</h2>
+    {#if report.data.owners.length === 0}
+      <p class="none">{t('top.none')}</p>
+    {:else}
+      <p>{t('disk.owners.about')}</p>
+      <div class="scroll">
+        <table>
+          <thead>
+            <tr>
+              <th scope="col">{t('kind')}</th>
+              <th scope="col">{t('name')}</th>
+              <th scope="col" class="wide">{t('vhost')}</th>
+              <th scope="col" class="number">{t('size')}</th>
+            </tr>
+          </thead>
+          <tbody>
+            {#each report.data.owners as owner, at (at)}
+              <tr>
+                <td>{t(`owner.${owner.kind}`)}</td>
+                <td><a href={pageOfOwner(owner)}><Name text={owner.name ?? t('kind.all')} /></a></td>
+                <td class="name wide">{owner.vhost ?? '–'}</td>
+                <td class="number">{bytes(owner.bytes)}</td>
+              </tr>
+            {/each}
+          </tbody>
+        </table>
+      </div>
+    {/if}
+  </section>
+{:else if !report.error}
+  <Loading />
+{/if}
+
+<style>
+  .nodes {
+    display: grid;
+    grid-template-columns: repeat(auto-fit, minmax(min(18rem, 100%), 1fr));
+    gap: 1rem;
+    margin-bottom: 1.75rem;
+  }
+</style>

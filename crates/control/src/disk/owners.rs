@@ -1,0 +1,88 @@
+//! The owners of the stored messages. The event loop measures a few in each turn; this thread sorts and names them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use api::answer::{DiskOwner, DiskOwnerKind};
+use broker::shard_state::owner_sizes::{MessageOwner, OwnerWalk};
+use broker::topology::{Queue, QueueType, Topology};
+use declarations::activemq::names::SubscriptionQueue;
+use declarations::mqtt_queues::SESSION_PREFIX;
+use server::mailbox::{ControlHandle, InAnyRole, LoopEnded, LoopQuery, LoopView, TakeTopology};
+
+const LISTED_MAX: usize = 10;
+
+struct MeasureOwners(OwnerWalk);
+
+impl LoopQuery for MeasureOwners {
+    type Answer = (Vec<(MessageOwner, u64)>, OwnerWalk);
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(mut self, view: &mut LoopView<'_>) -> Self::Answer {
+        let sizes = view.event_loop.engine.node().owner_sizes(&mut self.0);
+        (sizes, self.0)
+    }
+}
+
+/// The ten largest owners of all virtual hosts. Only operators and users with the tag `monitoring` may see them.
+pub fn largest(handle: &ControlHandle) -> Result<Vec<DiskOwner>, LoopEnded> {
+    Ok(all(handle)?.take(LISTED_MAX).collect())
+}
+
+/// Every owner that has messages, the largest first.
+pub(super) fn all(handle: &ControlHandle) -> Result<impl Iterator<Item = DiskOwner>, LoopEnded> {
+    let topology = handle.ask(InAnyRole(TakeTopology))?;
+    let namespaces = topology.namespaces();
+    let queues = namespaces.flat_map(|namespace| topology.scope(namespace.id).queues());
+    let mut walk = OwnerWalk::new(queues.map(|queue| queue.id).collect());
+    let mut totals = BTreeMap::<MessageOwner, u64>::new();
+    while !walk.is_done() {
+        let (sizes, rest) = handle.ask(MeasureOwners(walk))?;
+        walk = rest;
+        for (owner, bytes) in sizes {
+            *totals.entry(owner).or_default() += bytes;
+        }
+    }
+    let mut totals = Vec::from_iter(totals);
+    totals.sort_by_key(|(_, bytes)| Reverse(*bytes));
+    let totals = totals.into_iter();
+    Ok(totals.filter_map(move |(owner, bytes)| named(&topology, owner, bytes)))
+}
+
+/// `None` if the owner is newer than the topology.
+fn named(topology: &Topology, owner: MessageOwner, bytes: u64) -> Option<DiskOwner> {
+    let place_of = |queue: &Queue| Some((queue.spec.namespace, queue.spec.name.to_string()));
+    let (kind, place) = match owner {
+        MessageOwner::Queue(id) => {
+            let queue = topology.queue_by_id(id)?;
+            (kind_of(queue), place_of(queue))
+        }
+        MessageOwner::History(id) => (DiskOwnerKind::History, place_of(topology.queue_by_id(id)?)),
+        MessageOwner::Topic(id) => {
+            let spec = &topology.address_by_id(id)?.spec;
+            let place = (spec.namespace, spec.name.to_string());
+            (DiskOwnerKind::Topic, Some(place))
+        }
+        MessageOwner::Timers => (DiskOwnerKind::Scheduled, None),
+        MessageOwner::Retained => (DiskOwnerKind::Retained, None),
+        MessageOwner::Transactions => (DiskOwnerKind::Transactions, None),
+    };
+    let (namespace, name) = place.unzip();
+    Some(DiskOwner {
+        kind,
+        vhost: namespace.map(|id| topology.namespace_name(id).to_owned()),
+        name,
+        bytes,
+    })
+}
+
+fn kind_of(queue: &Queue) -> DiskOwnerKind {
+    let name = &*queue.spec.name;
+    if queue.spec.queue_type == QueueType::Stream {
+        DiskOwnerKind::Stream
+    } else if name.starts_with(SESSION_PREFIX) || SubscriptionQueue::of(name).is_some() {
+        DiskOwnerKind::Subscription
+    } else {
+        DiskOwnerKind::Queue
+    }
+}

@@ -1,0 +1,190 @@
+//! What operators see of a disk, on a small file system of the server's own.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use crate::control::{bench, done, fields, json as shown};
+use crate::http::{GUEST, call, send};
+use crate::machine::{may_mount, shell_with_own_mounts};
+use crate::released_members::{holds, row, rows, start, until};
+use crate::server::OperatorServer;
+use crate::upgrade::fixture;
+
+const MB: u64 = 1_000_000;
+
+/// A server on a disk of 100 MiB. The link `data` in the test's directory leads to its data.
+struct SmallDiskServer {
+    server: OperatorServer,
+    ready: String,
+}
+
+impl SmallDiskServer {
+    /// `prepare` is a command of the shell that fills the folder `disk`.
+    fn start(dir: &Path, prepare: &str) -> SmallDiskServer {
+        fs::create_dir(dir.join("disk")).unwrap();
+        let mut command = shell_with_own_mounts();
+        command.arg(format!(
+            "mount -t tmpfs -o size=100m disk disk && {prepare} && exec \"$0\" serve --data-dir disk/data \"$@\""
+        ));
+        command.arg(env!("CARGO_BIN_EXE_troika")).current_dir(dir);
+        crate::ports::choose(&mut command, 0);
+        let mut server = OperatorServer::of(command, dir.join("log"));
+        let ready = server.line();
+        assert!(ready.starts_with("troika ready"), "{}", server.log());
+        let data = format!("/proc/{}/cwd/disk/data", server.process.id());
+        symlink(data, dir.join("data")).unwrap();
+        SmallDiskServer { server, ready }
+    }
+
+    fn address(&self, listener: &str) -> SocketAddr {
+        let mut listeners = self.ready.split_whitespace();
+        let found = listeners.find_map(|it| it.strip_prefix(listener)?.strip_prefix('='));
+        found.unwrap().parse().unwrap()
+    }
+
+    fn metric(&self, path: &str, series: &str) -> u64 {
+        let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+        let page = send(self.address("metrics"), request.as_bytes()).body;
+        let value = page.lines().find_map(|line| line.strip_prefix(series));
+        value.expect(series).trim().parse().unwrap()
+    }
+}
+
+fn status_in(dir: &Path, state: &str) -> Value {
+    until(dir, "status", |status| status["disk"]["state"] == state)
+}
+
+/// A file of another program leaves this much free.
+fn leave_free(dir: &Path, name: &str, bytes: u64) {
+    let free = shown(dir, "status")["disk"]["free_bytes"].as_u64().unwrap();
+    let zeros = vec![0; (free - bytes) as usize];
+    fs::write(dir.join("data/..").join(name), zeros).unwrap();
+}
+
+#[test]
+fn a_filling_disk_is_explained_before_and_during_the_alarm() {
+    if !may_mount("disk::a_filling_disk_is_explained_before_and_during_the_alarm") {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(dir.join("troika.toml"), "limits.disk_free_bytes = 20000000").unwrap();
+    let node = SmallDiskServer::start(dir, "true");
+    done(dir, "topic declare prices --queues 2");
+    for _ in 0..20 {
+        done(dir, &format!("send prices --body {}", "x".repeat(100_000)));
+    }
+    let fill = "--fill 40 --size 100000 --queue orders --keep";
+    let filled = bench(node.address("amqp").port(), fill).status();
+    assert!(filled.unwrap().success());
+    let is_about =
+        |bytes: u64, megabytes: u64| (megabytes * MB..(megabytes + 1) * MB).contains(&bytes);
+    until(dir, "status", |status| {
+        status["disk"]["state"] == "ok"
+            && is_about(status["disk"]["live_bytes"].as_u64().unwrap(), 6)
+    });
+    assert!(is_about(
+        node.metric("/metrics", "troika_disk_bytes{part=\"live\"}"),
+        6
+    ));
+    let topic = r#"troika_disk_owner_bytes{kind="topic",vhost="/",name="prices"}"#;
+    assert!(is_about(node.metric("/metrics/per-object", topic), 2));
+
+    let owners = "largest owners: queue orders (4.0 MB), topic prices (2.0 MB)";
+    for (free, state, code) in [
+        (25 * MB, "nearly_full", "disk_nearly_full"),
+        (10 * MB, "alarm", "disk_alarm"),
+    ] {
+        leave_free(dir, state, free);
+        let status = status_in(dir, state);
+        assert!(status["disk"]["other_bytes"].as_u64() > Some(40 * MB));
+        let finding = row(&status["diagnosis"]["findings"], "code", code);
+        assert_eq!(
+            finding["remedies"],
+            json!(["consume", "limit_topics", "add_space"])
+        );
+        let text = done(dir, "status");
+        for words in [owners, "refuses sends rather than delete"] {
+            assert!(text.contains(words), "{text}");
+            node.server.says(words);
+        }
+    }
+    for name in ["nearly_full", "alarm"] {
+        fs::remove_file(dir.join("data/..").join(name)).unwrap();
+    }
+    status_in(dir, "ok");
+    node.server.says("the disk is no longer nearly full");
+
+    let report = |login| call(node.address("management"), login, "GET", "/troika/disk", "");
+    assert_eq!(report(GUEST).json()["owners"][0]["name"], "orders");
+    done(dir, "user add bob --password secret --tags policymaker");
+    let bob = BASE64_STANDARD.encode("bob:secret");
+    assert_eq!(
+        call(node.address("management"), &bob, "GET", "/whoami", "").status,
+        200
+    );
+    assert_eq!(report(&bob).status, 401);
+}
+
+#[test]
+fn owners_of_every_kind_are_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = start(dir, "b3e03e10/node", "");
+    done(
+        dir,
+        "exchange declare later --type x-delayed-message --argument x-delayed-type=fanout",
+    );
+    for (to, bytes) in [
+        ("later key --header x-delay=3600000", 30_000),
+        ("mqtt://large --retain", 20_000),
+        ("topic://late.news", 10_000),
+        ("queue://late.held", 5000),
+    ] {
+        done(dir, &format!("send {to} --body {}", "x".repeat(bytes)));
+    }
+    let report = shown(dir, "disk");
+    let found = Vec::from_iter(rows(&report["owners"]).map(|it| json!(fields(it, "kind name"))));
+    assert_eq!(found.len(), 10);
+    for kind in ["topic", "stream", "history"] {
+        assert!(
+            found[..3].contains(&json!([kind, format!("paged-{kind}")])),
+            "{report}"
+        );
+    }
+    let others = json!([
+        ["scheduled", null],
+        ["retained", null],
+        ["subscription", "amq.sub.late.reader"],
+        ["queue", "late.held"],
+        ["transactions", null],
+    ]);
+    assert_eq!(json!(found[3..8]), others, "{report}");
+}
+
+#[test]
+fn a_stuck_alarm_of_b3e03e10_ends_at_the_first_start() {
+    if !may_mount("disk::a_stuck_alarm_of_b3e03e10_ends_at_the_first_start") {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::copy(
+        fixture("b3e03e10/stuck-alarm.tar.gz"),
+        dir.join("stuck.tar.gz"),
+    )
+    .unwrap();
+    // Less is free than the default limit of the alarm.
+    let prepare =
+        "tar xzf stuck.tar.gz -C disk && test $(df -B1 --output=avail disk | tail -1) -lt 50000000";
+    let _node = SmallDiskServer::start(dir, prepare);
+    status_in(dir, "ok");
+    done(dir, "send queue://kept --body new");
+    holds(dir, "kept", &["k0", "k1", "k2", "new"]);
+    holds(dir, "backlog", &[]);
+}
