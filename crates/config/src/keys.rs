@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig, StreamConfig, logins};
 
 /// The keys, dotted, except those of `users`, `vhosts` and `logins`.
-pub(super) const KEYS: [&str; 242] = [
+pub(super) const KEYS: [&str; 243] = [
     "data_dir",
     "standby",
     "io_threads",
