@@ -18,7 +18,6 @@ from stomp_peer import Peer
 CONFIRMS_BEFORE_KILL = 20
 QUORUM = {"x-queue-type": "quorum"}
 STREAM = {"x-queue-type": "stream"}
-END = b"end"
 
 logging.disable()
 
@@ -128,32 +127,30 @@ def confirmed_until_kill(s, numbers):
     return confirmed
 
 
-def stored(s, exchange, queue, is_stream):
-    """The numbers in the queue. A last message takes the same way as the others, also through a delay."""
-    found = set()
+def await_all(s, queue, confirmed, arguments):
+    """Dead letters and delayed messages can still be on their way, in any order."""
+    missing = set(confirmed)
+
+    def received(channel, method, _, body):
+        missing.discard(int(body))
+        channel.basic_ack(method.delivery_tag)
+
     with s.open() as connection:
         channel = connection.channel()
         channel.basic_qos(prefetch_count=1000)
-        channel.basic_publish(exchange, queue, END, pika.BasicProperties(headers={"x-delay": 1}))
-        for method, _, body in channel.consume(queue, arguments={"x-stream-offset": "first"} if is_stream else None):
-            channel.basic_ack(method.delivery_tag)
-            if body == END:
-                return found
-            found.add(int(body))
+        channel.basic_consume(queue, received, arguments=arguments)
+        s.until(f"every confirmed message of {queue}", lambda: connection.process_data_events(0) or not missing,
+                lambda: len(missing))
 
 
 def rounds(s):
-    lost = {}
     for label, (client, declare) in ROUNDS.items():
         name = s.name(label)
         with s.open() as connection:
             exchange = declare(connection.channel(), name)
         confirmed = confirmed_until_kill(s, client(s, exchange, name))
-        missing = confirmed - stored(s, exchange, name, label.endswith("stream"))
-        if missing:
-            lost[label] = len(missing)
-        s.ok(f"{label}: {len(confirmed)} confirmed, {len(missing)} lost")
-    s.equal({}, lost, "lost messages")
+        await_all(s, name, confirmed, {"x-stream-offset": "first"} if label.endswith("stream") else None)
+        s.ok(f"{label}: all {len(confirmed)} confirmed messages")
 
 
 run(rounds)
