@@ -443,6 +443,57 @@ export type DiagnosisStatus = "ok" | "warning" | "critical";
 /** How the state of a member compares with that of the others. */
 export type DigestState = "equal" | "unknown" | "differs" | "disputed";
 
+export interface DiskOwner {
+  /** An estimate. A message that several owners share is stored once, but counts for each. */
+  bytes: number;
+  kind: DiskOwnerKind;
+  name: string | null;
+  /** Null, like the name, for the kinds that are totals of the server. */
+  vhost: string | null;
+}
+
+export type DiskOwnerKind = "queue" | "subscription" | "stream" | "topic" | "history" | "scheduled" | "retained" | "transactions" | "other";
+
+/** What frees a large part of a disk. */
+export type DiskRemedy = "consume" | "limit_streams" | "limit_topics" | "await_forced_cleaning" | "limit_histories" | "cancel_scheduled" | "delete_retained" | "end_transactions" | "await_member" | "await_compaction" | "add_space";
+
+export interface DiskReport {
+  /** The node that was asked is the first. */
+  nodes: NodeDisk[];
+  /** The ten largest, as the node that was asked has stored them. */
+  owners: DiskOwner[];
+}
+
+export type DiskState = "ok" | "nearly_full" | "alarm";
+
+/** The file system with a node's data directory. */
+export interface DiskStatus {
+  /** The disk alarm is raised with less free space. */
+  alarm_free_bytes: number;
+  /** The garbage that is due for compaction. */
+  debt_bytes: number;
+  /** Publishers are slowed while the debt is larger. */
+  debt_bytes_max: number;
+  free_bytes: number;
+  /** Removed messages whose space is not yet freed. */
+  garbage_bytes: number;
+  /** Index pages and checkpoints. */
+  index_bytes: number;
+  /** Log that a lagging member, a copy or a backup still needs. */
+  kept_bytes: number;
+  /** Messages that wait or are retained. */
+  live_bytes: number;
+  /** Everything else: files of other programs, the key index, spilled messages of non-durable queues. */
+  other_bytes: number;
+  /** Allocated in advance, so that consumers and compaction can work on a full disk. */
+  reserve_bytes: number;
+  slows_publishers: boolean;
+  state: DiskState;
+  total_bytes: number;
+  /** The state is `nearly_full` with less free space. */
+  warning_free_bytes: number;
+}
+
 export interface DisplacedPolicies {
   exchanges: DisplacedPolicy[];
   queues: DisplacedPolicy[];
@@ -656,11 +707,15 @@ export interface Finding {
   messages?: number;
   /** When the oldest waiting message arrived. */
   oldest_ms?: number | null;
+  /** Whose messages take the most space on a disk. */
+  owners?: DiskOwner[];
   path?: string;
   queue?: string;
   /** How many queues send their dead letters to `target`. */
   queues?: number;
   reason?: string;
+  /** What frees that disk, the best first. */
+  remedies?: DiskRemedy[];
   /** When the condition began. */
   since_ms?: number | null;
   /** A table that all users share. */
@@ -674,7 +729,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "publishers_slowed" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
 
 export interface FlowEdge {
   from: string;
@@ -1249,6 +1304,13 @@ export interface NamedLag {
 
 /** An object that clients require, and that is always empty. */
 export type NoFields = Record<string, unknown>;
+
+export interface NodeDisk {
+  /** Null if the member does not answer, or runs an older program. */
+  disk: DiskStatus | null;
+  /** The member's name; null on a single node. */
+  name: string | null;
+}
 
 export interface ObjectTotals {
   channels: number;
@@ -2448,6 +2510,8 @@ export interface ServerStatus {
   /** Like the other totals, 0 on a node of a cluster that does not lead. */
   connections: number;
   data_dir: string;
+  /** Absent if the system does not report the size of the disk. */
+  disk?: DiskStatus;
   disk_alarm: boolean;
   disk_free_bytes: number | null;
   disk_free_limit_bytes: number;
