@@ -4,12 +4,13 @@ use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::process::Command;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use crate::control::{bench, done, fields, json as shown};
-use crate::http::{GUEST, call, send};
+use crate::http::{GUEST, call, send, start_at};
 use crate::machine::{may_mount, shell_with_own_mounts};
 use crate::released_members::{holds, row, rows, start, until};
 use crate::server::OperatorServer;
@@ -165,6 +166,41 @@ fn owners_of_every_kind_are_named() {
         ["transactions", null],
     ]);
     assert_eq!(json!(found[3..8]), others, "{report}");
+}
+
+/// The queues need several turns of the event loop, and the retained messages several runs.
+#[test]
+fn owners_add_up_over_several_steps() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(dir.join("troika.toml"), "listeners.mqtt = 0").unwrap();
+    let (_server, mqtt) = start_at(dir, "mqtt");
+    let queue = |number| json!({ "vhost": "/", "name": format!("q{number}"), "durable": true });
+    let definitions = json!({ "queues": Vec::from_iter((0..1200).map(queue)) });
+    fs::write(dir.join("queues.json"), definitions.to_string()).unwrap();
+    done(dir, "definitions import queues.json");
+    for (queue, body) in [("q0", "xxxxxxxxxxxx"), ("q999", "x")] {
+        done(dir, &format!("send queue://{queue} --body {body}"));
+    }
+    let words =
+        "bench mqtt --quiet --retained 2100 --size 50 --messages 1 --warmup 0 --keep --port";
+    let mut load = Command::new(env!("CARGO_BIN_EXE_troika"));
+    let output = load
+        .args(words.split(' '))
+        .arg(mqtt.port().to_string())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let retained = shown(dir, "mqtt retained list --limit 3000");
+    let sizes = Vec::from_iter(rows(&retained).map(|it| it["stored_bytes"].as_u64().unwrap()));
+    assert_eq!(sizes.len(), 2100);
+    let owners = &shown(dir, "disk")["owners"];
+    assert_eq!(
+        row(owners, "kind", "retained")["bytes"],
+        sizes.iter().sum::<u64>()
+    );
+    let queues = rows(owners).filter(|it| it["kind"] == "queue");
+    assert_eq!(Vec::from_iter(queues.map(|it| &it["name"])), ["q0", "q999"]);
 }
 
 #[test]
