@@ -7,6 +7,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.FutureTask;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
@@ -84,13 +85,17 @@ public final class RocketSoak {
   }
 
   private static void sendByGrpc(SoakFlow flow, String host) throws Exception {
-    try (Producer sender = Grpc.CLIENTS.newProducerBuilder().setClientConfiguration(configuration(host)).build()) {
+    Producer sender = Grpc.CLIENTS.newProducerBuilder().setClientConfiguration(configuration(host)).build();
+    try {
       flow.publish(body -> sender.send(Grpc.CLIENTS.newMessageBuilder().setTopic(flow.name).setBody(body).build()));
+    } finally {
+      closeInBackground(sender);
     }
   }
 
   private static void receiveByGrpc(SoakFlow flow, String host) throws Exception {
-    try (SimpleConsumer receiver = Grpc.simple(configuration(host), flow.name, FilterExpression.SUB_ALL)) {
+    SimpleConsumer receiver = Grpc.simple(configuration(host), flow.name, FilterExpression.SUB_ALL);
+    try {
       while (flow.isPresent()) {
         for (MessageView message : receiver.receive(16, INVISIBLE)) {
           byte[] body = new byte[message.getBody().remaining()];
@@ -101,6 +106,16 @@ public final class RocketSoak {
         // A group gets its offset with its first receive.
         flow.subscribed();
       }
+    } finally {
+      closeInBackground(receiver);
     }
+  }
+
+  /** Closing a gRPC client can take two minutes if its node is down. */
+  private static void closeInBackground(AutoCloseable client) {
+    new Thread(new FutureTask<>(() -> {
+      client.close();
+      return null;
+    })).start();
   }
 }
