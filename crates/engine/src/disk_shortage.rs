@@ -2,8 +2,8 @@
 //!
 //! Each node reports what its disk would still lack without its garbage. The leader sheds for the largest report.
 
-use broker::id::{AddressId, Millis};
-use broker::node::{MACHINE_VERSION_FIFTH, SpaceDemand};
+use broker::id::{AddressId, Index, Millis};
+use broker::node::{MACHINE_VERSION_FIFTH, ShedMessages, SpaceDemand};
 use declarations::rocketmq::topic;
 
 use super::BrokerEngine;
@@ -24,6 +24,8 @@ pub struct LackingSpace {
 pub(crate) struct ShedWarning {
     histories: WarnedCount,
     topics: WarnedCount,
+    /// All that the lead has shed, and the applied log entry when that last changed.
+    last: (ShedMessages, Index),
 }
 
 /// The last warning, and how many messages the lead had dropped by then.
@@ -31,19 +33,6 @@ pub(crate) struct ShedWarning {
 struct WarnedCount(Option<Millis>, u64);
 
 impl LackingSpace {
-    /// Reads what [`BrokerEngine::shortage_note`] has written. Anything else lacks nothing.
-    pub fn of_note(note: &[u8]) -> LackingSpace {
-        let (margin, cleaning) = match note.as_chunks() {
-            ([margin], []) => (*margin, [0; 8]),
-            ([margin, cleaning], []) => (*margin, *cleaning),
-            _ => return LackingSpace::default(),
-        };
-        LackingSpace {
-            margin_bytes: u64::from_le_bytes(margin),
-            cleaning_bytes: u64::from_le_bytes(cleaning),
-        }
-    }
-
     /// What satisfies both disks.
     pub fn with(self, other: LackingSpace) -> LackingSpace {
         LackingSpace {
@@ -67,6 +56,9 @@ impl BrokerEngine {
             protected: protected.unwrap_or_default(),
         });
         let (shed, warned) = (self.node.shed_messages(), &mut self.shed_warning);
+        if warned.last.0 != shed {
+            warned.last = (shed, self.node.applied());
+        }
         if let Some(messages) = warned.histories.news(shed.of_histories, now) {
             tracing::warn!(
                 "a disk is filling: {messages} messages were dropped from the histories of queues"
@@ -87,8 +79,26 @@ impl BrokerEngine {
         let replica = self.replica();
         if replica.is_some_and(|it| it.machine_version() >= MACHINE_VERSION_FIFTH) {
             note.extend(lacking.cleaning_bytes.to_le_bytes());
+            note.extend(self.node.applied().0.to_le_bytes());
         }
         note
+    }
+
+    /// Reads a member's [`BrokerEngine::shortage_note`]. A member that lags behind the last shedding lacks nothing: it
+    /// would ask for the same bytes again.
+    pub fn reported_shortage(&self, note: &[u8]) -> LackingSpace {
+        let (_, shed_at) = self.shed_warning.last;
+        let (margin, cleaning) = match note.as_chunks() {
+            ([margin], []) => (*margin, [0; 8]),
+            ([margin, cleaning, applied], []) if u64::from_le_bytes(*applied) >= shed_at.0 => {
+                (*margin, *cleaning)
+            }
+            _ => return LackingSpace::default(),
+        };
+        LackingSpace {
+            margin_bytes: u64::from_le_bytes(margin),
+            cleaning_bytes: u64::from_le_bytes(cleaning),
+        }
     }
 
     /// No message makes room that garbage can make.

@@ -127,7 +127,7 @@ impl Reactor {
         let reports = engine.replica().into_iter().flat_map(|it| it.reports());
         let shortages = reports.filter_map(|(member, report)| {
             let note = report?.notes.get(NoteTag::DiskShortage)?;
-            member.has_data().then(|| LackingSpace::of_note(note))
+            member.has_data().then(|| engine.reported_shortage(note))
         });
         let reported = shortages.fold(LackingSpace::default(), LackingSpace::with);
         engine.set_disk_shortage(own, reported, *now);
