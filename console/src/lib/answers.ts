@@ -472,7 +472,7 @@ export interface DiskStatus {
   alarm_free_bytes: number;
   /** The garbage that is due for compaction. */
   debt_bytes: number;
-  /** Publishers are slowed while the debt is larger. */
+  /** Publishers are slowed while the debt is near this limit, or above it. */
   debt_bytes_max: number;
   free_bytes: number;
   /** Removed messages whose space is not yet freed. */

@@ -10,7 +10,7 @@
   const problem = $derived(problemOf(finding));
 </script>
 
-<div class="problem">
+<div class={['problem', { stacked: finding.remedies }]}>
   <span>
     {problem ? t(`problem.${problem}`, valuesOf(finding)) : finding.text}
     {#if finding.since_ms}
@@ -44,6 +44,11 @@
     grid-template-columns: 1.3fr 1fr;
     align-items: baseline;
     gap: 0.1rem 1.25rem;
+  }
+  .stacked {
+    grid-template-columns: 1fr;
+    gap: 0.4rem;
+    overflow-wrap: anywhere;
   }
   .line {
     display: block;

@@ -111,7 +111,7 @@ export const en = {
   ],
   'default_passwords.guide': 'How to secure the server',
   'problem.memory_alarm': 'The memory alarm is blocking publishers: {used} in use, the limit is {limit}',
-  'problem.disk_alarm': 'The disk alarm is blocking publishers: {free} free in {path}, the limit is {limit}',
+  'problem.disk_alarm': 'This node has a disk alarm: {free} free in {path}, the limit is {limit}',
   'problem.disk_nearly_full':
     'The disk is nearly full: {free} free in {path}, and publishing stops below {limit}',
   'problem.publishers_slowed':
@@ -167,8 +167,8 @@ export const en = {
   'problem.member_alarm': 'The cluster is degraded: {target} is short of memory or disk space',
   'advice.memory_alarm':
     'Consume or purge messages, or raise the limit. Publishers resume once memory is free.',
-  'advice.disk_alarm': 'Publishers resume once there is room.',
-  'advice.disk_nearly_full': 'Publishers are not blocked yet.',
+  'advice.disk_alarm': 'The alarm ends once there is room, and blocked publishers resume.',
+  'advice.disk_nearly_full': 'The warning ends once there is room.',
   'advice.publishers_slowed': 'A faster disk helps, and for bursts a higher compaction.garbage_bytes_min.',
   'advice.suspended': 'Run: troika rabbitmqctl resume_listeners',
   'advice.login_backend_down': 'Check that service. To see each step of a login, run: troika user check NAME',

@@ -208,7 +208,7 @@ fn blocked(
     let is_own = |since: Option<Instant>| role == NodeRole::Single || since.is_some();
     let (effect, harm) = match role.serves() {
         true => ("publishers are blocked by", Harm::ClientsBlocked),
-        false => ("this node has", Harm::Later),
+        false => ("this node has", Harm::PublishersAtRisk),
     };
     if overview.alarms.memory && is_own(overview.alarms_since.memory) {
         let (used, limit) = (usage.resident_bytes, limits.memory_max());
@@ -225,7 +225,7 @@ fn blocked(
             ..Finding::new(FindingCode::MemoryAlarm, text)
         });
     }
-    if overview.alarms.disk && is_own(overview.alarms_since.disk) {
+    if overview.own_alarms().disk {
         let (free, limit) = (usage.disk_free_bytes(), limits.disk_free_bytes);
         let path = data_dir.to_string_lossy();
         let text = format!(

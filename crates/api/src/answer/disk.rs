@@ -45,7 +45,7 @@ pub struct DiskStatus {
     pub alarm_free_bytes: u64,
     /// The garbage that is due for compaction.
     pub debt_bytes: u64,
-    /// Publishers are slowed while the debt is larger.
+    /// Publishers are slowed while the debt is near this limit, or above it.
     pub debt_bytes_max: u64,
     pub slows_publishers: bool,
 }

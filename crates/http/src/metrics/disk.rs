@@ -30,7 +30,7 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
         ),
         (
             "compaction_debt_limit_bytes",
-            "Debt above which publishers are slowed",
+            "Limit of the debt; publishers are slowed as it comes near",
             disk.debt_bytes_max,
         ),
         (

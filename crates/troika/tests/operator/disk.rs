@@ -151,7 +151,6 @@ fn owners_of_every_kind_are_named() {
     }
     let report = shown(dir, "disk");
     let found = Vec::from_iter(rows(&report["owners"]).map(|it| json!(fields(it, "kind name"))));
-    assert_eq!(found.len(), 10);
     for kind in ["topic", "stream", "history"] {
         assert!(
             found[..3].contains(&json!([kind, format!("paged-{kind}")])),
@@ -163,9 +162,11 @@ fn owners_of_every_kind_are_named() {
         ["retained", null],
         ["subscription", "amq.sub.late.reader"],
         ["queue", "late.held"],
+        ["topic", "early-topic"],
+        ["topic", "late-topic"],
         ["transactions", null],
     ]);
-    assert_eq!(json!(found[3..8]), others, "{report}");
+    assert_eq!(json!(found[3..]), others, "{report}");
 }
 
 /// The queues need several turns of the event loop, and the retained messages several runs.

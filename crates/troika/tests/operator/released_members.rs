@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::control::{fields, troika};
+use crate::control::{done, fields, troika};
 use crate::released_protocols::check_protocols;
 use crate::server::OperatorServer;
 use crate::upgrade::{copy, fixture};
@@ -195,6 +195,15 @@ fn check_members(folder: &str, members: &[&str], check_more: fn(&Path)) {
             known.count() == members.len() && rows(&report["owners"]).count() == 10
         });
     }
+    // A follower's alarm blocks nobody, and is in its diagnosis all the same.
+    let follower = dirs
+        .iter()
+        .find(|dir| ask(dir.path(), "cluster status")["role"] != "leader");
+    let dir = follower.unwrap();
+    done(dir.path(), "rabbitmqctl set_disk_free_limit 1000000GB");
+    until(dir.path(), "status", |status| {
+        rows(&status["diagnosis"]["findings"]).any(|it| it["code"] == "disk_alarm")
+    });
     for server in servers {
         let log = server.log();
         assert!(!log.contains("joins anew"), "{log}");
