@@ -60,12 +60,10 @@ pub struct SoakPlan {
 pub(super) const SCENARIOS: &[ClusterCase] = &[
     ClusterCase {
         clients: flows::PROGRAMS,
-        is_long: true,
         ..ClusterCase::new("soak of one node", |trial| short(trial, SoakLayout::Single))
     },
     ClusterCase {
         clients: flows::PROGRAMS,
-        is_long: true,
         ..ClusterCase::new("soak of three nodes", |trial| {
             short(trial, SoakLayout::Cluster)
         })
@@ -75,9 +73,9 @@ pub(super) const SCENARIOS: &[ClusterCase] = &[
 fn short(trial: &mut ClusterTrial, layout: SoakLayout) -> Result<String, String> {
     let plan = SoakPlan {
         layout,
-        days: 30,
+        days: 24,
         seed: 1,
-        disk_megabytes: 240,
+        disk_megabytes: 200,
     };
     Ok(format!("; {}", plan.run_on(&mut trial.cluster)?))
 }
