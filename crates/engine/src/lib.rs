@@ -452,7 +452,7 @@ impl Engine for BrokerEngine {
                     must_advance = true;
                     if self.cleaner.awaits_page(tag) {
                         let slot = from_store(slot).0;
-                        let taken = self.cleaner.page_loaded(page, &self.node);
+                        let taken = self.cleaner.page_loaded(tag, page, &self.node);
                         taken.map_err(|reason| EngineError::Page { slot, reason })?;
                     } else {
                         let page = page.map_err(|reason| EngineError::Load { reason })?;

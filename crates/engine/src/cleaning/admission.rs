@@ -13,12 +13,15 @@ impl DebtAdmission {
     /// publishers then never notice the debt of a large purge.
     pub fn update(&mut self, debt_bytes: u64, debt_bytes_max: u64, appended_bytes: u64) {
         let paid = std::mem::replace(&mut self.debt_bytes, debt_bytes).saturating_sub(debt_bytes);
-        let credit = match self.admitted_bytes {
-            None => debt_bytes_max / 16,
-            Some(admitted) => admitted.saturating_sub(appended_bytes) + paid / 2,
+        let admitted = match self.admitted_bytes {
+            None => appended_bytes + debt_bytes_max / 16,
+            Some(admitted) => admitted + paid / 2,
         };
+        // A read can bring more than was admitted. That is paid back, but not for ever.
+        let least = appended_bytes.saturating_sub(debt_bytes_max / 4);
+        let most = appended_bytes + debt_bytes_max / 8;
         let is_high = debt_bytes > debt_bytes_max / 4 * 3;
-        self.admitted_bytes = is_high.then(|| appended_bytes + credit.min(debt_bytes_max / 8));
+        self.admitted_bytes = is_high.then(|| admitted.clamp(least, most));
     }
 
     pub fn is_limited(&self) -> bool {

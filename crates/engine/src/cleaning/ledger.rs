@@ -28,8 +28,9 @@ pub(super) struct SegmentAccount {
     pub live_bytes: u64,
     /// A run with it has failed, so it is compacted alone.
     pub is_suspect: bool,
-    /// `None`: its measurement is current. Lower numbers are measured first.
-    pub measure_order: Option<u64>,
+    /// `None`: its measurement is current. Otherwise whether its estimate is plausible, and the number of its last
+    /// measurement. The lowest is measured first.
+    pub measure_order: Option<(bool, u64)>,
 }
 
 impl SegmentAccount {
@@ -166,14 +167,14 @@ impl SegmentKnowledge {
         file_bytes.min(FILE_BYTES + self.copied_bytes.map_or(bytes, scale))
     }
 
-    fn measure_order(&self, file_bytes: u64, now: Millis) -> Option<u64> {
+    fn measure_order(&self, file_bytes: u64, now: Millis) -> Option<(bool, u64)> {
         let estimate = self.estimate.filter(|it| *it > 0 && self.retry_at <= now)?;
         let change = self.baseline.unwrap_or(0).abs_diff(estimate);
+        let is_small = change < file_bytes / CHANGE_PARTS;
         match self.measured {
             Some((_, 0)) => None,
-            _ if change >= file_bytes / CHANGE_PARTS => Some(0),
-            None => Some(1),
-            Some((number, _)) => (change > 0).then_some(1 + number),
+            None => Some((is_small && estimate <= file_bytes, 0)),
+            Some((number, _)) => (change > 0).then_some((is_small, number)),
         }
     }
 }

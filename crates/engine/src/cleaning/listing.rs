@@ -23,6 +23,8 @@ pub(super) enum ListingPurpose {
 pub(super) struct LiveListing {
     pub purpose: ListingPurpose,
     pub run: Vec<SegmentKey>,
+    /// The tag of the page that it waits for.
+    pub page_tag: Option<u64>,
     walk: LiveWalk,
     sizes: ListedSizes,
 }
@@ -44,6 +46,7 @@ impl LiveListing {
         LiveListing {
             purpose,
             run: run.iter().map(|account| account.key).collect(),
+            page_tag: None,
             walk: LiveWalk::new(first..=last),
             sizes: ListedSizes {
                 segments: ends.collect(),
@@ -65,7 +68,7 @@ impl LiveListing {
         step
     }
 
-    /// Takes the page that the last step has asked for. Does nothing if it has not asked.
+    /// Takes the page that the last step has asked for.
     pub fn page_loaded(&mut self, node: &Node, page: &[u8]) -> Result<(), Undecodable> {
         node.live_page(&mut self.walk, page, &mut |message, bytes| {
             self.sizes.add(message, bytes)

@@ -82,10 +82,9 @@ pub(crate) struct LogCleaner {
     /// When the last survey began.
     surveyed: Option<LogProgress>,
     survey_pause: WalkPause,
-    listing: Option<LiveListing>,
+    /// At most one for each purpose.
+    listings: Vec<LiveListing>,
     measure_pause: WalkPause,
-    /// The tag of the page that a listing has asked for.
-    page_tag: Option<u64>,
     /// A complete listing whose compaction waits for the end of a checkpoint.
     listed: Option<LiveListing>,
     /// The run that the store compacts, and its measurement.
@@ -158,7 +157,8 @@ impl LogCleaner {
 
     /// When [`LogCleaner::advance`] or a checkpoint is due. `None`: not before the log or the store has news.
     pub fn deadline(&self, node: &Node, store: &Store) -> Option<Millis> {
-        let has_step = self.survey.is_some() || self.listing.is_some() && self.page_tag.is_none();
+        let has_step =
+            self.survey.is_some() || self.listings.iter().any(|it| it.page_tag.is_none());
         let Some(planned) = self.planned.filter(|_| !has_step) else {
             return Some(self.now);
         };
@@ -271,6 +271,7 @@ impl LogCleaner {
         self.admit(store);
         let is_kept = |hold| matches!(hold, SegmentHold::Member | SegmentHold::Backup);
         self.is_unfinished = has_listing_work
+            || self.small_copies_end > self.now
             || releases_pages
             || self.lacks_estimate()
             || self.pressure > SpacePressure::Low
@@ -285,9 +286,7 @@ impl LogCleaner {
 
     /// During an alarm, publishers get its answer instead.
     fn admit(&mut self, store: &Store) {
-        let is_listing =
-            (self.listing.as_ref()).is_some_and(|it| it.purpose == ListingPurpose::Compact);
-        let is_paying = is_listing
+        let is_paying = self.is_listing(ListingPurpose::Compact)
             || self.copy.is_some()
             || self.checkpoint_wanted.is_some()
             || !store.can_checkpoint();

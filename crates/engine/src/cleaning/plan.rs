@@ -7,8 +7,10 @@ use store::{PAGE_BYTES, SegmentHold, StoreSpace};
 use super::ledger::{FILE_BYTES, SegmentAccount};
 use super::listing::entries_of;
 
-/// The most segments that are measured or copied together. This many small ones are merged.
+/// The most segments that are measured or copied together.
 const RUN_SEGMENTS_MAX: usize = 8;
+/// Fewer small segments are not merged.
+const MERGED_SEGMENTS_MIN: usize = 4;
 /// The most segments without live messages that are dropped together.
 const DROPPED_SEGMENTS_MAX: usize = 1024;
 /// Garbage is on its way through at least this many segments, however small the limit is.
@@ -201,7 +203,7 @@ impl SpaceState {
         let is_small = |it: &SegmentAccount| it.key.is_compacted() || it.live_bytes == 0;
         self.copyable_runs(within, &is_small).find(|run| {
             let half = self.sum(run, |it| it.live_bytes) / 2;
-            run.len() == RUN_SEGMENTS_MAX
+            run.len() >= MERGED_SEGMENTS_MIN
                 && half > 0
                 && self.segments[run.clone()]
                     .iter()

@@ -18,9 +18,9 @@ pub(super) struct SpaceSurvey {
     walk: SpanWalk,
     /// The complete segments that have entries, with the first and the last one.
     segments: Vec<(SegmentKey, Index, Index)>,
-    /// For each of them the size of all earlier ones, and at the end the size of all.
+    /// For each of them the entries of all earlier ones, and at the end those of all.
     before: Vec<u64>,
-    /// The live share of each of them, minus that of the one before.
+    /// The live bytes per entry in each of them, minus those of the one before.
     steps: Vec<i128>,
     /// The live bytes after the last of them.
     pub newer_bytes: u64,
@@ -32,7 +32,7 @@ impl SpaceSurvey {
         let (mut segments, mut before) = (Vec::new(), vec![0]);
         for account in accounts.iter().filter(|it| it.is_complete) {
             if let Some((first, last)) = account.entries {
-                before.push(before[segments.len()] + account.bytes);
+                before.push(before[segments.len()] + last.0 + 1 - first.0);
                 segments.push((account.key, first, last));
             }
         }

@@ -10,7 +10,6 @@ use store::{LoadError, SegmentKey, Store};
 use super::LogCleaner;
 use super::listing::{ListingPurpose, LiveListing};
 use super::pause::WalkPause;
-use super::plan::SpacePressure;
 use crate::to_store;
 
 impl LogCleaner {
@@ -30,29 +29,29 @@ impl LogCleaner {
         true
     }
 
-    /// Returns whether there is something to list, now or later.
+    /// Returns whether there is something to measure, now or later.
     pub(super) fn begin_listing_if_due(&mut self, store: &Store) -> bool {
-        let gives_way = |it: &LiveListing| {
-            it.purpose == ListingPurpose::Measure && self.pressure > SpacePressure::Low
-        };
-        if self.copy.is_some()
-            || self.listed.is_some()
-            || !self.listing.as_ref().is_none_or(gives_way)
-        {
-            return true;
-        }
+        use ListingPurpose::{Compact, Measure};
         let segments = &self.state.segments;
-        if let Some(run) = self.state.run_to_compact(0..segments.len()) {
-            self.listing = Some(LiveListing::new(&segments[run], ListingPurpose::Compact));
-            return true;
+        let is_compacting =
+            self.copy.is_some() || self.listed.is_some() || self.is_listing(Compact);
+        if !is_compacting && let Some(run) = self.state.run_to_compact(0..segments.len()) {
+            self.listings
+                .push(LiveListing::new(&segments[run], Compact));
         }
         let Some(run) = self.state.run_to_measure() else {
             return false;
         };
-        if self.listing.is_none() && self.measure_pause.is_over(self.now, self.is_hurried(store)) {
-            self.listing = Some(LiveListing::new(&segments[run], ListingPurpose::Measure));
+        if !self.is_listing(Measure) && self.measure_pause.is_over(self.now, self.is_hurried(store))
+        {
+            self.listings
+                .push(LiveListing::new(&segments[run], Measure));
         }
         true
+    }
+
+    pub(super) fn is_listing(&self, purpose: ListingPurpose) -> bool {
+        self.listings.iter().any(|it| it.purpose == purpose)
     }
 
     /// Returns whether a listing has ended.
@@ -63,18 +62,18 @@ impl LogCleaner {
         next_tag: &mut u64,
     ) -> bool {
         let is_done = |listing: &mut LiveListing| {
-            if self.page_tag.is_some() {
+            if listing.page_tag.is_some() {
                 return false;
             }
             let step = listing.step(node);
             if let LiveWalkStep::Page(slot) = step {
                 *next_tag += 1;
-                self.page_tag = Some(*next_tag);
+                listing.page_tag = Some(*next_tag);
                 store.load_page(to_store(slot), *next_tag);
             }
             step == LiveWalkStep::Done
         };
-        let Some(listing) = self.listing.take_if(is_done) else {
+        let Some(listing) = self.listings.extract_if(.., is_done).next() else {
             return false;
         };
         let mut has_found_garbage = false;
@@ -103,25 +102,27 @@ impl LogCleaner {
 
     /// Whether a listing has asked for the page with this tag.
     pub fn awaits_page(&self, tag: u64) -> bool {
-        self.page_tag == Some(tag)
+        self.listings.iter().any(|it| it.page_tag == Some(tag))
     }
 
     pub fn page_loaded(
         &mut self,
+        tag: u64,
         page: Result<Arc<[u8]>, LoadError>,
         node: &Node,
     ) -> Result<(), Undecodable> {
-        self.page_tag = None;
-        match (page, &mut self.listing) {
-            (Ok(page), Some(listing)) => listing.page_loaded(node, &page)?,
-            (Err(error), Some(listing)) => {
+        let Some(at) = self.listings.iter().position(|it| it.page_tag == Some(tag)) else {
+            return Ok(());
+        };
+        self.listings[at].page_tag = None;
+        match page {
+            Ok(page) => self.listings[at].page_loaded(node, &page)?,
+            Err(error) => {
                 // Queues that need the page will report the error.
                 tracing::error!("segments not compacted, their index cannot be read: {error}");
-                self.ledger.failed(&listing.run, self.now);
-                self.listing = None;
+                self.ledger.failed(&self.listings.remove(at).run, self.now);
                 self.plan_again();
             }
-            (_, None) => {}
         }
         Ok(())
     }

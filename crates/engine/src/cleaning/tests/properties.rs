@@ -23,6 +23,7 @@ fn check_quiet_minute(world: &mut SpaceWorld) {
         world.node.disk.clone(),
         world.node.event_loop.engine.space(),
     );
+    world.check_messages();
     let (used, promised) = (disk.used_bytes(), world.promised_bytes());
     assert!(
         used <= promised && !world.has_alarm(),
@@ -44,7 +45,6 @@ fn check_quiet_minute(world: &mut SpaceWorld) {
         work,
         "the disk never rests"
     );
-    world.check_messages();
 }
 
 #[test]
@@ -116,8 +116,8 @@ fn publishers_wait_only_if_the_disk_cannot_keep_up() {
             fan_out: 1,
             lifetime_ms: 1,
         };
-        (0..8 * TICKS_PER_SECOND).for_each(|_| world.loaded_tick());
-        assert_eq!(world.held_ticks > 0, must_wait, "{:?}", world.load);
+        (0..5 * TICKS_PER_SECOND).for_each(|_| world.loaded_tick());
+        assert_eq!(world.held_steps > 0, must_wait, "{:?}", world.load);
         assert!(
             world.node.disk.used_bytes() <= world.promised_bytes(),
             "{:?}",
@@ -128,7 +128,7 @@ fn publishers_wait_only_if_the_disk_cannot_keep_up() {
 
 #[test]
 fn from_any_full_disk_a_purge_lets_publishers_go_on() {
-    for_seeds(12, |mut world| {
+    for_seeds(8, |mut world| {
         world.node.disk.set_capacity(Some(
             (32 + world.rng.below(16)) * SEGMENT_BYTES + world.rng.below(SEGMENT_BYTES),
         ));

@@ -66,7 +66,7 @@ pub struct SpaceWorld {
     /// With 0, only a failed allocation stops publishers.
     pub alarm_bytes: u64,
     pub confirmed_bytes: u64,
-    pub held_ticks: u64,
+    pub held_steps: u64,
     consumed: QueueId,
     expiring: QueueId,
     parked: Vec<QueueId>,
@@ -92,7 +92,7 @@ impl SpaceWorld {
             rng,
             alarm_bytes: 0,
             confirmed_bytes: 0,
-            held_ticks: 0,
+            held_steps: 0,
             consumed,
             expiring,
             parked,
@@ -144,19 +144,16 @@ impl SpaceWorld {
 
     /// Sends as much as the node admits.
     pub fn loaded_tick(&mut self) {
-        let pace = self
-            .node
-            .event_loop
-            .engine
-            .publisher_pace(PUBLISHER, self.now());
-        self.held_ticks += u64::from(pace == PublisherPace::Held);
-        let mut bytes = 0;
-        for step in 1..=STEPS_PER_TICK {
-            while pace != PublisherPace::Held
-                && !self.has_alarm()
-                && bytes < self.load.bytes_per_tick * step / STEPS_PER_TICK
-            {
-                bytes += self.publish();
+        let mut due_bytes = 0;
+        for _ in 0..STEPS_PER_TICK {
+            let engine = &self.node.event_loop.engine;
+            let is_held = engine.publisher_pace(PUBLISHER, self.now()) == PublisherPace::Held;
+            self.held_steps += u64::from(is_held);
+            if !is_held && !self.has_alarm() {
+                due_bytes += (self.load.bytes_per_tick / STEPS_PER_TICK) as i64;
+            }
+            while due_bytes > 0 {
+                due_bytes -= self.publish() as i64;
             }
             self.step();
         }
@@ -184,6 +181,10 @@ impl SpaceWorld {
 
     /// Reads every live message from the disk. The node must be idle.
     pub fn check_messages(&mut self) {
+        assert_eq!(self.node.status(self.expiring), (0, 0), "not expired");
+        let (ready, unsettled) = self.node.status(self.consumed);
+        let held = ready + unsettled + self.node.status(self.parked[0]).0;
+        assert_eq!(held, self.live.len() as u64);
         let wanted: Vec<MessageRef> = self.live.keys().copied().collect();
         for (message, record) in self.node.records(&wanted) {
             let record = broker::record::Record::decode(&record).unwrap();
