@@ -14,6 +14,7 @@ const TREND_DAYS_MIN: usize = 60;
 
 /// The disk that `docs/operate/sizing.md` promises for one node with default settings.
 pub fn promised_bytes(live_bytes: u64, disk_bytes: u64) -> u64 {
+    /// Five are the reserve. One stands for the index and the messages' heads.
     const RESERVE_SEGMENTS: u64 = 6;
     let garbage_bytes = (disk_bytes / 4).min(1024 * MB);
     let segment_bytes = 1 << (disk_bytes / 32).clamp(MB, 64 * MB).ilog2();

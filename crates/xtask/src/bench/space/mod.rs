@@ -177,13 +177,16 @@ impl SpaceBench<'_> {
     fn start(&self) -> Result<(), String> {
         let mut server = SpaceServer::start(self.troika, None)?;
         let fill = format!(
-            "--fanout --queues 1000 --window 100 --fill {}",
+            "--fanout --queues 1000 --window 100 --consumers 0 --messages {}",
             self.fanout_messages
         );
         quiet(&mut server.generator(queue("fanout", 100), &fill))?;
         let running = server.peak_memory_bytes();
         server.kill_and_start()?;
         let starting = server.peak_memory_bytes();
+        if server.live_bytes(&[queue("fanout-999", 1)])? != self.fanout_messages {
+            return Err("the last queue lacks messages after the start".into());
+        }
         let share = starting as f64 / running as f64;
         row(
             &format!(
