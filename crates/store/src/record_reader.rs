@@ -4,6 +4,8 @@
 //! read in order costs one `pread` and one allocation per 64 KB, not one per message.
 
 mod entries;
+#[cfg(test)]
+mod tests;
 
 use std::sync::{Arc, Mutex};
 
@@ -50,6 +52,13 @@ impl RecordReader {
             while !rest.is_empty()
                 && let Err(error) = self.load_of_entry(&mut reader, &mut rest, &mut deliver)
             {
+                // Compaction may have moved the record, and the old file may be cut or reused by now.
+                let read = reader.take().map(|it| it.at.key);
+                let error = match self.locate(rest[0]) {
+                    Ok(now) if read.is_some_and(|key| key != now.segment) => continue,
+                    Ok(_) => error,
+                    Err(gone) => gone,
+                };
                 deliver(rest[0], Err(error));
                 rest = &rest[1..];
             }
@@ -77,7 +86,7 @@ impl RecordReader {
                 continue;
             };
             let buffer = Arc::new(reader.copy(records).map_err(LoadError::Failed)?);
-            for (id, record) in ids.iter().zip(records) {
+            for record in records {
                 let from = (record.offset - start) as usize;
                 let range = from..from + record.bytes;
                 let checked = match buffer.get(range.clone()) {
@@ -88,9 +97,9 @@ impl RecordReader {
                     None => Err("the file ends inside a record"),
                 };
                 let failed = |what| LoadError::Failed(corrupt(&reader.at, record.offset, what));
-                deliver(*id, checked.map_err(failed));
+                deliver(ids[0], Ok(checked.map_err(failed)?));
+                *ids = &ids[1..];
             }
-            *ids = &ids[records.len()..];
         }
         Ok(())
     }
