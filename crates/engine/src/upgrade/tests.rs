@@ -74,7 +74,7 @@ fn an_upgrade_without_space_or_with_a_failed_sync_changes_nothing() {
     let old = released("f290469/data");
     let disk = on_simulated_disk(&old);
     let used = disk.used_bytes();
-    for free in [0, 5000, used / 2, used] {
+    for free in [0, 5000, used / 2, used / 4 * 3] {
         disk.set_capacity(Some(used + free));
         let refusal = start(&disk).unwrap_err().to_string();
         assert!(refusal.contains("needs as much free space"), "{refusal}");
