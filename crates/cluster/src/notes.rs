@@ -35,8 +35,8 @@ pub enum NoteTag {
     Broker = 14,
     /// The folders in which it keeps data that its successor may lack.
     KeptData = 24,
-    /// The bytes that histories must give up for its disk, and from machine version 5 on those that topics must: 8
-    /// bytes each, little endian.
+    /// The bytes that histories must give up for its disk, and from machine version 5 on those that topics must and its
+    /// applied entry: 8 bytes each, little endian.
     DiskShortage = 25,
 }
 

@@ -325,7 +325,7 @@ mod tests {
         let limits = (KEYS_MAX, DeduplicationSpec::KEYS_MAX);
         assert_eq!(
             (crate::node::MACHINE_VERSION, limits),
-            (4, (4 << 20, 1 << 20))
+            (5, (4 << 20, 1 << 20))
         );
     }
 

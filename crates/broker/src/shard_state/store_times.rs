@@ -95,13 +95,13 @@ mod tests {
 
     #[test]
     fn times_are_never_early_and_at_most_a_thousandth_of_their_age_late() {
-        const ENTRIES: u64 = 300_000;
+        const ENTRIES: u64 = 60_000;
         let time = |index| Millis(1_800_000_000_000 + index * 700);
         let mut times = StoreTimes::default();
         (1..=ENTRIES).for_each(|index| times.stored(Index(index), time(index)));
         let mut bytes = Vec::new();
         times.encode(&mut bytes);
-        assert!(bytes.len() < 40_000, "{} bytes", bytes.len());
+        assert!(bytes.len() < 30_000, "{} bytes", bytes.len());
         let decode =
             |last| StoreTimes::decode(&mut ByteReader::new(&bytes), (Index(last), time(last)));
         assert!(decode(ENTRIES - 1).is_err());

@@ -1,7 +1,8 @@
 //! The encoding of a node's state in a checkpoint, format 1. It must never change.
 //!
-//! `TROIKA_WRITE_FIXTURE=1 cargo test -p broker golden` writes `tests/golden/state.hex` again. Do
-//! this only as long as the format is not released.
+//! `TROIKA_WRITE_FIXTURE=1 cargo test -p broker golden` writes `tests/golden/state-5.hex` again. Do
+//! this only as long as the format is not released. `state.hex` is the same state as releases before machine
+//! version 5 wrote it: without store times, and with a trimmed entry in the tail of its partition.
 
 use std::path::PathBuf;
 
@@ -13,7 +14,7 @@ use broker::id::{
     QueueId, ShardId,
 };
 use broker::index_entry::EntryFlags;
-use broker::node::{MACHINE_VERSION, MACHINE_VERSION_FOURTH, Node, NodeConfig};
+use broker::node::{MACHINE_VERSION_FOURTH, Node, NodeConfig};
 use broker::position_set::PositionSet;
 use broker::shard_state::{Bucket, Fact, ReleaseCounts, SettleReason, TransactionDecision};
 use broker::topology::{
@@ -284,7 +285,6 @@ pub fn bytes(hex: &str) -> Vec<u8> {
 fn a_state_keeps_its_bytes() {
     let mut node = Node::new(config());
     replay(&mut node);
-    node.set_machine_version(MACHINE_VERSION_FOURTH);
     let mut pages = Vec::new();
     let checkpoint = node.checkpoint(&mut |page| {
         pages.push(page);
@@ -294,7 +294,7 @@ fn a_state_keeps_its_bytes() {
     assert_eq!(checkpoint.pages, [PageSlot(300)]);
     assert_eq!(hex(&pages[0][..32]), PAGE);
     let found = hex(&checkpoint.state);
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/state.hex");
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/state-5.hex");
     if std::env::var_os("TROIKA_WRITE_FIXTURE").is_some() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, &found).unwrap();
@@ -302,8 +302,10 @@ fn a_state_keeps_its_bytes() {
     let golden = std::fs::read_to_string(&path).unwrap();
     assert_eq!(found, golden, "this state has other bytes than it had");
 
-    // The decoded state is encoded to the same bytes.
+    // The released state is decoded to an equal one, and encoded to the same bytes.
+    let golden = std::fs::read_to_string(path.with_file_name("state.hex")).unwrap();
     let mut restored = Node::restore(config(), &bytes(&golden)).unwrap();
+    assert_eq!(restored.digest(), node.digest());
     restored.set_machine_version(MACHINE_VERSION_FOURTH);
     let again = restored.checkpoint(&mut |_| panic!("every full page has its place"));
     assert_eq!(hex(&again.state), golden);
@@ -318,12 +320,6 @@ fn a_state_keeps_its_bytes() {
         JOBS
     );
     assert_eq!(again.low_water, Index(2));
-
-    // Machine version 5 appends the store times.
-    node.set_machine_version(MACHINE_VERSION);
-    let newer = node.checkpoint(&mut |_| panic!("every full page has its place"));
-    let appended = newer.state.strip_prefix(&checkpoint.state[..]).unwrap();
-    assert_eq!(hex(appended), "XX\n");
 }
 
 #[test]

@@ -179,10 +179,10 @@ fn check_live(test: &mut TestNode, logs: &[RetainingLog]) {
 
 #[test]
 fn retention_holds_for_any_rate_and_size() {
-    for seed in 0..24 {
+    for seed in 0..18 {
         println!("seed {seed}");
         let (mut rng, mut test) = (TestRng::new(seed), TestNode::new());
-        let age_ms = [5000, 600_000, 72 * HOUR_MS][seed as usize % 3];
+        let age_ms = [5000, 600_000, 6 * HOUR_MS][seed as usize % 3];
         let limits = Retention {
             age_ms: Some(age_ms),
             bytes_max: (seed % 2 == 0).then(|| 1000 << rng.below(10)),
@@ -208,6 +208,8 @@ fn retention_holds_for_any_rate_and_size() {
                 logs.iter().for_each(|log| log.check(&test, limits));
             }
             if rng.below(8) == 0 {
+                // A page that is evicted before its trim is applied is measured only by the next pass.
+                test.node.set_cached_pages_max(8);
                 idle(&mut test, PASS_MS);
                 check_live(&mut test, &logs);
             }

@@ -453,11 +453,11 @@ fn retention_may_remove_the_first_messages_of_a_record() {
     append(&mut test, stream, None, &numbered(0..2000));
     test.run();
     test.tick(61_000);
-    assert_eq!(bounds(&mut test, stream)[0], 1024);
+    assert_eq!(bounds(&mut test, stream)[0], 1519);
     subscribe(&mut test, stream, 1, from(StreamStart::First));
     let chunk = chunks(&test, 1)[0];
-    assert_eq!((chunk.first.0, chunk.messages), (1024, 976));
-    assert_eq!(texts(&test, chunk)[0], format!("{:0100}", 1024));
+    assert_eq!((chunk.first.0, chunk.messages), (1519, 481));
+    assert_eq!(texts(&test, chunk)[0], format!("{:0100}", 1519));
 }
 
 #[test]

@@ -596,6 +596,7 @@ impl TestNode {
         self.sync();
         self.run();
         self.compare_digests();
+        self.node.set_machine_version(broker::node::MACHINE_VERSION);
         let pages = &mut self.pages;
         let live = self
             .node
