@@ -132,6 +132,7 @@ fn every_listed_key_is_read() {
             "rocketmq.all_topic_list" | "rocketmq.topic_list" => Value::Boolean(false),
             "rocketmq.name_server_tls" => Value::String("verified".into()),
             "openwire.max_frame_size" => Value::Integer(1000),
+            "limits.disk_cleaning_percent" => Value::Integer(85),
             "jolokia.commands" => Value::String("read".into()),
             "jolokia.methods" => Value::String("post".into()),
             "jolokia.networks" => Value::String("10.0.0.0/8".into()),
