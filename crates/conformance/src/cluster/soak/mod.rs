@@ -73,9 +73,9 @@ pub(super) const SCENARIOS: &[ClusterCase] = &[
 fn short(trial: &mut ClusterTrial, layout: SoakLayout) -> Result<String, String> {
     let plan = SoakPlan {
         layout,
-        days: 24,
+        days: 30,
         seed: 1,
-        disk_megabytes: 200,
+        disk_megabytes: 240,
     };
     Ok(format!("; {}", plan.run_on(&mut trial.cluster)?))
 }
