@@ -335,7 +335,6 @@ fn a_follower_below_the_floor_joins_anew() {
 #[test]
 fn with_all_disks_full_there_is_a_leader_and_removing_messages_frees_them() {
     let mut cluster = cluster_on(SimDisk::new());
-    // The page file grows by more than these small spare segments can free, so it must exist before.
     publish(&mut cluster, 1_200);
     run(&mut cluster).unwrap();
     cluster.await_agreement().unwrap();
@@ -346,6 +345,9 @@ fn with_all_disks_full_there_is_a_leader_and_removing_messages_frees_them() {
             engine.checkpoint(START);
         }
         engine.records.store.step();
+        // Unwritten pages can take more than these small spare segments free, so they have their room before.
+        let pages = store::Disk::open(&machine.disk, "pages").unwrap();
+        pages.allocate(1 << 20).unwrap();
         let room = 256 << 10;
         machine
             .disk
