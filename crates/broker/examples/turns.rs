@@ -183,7 +183,7 @@ impl MeasuredPair {
 
     fn checkpoint(&mut self) -> Duration {
         timed(|| {
-            self.leader.begin_checkpoint(&mut |_| {
+            self.leader.begin_checkpoint(usize::MAX, &mut |_| {
                 self.pages += 1;
                 PageSlot(self.pages)
             })

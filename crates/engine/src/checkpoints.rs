@@ -74,7 +74,9 @@ impl BrokerEngine {
             low_water,
         } = self
             .node
-            .begin_checkpoint(&mut |page| from_store(store.write_page(&page)));
+            .begin_checkpoint(self.cleaner.optional_pages_max(), &mut |page| {
+                from_store(store.write_page(&page))
+            });
         for slot in freed {
             store.free_page(to_store(slot));
         }

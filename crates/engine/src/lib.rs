@@ -338,7 +338,12 @@ impl BrokerEngine {
 
     /// What the disk holds, as of the last second in which something has changed.
     pub fn space(&self) -> SpaceUsage {
-        self.cleaner.usage()
+        let mut usage = self.cleaner.usage();
+        if let Some(replica) = self.replica() {
+            let is_behind = usage.slows_publishers || replica.awaits_compaction();
+            usage.slows_publishers = is_behind && self.role() == EngineRole::Leads;
+        }
+        usage
     }
 
     /// The disk alarm is raised below this much free space.

@@ -104,7 +104,7 @@ impl Node {
         &mut self,
         write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> NodeCheckpoint {
-        let begun = self.begin_checkpoint(write_page);
+        let begun = self.begin_checkpoint(usize::MAX, write_page);
         NodeCheckpoint {
             state: begun.state.encode(),
             at: begun.at,
@@ -114,14 +114,16 @@ impl Node {
         }
     }
 
-    /// The part of [`Node::checkpoint`] that needs the node.
+    /// The part of [`Node::checkpoint`] that needs the node. The disk has room for `early_pages_max` pages that are
+    /// not full.
     pub fn begin_checkpoint(
         &mut self,
+        early_pages_max: usize,
         write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> NodeCheckpoint<NodeSnapshot> {
         let version = self.visible.machine_version();
         let shard_state = &mut self.shards[ShardId::LOG].state;
-        shard_state.close_long_tails(version);
+        shard_state.close_long_tails(version, early_pages_max);
         self.page_cache.write(shard_state, write_page);
         self.timer_progress.checkpointed();
         self.page_cache.checkpointed();

@@ -356,7 +356,7 @@ mod tests {
                     },
                 };
                 state.apply(state.applied.next(), Millis(1), &[], &[fact]);
-                state.close_long_tails(MACHINE_VERSION);
+                state.close_long_tails(MACHINE_VERSION, usize::MAX);
                 state.spill(&mut |_| panic!("no page is full"));
                 let (parts, _) = state.begin_encoding(MACHINE_VERSION);
                 let new = parts

@@ -78,14 +78,14 @@ impl ShardState {
 
     /// Closes long tails if all tails together are too large, so that they can be spilled. This saves
     /// memory, and keeps checkpoints small, when there are thousands of queues.
-    pub fn close_long_tails(&mut self, machine_version: u32) {
+    pub fn close_long_tails(&mut self, machine_version: u32, count_max: usize) {
         let entries_max = TAIL_ENTRIES_MAX.max(TAIL_ENTRIES_PER_PAGE * self.spilled.len());
         let of_histories = self.histories.values().map(|it| it.pages.tail_length());
         let entries = self.queues.tail_entries() + self.partitions.tail_entries();
         if entries + of_histories.sum::<usize>() <= entries_max {
             return;
         }
-        for owner in self.long_tails(machine_version) {
+        for owner in self.long_tails(machine_version).into_iter().take(count_max) {
             let pages = self.pages_mut(owner).expect("it has a tail");
             pages.close_tail_of(EARLY_ENTRIES_MIN);
         }

@@ -178,6 +178,11 @@ impl LogCleaner {
         Some(since.plus(delay_ms).max(self.checkpoint_allowed))
     }
 
+    /// How many pages a checkpoint may write that it can do without. A page that finds no space stops the node.
+    pub fn optional_pages_max(&self) -> usize {
+        (self.state.headroom_bytes / 2 / store::PAGE_BYTES as u64) as usize
+    }
+
     pub fn must_publishers_wait(&self, store: &Store) -> bool {
         self.admission.must_wait(store.appended_bytes())
     }

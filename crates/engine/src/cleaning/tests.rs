@@ -468,6 +468,28 @@ fn a_full_disk_with_a_few_live_messages_in_each_segment_gets_room() {
     assert_eq!(again.status(flow), (RECORDS_IN_A_SEGMENT, 0));
 }
 
+/// With room, the checkpoint would move the index of each queue to a page of its own.
+#[test]
+fn a_checkpoint_on_a_full_disk_closes_no_pages_early() {
+    let mut harness = CompactionHarness::open(&SimDisk::new());
+    let queues: Vec<_> = (0..300)
+        .map(|n| harness.declare(&format!("q{n}")))
+        .collect();
+    let destinations: Vec<_> = queues.iter().copied().map(Destination::Queue).collect();
+    for _ in 0..500 {
+        harness.publish(None, &destinations, 1);
+    }
+    harness.run_until_idle();
+    harness.disk.set_capacity(Some(harness.disk.used_bytes()));
+    harness.advance_time(1);
+    harness.checkpoint();
+    assert_eq!(harness.event_loop.engine.node.stored_pages(), 0);
+    harness.disk.set_capacity(None);
+    harness.advance_time(2);
+    harness.checkpoint();
+    assert_eq!(harness.event_loop.engine.node.stored_pages(), queues.len());
+}
+
 /// The process crashes and restarts twenty times while the disk is full, first without any
 /// commands, then after some settlements. Then the queue is purged.
 #[test]
