@@ -58,7 +58,8 @@
 //!
 //! # Full disk
 //!
-//! Three segments are preallocated, and more if a checkpoint is larger than one. When a new one cannot be, the store reports
+//! Three segments are preallocated, and more if a checkpoint is larger than one.
+//! When a new one cannot be, the store reports
 //! [`Completion::DiskFull`] and refuses ordinary entries. Two spare segments remain for essential
 //! entries and checkpoints: clients can still settle messages, a checkpoint deletes segments
 //! without live messages, and the store reports [`Completion::DiskFreed`]. Sparse segments are

@@ -11,7 +11,8 @@
 //!
 //! Invariant: no shortage drops the log for a voter without which there is no majority. It could not join anew.
 //!
-//! Caveat: an earlier release does not report the copies that it sends. While one is connected, the whole limit is kept.
+//! Caveat: an earlier release does not report the copies that it sends. While one is connected, the whole limit
+//! is kept.
 
 use std::time::Duration;
 

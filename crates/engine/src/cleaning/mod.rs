@@ -75,12 +75,12 @@ pub(crate) struct LogCleaner {
     /// The disk alarm is raised below this much free space.
     pub alarm_bytes: u64,
     /// `None`: something has happened that calls for a plan at once.
-    planned: Option<LogProgress>,
+    planned: Option<LogMoment>,
     /// The last plan has left work, or garbage that a member or a backup may release at any time.
     is_unfinished: bool,
     survey: Option<SpaceSurvey>,
     /// When the last survey began.
-    surveyed: Option<LogProgress>,
+    surveyed: Option<LogMoment>,
     survey_pause: WalkPause,
     /// At most one for each purpose.
     listings: Vec<LiveListing>,
@@ -101,7 +101,7 @@ pub(crate) struct LogCleaner {
 
 /// How far the log was at some time.
 #[derive(Clone, Copy)]
-struct LogProgress {
+struct LogMoment {
     time: Millis,
     applied: Index,
     appended_bytes: u64,
@@ -346,8 +346,8 @@ impl LogCleaner {
         }
     }
 
-    fn progress(&self, node: &Node, store: &Store) -> LogProgress {
-        LogProgress {
+    fn progress(&self, node: &Node, store: &Store) -> LogMoment {
+        LogMoment {
             time: self.now,
             applied: node.applied(),
             appended_bytes: store.appended_bytes(),
