@@ -64,6 +64,7 @@ pub(super) const SCENARIOS: &[ClusterCase] = &[
     },
     ClusterCase {
         clients: flows::PROGRAMS,
+        is_long: true,
         ..ClusterCase::new("soak of three nodes", |trial| {
             short(trial, SoakLayout::Cluster)
         })
