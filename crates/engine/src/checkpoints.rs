@@ -22,6 +22,7 @@ impl BrokerEngine {
         {
             self.abandon_backup();
         }
+        (self.node).pause_republishing(self.cleaner.must_moves_wait(&self.records.store));
         let mut must_wait = self.cleaner.must_publishers_wait(&self.records.store);
         if let Some(member) = &mut self.member {
             let live_bytes = self.cleaner.usage().live_bytes;

@@ -11,8 +11,9 @@
 //!
 //! Caveats:
 //! - While the disk is full the node refuses new messages. Messages that it accepted before,
-//!   messages that it moves itself, and messages whose refusal could not be reported use the log's
-//!   space that is reserved for settlements. If that is used up, too, the process stops.
+//!   and messages whose refusal could not be reported use the log's
+//!   space that is reserved for settlements. If that is used up, too, the process stops. Messages
+//!   that it moves itself take only a part of that space.
 //! - A message that is no longer in the log when it is read back is skipped: it was settled in the
 //!   meantime.
 

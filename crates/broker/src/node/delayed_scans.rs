@@ -343,7 +343,7 @@ impl Node {
             TimerStage::Moving => return ScanFlow::Wait,
             TimerStage::Stored => {}
         }
-        if !self.can_republish() || !self.timer_progress.can_cancel() {
+        if !self.can_remove() || !self.timer_progress.can_cancel() {
             return ScanFlow::Wait;
         }
         let Some(bytes) = records.record(message) else {

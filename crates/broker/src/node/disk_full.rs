@@ -24,6 +24,7 @@ impl Node {
     /// Refuses new messages for the log, or accepts them again, from the next command batch on.
     pub fn disk_full(&mut self, is_full: bool) {
         if std::mem::replace(&mut self.disk_full, is_full) && !is_full {
+            self.pause_republishing(false);
             self.resume_all_copies();
         }
     }

@@ -252,11 +252,15 @@ impl Node {
     ) {
         let mut needs_records = false;
         let mut decisions = 0;
-        while decisions < DECISIONS_MAX && self.can_republish() {
+        while decisions < DECISIONS_MAX && self.can_remove() {
             decisions += 1;
             let Some(removal) = self.pending_removals.pop() else {
                 break;
             };
+            if self.is_republishing_paused() && self.needs_record(&removal) {
+                self.pending_removals.put_back(removal, false);
+                break;
+            }
             if self.recorder.is_on() {
                 self.record_removal(&removal);
             }

@@ -1,5 +1,5 @@
 //! Back pressure for messages that the broker itself publishes. Their records stay in memory until they
-//! are synced, and no confirm window limits them.
+//! are synced, and no confirm window limits them. On a full disk, they also wait for the space of their originals.
 
 use std::collections::VecDeque;
 
@@ -24,6 +24,7 @@ pub struct UnsyncedRecords {
     client_bytes: usize,
     republished_bytes: usize,
     republished_bytes_max: usize,
+    awaits_space: bool,
 }
 
 impl Default for UnsyncedRecords {
@@ -33,6 +34,7 @@ impl Default for UnsyncedRecords {
             client_bytes: 0,
             republished_bytes: 0,
             republished_bytes_max: REPUBLISHED_BYTES_MAX,
+            awaits_space: false,
         }
     }
 }
@@ -75,8 +77,24 @@ impl Node {
         self.shards[ShardId::LOG].unsynced.republished_bytes_max = bytes_max.max(1);
     }
 
+    /// While this is set and the disk is full, dead letters and due messages stay where they are.
+    pub fn pause_republishing(&mut self, is_paused: bool) {
+        let awaits_space = &mut self.shards[ShardId::LOG].unsynced.awaits_space;
+        self.pending_removals.needs_step |=
+            std::mem::replace(awaits_space, is_paused) && !is_paused;
+    }
+
+    pub(super) fn is_republishing_paused(&self) -> bool {
+        self.disk_full && self.shards[ShardId::LOG].unsynced.awaits_space
+    }
+
     /// Whether another removed or due message may be published in this step.
     pub(super) fn can_republish(&self) -> bool {
+        self.can_remove() && !self.is_republishing_paused()
+    }
+
+    /// Whether another message may be removed in this step, if no copy of it is stored.
+    pub(super) fn can_remove(&self) -> bool {
         let unsynced = &self.shards[ShardId::LOG].unsynced;
         !self.republisher.is_full() && !unsynced.is_at_limit_with(self.republisher.log_bytes())
     }

@@ -72,6 +72,8 @@ pub(crate) struct LogCleaner {
     ledger: SpaceLedger,
     usage: SpaceUsage,
     admission: DebtAdmission,
+    /// On a full disk, the node may move messages until the store has appended this much.
+    moves_end: u64,
     /// The disk alarm is raised below this much free space.
     pub alarm_bytes: u64,
     /// `None`: something has happened that calls for a plan at once.
@@ -187,6 +189,11 @@ impl LogCleaner {
         self.admission.must_wait(store.appended_bytes())
     }
 
+    /// Whether dead letters and due messages must wait, because they would use up the reserve of a full disk.
+    pub fn must_moves_wait(&self, store: &Store) -> bool {
+        store.disk_full() && store.appended_bytes() >= self.moves_end
+    }
+
     pub fn checkpoint_begun(&mut self, applied: Index, store: &Store, now: Millis) {
         let distance_ms = (store.state_bytes() / STATE_BYTES_PER_MS) as u64;
         self.checkpoint_allowed =
@@ -289,12 +296,20 @@ impl LogCleaner {
         self.planned = Some(self.progress(node, store));
     }
 
-    /// During an alarm, publishers get its answer instead.
+    /// Decides how much may be appended. During an alarm, publishers get its answer instead of a delay.
     fn admit(&mut self, store: &Store) {
         let is_paying = self.is_listing(ListingPurpose::Compact)
             || self.copy.is_some()
             || self.checkpoint_wanted.is_some()
             || !store.can_checkpoint();
+        // A moved message frees its original. So the next ones follow when all that the last have left is freed.
+        let has_seen_moves = self.survey.is_none()
+            && self
+                .surveyed
+                .is_some_and(|it| it.appended_bytes >= self.moves_end);
+        if !store.disk_full() || has_seen_moves && !is_paying && self.state.has_room_for_moves() {
+            self.moves_end = store.appended_bytes() + self.state.segment_bytes / 4;
+        }
         let usage = &mut self.usage;
         let debt_bytes = if is_paying && self.state.headroom_bytes > 0 {
             usage.debt_bytes

@@ -98,6 +98,17 @@ impl SpaceState {
         (self.files.unused_pages * PAGE_BYTES) as u64 > needed + self.segment_bytes / 4
     }
 
+    /// Whether a full disk has more of its reserve left than settlements need.
+    pub fn has_room_for_moves(&self) -> bool {
+        let active = self
+            .segments
+            .last()
+            .map_or(0, |it| self.segment_bytes.saturating_sub(it.bytes));
+        // A quota can make a disk full that reports free space.
+        let free = self.files.free_bytes.unwrap_or(0).min(self.segment_bytes);
+        active + self.files.spare_bytes + free >= self.segment_bytes / 2 * 3
+    }
+
     /// Whether a backup keeps the only garbage that could avert the alarm.
     pub fn must_end_backup(&self) -> bool {
         let kept = self.files.backup_bytes + self.sparse_garbage(&[SegmentHold::Backup]);

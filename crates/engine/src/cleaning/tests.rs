@@ -21,7 +21,7 @@ use broker::id::{
 use broker::record::Envelope;
 use broker::refusal::Refusal;
 use broker::topology::{
-    AddressSpec, ConsumerGroupSpec, PartitionsSpec, QueueSpec, Router, TopologyChange,
+    AddressSpec, ConsumerGroupSpec, DeadLetter, PartitionsSpec, QueueSpec, Router, TopologyChange,
 };
 use formats::language::StoredLanguage;
 use gateway::frontend::Alarms;
@@ -137,7 +137,11 @@ impl CompactionHarness {
     }
 
     fn declare(&mut self, name: &str) -> QueueId {
-        let spec = QueueSpec::new(name, Durability::Durable);
+        self.declare_as(QueueSpec::new(name, Durability::Durable))
+    }
+
+    fn declare_as(&mut self, spec: QueueSpec) -> QueueId {
+        let name = spec.name.clone();
         let change = TopologyChange::DeclareQueue(spec);
         self.request(|token| Command::change(token, NamespaceId::DEFAULT, change))
             .unwrap();
@@ -145,7 +149,7 @@ impl CompactionHarness {
             .engine
             .topology()
             .scope(NamespaceId::DEFAULT)
-            .queue(name)
+            .queue(&name)
             .unwrap()
             .id
     }
@@ -466,6 +470,47 @@ fn a_full_disk_with_a_few_live_messages_in_each_segment_gets_room() {
     assert_eq!(again.records(&wanted), before);
     assert_eq!(again.status(kept), (wanted.len() as u64, 0));
     assert_eq!(again.status(flow), (RECORDS_IN_A_SEGMENT, 0));
+}
+
+/// If a second queue holds the originals, the dead letters free nothing, and wait until that one is purged.
+#[test]
+fn dead_letters_do_not_use_up_the_reserve_of_a_full_disk() {
+    const MESSAGES: u64 = 8 * RECORDS_IN_A_SEGMENT;
+    for queue_count in [1, 2] {
+        let mut harness = CompactionHarness::open(&SimDisk::new());
+        let (dead, other) = (harness.declare("dead"), harness.declare("other"));
+        let mut spec = QueueSpec::new("work", Durability::Durable);
+        spec.options.message_ttl_ms = Some(1000);
+        spec.options.dead_letter = Some(DeadLetter {
+            address: "".into(),
+            key: Some("dead".into()),
+            persistent_only: false,
+            create_queue: false,
+        });
+        let queues = [harness.declare_as(spec), other].map(Destination::Queue);
+        for _ in 0..MESSAGES {
+            harness.publish(None, &queues[..queue_count], 1);
+            harness.run_until_idle();
+        }
+        harness
+            .event_loop
+            .engine
+            .node
+            .set_republished_bytes_max(2 * BODY_BYTES);
+        harness
+            .disk
+            .set_capacity(Some(harness.disk.used_bytes() + SEGMENT_BYTES / 2));
+        harness.advance_time(300);
+        assert_eq!(harness.status(dead).0 == MESSAGES, queue_count == 1);
+        harness
+            .request(|token| Command::Purge {
+                token,
+                queue: other,
+            })
+            .unwrap();
+        harness.advance_time(300);
+        assert_eq!(harness.status(dead), (MESSAGES, 0));
+    }
 }
 
 /// With room, the checkpoint would move the index of each queue to a page of its own.

@@ -5,7 +5,7 @@ use store::{PAGE_BYTES, SegmentHold};
 use super::ledger::SpaceLedger;
 use super::plan::SpaceState;
 
-/// The first five fields add up to the log, its index pages and its checkpoints. How much of the log is live is an
+/// The first five fields add up to the log, its indexes and its checkpoints. How much of the log is live is an
 /// estimate, and can be some seconds old.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct SpaceUsage {
@@ -16,7 +16,7 @@ pub struct SpaceUsage {
     pub reserve_bytes: u64,
     /// Garbage that a member which lags, a copy or a backup still needs.
     pub kept_bytes: u64,
-    /// Index pages and checkpoints.
+    /// Index pages, the key index and checkpoints.
     pub index_bytes: u64,
     /// The part of the garbage that lies in segments which are less than half live.
     pub debt_bytes: u64,
