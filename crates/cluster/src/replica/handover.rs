@@ -179,6 +179,7 @@ impl Replica {
             return;
         };
         leadership.stalled_since = is_behind.then(|| leadership.stalled_since.unwrap_or(now));
+        let short_alone_since = leadership.short_alone_since.take().unwrap_or(now);
         if leadership.handover.is_some() || now < leadership.next_handover {
             return;
         }
@@ -195,8 +196,14 @@ impl Replica {
             None => return,
         };
         let is_better = |number: &MemberNumber| is_stalled || self.handicap_of(*number) < handicap;
-        if let Some(successor) = self.best_successor().filter(is_better) {
+        let Some(successor) = self.best_successor().filter(is_better) else {
+            return;
+        };
+        // The alarms of equal disks begin and end a moment apart. A handover would disconnect all clients for nothing.
+        if reason != ElectionReason::DiskShort || now >= short_alone_since + timeout {
             self.begin_handover(successor, reason);
+        } else if let Some(leadership) = &mut self.leadership {
+            leadership.short_alone_since = Some(short_alone_since);
         }
     }
 

@@ -39,6 +39,8 @@ pub(super) struct Leadership {
     pub needs_reserves: bool,
     /// Since then, the others have committed entries and its own log has synced nothing.
     pub stalled_since: Option<Duration>,
+    /// Since then it is short of disk, and another voter is not.
+    pub short_alone_since: Option<Duration>,
     pub handover: Option<LeadHandover>,
     /// A handover has failed, and the next automatic one waits until then.
     pub next_handover: Duration,
@@ -217,6 +219,7 @@ impl Replica {
             awaited: LogIndex::ZERO,
             needs_reserves: false,
             stalled_since: None,
+            short_alone_since: None,
             handover: None,
             next_handover: self.now,
             admissions: Vec::new(),

@@ -87,6 +87,18 @@ fn a_leader_hands_over_when_it_is_short_of_disk_suspended_or_stalled() {
 }
 
 #[test]
+fn alarms_that_begin_and_end_a_moment_apart_cause_no_handover() {
+    let mut world = ReplicaWorld::formed(4, 3);
+    for (short, time) in [(0b001, T / 2), (0b111, T * 2), (0b001, T / 2), (0, T * 2)] {
+        for (place, machine) in world.machines.iter_mut().enumerate() {
+            machine.report.is_disk_short = short >> place & 1 == 1;
+        }
+        world.run(time);
+    }
+    assert_eq!((world.leader(), world.judge.leads()), (Some(0), 1));
+}
+
+#[test]
 fn worse_candidates_wait_longer_but_not_for_ever() {
     for seed in 0..4 {
         let mut world = ReplicaWorld::formed(seed, 3);
