@@ -149,6 +149,10 @@ impl ResourceMonitor {
         self.shortage.take()
     }
 
+    pub fn set_garbage_bytes(&mut self, bytes: u64) {
+        self.shortage.garbage_bytes = bytes;
+    }
+
     /// Sets whether the store reports a full disk.
     pub fn store_is_full(&mut self, is_full: bool) {
         self.store_is_full = is_full;

@@ -19,10 +19,12 @@ const DISK_PARTS: u64 = 4;
 
 #[derive(Default)]
 pub(crate) struct DiskShortage {
-    /// The free bytes at the last measurement.
+    /// The free bytes and the garbage at the last measurement.
     last: Option<(Instant, u64)>,
     /// `None` once it was taken.
     bytes: Option<LackingSpace>,
+    /// Its growth does not count as a loss: the engine limits it.
+    pub garbage_bytes: u64,
     /// 0: topics give up nothing.
     pub cleaning_percent: u64,
 }
@@ -42,12 +44,13 @@ impl DiskShortage {
 
     /// `limit_bytes` is that of the alarm.
     pub fn measured(&mut self, disk: DiskUsage, limit_bytes: u64, now: Instant) {
+        let room_bytes = disk.free_bytes.saturating_add(self.garbage_bytes);
         let lost_bytes = self.last.map_or(0, |(at, free_bytes)| {
             let seconds = now.duration_since(at).as_secs_f64().max(1.0);
-            let lost = free_bytes.saturating_sub(disk.free_bytes);
+            let lost = free_bytes.saturating_sub(room_bytes);
             (lost as f64 / seconds * RELEASE_SECONDS) as u64
         });
-        self.last = Some((now, disk.free_bytes));
+        self.last = Some((now, room_bytes));
         let part = disk.total_bytes / DISK_PARTS;
         let margin = MARGIN_BYTES.min(part) + lost_bytes.min(part);
         let wanted = limit_bytes.saturating_add(margin.max(limit_bytes / 4));
@@ -73,6 +76,20 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn garbage_does_not_widen_the_margin() {
+        let (mut shortage, now) = (DiskShortage::default(), Instant::now());
+        for garbage_bytes in [0, 30] {
+            shortage.garbage_bytes = garbage_bytes;
+            let disk = DiskUsage {
+                total_bytes: 200,
+                free_bytes: 140 - garbage_bytes,
+            };
+            shortage.measured(disk, 50, now);
+            assert_eq!(shortage.take(), Some(LackingSpace::default()));
+        }
+    }
 
     #[test]
     fn the_margin_grows_while_the_disk_fills_quickly() {
