@@ -3,16 +3,20 @@
 //! An object has at most one policy and one operator policy. Policies of the same layer are never merged, so a new
 //! one can remove a dead-letter exchange that it does not mention. Between the layers, the lower limit applies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use broker::id::Durability;
 use broker::topology::{
-    AppliedPolicies, PolicyLayer, PolicyOptions, PolicySpec, TopologyChange, TopologyScope,
+    AppliedPolicies, PolicyLayer, PolicyOptions, PolicySpec, QueueSpec, TopologyChange,
+    TopologyScope,
 };
 use server::stored_policy::StoredPolicy;
 
 /// Further overlaps are only counted. Each warning becomes a header of an HTTP reply.
 const WARNINGS_MAX: usize = 8;
+/// Each name of a future queue is matched against all policies.
+const FUTURE_NAMES_MAX: usize = 16;
 
 /// How the changed policy relates to another one at an object. Losses sort first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +69,9 @@ pub(super) fn overlap_warnings(
         found: BTreeMap::new(),
     };
     overlaps.find();
+    if overlaps.found.is_empty() {
+        overlaps.find_future_losses();
+    }
     overlaps.warnings()
 }
 
@@ -89,6 +96,40 @@ impl PolicyOverlaps<'_> {
                 && let Some(then) = after.address_policies(&spec.name)
             {
                 self.add("exchange", &spec.name, &now.applied, &then.applied);
+            }
+        }
+    }
+
+    /// Policies are often set before their queues exist. The beginnings of the patterns stand in for their names.
+    fn find_future_losses(&mut self) {
+        let (before, after, layer) = (self.before, self.after, self.layer);
+        let Some(policy) = after.policy(layer, self.name) else {
+            return;
+        };
+        let has_target = |spec: &PolicySpec| spec.options.dead_letter_address.is_some();
+        let others = after.policies().filter(|it| {
+            it.spec.layer == layer && has_target(&it.spec) != has_target(&policy.spec)
+        });
+        let names = [policy]
+            .into_iter()
+            .chain(others)
+            .map(|it| literal_start(&it.spec.pattern));
+        for name in BTreeSet::from_iter(names.take(FUTURE_NAMES_MAX)) {
+            let spec = QueueSpec::new(&*name, Durability::Durable);
+            if before.queue(&name).is_none()
+                && after.policy_matches_queue(policy, &spec)
+                && let (Some(now), Some(then)) =
+                    (before.queue_policies(&spec), after.queue_policies(&spec))
+            {
+                let gives_target = |applied| {
+                    let policy = name_in(applied, layer).and_then(|name| after.policy(layer, name));
+                    policy.is_some_and(|it| has_target(&it.spec))
+                };
+                if !gives_target(&then.applied)
+                    && (gives_target(&now.applied) || has_target(&policy.spec))
+                {
+                    self.add("a future queue", &spec.name, &now.applied, &then.applied);
+                }
             }
         }
     }
@@ -159,6 +200,14 @@ impl PolicyOverlaps<'_> {
             }
         }
     }
+}
+
+/// The plain text at the beginning of a pattern.
+fn literal_start(pattern: &str) -> String {
+    let text = pattern.trim_start_matches('^').replace("\\.", ".");
+    text.chars()
+        .take_while(|it| !"$*+?()[]{}|\\".contains(*it))
+        .collect()
 }
 
 fn replacement(old: &PolicySpec, new: &PolicySpec, objects: &str) -> String {

@@ -154,6 +154,10 @@ fn a_change_of_a_policy_names_its_overlaps_with_others() {
             r#"policy "late" has no effect on queue "jobs" and 1 more: policy "dlx" has the same priority and sorts first"#,
         ),
         ("delete late", ""),
+        (
+            r#"set ahead ^jobs\.new$ {"history":"1h"}"#,
+            r#"policy "ahead" replaces policy "dlx" for a future queue "jobs.new"; this removes dead-letter-exchange, max-length; this sets history"#,
+        ),
         (r#"set keep ^jobs$ {"history":"1h"} --operator"#, ""),
         (
             r#"set keep ^jobs$ {"history":"1h","max-length":10} --operator"#,
