@@ -477,13 +477,13 @@ export interface DiskStatus {
   free_bytes: number;
   /** Removed messages whose space is not yet freed. */
   garbage_bytes: number;
-  /** Index pages and checkpoints. */
+  /** Index pages, the key index and checkpoints. */
   index_bytes: number;
   /** Log that a lagging member, a copy or a backup still needs. */
   kept_bytes: number;
   /** Messages that wait or are retained. */
   live_bytes: number;
-  /** Everything else: files of other programs, the key index, spilled messages of non-durable queues. */
+  /** Everything else: files of other programs, and spilled messages of non-durable queues. */
   other_bytes: number;
   /** Allocated in advance, so that consumers and compaction can work on a full disk. */
   reserve_bytes: number;

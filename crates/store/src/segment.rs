@@ -65,6 +65,8 @@ pub(crate) struct LogSegment {
     /// Some message may have search keys. Exact for segments that this process has written, else
     /// always true.
     pub has_keys: bool,
+    /// The size of its block of the key index, once that has been built or found.
+    pub keys_bytes: u64,
     /// This process has written the segment, and [its bytes](crate::leftovers) may stay behind
     /// those of a later one.
     pub is_reusable: bool,
@@ -116,6 +118,7 @@ impl LogSegment {
             ranges: Vec::new(),
             seek_table: SeekTable::Growing(Vec::new()),
             has_keys: true,
+            keys_bytes: 0,
             is_reusable: false,
         }
     }

@@ -34,9 +34,9 @@ pub struct DiskStatus {
     pub reserve_bytes: u64,
     /// Log that a lagging member, a copy or a backup still needs.
     pub kept_bytes: u64,
-    /// Index pages and checkpoints.
+    /// Index pages, the key index and checkpoints.
     pub index_bytes: u64,
-    /// Everything else: files of other programs, the key index, spilled messages of non-durable queues.
+    /// Everything else: files of other programs, and spilled messages of non-durable queues.
     pub other_bytes: u64,
     pub free_bytes: u64,
     /// The state is `nearly_full` with less free space.

@@ -217,8 +217,7 @@ impl KeyIndex {
 
     /// Starts with the newest sealed segment that has no block.
     fn next_build(&mut self) -> Option<Result<KeyBlockBuild, StoreError>> {
-        let disk = &self.log.disk;
-        let indexed = self.indexed.get_or_insert_with(|| blocks(&**disk));
+        let indexed = self.indexed.get_or_insert_with(|| self.log.list_blocks());
         let table = self.log.table.lock();
         let table = table.expect("no holder of the table panics");
         if indexed.len() > 2 * table.segments.len() + FORGOTTEN_MIN {
@@ -243,6 +242,7 @@ impl KeyIndex {
     fn built(&mut self, key: SegmentKey) {
         if self.log.has(key) {
             self.indexed().insert(key);
+            self.log.measure_block(key);
             self.spares.index_grew();
         } else {
             // The segment was deleted in the meantime, perhaps before its block was renamed.
@@ -279,8 +279,7 @@ impl KeyIndex {
     }
 
     fn indexed(&mut self) -> &mut BTreeSet<SegmentKey> {
-        let disk = &self.log.disk;
-        self.indexed.get_or_insert_with(|| blocks(&**disk))
+        self.indexed.get_or_insert_with(|| self.log.list_blocks())
     }
 
     fn extend(

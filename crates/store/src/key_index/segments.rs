@@ -1,6 +1,7 @@
 //! Access to the segments of the log for the key index, while they are written, compacted and
 //! deleted.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use super::entry::KeyLocation;
@@ -42,6 +43,31 @@ impl IndexedSegments {
     pub fn has(&self, key: SegmentKey) -> bool {
         let table = self.table.lock().expect("no holder of the table panics");
         table.segments.iter().any(|segment| segment.key == key)
+    }
+
+    /// Notes in the table how large the block of a segment is.
+    pub fn measure_block(&self, key: SegmentKey) {
+        let bytes = self.disk.open(&key.keys_file()).and_then(|file| file.len());
+        let mut table = self.table.lock().expect("no holder of the table panics");
+        if let Ok(at) = table
+            .segments
+            .binary_search_by_key(&key, |segment| segment.key)
+        {
+            table.segments[at].keys_bytes = bytes.unwrap_or(0);
+        }
+    }
+
+    /// The segments that have a block. Measures all of them anew.
+    pub fn list_blocks(&self) -> BTreeSet<SegmentKey> {
+        let mut table = self.table.lock().expect("no holder of the table panics");
+        table
+            .segments
+            .iter_mut()
+            .for_each(|segment| segment.keys_bytes = 0);
+        drop(table);
+        let blocks = super::blocks(&*self.disk);
+        blocks.iter().for_each(|key| self.measure_block(*key));
+        blocks
     }
 
     pub fn at(&self, range: &SegmentRange) -> SegmentLocation {

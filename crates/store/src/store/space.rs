@@ -50,7 +50,7 @@ pub struct StoreSpace {
     /// Segments that are being deleted.
     pub removing_bytes: u64,
     pub spare_bytes: u64,
-    /// The page file and the kept checkpoints.
+    /// The page file, the key index and the kept checkpoints.
     pub index_bytes: u64,
     /// The pages that the owner or a kept checkpoint uses.
     pub used_pages: usize,
@@ -97,6 +97,11 @@ impl Store {
         };
         let (used_pages, unused_pages) = self.pages.counts();
         let page_bytes = (used_pages + unused_pages) as u64 * PageFile::slot_bytes();
+        let blocks = table
+            .segments
+            .iter()
+            .filter(|_| !self.spares.is_index_gone());
+        let keys_bytes: u64 = blocks.map(|segment| segment.keys_bytes).sum();
         StoreSpace {
             segments: segments.collect(),
             retired_bytes: retired_bytes(false),
@@ -104,7 +109,7 @@ impl Store {
             has_backup: self.pages.is_held_for_backup(),
             removing_bytes: retired.removing_bytes,
             spare_bytes: self.spares.bytes(),
-            index_bytes: page_bytes + 2 * self.state_bytes as u64,
+            index_bytes: page_bytes + keys_bytes + 2 * self.state_bytes as u64,
             used_pages,
             unused_pages,
             free_bytes,

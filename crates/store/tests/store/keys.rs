@@ -32,6 +32,10 @@ fn each_sealed_segment_has_a_block_that_dies_with_it() {
     let blocks = |disk: &SimDisk| segments(disk, ".keys").len();
     let sealed = segments(&disk, ".log").len() - 1;
     assert!(sealed >= 3 && blocks(&disk) == sealed, "{:?}", disk.names());
+    let sizes = segments(&disk, ".keys")
+        .into_iter()
+        .map(|name| disk.bytes(&name).unwrap().len() as u64);
+    assert_eq!(life.store.space(SHARD).index_bytes, sizes.sum::<u64>());
     for _ in 0..3 {
         life.append(AppendDurability::Awaited);
         life.checkpoint(life.acknowledged.appended);
