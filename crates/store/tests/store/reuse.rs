@@ -45,12 +45,23 @@ fn a_file_is_reused_unless_a_message_in_it_resembles_an_entry() {
 }
 
 #[test]
+fn a_segment_with_a_large_unused_end_is_shortened() {
+    let disk = SimDisk::new();
+    let mut life = TestStore::begin(&disk).unwrap();
+    for _ in 0..2 {
+        pass(&mut life, &[3; 5000]);
+    }
+    let sealed = disk.bytes(&segments(&disk, ".log")[0]).unwrap();
+    assert!((sealed.len() as u64) < options().segment_bytes / 4 * 3);
+}
+
+#[test]
 fn reused_files_take_the_place_of_spares() {
     let disk = SimDisk::new();
     let mut life = TestStore::begin(&disk).unwrap();
     let mut most_used = 0;
     for _ in 0..20 {
-        pass(&mut life, &[3; 5000]);
+        pass(&mut life, &[3; 7000]);
         let names = disk.names();
         let zeroed = names.iter().filter(|name| name.contains("spare")).count();
         let used = segments(&disk, ".draft").len();
