@@ -53,7 +53,8 @@ fn random_faults_catch_planted_ones() {
     use PlantedFault::{AcknowledgeByIndex, CommitOnOwnSync};
     for planted in [CommitOnOwnSync, AcknowledgeByIndex] {
         let fails = |seed| catch_unwind(|| super::random::run(seed, Some(planted))).is_err();
-        assert!((0..12).any(fails), "{planted:?} is not caught");
+        let mut seeds = super::random::SEEDS;
+        assert!(seeds.any(fails), "{planted:?} is not caught");
     }
 }
 

@@ -10,6 +10,8 @@ use super::{PlantedFault, T};
 
 const SEEDS_VARIABLE: &str = "TROIKA_SIMULATION";
 const FAULTS: usize = 24;
+/// Enough to catch the planted faults.
+pub const SEEDS: Range<u64> = 0..48;
 
 fn chosen_seeds(usual: Range<u64>) -> Range<u64> {
     let Ok(chosen) = std::env::var(SEEDS_VARIABLE) else {
@@ -212,7 +214,7 @@ impl ReplicaWorld {
 
 #[test]
 fn membership_changes_are_safe_during_random_faults() {
-    run_seeds(0..12, run);
+    run_seeds(SEEDS, run);
 }
 
 #[test]
