@@ -2,7 +2,7 @@
 //!
 //! | alarm | is raised | ends |
 //! |---|---|---|
-//! | disk | fewer than `limits.disk_free_bytes` are free, or the store reports a full disk | 1.25 times the limit is free, and the store has space, for a second |
+//! | disk | fewer than `limits.disk_free_bytes` are free, or the store reports a full disk | 1.25 times the limit is free, and the store has space, for a second; or the limit itself is free for 30 s |
 //! | memory | held bytes exceed `limits.memory_bytes`; or the process exceeds it and held bytes exceed a quarter of it | held bytes are at most three quarters of the limit, and the process is within the limit or held bytes are at most an eighth of it |
 //!
 //! *Held bytes* grow by publishing and shrink by consuming: records of volatile queues in memory
@@ -41,6 +41,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ALARM_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The disk must have enough free space for this long before its alarm ends.
 const DISK_RECOVERY_TIME: Duration = Duration::from_secs(1);
+
+/// After this time above its limit, the disk alarm ends without the margin. Other files may leave no more.
+const DISK_MARGIN_TIME: Duration = Duration::from_secs(30);
 
 /// No server can run in less memory: such a limit means to block publishers.
 const MEMORY_LIMIT_MIN: u64 = 8 << 20;
@@ -92,6 +95,8 @@ pub struct ResourceMonitor {
     shortage: DiskShortage,
     /// Since when the disk has had enough free space while its alarm is still raised.
     disk_recovered_since: Option<Instant>,
+    /// Since when only the margin above the limit keeps the disk alarm raised.
+    disk_above_limit_since: Option<Instant>,
     /// Raised by an operator.
     forced: Alarms,
     /// Raised by measurements.
@@ -114,6 +119,7 @@ impl ResourceMonitor {
             store_is_full: false,
             shortage: DiskShortage::new(config.limits.disk_cleaning_percent),
             disk_recovered_since: None,
+            disk_above_limit_since: None,
             forced: Alarms::NONE,
             measured: Alarms::NONE,
             alarms: Alarms::NONE,
@@ -229,6 +235,7 @@ impl ResourceMonitor {
             measured = self.next_alarms(held_bytes);
         }
         measured.disk |= self.disk_alarm_holds(measured.disk, now);
+        measured.disk &= !self.is_margin_overdue(now);
         self.measured = measured;
         let alarms = Alarms {
             memory: measured.memory || self.forced.memory,
@@ -257,6 +264,15 @@ impl ResourceMonitor {
         }
         let since = *self.disk_recovered_since.get_or_insert(now);
         now.saturating_duration_since(since) < DISK_RECOVERY_TIME
+    }
+
+    fn is_margin_overdue(&mut self, now: Instant) -> bool {
+        let is_above = self.measured.disk
+            && !self.store_is_full
+            && self.usage.disk_free_bytes() >= Some(self.limits.disk_free_bytes);
+        let since = self.disk_above_limit_since.unwrap_or(now);
+        self.disk_above_limit_since = is_above.then_some(since);
+        is_above && now.saturating_duration_since(since) >= DISK_MARGIN_TIME
     }
 
     /// Log lines for changed alarms.
@@ -494,6 +510,31 @@ mod tests {
                 (false, holds),
                 "{free:?} {store_is_full}"
             );
+        }
+    }
+
+    #[test]
+    fn the_disk_alarm_ends_although_the_margin_never_becomes_free() {
+        let (mut monitor, start) = (
+            ResourceMonitor::new(&ServerConfig::default()),
+            Instant::now(),
+        );
+        monitor.set_limits(LIMITS);
+        monitor.next_check = Some(start + Duration::from_secs(1000));
+        for (second, free, is_raised) in [
+            (0, 999, true),
+            (1, 1100, true),
+            (20, 999, true),
+            (21, 1100, true),
+            (50, 1100, true),
+            (51, 1100, false),
+            (52, 1100, false),
+            (53, 999, true),
+            (54, 1100, true),
+        ] {
+            monitor.usage.disk = Some(disk(free));
+            let alarms = monitor.check(start + Duration::from_secs(second), 0);
+            assert_eq!(alarms.disk, is_raised, "at {second} s");
         }
     }
 
