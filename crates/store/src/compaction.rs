@@ -23,8 +23,8 @@
 //! never torn. It has the number and base of the first segment of its run and a new generation, so
 //! it can be compacted again.
 //!
-//! The pool does the work in slices, with pauses between them that are longer while the log thread
-//! is busy. Memory holds the ids of the live messages and a buffer.
+//! The pool does the work in slices, with pauses between them unless the store
+//! is hurried. Memory holds the ids of the live messages and a buffer.
 //!
 //! # Caveats
 //!
