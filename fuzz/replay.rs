@@ -7,7 +7,10 @@ use std::path::Path;
 /// Runs a target on its corpus. If it fails, the last line of the output names the input.
 pub fn replay(target: &str, run: fn(&[u8])) {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../fuzz/corpus")
+        .ancestors()
+        .map(|dir| dir.join("fuzz/corpus"))
+        .find(|dir| dir.exists())
+        .expect("a checkout")
         .join(target);
     let listed =
         fs::read_dir(&corpus).unwrap_or_else(|error| panic!("{}: {error}", corpus.display()));

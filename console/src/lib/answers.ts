@@ -1,4 +1,4 @@
-// Generated from the types of crates/api: `TROIKA_RENEW=1 cargo test -p api schema`. Do not edit.
+// Generated from the types of crates/base/api: `TROIKA_RENEW=1 cargo test -p api schema`. Do not edit.
 
 /** The resource that an alarm is about. */
 export type AlarmResource = "memory" | "disk";

@@ -24,7 +24,7 @@ export async function changeMember(action: 'lead' | 'forget', member: string): P
   await command({ action, member });
 }
 
-/** What the page shows of `TakeOverReport` in crates/api. */
+/** What the page shows of `TakeOverReport` in crates/base/api. */
 export interface TakeOverReport {
   leaders: string[];
   contact_ended_ms?: number | null;

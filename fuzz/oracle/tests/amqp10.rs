@@ -1,6 +1,6 @@
 //! Seeded properties of `amqp10` against `fe2o3-amqp-types`.
 
-#[path = "../../../crates/amqp10/tests/wire/random.rs"]
+#[path = "../../../crates/codecs/amqp10/tests/wire/random.rs"]
 mod random;
 
 use amqp10::{Amqp10Encoder, Performative, Value};

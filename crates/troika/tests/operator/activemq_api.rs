@@ -1,5 +1,5 @@
 //! The HTTP API of ActiveMQ: rights, and what may not come from a browser's other pages. The scenario
-//! `activemq_api` of `crates/conformance` uses it as tools do.
+//! `activemq_api` of `tests/conformance` uses it as tools do.
 
 use std::fs;
 use std::net::SocketAddr;

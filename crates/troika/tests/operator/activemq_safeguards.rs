@@ -260,7 +260,7 @@ fn each_connector_and_the_console_have_their_own_tls() {
 
 #[test]
 fn a_network_connector_uses_the_key_stores() {
-    let stores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../server/tests/key-stores");
+    let stores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../runtime/server/tests/key-stores");
     let stores = stores.display();
     let context = format!(
         "<sslContext><sslContext keyStore='{stores}/keytool.jks' keyStorePassword='sesame' \

@@ -111,7 +111,8 @@ fn the_start_its_log_and_the_status_name_the_port_that_the_system_has_chosen() {
 #[test]
 fn the_users_of_the_file_cannot_get_around_its_rights_over_amqp() {
     let dir = tempfile::tempdir().unwrap();
-    let xml = Path::new(env!("CARGO_MANIFEST_DIR")).join("../conformance/activemq/secured.xml");
+    let xml =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/conformance/activemq/secured.xml");
     let users = [
         ("jms", "'management', 'activemq-only'"),
         ("any", "'management'"),

@@ -1,4 +1,4 @@
-//! The console's page and its sessions as a browser sees them. `crates/conformance/node/console.js`
+//! The console's page and its sessions as a browser sees them. `tests/conformance/node/console.js`
 //! uses the page in a real one.
 
 use std::net::SocketAddr;

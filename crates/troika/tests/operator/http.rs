@@ -1,5 +1,5 @@
 //! The HTTP API as a client without a library sees it: limits, rights, and that its description is
-//! true. `crates/conformance/python/differential/http` compares its answers with RabbitMQ's.
+//! true. `tests/conformance/python/differential/http` compares its answers with RabbitMQ's.
 
 use std::fs;
 use std::io::{Read, Write};

@@ -17,7 +17,7 @@ const CHECKPOINT: &str = "checkpoint-0000000000000002";
 fn copy() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let fixture =
-        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../engine/tests/fixtures/v1/data");
+        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../runtime/engine/tests/fixtures/v1/data");
     for part in ["", "log"] {
         fs::create_dir_all(dir.path().join(part)).unwrap();
         for entry in fs::read_dir(fixture.join(part)).unwrap() {

@@ -1,5 +1,5 @@
 //! The metrics for Prometheus: their format, the names that dashboards query, and the probes.
-//! `crates/conformance/python/metrics.py` has the real Prometheus scrape them.
+//! `tests/conformance/python/metrics.py` has the real Prometheus scrape them.
 
 use std::collections::BTreeMap;
 use std::fs;

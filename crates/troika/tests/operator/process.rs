@@ -79,7 +79,7 @@ fn an_idle_server_is_small() {
 /// Copies the data directory that another build has written for the server's own test.
 fn copy_fixture(data_dir: &Path) {
     let fixture =
-        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../engine/tests/fixtures/v1/data");
+        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../runtime/engine/tests/fixtures/v1/data");
     for part in ["", "log"] {
         fs::create_dir_all(data_dir.join(part)).unwrap();
         for entry in fs::read_dir(fixture.join(part)).unwrap() {

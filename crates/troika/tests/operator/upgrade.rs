@@ -22,7 +22,8 @@ password = "secret"
 
 /// Such as `f290469/data`.
 pub fn fixture(folder: &str) -> PathBuf {
-    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/tests/fixtures/releases");
+    let releases =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../runtime/engine/tests/fixtures/releases");
     releases.join(folder)
 }
 

@@ -1,0 +1,237 @@
+//! Replays the corpus of `fuzz/` without a fuzzer, and checks seeded variations of its lines.
+
+#[path = "../../../../fuzz/targets/activemq_xml.rs"]
+mod activemq_xml;
+#[path = "../../../../fuzz/targets/broker_conf.rs"]
+mod broker_conf;
+#[path = "../../../../fuzz/targets/rabbitmq_conf.rs"]
+mod rabbitmq_conf;
+#[path = "../../../../fuzz/replay.rs"]
+mod replay;
+
+use rabbitmq_conf::translate;
+
+const EXAMPLE: &str = include_str!("../../../../fuzz/corpus/rabbitmq_conf/every-kind");
+const SEEDS: u64 = 2000;
+const PASSWORD: &str = "sesame";
+
+/// Values, and what is inserted into lines.
+#[rustfmt::skip]
+const PIECES: [&str; 30] = [
+    "", "=", "#", "'", "\"", "\\", ".", ":", "$(", ")", "$(SET)", "$(UNSET)", "[::1]:1", "é", "\0", "\u{7f}",
+    "\u{2028}", "\t", "none", "true", "infinity", "-1", "0", "65536", "99999999999999999999", "1e400GB",
+    "NaN", "[a, b]", "{a = 1}", "1979-05-27",
+];
+
+/// A linear congruential generator.
+struct SeededChoices(u64);
+
+impl SeededChoices {
+    fn below(&mut self, limit: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005);
+        self.0 = self.0.wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as usize % limit
+    }
+
+    fn one_of<'a>(&mut self, texts: &[&'a str]) -> &'a str {
+        texts[self.below(texts.len())]
+    }
+}
+
+/// Lines of the example, some with another value or with a piece inside.
+fn variation(seed: u64) -> String {
+    let mut choices = SeededChoices(seed);
+    let known: Vec<&str> = EXAMPLE.lines().skip(1).collect();
+    let mut text = format!("default_pass = {PASSWORD}\n");
+    for _ in 0..=choices.below(6) {
+        let (line, piece) = (choices.one_of(&known), choices.one_of(&PIECES));
+        let (key, _) = line.split_once('=').unwrap();
+        let (start, end) = line.split_at(choices.below(line.len() + 1));
+        text += &match choices.below(4) {
+            0 => format!("{key}= {piece}\n"),
+            1 => format!("{start}{piece}{end}\n"),
+            _ => format!("{line}\n"),
+        };
+    }
+    text
+}
+
+#[test]
+fn rabbitmq_conf_corpus() {
+    replay::replay("rabbitmq_conf", rabbitmq_conf::run);
+    translate(EXAMPLE.as_bytes()).unwrap().check().unwrap();
+}
+
+#[test]
+fn a_file_means_the_same_in_each_encoding_and_no_report_has_its_password() {
+    let (mut accepted, mut refused, mut unreadable) = (0, 0, 0);
+    for seed in 0..SEEDS {
+        let text = variation(seed);
+        eprintln!("seed {seed}");
+        let translation = translate(text.as_bytes());
+        let of_windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let of_windows = of_windows.encode_utf16().flat_map(u16::to_le_bytes);
+        assert_eq!(
+            translate(&Vec::from_iter(of_windows)),
+            translation,
+            "{text}"
+        );
+        let Some(translation) = translation else {
+            unreadable += 1;
+            continue;
+        };
+        let mut reports = translation.keys.iter().map(ToString::to_string);
+        assert!(reports.all(|report| !report.contains(PASSWORD)), "{text}");
+        match translation.check() {
+            Ok(()) => accepted += 1,
+            Err(_) => refused += 1,
+        }
+    }
+    let counts = [accepted, refused, unreadable];
+    assert!(counts.iter().all(|count| *count > SEEDS / 50), "{counts:?}");
+}
+
+#[test]
+fn no_advanced_config_causes_a_panic_or_shows_its_password() {
+    const ADVANCED: &str = include_str!("../../../../fuzz/corpus/rabbitmq_conf/advanced");
+    let words: Vec<&str> = ADVANCED
+        .split_inclusive([',', '[', '{', ' ', '"'])
+        .collect();
+    let mut readable = 0;
+    for seed in 0..SEEDS / 2 {
+        let mut choices = SeededChoices(seed);
+        let mut changed = words.clone();
+        let piece = [choices.one_of(&words), choices.one_of(&PIECES)][choices.below(2)];
+        let is_password = piece.contains(PASSWORD);
+        changed[choices.below(words.len())] = if is_password { "" } else { piece };
+        eprintln!("seed {seed}");
+        if let Some(translation) = rabbitmq_conf::translate_erlang(changed.concat().as_bytes()) {
+            readable += 1;
+            assert!(
+                translation
+                    .keys
+                    .iter()
+                    .all(|key| !key.to_string().contains(PASSWORD))
+            );
+        }
+    }
+    assert!(readable > SEEDS / 50, "{readable}");
+    assert!(rabbitmq_conf::translate_erlang("[".repeat(100_000).as_bytes()).is_none());
+}
+
+const XML: &str = include_str!("../../../../fuzz/corpus/activemq_xml/every-kind");
+
+/// What replaces a value or a name.
+#[rustfmt::skip]
+const XML_PIECES: [&str; 18] = [
+    "", ",", "-1", "true", "99999999999999999999", "NaN", "${", "${a}", "${loop}", "${x:${y:1}}", "#bean", "#{1}",
+    "ENC(x)", "&amp;", "&x;", "é", "http://localhost/a", "tcp://[::1]:1?a&amp;=",
+];
+
+#[test]
+fn activemq_xml_corpus() {
+    replay::replay("activemq_xml", activemq_xml::run);
+    activemq_xml::translate(XML.as_bytes())
+        .unwrap()
+        .check()
+        .unwrap();
+}
+
+#[test]
+fn a_changed_xml_means_the_same_in_each_encoding_and_never_loses_its_security() {
+    let (mut accepted, mut refused) = (0, 0);
+    for seed in 0..SEEDS / 16 {
+        let mut choices = SeededChoices(seed);
+        // The odd parts are values.
+        let mut parts: Vec<&str> = XML.split('"').collect();
+        for _ in 0..=choices.below(2) {
+            let at = choices.below(parts.len() / 2) * 2 + 1;
+            parts[at] = choices.one_of(&XML_PIECES);
+        }
+        let mut text = parts.join("\"");
+        if seed % 2 == 0 {
+            let tags: Vec<&str> = XML
+                .split(['<', '>', ' '])
+                .filter_map(|it| it.strip_prefix('/'))
+                .collect();
+            let tag = choices.one_of(&tags);
+            text = text.replace(&format!("<{tag}"), &format!("<x{tag}"));
+            text = text.replace(&format!("</{tag}"), &format!("</x{tag}"));
+        }
+        eprintln!("seed {seed}");
+        let translation = activemq_xml::translate(text.as_bytes());
+        let of_windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let of_windows = Vec::from_iter(of_windows.encode_utf16().flat_map(u16::to_le_bytes));
+        assert_eq!(activemq_xml::translate(&of_windows), translation);
+        let Some(translation) = translation else {
+            continue;
+        };
+        let mut reports = translation.keys.iter().map(ToString::to_string);
+        assert!(reports.all(|report| !report.contains(PASSWORD)), "{text}");
+        if translation.check().is_err() {
+            refused += 1;
+            continue;
+        }
+        accepted += 1;
+        let own = translation.to_toml();
+        assert!(
+            own.contains("default_users = false") && own.contains("authorization = ["),
+            "{text}"
+        );
+    }
+    assert!(accepted > 10 && refused > 10, "{accepted} {refused}");
+}
+
+const PROPERTIES: &str = include_str!("../../../../fuzz/corpus/broker_conf/every-kind");
+
+#[test]
+fn broker_conf_corpus() {
+    replay::replay("broker_conf", broker_conf::run);
+    let translation = broker_conf::translate(PROPERTIES.as_bytes());
+    translation.unwrap().check().unwrap();
+}
+
+#[test]
+fn changed_properties_mean_the_same_as_windows_saves_them_and_never_lose_their_security() {
+    let known: Vec<&str> = PROPERTIES.lines().collect();
+    let (mut accepted, mut refused) = (0, 0);
+    for seed in 0..SEEDS / 2 {
+        let mut choices = SeededChoices(seed);
+        let mut text = String::new();
+        for _ in 0..=choices.below(6) {
+            let (line, piece) = (choices.one_of(&known), choices.one_of(&PIECES));
+            let (key, _) = line.split_once('=').unwrap();
+            let (start, end) = line.split_at(choices.below(line.len() + 1));
+            text += &match choices.below(4) {
+                0 => format!("{key}= {piece}\n"),
+                1 => format!("{start}{piece}{end}\n"),
+                _ => format!("{line}\n"),
+            };
+        }
+        text += "\n# 注释\nauthenticationEnabled = true\n";
+        eprintln!("seed {seed}");
+        let translation = broker_conf::translate(text.as_bytes());
+        let of_windows = text.replace('\n', "\r\n").replace("true\r", "true \r");
+        let (before, after) = of_windows.split_once("注释").unwrap();
+        let in_gbk = [before.as_bytes(), b"\xd7\xa2\xca\xcd", after.as_bytes()].concat();
+        let marked = format!("\u{feff}{of_windows}");
+        let in_utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+        for bytes in [&in_gbk, marked.as_bytes(), &in_utf16] {
+            assert_eq!(broker_conf::translate(bytes), translation, "{text}");
+        }
+        let Some(translation) = translation else {
+            continue;
+        };
+        let mut reports = translation.keys.iter().map(ToString::to_string);
+        assert!(reports.all(|report| !report.contains(PASSWORD)), "{text}");
+        assert!(
+            translation.to_toml().contains("anonymous_networks = []"),
+            "{text}"
+        );
+        match translation.check() {
+            Ok(()) => accepted += 1,
+            Err(_) => refused += 1,
+        }
+    }
+    assert!(accepted > 100 && refused > 100, "{accepted} {refused}");
+}

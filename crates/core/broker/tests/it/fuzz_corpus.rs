@@ -1,0 +1,26 @@
+//! Replays the fuzzing corpus of `fuzz/` without a fuzzer.
+
+#[path = "../../../../../fuzz/replay.rs"]
+mod replay;
+
+#[path = "../../../../../fuzz/targets/broker_checkpoint.rs"]
+mod broker_checkpoint;
+#[path = "../../../../../fuzz/targets/broker_facts.rs"]
+mod broker_facts;
+#[path = "../../../../../fuzz/targets/pattern.rs"]
+mod pattern;
+
+#[test]
+fn broker_facts_corpus() {
+    replay::replay("broker_facts", broker_facts::run);
+}
+
+#[test]
+fn broker_checkpoint_corpus() {
+    replay::replay("broker_checkpoint", broker_checkpoint::run);
+}
+
+#[test]
+fn pattern_corpus() {
+    replay::replay("pattern", pattern::run);
+}

@@ -1,0 +1,18 @@
+//! Replays the corpora of the fuzz targets for the scopes of a token and the answers of a web service.
+
+#[path = "../../../../fuzz/targets/http_verdict.rs"]
+mod http_verdict;
+#[path = "../../../../fuzz/replay.rs"]
+mod replay;
+#[path = "../../../../fuzz/targets/token_scopes.rs"]
+mod token_scopes;
+
+#[test]
+fn token_scopes_corpus() {
+    replay::replay("token_scopes", token_scopes::run);
+}
+
+#[test]
+fn http_verdict_corpus() {
+    replay::replay("http_verdict", http_verdict::run);
+}

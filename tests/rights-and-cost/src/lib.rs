@@ -1,0 +1,40 @@
+//! Two properties of a whole server, over all its protocols and HTTP APIs. The crate has only tests.
+//!
+//! - `rights`: no user reads, writes, removes or learns what it may not.
+//! - `cost`: the memory and the steps of a request are bounded by a constant times its input and output.
+//!
+//! Both run the parts of `troika serve` in this process (`tested_server`), and talk to it over loopback
+//! (`clients`). A seed decides all users, rights and requests (`chance`). One request runs at a time, and the next
+//! one begins when the server has no work left. So a seed repeats its run:
+//! `TROIKA_SIMULATION=17..18 cargo test -p rights-and-cost`.
+//!
+//! Caveats: the clock and the names that the server draws are real, so nothing here depends on expiry. There are no
+//! races between requests, no restarts and no cluster: the simulations of `engine` have those.
+
+#![cfg(test)]
+
+mod attempt;
+mod chance;
+mod clients;
+mod cost;
+mod interface;
+mod rights;
+mod tested_server;
+
+use std::ops::Range;
+
+const SEEDS_VARIABLE: &str = "TROIKA_SIMULATION";
+
+/// The seeds that the environment asks for.
+fn chosen_seeds() -> Option<Range<u64>> {
+    let text = std::env::var(SEEDS_VARIABLE).ok()?;
+    let range = text.split_once("..");
+    let range = range.and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
+    Some(range.unwrap_or_else(|| panic!("{SEEDS_VARIABLE} must look like 17..18")))
+}
+
+/// The command that repeats a seed of the tests with this name.
+fn repetition(seed: u64, tests: &str) -> String {
+    let end = seed + 1;
+    format!("{SEEDS_VARIABLE}={seed}..{end} cargo test -p rights-and-cost {tests}")
+}

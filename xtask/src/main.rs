@@ -1,0 +1,138 @@
+//! The project's own commands: `cargo xtask check`, `test`, `ci`, `bench`, `soak`, `differential` and `dist`.
+//!
+//! `check` runs no tests: format, lints and tidy. `test` runs the Rust tests of the workspace beside a few
+//! scenarios of crate `conformance` with real clients; `--all` adds the other scenarios, and the checks of the
+//! console's sources and of the packages. `ci` does all of that. What fails does not end the run. Its last
+//! lines are the slowest tests, the times of its phases and the totals.
+//! Nothing is skipped silently: root installs missing tools from Debian packages, and the run lists each
+//! test that the machine cannot run, with the command that mends it. Such a test fails `ci`.
+//! `bench` compares the speed with the original brokers, `differential` the answers. `dist` makes the
+//! packages of a release. `hot-functions` updates a list for the linker. `soak` simulates a year of operation.
+
+mod bench;
+mod console;
+mod differential;
+#[cfg(test)]
+mod features;
+#[cfg(test)]
+mod figures;
+mod hot_functions;
+mod lint;
+mod package;
+mod peers;
+mod soak;
+mod test;
+mod tidy;
+
+use std::path::PathBuf;
+use std::process::{Command, ExitCode};
+
+use test::TestScope;
+
+const USAGE: &str = "usage: cargo xtask check|lint
+       cargo xtask test|ci [--all] [--long] [--filter TEXT] [--jobs N]
+       cargo xtask hot-functions
+
+check   cargo fmt --check, clippy with warnings denied, tidy, lint
+lint    the linters of the other languages, and cargo doc with warnings denied
+test    the short run: the Rust tests, and a few scenarios with foreign clients
+        --all        every scenario, the console and the packages, too
+        --long       all, against a release build, with more kill rounds, thousands of simulated nodes,
+                     \"instructions per message\", \"hot functions\" and \"cargo install\"
+        --filter X   of all, what has X in its name: tests, scenarios, \"console build\", \"packages\"
+        --jobs N     scenarios side by side
+ci      check and test --all, side by side; a test that this machine cannot run fails it
+hot-functions   lists the functions of a busy server, which are linked next to each other";
+
+fn main() -> ExitCode {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let verdict = match words.split_first() {
+        Some((&"check", [])) => check(),
+        Some((&"lint", [])) => lint::run(),
+        Some((&"test", rest)) => test::run(rest, TestScope::Tests),
+        Some((&"ci", rest)) => test::run(rest, TestScope::Everything),
+        Some((&"part", [name, troika])) => test::run_part(name, troika),
+        Some((&"bench", rest)) => bench::run(rest),
+        Some((&"soak", rest)) => soak::run(rest),
+        Some((&"differential", rest)) => differential::run(rest),
+        Some((&"hot-functions", [])) => hot_functions::update(),
+        Some((&"dist", rest)) => package::dist(rest),
+        _ => Err(format!(
+            "{USAGE}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}",
+            bench::USAGE,
+            bench::HELP,
+            soak::USAGE,
+            soak::HELP,
+            differential::USAGE,
+            differential::HELP,
+            package::USAGE,
+            package::HELP
+        )),
+    };
+    match verdict {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(reason) => {
+            // A test run has printed its own summary.
+            if !reason.is_empty() {
+                eprintln!("{reason}");
+            }
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// The root of the checkout.
+fn root() -> PathBuf {
+    let crate_dir = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    crate_dir.parent().map_or(crate_dir.clone(), PathBuf::from)
+}
+
+fn target() -> PathBuf {
+    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
+}
+
+/// Downloads and tools. Several checkouts can share them.
+fn cache() -> PathBuf {
+    let chosen = std::env::var_os("TROIKA_TEST_CACHE").filter(|path| !path.is_empty());
+    root().join(chosen.unwrap_or("target".into()))
+}
+
+const FORMAT: &[&str] = &["fmt", "--all", "--check"];
+const CLIPPY: &[&str] = &[
+    "clippy",
+    "--quiet",
+    "--workspace",
+    "--all-targets",
+    "--",
+    "-D",
+    "warnings",
+];
+
+fn check() -> Result<(), String> {
+    cargo(FORMAT)?;
+    cargo(CLIPPY)?;
+    tidy()?;
+    lint::run()
+}
+
+fn tidy() -> Result<(), String> {
+    let breaches = tidy::violations(&root())?;
+    if breaches.is_empty() {
+        println!("tidy: no violations");
+        return Ok(());
+    }
+    Err(format!("tidy:\n{}", breaches.join("\n")))
+}
+
+fn cargo(words: &[&str]) -> Result<(), String> {
+    let status = Command::new("cargo")
+        .args(words)
+        .current_dir(root())
+        .status();
+    match status {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(format!("cargo {} ended with {status}", words.join(" "))),
+        Err(error) => Err(format!("cargo: {error}")),
+    }
+}

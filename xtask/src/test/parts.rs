@@ -1,0 +1,197 @@
+//! The parts of a test run that have no single tests. Each runs in a process of its own,
+//! `xtask part NAME SERVER`, which gives it a priority and a CPU time.
+
+use std::path::Path;
+use std::process::Command;
+
+use conformance::toolchain::ScenarioNeed::{self, Namespaces, Tool};
+use conformance::toolchain::{self, PrerequisiteError, rights, system};
+
+use super::phases::{PhasePriority, TestPhase};
+use crate::{bench, console, hot_functions, lint, package, root};
+
+pub struct TestPart {
+    /// For the filter.
+    pub name: &'static str,
+    /// Gets the path of the server.
+    check: fn(&Path) -> Result<(), String>,
+    pub priority: PhasePriority,
+    pub needs_server: bool,
+    needs: &'static [ScenarioNeed],
+    needs_root: bool,
+    /// Only with `--long`.
+    pub is_long: bool,
+    /// After all other phases.
+    pub runs_alone: bool,
+}
+
+impl TestPart {
+    const fn new(name: &'static str, check: fn(&Path) -> Result<(), String>) -> TestPart {
+        TestPart {
+            name,
+            check,
+            priority: PhasePriority::Low,
+            needs_server: false,
+            needs: &[],
+            needs_root: false,
+            is_long: false,
+            runs_alone: false,
+        }
+    }
+
+    pub fn start(&self, phase: &TestPhase, troika: &Path) -> Result<(), String> {
+        // Not `current_exe`, which has no answer once a build has replaced the file.
+        let xtask = crate::target().join("debug").join("xtask");
+        phase.show(xtask, &["part", self.name, &troika.to_string_lossy()])
+    }
+
+    fn prepare(&self) -> Result<(), PrerequisiteError> {
+        if self.needs_root {
+            rights::check_root(self.name)?;
+        }
+        toolchain::prepare(self.needs)
+    }
+}
+
+pub static ALL: [TestPart; 8] = [
+    // A registry closes the connections of a download that gets too little processor time.
+    TestPart {
+        priority: PhasePriority::Normal,
+        needs: &[Tool(system::NODE), Tool(system::NPM)],
+        ..TestPart::new("console build", |_| console::check())
+    },
+    TestPart {
+        priority: PhasePriority::Normal,
+        needs_server: true,
+        needs: &[Namespaces],
+        needs_root: true,
+        ..TestPart::new("packages", package::check)
+    },
+    TestPart {
+        is_long: true,
+        needs: &[Tool(system::VALGRIND)],
+        ..TestPart::new("instructions per message", |_| {
+            bench::instructions_line().map(|line| println!("{line}"))
+        })
+    },
+    TestPart {
+        needs_server: true,
+        is_long: true,
+        needs: &[Tool(system::VALGRIND)],
+        ..TestPart::new("hot functions", hot_functions::check)
+    },
+    TestPart {
+        is_long: true,
+        ..TestPart::new("simulation of more seeds", |_| simulate())
+    },
+    TestPart {
+        is_long: true,
+        ..TestPart::new("properties of more seeds", |_| check_properties())
+    },
+    TestPart {
+        is_long: true,
+        needs: &[
+            Tool(system::PYTHON),
+            Tool(system::JAVA),
+            Tool(system::MAVEN),
+            Tool(system::NODE),
+            Tool(system::NPM),
+            Tool(system::GO),
+        ],
+        ..TestPart::new("lint canaries", |_| lint::canaries())
+    },
+    // It takes the release build out of the target directory.
+    TestPart {
+        is_long: true,
+        runs_alone: true,
+        ..TestPart::new("cargo install", |_| package::install_from_source())
+    },
+];
+
+pub fn run_part(name: &str, troika: &str) -> Result<(), String> {
+    let part = ALL.iter().find(|part| part.name == name);
+    let part = part.ok_or(format!("no part is named \"{name}\""))?;
+    match part.prepare() {
+        Ok(()) => (part.check)(Path::new(troika)),
+        Err(PrerequisiteError::Obstacle(obstacle)) => {
+            obstacle.report(name);
+            Ok(())
+        }
+        Err(PrerequisiteError::Failed(reason)) => Err(reason),
+    }
+}
+
+/// Randomized simulations: of a whole node on a simulated disk, of clients at its front ends, of the members
+/// of a cluster, of all that together, and of bridges between two brokers. The last is a fleet of MQTT clients.
+const SIMULATIONS: [&str; 6] = [
+    "simulation::random::membership_changes_are_safe_during_random_faults",
+    "testing::simulation::cluster::tests::random_scenarios",
+    "testing::simulation::random_scenarios",
+    "testing::simulation::frontends::random_scenarios",
+    "testing::simulation::bridges::shovels_lose_nothing",
+    "testing::simulation::fleet::idle_connections_cost_only_their_memory",
+];
+/// An ordinary test run covers the seeds before these.
+const LONG_SEEDS: &str = "48..4000";
+
+fn simulate() -> Result<(), String> {
+    println!("simulated nodes, seeds {LONG_SEEDS}:");
+    let listed = simulations().arg("--list").output();
+    let listed = listed.map_err(|error| format!("cargo: {error}"))?;
+    let listed = String::from_utf8_lossy(&listed.stdout);
+    let count = listed.lines().filter(|line| line.ends_with(": test"));
+    if count.count() != SIMULATIONS.len() {
+        return Err(format!(
+            "failed: not all of these tests exist: {SIMULATIONS:?}"
+        ));
+    }
+    match simulations().status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(_) => Err("failed: the simulation, see its seeds above".into()),
+        Err(error) => Err(format!("cargo: {error}")),
+    }
+}
+
+/// The tests of each property, and its seeds after those of an ordinary run.
+const PROPERTY_SEEDS: [(&str, &str, &str); 3] = [
+    ("rights-and-cost", "rights::", "3..200"),
+    ("rights-and-cost", "cost::", "1..20"),
+    ("troika", "migration::random", "2..60"),
+];
+
+fn check_properties() -> Result<(), String> {
+    for (package, tests, seeds) in PROPERTY_SEEDS {
+        println!("properties, {tests} with seeds {seeds}:");
+        let status = Command::new("cargo")
+            .args(["test", "--quiet", "--release", "--package", package, tests])
+            .env("TROIKA_SIMULATION", seeds)
+            .current_dir(root())
+            .status();
+        if !status.map_err(|error| format!("cargo: {error}"))?.success() {
+            return Err("failed: a property, see its seeds above".into());
+        }
+    }
+    Ok(())
+}
+
+/// Runs the simulations, and no other test.
+fn simulations() -> Command {
+    let mut command = Command::new("cargo");
+    command
+        .args([
+            "test",
+            "--quiet",
+            "--release",
+            "--package",
+            "engine",
+            "--package",
+            "cluster",
+            "--lib",
+        ])
+        .args(["--", "--exact"])
+        .args(SIMULATIONS)
+        .env("TROIKA_SIMULATION", LONG_SEEDS)
+        .env("TROIKA_FLEET", "100000")
+        .current_dir(root());
+    command
+}

@@ -1,0 +1,235 @@
+//! Checks rules for source files that no compiler checks. The allowed dependencies between crates
+//! are checked in `tests/architecture.rs`.
+//!
+//! Caveat: sources are searched as text, not parsed; words inside strings and comments count.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The longest line; rustfmt does not break long strings and comments.
+const COLUMNS_MAX: usize = 120;
+
+/// Types of hand-written files.
+const CHECKED_EXTENSIONS: [&str; 10] = [
+    "rs", "py", "java", "js", "go", "rb", "php", "md", "toml", "xml",
+];
+
+/// The most lines of a source file.
+const LINES_MAX: usize = 1000;
+
+/// Types of a protocol's specification keep its names, whatever else is called so.
+const SPECIFIED: [&str; 5] = [
+    "crates/codecs/amqp10/src/spec/",
+    "crates/runtime/grpc/src/proto/",
+    "crates/codecs/openwire/src/commands/",
+    "crates/codecs/openwire/src/ids.rs",
+    "crates/codecs/remoting/src/body/",
+];
+
+/// All violations, one line each.
+pub fn violations(root: &Path) -> Result<Vec<String>, String> {
+    let mut found = Vec::new();
+    let mut types = BTreeMap::new();
+    let mut test_programs = BTreeMap::new();
+    for path in checked_files(&root.join("crates"))? {
+        let text = fs::read_to_string(&path).map_err(|error| shown(&path, error))?;
+        let name = path
+            .strip_prefix(root)
+            .unwrap_or(&path)
+            .display()
+            .to_string();
+        lines(&name, &text, &mut found);
+        type_names(&name, &text, &mut types, &mut found);
+        test_program(&name, &mut test_programs, &mut found);
+    }
+    Ok(found)
+}
+
+/// A crate has one program of integration tests, since each is compiled and linked by itself. `programs`
+/// has the first of each crate.
+fn test_program(name: &str, programs: &mut BTreeMap<String, String>, found: &mut Vec<String>) {
+    let owner = match name.split('/').collect::<Vec<_>>()[..] {
+        [_, owner, "tests", file] if file.ends_with(".rs") => owner,
+        [_, owner, "tests", _, "main.rs"] => owner,
+        _ => return,
+    };
+    if let Some(other) = programs.insert(owner.into(), name.into()) {
+        found.push(format!(
+            "{name}: {other} is a program of tests, too; make one a module of the other"
+        ));
+    }
+}
+
+fn lines(name: &str, text: &str, found: &mut Vec<String>) {
+    // Prose is wrapped when it is displayed; expected output in tests can have any length.
+    let prose = name.ends_with(".md") || name.contains("/tests/");
+    for (at, line) in text.lines().enumerate() {
+        let at = at + 1;
+        // A table row in a doc comment cannot be wrapped.
+        let row = line.trim_start().starts_with("//! |") || line.trim_start().starts_with("/// |");
+        if !prose && !row && line.chars().count() > COLUMNS_MAX {
+            found.push(format!("{name}:{at}: longer than {COLUMNS_MAX} columns"));
+        }
+        if line.ends_with([' ', '\t']) {
+            found.push(format!("{name}:{at}: trailing blank"));
+        }
+        // Split, so that this file does not violate its own rule.
+        for word in [
+            concat!("TO", "DO"),
+            concat!("FIX", "ME"),
+            concat!("/ho", "me/"),
+        ] {
+            if line.contains(word) {
+                found.push(format!("{name}:{at}: says {word}"));
+            }
+        }
+    }
+    if name.ends_with(".rs") && text.lines().count() > LINES_MAX {
+        found.push(format!("{name}: longer than {LINES_MAX} lines"));
+    }
+    if !text.is_empty() && !text.ends_with('\n') {
+        found.push(format!("{name}: does not end with a line end"));
+    }
+}
+
+/// One type name has one meaning in the whole workspace. `types` has the first place of each.
+fn type_names(
+    name: &str,
+    text: &str,
+    types: &mut BTreeMap<String, String>,
+    found: &mut Vec<String>,
+) {
+    if !name.ends_with(".rs") || SPECIFIED.iter().any(|path| name.starts_with(path)) {
+        return;
+    }
+    for (at, line) in text.lines().enumerate() {
+        let Some(defined) = defined_type(line) else {
+            continue;
+        };
+        let place = format!("{name}:{}", at + 1);
+        if let Some(first) = types.get(defined) {
+            found.push(format!("{place}: type {defined} exists at {first}, too"));
+        } else {
+            types.insert(defined.into(), place);
+        }
+    }
+}
+
+/// The name of the type that a line defines. Aliases count only outside of traits and their impls.
+fn defined_type(line: &str) -> Option<&str> {
+    let item = line.trim_start();
+    let item = match item.strip_prefix("pub") {
+        Some(rest) if rest.starts_with('(') => rest.split_once(") ")?.1,
+        Some(rest) => rest.strip_prefix(' ')?,
+        None => item,
+    };
+    let (keyword, rest) = item.split_once(' ')?;
+    let is_type = match keyword {
+        "struct" | "enum" | "trait" | "union" => true,
+        "type" => !line.starts_with(' '),
+        _ => false,
+    };
+    let end = rest.find(|c: char| !c.is_alphanumeric() && c != '_');
+    let name = &rest[..end.unwrap_or(rest.len())];
+    (is_type && !name.is_empty()).then_some(name)
+}
+
+fn checked_files(dir: &Path) -> Result<Vec<PathBuf>, String> {
+    let listed = fs::read_dir(dir).map_err(|error| shown(dir, error))?;
+    let mut paths: Vec<PathBuf> = listed
+        .filter_map(|entry| Some(entry.ok()?.path()))
+        .collect();
+    paths.sort();
+    let mut found = Vec::new();
+    for path in paths {
+        if path.is_dir() {
+            found.extend(checked_files(&path)?);
+        } else if path
+            .extension()
+            .is_some_and(|ext| CHECKED_EXTENSIONS.iter().any(|kind| ext == *kind))
+        {
+            found.push(path);
+        }
+    }
+    Ok(found)
+}
+
+fn shown(path: &Path, error: std::io::Error) -> String {
+    format!("{}: {error}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each rule must detect a sample that violates it.
+    #[test]
+    fn canaries() {
+        let wide = format!("{}\n", "x".repeat(COLUMNS_MAX + 1));
+        let tall = "x\n".repeat(LINES_MAX + 1);
+        for (name, text, expected) in [
+            ("a.rs", wide.as_str(), "a.rs:1: longer than 120 columns"),
+            ("a.rs", tall.as_str(), "longer than 1000 lines"),
+            ("a.rs", "let a = 1; \n", "trailing blank"),
+            ("a.rs", "let a = 1;", "line end"),
+            ("a.py", concat!("# TO", "DO\n"), "says TO"),
+        ] {
+            let mut found = Vec::new();
+            lines(name, text, &mut found);
+            let said = found.join("; ");
+            assert!(said.contains(expected), "{said} lacks {expected}");
+        }
+        let mut found = Vec::new();
+        lines("a.md", &wide, &mut found);
+        assert_eq!(found, Vec::<String>::new());
+    }
+
+    /// Two types of one name are found, save those of a specification.
+    #[test]
+    fn a_type_name_has_one_meaning() {
+        let mut types = BTreeMap::new();
+        let mut found = Vec::new();
+        for (name, text) in [
+            ("a.rs", "pub(crate) struct Place {\n    step: u8,\n}\n"),
+            (
+                "b.rs",
+                "impl Iterator for A {\n    type Item = u8;\n}\nenum Place {}\n",
+            ),
+            (
+                "crates/codecs/openwire/src/ids.rs",
+                "pub struct Place(u8);\n",
+            ),
+            ("c.rs", "type Item<T> = Vec<T>;\n// struct Item\n"),
+        ] {
+            type_names(name, text, &mut types, &mut found);
+        }
+        assert_eq!(found, ["b.rs:4: type Place exists at a.rs:1, too"]);
+        assert_eq!(types.len(), 2);
+    }
+
+    #[test]
+    fn a_crate_has_one_program_of_tests() {
+        let (mut programs, mut found) = (BTreeMap::new(), Vec::new());
+        for name in [
+            "crates/a/tests/it/main.rs",
+            "crates/a/tests/it/module.rs",
+            "crates/a/tests/notes.md",
+            "crates/b/tests/first.rs",
+            "crates/a/tests/second.rs",
+        ] {
+            test_program(name, &mut programs, &mut found);
+        }
+        assert_eq!(found.len(), 1, "{found:?}");
+        assert!(found[0].starts_with("crates/a/tests/second.rs: "));
+    }
+
+    #[test]
+    fn the_checkout_is_tidy() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        assert_eq!(
+            violations(&root).expect("a readable checkout"),
+            Vec::<String>::new()
+        );
+    }
+}

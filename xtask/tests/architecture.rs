@@ -1,0 +1,666 @@
+//! Checks the architecture rules: which crate may use which, and what the pure crates must not use.
+//! Each rule must detect a sample that violates it.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .parent()
+        .expect("xtask")
+        .to_path_buf()
+}
+
+/// Per crate, the workspace crates that it may use outside its tests.
+const MAY_USE: &[(&str, &[&str])] = &[
+    ("amqp", &[]),
+    ("amqp10", &[]),
+    ("mqtt", &[]),
+    ("openwire", &[]),
+    ("remoting", &[]),
+    ("stomp", &[]),
+    ("stream", &[]),
+    ("patterns", &[]),
+    ("broker", &["patterns"]),
+    ("store", &[]),
+    (
+        "formats",
+        &["amqp", "amqp10", "broker", "mqtt", "openwire", "remoting"],
+    ),
+    (
+        "declarations",
+        &["amqp", "broker", "formats", "mqtt", "openwire", "remoting"],
+    ),
+    (
+        "gateway",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "openwire",
+            "patterns",
+            "remoting",
+        ],
+    ),
+    (
+        "jms",
+        &["broker", "declarations", "formats", "gateway", "openwire"],
+    ),
+    (
+        "front-amqp",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "jms",
+            "openwire",
+            "stomp",
+        ],
+    ),
+    (
+        "front-amqp10",
+        &[
+            "amqp",
+            "amqp10",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "jms",
+            "openwire",
+        ],
+    ),
+    (
+        "front-mqtt",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "jms",
+            "mqtt",
+        ],
+    ),
+    (
+        "front-stream",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "stream",
+        ],
+    ),
+    (
+        "front-openwire",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "jms",
+            "openwire",
+            "stomp",
+        ],
+    ),
+    (
+        "front-rocketmq",
+        &["broker", "declarations", "formats", "gateway", "remoting"],
+    ),
+    (
+        "bridge",
+        &[
+            "amqp",
+            "amqp10",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "mqtt",
+            "openwire",
+            "remoting",
+            "stream",
+        ],
+    ),
+    ("cluster", &["store"]),
+    ("links", &["store"]),
+    ("joining", &["cluster", "links", "store"]),
+    (
+        "engine",
+        &[
+            "broker",
+            "cluster",
+            "declarations",
+            "formats",
+            "gateway",
+            "store",
+        ],
+    ),
+    ("terminal", &[]),
+    ("config", &["amqp", "patterns"]),
+    ("api", &["config"]),
+    ("logins", &["broker", "config", "gateway", "patterns"]),
+    (
+        "server",
+        &[
+            "api",
+            "broker",
+            "cluster",
+            "config",
+            "declarations",
+            "engine",
+            "formats",
+            "gateway",
+            "joining",
+            "links",
+            "logins",
+            "store",
+            "terminal",
+        ],
+    ),
+    (
+        "control",
+        &[
+            "amqp",
+            "api",
+            "bridge",
+            "broker",
+            "config",
+            "declarations",
+            "engine",
+            "formats",
+            "gateway",
+            "logins",
+            "mqtt",
+            "remoting",
+            "server",
+            "store",
+            "terminal",
+        ],
+    ),
+    (
+        "http",
+        &[
+            "amqp",
+            "api",
+            "broker",
+            "config",
+            "control",
+            "declarations",
+            "engine",
+            "formats",
+            "gateway",
+            "logins",
+            "openwire",
+            "server",
+            "terminal",
+        ],
+    ),
+    ("grpc", &["remoting", "server"]),
+    ("spans", &["broker"]),
+    (
+        "cli",
+        &[
+            "api", "config", "patterns", "remoting", "stream", "terminal",
+        ],
+    ),
+    (
+        "rabbitmqctl",
+        &["api", "cli", "config", "links", "patterns", "terminal"],
+    ),
+    // The load generator is a client.
+    (
+        "bench",
+        &[
+            "amqp", "amqp10", "mqtt", "openwire", "remoting", "stomp", "stream", "terminal",
+        ],
+    ),
+    // The build of `pages` uses it.
+    ("site", &[]),
+    ("pages", &[]),
+    (
+        "troika",
+        &[
+            "amqp",
+            "api",
+            "bench",
+            "bridge",
+            "broker",
+            "cli",
+            "config",
+            "control",
+            "declarations",
+            "engine",
+            "front-amqp",
+            "front-amqp10",
+            "front-mqtt",
+            "front-openwire",
+            "front-rocketmq",
+            "front-stream",
+            "gateway",
+            "grpc",
+            "http",
+            "jms",
+            "joining",
+            "links",
+            "pages",
+            "rabbitmqctl",
+            "remoting",
+            "server",
+            "spans",
+            "stomp",
+            "store",
+            "terminal",
+        ],
+    ),
+    // It has no protocol code, and is built before the server.
+    ("conformance", &[]),
+    ("lossy-disk", &["config", "server", "store", "troika"]),
+    (
+        "instruction-counts",
+        &[
+            "amqp",
+            "amqp10",
+            "broker",
+            "declarations",
+            "formats",
+            "front-amqp",
+            "front-amqp10",
+            "front-openwire",
+            "front-rocketmq",
+            "gateway",
+            "openwire",
+            "remoting",
+            "store",
+        ],
+    ),
+    (
+        "testbed",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "front-amqp",
+            "front-mqtt",
+            "front-openwire",
+            "front-rocketmq",
+            "front-stream",
+            "gateway",
+            "jms",
+            "mqtt",
+            "openwire",
+            "remoting",
+            "stomp",
+            "stream",
+        ],
+    ),
+    // It has only tests.
+    ("rights-and-cost", &[]),
+    ("xtask", &["conformance"]),
+];
+
+/// The third-party crates that the pure crates may use.
+const PURE_MAY_USE: &[(&str, &[&str])] = &[
+    ("amqp", &["bytes"]),
+    ("amqp10", &[]),
+    ("mqtt", &[]),
+    ("stomp", &["memchr"]),
+    (
+        "stream",
+        &[
+            "crc32fast",
+            "flate2",
+            "lz4_flex",
+            "ruzstd",
+            "snap",
+            "twox-hash",
+        ],
+    ),
+    ("openwire", &["bytes", "crc32fast", "flate2"]),
+    (
+        "remoting",
+        &[
+            "bytes",
+            "flate2",
+            "crc32fast",
+            "serde",
+            "serde_json",
+            "base64",
+            "hmac",
+            "sha1",
+        ],
+    ),
+    ("patterns", &["regex-syntax"]),
+    (
+        "broker",
+        &["digest", "patterns", "rpds", "sha2", "smallvec"],
+    ),
+];
+
+const WITHOUT_IO: &[&str] = &[
+    "amqp",
+    "amqp10",
+    "mqtt",
+    "openwire",
+    "remoting",
+    "stomp",
+    "stream",
+    "patterns",
+    "broker",
+    "formats",
+    "declarations",
+    "gateway",
+    "jms",
+    "front-amqp",
+    "front-amqp10",
+    "front-mqtt",
+    "front-openwire",
+    "front-rocketmq",
+    "front-stream",
+    "bridge",
+    "cluster",
+];
+
+/// Forbidden in the pure crates: files, threads, clocks and random numbers.
+const CLOCKS_FILES_CHANCE: &[&str] = &[
+    "std::fs",
+    "std::thread",
+    "std::process",
+    "SystemTime",
+    "Instant::now",
+    "tokio",
+    "getrandom",
+    "rand::",
+];
+const SOCKETS: &[&str] = &[
+    "TcpListener",
+    "TcpStream",
+    "UdpSocket",
+    "UnixStream",
+    "mio::",
+];
+/// Asynchronous code is allowed only in the HTTP API, for gRPC, login backends and spans: the broker is plain threads.
+const ASYNCHRONOUS: &[&str] = &["tokio", "axum", "hyper"];
+/// Protocol terms are forbidden in the core.
+const PROTOCOL_WORDS: &[&str] = &[
+    "amqp", "rabbit", "openwire", "activemq", "jms", "rocketmq", "remoting", "stomp", "exchange",
+    "vhost", "serde",
+];
+
+fn sources(crate_name: &str) -> Vec<(PathBuf, String)> {
+    fn walk(folder: &Path, found: &mut Vec<(PathBuf, String)>) {
+        for entry in fs::read_dir(folder).expect("a folder of sources") {
+            let path = entry.expect("an entry").path();
+            if path.is_dir() {
+                walk(&path, found);
+            } else if path.extension().is_some_and(|ending| ending == "rs") {
+                let text = fs::read_to_string(&path).expect("a source file");
+                found.push((path, text));
+            }
+        }
+    }
+    let mut found = Vec::new();
+    walk(
+        &root().join("crates").join(crate_name).join("src"),
+        &mut found,
+    );
+    found
+}
+
+/// The names in the `[dependencies]` section of a manifest.
+fn dependencies(manifest: &str) -> Vec<String> {
+    let mut inside = false;
+    let mut names = Vec::new();
+    for line in manifest.lines().map(str::trim) {
+        if line.starts_with('[') {
+            inside = line == "[dependencies]";
+            if let Some(name) = line.strip_prefix("[dependencies.") {
+                names.push(name.trim_end_matches(']').to_owned());
+            }
+        } else if inside && !line.is_empty() && !line.starts_with('#') {
+            let end = line.find(['=', '.', ' ']).unwrap_or(line.len());
+            names.push(line[..end].to_owned());
+        }
+    }
+    names
+}
+
+fn manifest(crate_name: &str) -> String {
+    let path = root().join("crates").join(crate_name).join("Cargo.toml");
+    fs::read_to_string(path).expect("a manifest")
+}
+
+/// The lines, comments too, that contain one of the words. Plain words match only as
+/// whole words.
+fn violations(text: &str, words: &[&str]) -> Vec<String> {
+    let is_word = |c: char| c.is_alphanumeric();
+    let mut found = Vec::new();
+    for (number, line) in text.lines().enumerate() {
+        let lower = line.to_lowercase();
+        for word in words {
+            let needle = word.to_lowercase();
+            let mut rest = lower.as_str();
+            let mut before = None;
+            while let Some(at) = rest.find(&needle) {
+                let left = rest[..at].chars().next_back().or(before);
+                let right = rest[at + needle.len()..].chars().next();
+                if !left.is_some_and(is_word) && !right.is_some_and(is_word) {
+                    found.push(format!("{}: {}", number + 1, line.trim()));
+                    break;
+                }
+                before = rest[..at + needle.len()].chars().next_back();
+                rest = &rest[at + needle.len()..];
+            }
+        }
+    }
+    found
+}
+
+fn check(crates: &[&str], words: &[&str]) {
+    let mut all = Vec::new();
+    for name in crates {
+        for (path, text) in sources(name) {
+            for offence in violations(&text, words) {
+                all.push(format!("{}:{offence}", path.display()));
+            }
+        }
+    }
+    assert!(all.is_empty(), "not allowed here:\n{}", all.join("\n"));
+}
+
+#[test]
+fn crates_use_only_what_they_may() {
+    let allowed: BTreeMap<_, _> = MAY_USE.iter().copied().collect();
+    let mut found: Vec<_> = fs::read_dir(root().join("crates"))
+        .expect("the crates")
+        .map(|entry| {
+            entry
+                .expect("an entry")
+                .file_name()
+                .into_string()
+                .expect("a name")
+        })
+        .collect();
+    found.sort();
+    let mut known: Vec<_> = allowed.keys().map(|name| name.to_string()).collect();
+    known.sort();
+    assert_eq!(found, known, "every crate has its rule");
+    for (name, may) in &allowed {
+        for dependency in dependencies(&manifest(name)) {
+            let ours = allowed.contains_key(dependency.as_str());
+            assert!(
+                !ours || may.contains(&dependency.as_str()),
+                "{name} must not use {dependency}"
+            );
+        }
+    }
+}
+
+#[test]
+fn pure_crates_stay_pure() {
+    for (name, may) in PURE_MAY_USE {
+        for dependency in dependencies(&manifest(name)) {
+            assert!(
+                may.contains(&dependency.as_str()),
+                "{name} must not use {dependency}"
+            );
+        }
+    }
+    check(WITHOUT_IO, CLOCKS_FILES_CHANCE);
+}
+
+#[test]
+fn the_message_path_opens_no_socket() {
+    check(WITHOUT_IO, SOCKETS);
+    check(&["store", "engine"], SOCKETS);
+}
+
+/// The crate, and those of the workspace that are compiled for it.
+fn with_used(name: &'static str) -> Vec<&'static str> {
+    let used = dependencies(&manifest(name));
+    let ours = MAY_USE.iter().map(|(name, _)| *name);
+    let used = ours.filter(|ours| used.iter().any(|used| used == ours));
+    used.flat_map(with_used).chain([name]).collect()
+}
+
+#[test]
+fn only_the_http_api_grpc_and_login_backends_are_asynchronous() {
+    for (name, _) in MAY_USE {
+        if ["http", "grpc", "logins", "spans", "xtask", "conformance"].contains(name) {
+            continue;
+        }
+        check(&[name], ASYNCHRONOUS);
+        let used = dependencies(&manifest(name)).join("\n");
+        assert_eq!(violations(&used, ASYNCHRONOUS), [""; 0], "{name}");
+    }
+    for name in ["engine", "server", "control", "cli", "rabbitmqctl"] {
+        assert!(!with_used(name).contains(&"http"), "{name}");
+    }
+}
+
+#[test]
+fn the_command_lines_compile_without_the_broker() {
+    for name in ["cli", "rabbitmqctl", "bench"] {
+        assert!(!with_used(name).contains(&"broker"), "{name}");
+    }
+    assert!(with_used("http").contains(&"store"), "by way of others");
+}
+
+#[test]
+fn the_domain_has_no_protocol_word() {
+    check(&["broker"], PROTOCOL_WORDS);
+    check(&["store"], PROTOCOL_WORDS);
+}
+
+/// The files of `server` that may name a protocol or a listener.
+const NAMING_PROTOCOLS: &[&str] = &[
+    // Members exchange the ports of OpenWire and RocketMQ, in fields that have these names.
+    "client_addresses.rs",
+    // ActiveMQ's multicast format announces only OpenWire ports.
+    "discovery/announcement.rs",
+    // It registers at RocketMQ's name servers.
+    "reactor/registering.rs",
+];
+
+/// The lines before a file's tests that name a particular protocol, front end or listener.
+fn named_rows(text: &str) -> Vec<&str> {
+    let names_row = |path: &str| {
+        let mut segments = path.rsplit("::");
+        let (last, parent) = (segments.next().unwrap_or_default(), segments.next());
+        let is_table = matches!(parent, Some("Protocol" | "FrontendKind" | "ListenerName"));
+        is_table && last != "ALL" && !last.starts_with(char::is_lowercase)
+    };
+    let is_separator = |c: char| !c.is_alphanumeric() && c != ':' && c != '_';
+    let product = text.split("#[cfg(test)]\nmod tests {").next();
+    let lines = product.unwrap_or_default().lines();
+    let named = lines.filter(|line| line.split(is_separator).any(names_row));
+    named.collect()
+}
+
+#[test]
+fn the_server_knows_protocols_and_listeners_only_by_their_rows() {
+    for (path, text) in sources("server") {
+        let is_exempt = NAMING_PROTOCOLS.iter().any(|file| path.ends_with(file));
+        if !is_exempt && !path.ends_with("tests.rs") {
+            assert_eq!(named_rows(&text), [""; 0], "{}", path.display());
+        }
+    }
+    let canaries = "Protocol::Amqp => 1,\nit == config::ListenerName::Grpc\nuse FrontendKind::*;";
+    assert_eq!(named_rows(canaries).len(), 3);
+    let allowed = "Protocol::of(session), ListenerName::ALL, DetectedProtocol::Incomplete";
+    assert_eq!(named_rows(allowed), [""; 0]);
+}
+
+fn source(path: &str) -> String {
+    fs::read_to_string(root().join("crates").join(path)).expect("a source file")
+}
+
+/// The variants of a public enum that has no fields.
+fn variants<'t>(source: &'t str, name: &str) -> Vec<&'t str> {
+    let start = format!("pub enum {name} {{");
+    let (_, body) = source.split_once(&start).expect("the enum");
+    let lines = body.lines().map(str::trim).take_while(|line| *line != "}");
+    let code = lines.filter(|line| !line.starts_with("//"));
+    code.filter_map(|line| line.strip_suffix(',')).collect()
+}
+
+/// What the properties lack, given the sources that define `Protocol` and `Interface`.
+fn missing_in_properties(protocols: &str, interfaces: &str) -> Vec<String> {
+    let mut wanted = Vec::new();
+    for protocol in variants(protocols, "Protocol") {
+        wanted.push((
+            "interface.rs",
+            format!("Protocol::{protocol} => &[Interface::"),
+        ));
+    }
+    for interface in variants(interfaces, "Interface") {
+        wanted.push(("interface.rs", format!("=> Some(Interface::{interface})")));
+        for file in ["clients/mod.rs", "rights/run.rs", "cost/products.rs"] {
+            wanted.push((file, format!("Interface::{interface} ")));
+        }
+    }
+    wanted.retain(|(file, text)| !source(&format!("properties/src/{file}")).contains(text));
+    let lines = wanted.iter().map(|(file, text)| format!("{file}: {text}"));
+    lines.collect()
+}
+
+/// The properties themselves check that each interface has delivered and refused something.
+#[test]
+fn every_protocol_is_in_the_properties_of_rights_and_cost() {
+    let protocols = source("gateway/src/frontend/protocol.rs");
+    let interfaces = source("properties/src/interface.rs");
+    assert_eq!(missing_in_properties(&protocols, &interfaces), [""; 0]);
+    let with_new = |text: &str| text.replacen("    Amqp,\n", "    Amqp,\n    Pigeon,\n", 1);
+    let missing = missing_in_properties(&with_new(&protocols), &with_new(&interfaces));
+    assert_eq!(missing.len(), 5, "{missing:?}");
+}
+
+#[test]
+fn canaries_are_caught() {
+    for (line, words) in [
+        ("use std::fs::File;", CLOCKS_FILES_CHANCE),
+        ("let now = Instant::now();", CLOCKS_FILES_CHANCE),
+        ("let listener = TcpListener::bind(address)?;", SOCKETS),
+        ("let task = tokio::spawn(work);", ASYNCHRONOUS),
+        ("// the exchange of that name", PROTOCOL_WORDS),
+        ("fn declare_exchange() {}", PROTOCOL_WORDS),
+        ("struct AmqpQueue; // amqp", PROTOCOL_WORDS),
+    ] {
+        assert_eq!(violations(line, words).len(), 1, "{line}");
+    }
+    assert!(violations("let operand = exchanged;", PROTOCOL_WORDS).is_empty());
+    assert_eq!(
+        dependencies(
+            "[dependencies]\nbroker.workspace = true\n# x\nmio = \"1\"\n[dev-dependencies]\nserver = {}\n"
+        ),
+        ["broker", "mio"]
+    );
+}
