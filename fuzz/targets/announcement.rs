@@ -1,6 +1,6 @@
 //! The datagram by which a broker announces itself to a multicast group.
 
-use server::discovery::Announcement;
+use server::net::discovery::Announcement;
 
 pub fn run(data: &[u8]) {
     if let Some(heard) = Announcement::decode(data, "default") {

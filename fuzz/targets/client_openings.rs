@@ -2,8 +2,8 @@
 
 use gateway::first_bytes::{DETECTION_BYTES_MAX, DetectedProtocol, detect};
 use gateway::frontend::Protocol;
-use server::websocket::handshake::{REQUEST_BYTES_MAX, UpgradeOutcome, upgrade};
-use server::websocket::{WebSocketBinding, WebSocketStream};
+use server::net::websocket::handshake::{REQUEST_BYTES_MAX, UpgradeOutcome, upgrade};
+use server::net::websocket::{WebSocketBinding, WebSocketStream};
 
 const BINDING: WebSocketBinding = WebSocketBinding {
     protocol: Protocol::Stomp,

@@ -1,7 +1,7 @@
 //! A key store in the format JKS or PKCS#12, with the password of the corpus and without one, which skips the
 //! checksum of JKS.
 
-use server::tls::read_key_store;
+use server::net::tls::read_key_store;
 
 pub fn run(data: &[u8]) {
     for password in [None, Some("sesame")] {

@@ -1,6 +1,6 @@
 //! What a member tells the leader about a relayed client.
 
-use server::relay::header::RelayHeader;
+use server::nodes::relay::header::RelayHeader;
 
 pub fn run(data: &[u8]) {
     if let Ok(header) = RelayHeader::decode(data) {

@@ -12,7 +12,7 @@ use config::foreign::KeyOutcome;
 use config::foreign::activemq::{self, XmlSurroundings};
 use config::{ConfigOrigin, ConfigOverride, ServerConfig};
 use rustix::process::{Pid, Signal, kill_process};
-use server::shared_store::{self, StoreHolder};
+use server::nodes::shared_store::{self, StoreHolder};
 use terminal::say::{complain_plainly, say};
 use toml::Value;
 

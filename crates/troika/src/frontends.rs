@@ -16,11 +16,11 @@ use gateway::frontend::{Frontend, FrontendKind, Protocol, StompDialect};
 use gateway::frontends::Frontends;
 use gateway::resume::ConversationTracker;
 use jms::SharedJms;
-use server::engine_settings::retention_hours;
+use server::net::tls::client_name::client_name;
+use server::net::websocket::WebSocketBinding;
 use server::parts::FrontendSetup;
-use server::tls::client_name::client_name;
-use server::vhosts;
-use server::websocket::WebSocketBinding;
+use server::setup::engine_settings::retention_hours;
+use server::setup::vhosts;
 
 use crate::activemq_settings::{activemq_settings, networks};
 

@@ -13,8 +13,8 @@ use control::rabbitmq::definitions::load::{check, load, read};
 use control::service::{ControlService, ControlState};
 use http::service::{HttpService, WebPages};
 use server::error::ServerError;
+use server::net::tls::read_client_files;
 use server::parts::{ServerParts, ServiceContext};
-use server::tls::read_client_files;
 
 /// The parts of the server that `troika serve` runs.
 pub fn server_parts() -> ServerParts {

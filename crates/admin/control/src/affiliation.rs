@@ -6,9 +6,9 @@ use api::affiliation::AffiliationCommand;
 use api::json::to_json;
 use config::NodeAddress;
 use serde_json::{Value, json};
-use server::affiliation::{join, reset, show, stop};
-use server::audit::AuditedAction;
+use server::logs::audit::AuditedAction;
 use server::mailbox::ControlHandle;
+use server::nodes::affiliation::{join, reset, show, stop};
 
 use crate::error::ControlError;
 use crate::operations::record_refused;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use amqp::client::{AmqpClient, AmqpClientOptions, close};
 use amqp::{AmqpEvent, BasicProperties, ChannelNumber, Method, ReplyCode, Table, encode};
 use gateway::frontend::Peer;
-use server::local_client;
 use server::mailbox::ControlHandle;
+use server::mailbox::local_client;
 
 const CHANNEL: ChannelNumber = ChannelNumber(1);
 /// A publish waits as long for its confirm, for example while an alarm blocks publishers.

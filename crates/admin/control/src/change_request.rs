@@ -8,7 +8,7 @@ use broker::shard_state::TransactionDecision;
 use broker::topology::UnusedCondition;
 use config::LEVELS;
 use serde_json::Value;
-use server::alarm::AlarmChange;
+use server::system::alarm::AlarmChange;
 
 use super::addresses::DelayedMessageFate;
 use super::messages::{replays, scheduled, send, transfer};

@@ -5,7 +5,7 @@ use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow};
 use api::json::to_json;
 use config::NodeAddress;
 use serde_json::{Value, json};
-use server::audit::AuditedAction;
+use server::logs::audit::AuditedAction;
 use server::mailbox::{ClusterAnswer, ClusterRequest, NodeRole};
 
 use crate::error::ControlError;
@@ -30,7 +30,7 @@ pub(super) fn answer(
         ClusterCommand::Forget { member, .. } => ClusterRequest::Forget(name(member)?),
         ClusterCommand::Lead { member } => ClusterRequest::Lead(name(member)?),
         ClusterCommand::TakeOver { dry_run } => {
-            let report = server::affiliation::take_over(&state.handle, *dry_run);
+            let report = server::nodes::affiliation::take_over(&state.handle, *dry_run);
             return report.map(|it| to_json(&it)).map_err(ControlError::Refused);
         }
         ClusterCommand::ApplyConfig => match state.handle.role().leader() {

@@ -4,7 +4,7 @@ use api::json::to_json;
 use gateway::frontend::Protocol;
 use serde_json::{Value, json};
 use server::mailbox::{ControlHandle, TakeTopology};
-use server::users::TakePasswordRule;
+use server::setup::users::TakePasswordRule;
 
 use super::changes;
 use super::lists::scope;

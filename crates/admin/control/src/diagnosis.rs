@@ -28,7 +28,7 @@ use engine::megabytes;
 use gateway::frontend::Protocol;
 use serde::{Deserialize, Serialize};
 use server::mailbox::{ControlHandle, InAnyRole, NodeRole, TakeTopology};
-use server::tls::ServerTls;
+use server::net::tls::ServerTls;
 
 use super::queries::{FindNamespace, ReportDamage, TakeOverview, TakeTime};
 use super::{cluster, lists};

@@ -14,8 +14,8 @@ use broker::topology::{Address, ConsumerGroup, Topology, TopologyScope};
 use declarations::rocketmq::group::{group_retries, is_internal_group};
 use gateway::frontend::Protocol;
 use gateway::report::{ConsumerReport, GroupMemberReport, GroupReport, TopicReport};
-use server::connection_table::ConnectionSlot;
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
+use server::net::connection_table::ConnectionSlot;
 
 use super::page::{EmitRow, emit_page};
 use super::queries::{

@@ -16,7 +16,7 @@ use declarations::resource::Resource;
 use gateway::access::{RightsSource, User, UserKind};
 use gateway::guard::{AuthorizationEntry, StoredRights};
 use logins::{ChainAdmission, ChainRefusal, ChainRequest, LoginAttempt, Secret, Steps};
-use server::access::chained;
+use server::auth::access::chained;
 use server::mailbox::TakeTopology;
 
 use crate::error::ControlError;

@@ -13,8 +13,8 @@ use api::request::{AlarmResource, ChangeRequest, UserChange, VhostChange};
 use api::streams::StreamAction;
 use gateway::refused_change::{ChangeKind, binding_name};
 use serde_json::{Value, json};
-use server::audit::description::DELETE_ADDRESS;
-use server::audit::{AuditedAction, ChangeOrigin, shorten};
+use server::logs::audit::description::DELETE_ADDRESS;
+use server::logs::audit::{AuditedAction, ChangeOrigin, shorten};
 use server::mailbox::{ControlAuthor, ControlHandle, LoopQuery, LoopView};
 
 use crate::error::ControlError;

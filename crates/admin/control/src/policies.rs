@@ -8,7 +8,7 @@ use broker::topology::{
     PolicyLayer, PolicySpec, Queue, TopologyAnswer, TopologyChange, TopologyScope,
 };
 use server::mailbox::{ControlHandle, TakeTopology};
-use server::stored_policy::StoredPolicy;
+use server::setup::stored_policy::StoredPolicy;
 
 use super::changes::change_in;
 use super::lists::scope;

@@ -11,7 +11,7 @@ use broker::topology::{
     AppliedPolicies, PolicyLayer, PolicyOptions, PolicySpec, QueueSpec, TopologyChange,
     TopologyScope,
 };
-use server::stored_policy::StoredPolicy;
+use server::setup::stored_policy::StoredPolicy;
 
 /// Further overlaps are only counted. Each warning becomes a header of an HTTP reply.
 const WARNINGS_MAX: usize = 8;

@@ -21,12 +21,12 @@ use gateway::report::{
     ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport,
     TrafficReport,
 };
-use server::alarm::{AlarmLimits, AlarmTimes};
-use server::connection_table::{ConnectionSlot, TransferredBytes};
 use server::mailbox::{LoopQuery, LoopView};
+use server::net::connection_table::{ConnectionSlot, TransferredBytes};
+use server::net::tls::details::TlsDetails;
 use server::reactor::PortClosures;
-use server::tls::details::TlsDetails;
-use server::usage::ResourceUsage;
+use server::system::alarm::{AlarmLimits, AlarmTimes};
+use server::system::usage::ResourceUsage;
 
 /// Objects that one query looks at.
 pub const SLICE_MAX: usize = 512;

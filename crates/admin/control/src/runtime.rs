@@ -1,7 +1,7 @@
 //! What an operator changes until the next start: alarms, and limits for new connections.
 
-use server::alarm::AlarmChange;
 use server::mailbox::{ControlHandle, InAnyRole, LoopQuery, LoopView};
+use server::system::alarm::AlarmChange;
 
 use super::queries::TakeOverview;
 use crate::error::ControlError;

@@ -21,13 +21,13 @@ use logins::LoginService;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::Serialize;
 use serde_json::{Value, json};
-use server::audit::RecentChanges;
-use server::forwarding::Forwarding;
+use server::auth::remote_logins::RemoteLogins;
+use server::logs::audit::RecentChanges;
+use server::logs::server_log::ServerLog;
 use server::mailbox::{ControlHandle, NodeRole};
+use server::net::tls::ServerTls;
+use server::nodes::forwarding::Forwarding;
 use server::parts::ServiceContext;
-use server::remote_logins::RemoteLogins;
-use server::server_log::ServerLog;
-use server::tls::ServerTls;
 
 use super::diagnosis::group_progress::GroupProgress;
 use super::diagnosis::pauses::SettlementPauses;

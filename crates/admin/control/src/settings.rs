@@ -5,11 +5,11 @@ use api::request::ListRequest;
 use config::activemq::ActivemqConfig;
 use config::{ConfigOrigin, EffectiveSetting, ListenerName, ServerConfig};
 use serde_json::json;
-use server::alarm::AlarmLimits;
 use server::mailbox::{ControlHandle, InAnyRole, LoopEnded, LoopQuery, LoopView, TakeTopology};
-use server::shared_settings::SharedValues;
-use server::tls::certificates;
-use server::users;
+use server::net::tls::certificates;
+use server::nodes::shared_settings::SharedValues;
+use server::setup::users;
+use server::system::alarm::AlarmLimits;
 
 use super::page::{EmitRow, emit_page};
 use crate::error::ControlError;

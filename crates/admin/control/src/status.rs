@@ -10,7 +10,7 @@ use broker::topology::Topology;
 use config::ListenerName;
 use gateway::frontend::Protocol;
 use server::mailbox::{ControlHandle, InAnyRole, LoopEnded, TakeTopology};
-use server::usage::usable_memory_bytes;
+use server::system::usage::usable_memory_bytes;
 
 use super::disk::MeasureDisk;
 use super::kinds::is_exchange;

@@ -17,7 +17,9 @@ use gateway::access::stored_topic_pattern;
 use logins::Steps;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
-use server::users::{TakePasswordRule, is_built_in, origin_after_change, secret_after_change};
+use server::setup::users::{
+    TakePasswordRule, is_built_in, origin_after_change, secret_after_change,
+};
 
 use super::changes::change_in;
 use super::lists::scope;

@@ -12,9 +12,9 @@ use axum::http::{Response, StatusCode};
 use broker::topology::Topology;
 use gateway::access::{Grants, OutsideLogin, RightsSource, User};
 use serde::{Deserialize, Serialize};
-use server::access::chained::stored_hash;
-use server::forwarding::Forwarding;
+use server::auth::access::chained::stored_hash;
 use server::mailbox::{InAnyRole, TakeTopology};
+use server::nodes::forwarding::Forwarding;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -109,7 +109,8 @@ impl Api {
     pub(super) async fn await_own_lead(&self) {
         let handle = &self.node.control.handle;
         let asked = handle.clone();
-        let is_only_voter = spawn_blocking(move || server::affiliation::is_only_voter(&asked));
+        let is_only_voter =
+            spawn_blocking(move || server::nodes::affiliation::is_only_voter(&asked));
         if is_only_voter.await.unwrap_or(false) {
             let limit = Instant::now() + LEAD_PATIENCE;
             while !handle.role().serves() && Instant::now() < limit {
@@ -199,7 +200,7 @@ pub(super) fn admit(
         UserCheck::Here => here(None)?,
         UserCheck::BySession(outage) => here(Some(outage))?,
         UserCheck::ForTakeOver(error) => {
-            if !server::affiliation::awaits_take_over(own) {
+            if !server::nodes::affiliation::awaits_take_over(own) {
                 return Err(error);
             }
             let admitted = here(None)?;

@@ -8,9 +8,9 @@ use broker::topology::Topology;
 use config::{BrokerConfig, HttpConfig, ListenerName, ServerConfig, TlsMode};
 use control::service::ControlState;
 use rustix::process::{Resource, getrlimit};
-use server::forwarding::Forwarding;
+use server::auth::password_checker::PasswordChecker;
 use server::mailbox::{ControlAuthor, LoopEnded, TakeTopology};
-use server::password_checker::PasswordChecker;
+use server::nodes::forwarding::Forwarding;
 
 use super::activemq::JolokiaPolicy;
 use super::bridges::RunningTests;

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use server::fair_queue::displaced;
-use server::throttle::network;
+use server::logs::throttle::network;
+use server::system::fair_queue::displaced;
 use tokio::task::AbortHandle;
 
 pub(super) struct PortConnections {

@@ -25,8 +25,8 @@ use control::service::ControlState;
 use gateway::frontend::{Peer, Protocol};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use server::forwarding::Forwarding;
 use server::mailbox::{ControlAuthor, ControlHandle};
+use server::nodes::forwarding::Forwarding;
 
 /// Both ends of the HTTP connection.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

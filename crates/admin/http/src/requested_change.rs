@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use control::operations;
-use server::audit::AuditedAction;
+use server::logs::audit::AuditedAction;
 
 use super::login::ApiUser;
 use super::node::ApiNode;

@@ -24,7 +24,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use broker::topology::Topology;
 use config::logins::{BackendKind, ChainStep};
 use serde::{Deserialize, Serialize};
-use server::fair_queue::displaced;
+use server::system::fair_queue::displaced;
 
 use super::login::{ApiUser, ChainedLogin, LoginTurn};
 use super::node::ApiNode;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use broker::shared_table::{HolderKind, SharedTable, TableHolder, TableRelease, TableUsage};
 use control::tables::ServiceTable;
-use server::throttle::network;
+use server::logs::throttle::network;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::login::ApiUser;

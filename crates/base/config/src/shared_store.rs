@@ -1,6 +1,6 @@
 //! Places the data directory in the store of an `activemq.xml`, so that brokers with one store are master and slave.
 //!
-//! This module changes no file. `server/src/shared_store` takes the locks and moves data.
+//! This module changes no file. `server/src/nodes/shared_store` takes the locks and moves data.
 //!
 //! Invariant: a server whose file names a store uses it, or says that it does not.
 

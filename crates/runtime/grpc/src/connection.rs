@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
-use server::grpc_clients::GrpcClient;
+use server::net::grpc_clients::GrpcClient;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 

@@ -5,7 +5,7 @@
 //! client ⇄ socket ⇄ hyper, tonic (`framing`) ⇄ calls ⇄ link ⇄ the RocketMQ front end
 //! ```
 //!
-//! The reactor accepts a client, and [gives its socket away](server::grpc_clients) on the leader. One thread serves
+//! The reactor accepts a client, and [gives its socket away](server::net::grpc_clients) on the leader. One thread serves
 //! all of them (`connection`); it starts with the first. [`proto`] has the messages, and [`translate`] converts them
 //! without I/O.
 //!
@@ -36,7 +36,7 @@ extern crate self as grpc;
 
 use std::io;
 
-use server::grpc_clients::{GrpcClient, GrpcTranslation};
+use server::net::grpc_clients::{GrpcClient, GrpcTranslation};
 use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::task::LocalSet;
 

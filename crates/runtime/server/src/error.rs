@@ -13,8 +13,8 @@ use links::LinkSecretError;
 use store::StoreError;
 
 use crate::mailbox::LoopEnded;
-use crate::shared_store::SharedStoreError;
-use crate::tls::TlsFileError;
+use crate::net::tls::TlsFileError;
+use crate::nodes::shared_store::SharedStoreError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {

@@ -10,6 +10,7 @@
 //! Deliveries to a session pause while its thread has too many unread records.
 
 mod cluster;
+pub mod local_client;
 mod role;
 pub mod session;
 
@@ -29,11 +30,11 @@ use broker::topology::Topology;
 use config::ServerConfig;
 use gateway::internal_event::InternalEvent;
 
-use crate::affiliation::NodeTransition;
-use crate::alarm::ResourceMonitor;
-use crate::audit::AuditLog;
-use crate::local_client::LocalClient;
+use crate::logs::audit::AuditLog;
+use crate::mailbox::local_client::LocalClient;
+use crate::nodes::affiliation::NodeTransition;
 use crate::reactor::{PortClosures, ServerEventLoop};
+use crate::system::alarm::ResourceMonitor;
 use role::{LeadClaim, SharedRole};
 
 pub use cluster::{ClusterAnswer, ClusterReply, ClusterRequest};

@@ -15,19 +15,19 @@ use gateway::frontends::Frontends;
 use gateway::resume::ConversationTracker;
 use logins::LoginService;
 
-use crate::audit::RecentChanges;
-pub use crate::cluster_node::MeetBrokers;
+use crate::auth::password_checker::PasswordChecker;
+use crate::auth::remote_logins::RemoteLogins;
 use crate::error::ServerError;
-use crate::forwarding::Forwarding;
-use crate::grpc_clients::GrpcTranslation;
-use crate::lead_setup::LoadDefinitions;
+use crate::logs::audit::RecentChanges;
+use crate::logs::server_log::ServerLog;
 use crate::mailbox::ControlHandle;
-use crate::password_checker::PasswordChecker;
-use crate::remote_logins::RemoteLogins;
-pub use crate::replication::{FindBrokers, ListedBroker};
-use crate::server_log::ServerLog;
-use crate::tls::ServerTls;
-use crate::websocket::WebSocketBinding;
+use crate::net::grpc_clients::GrpcTranslation;
+use crate::net::tls::ServerTls;
+use crate::net::websocket::WebSocketBinding;
+pub use crate::nodes::cluster_node::MeetBrokers;
+use crate::nodes::forwarding::Forwarding;
+pub use crate::nodes::replication::{FindBrokers, ListedBroker};
+use crate::setup::lead_setup::LoadDefinitions;
 
 #[derive(Clone)]
 pub struct ServerParts {

@@ -7,7 +7,7 @@
 //! - after it: write the unsent bytes of each connection at once, close connections, write a
 //!   checkpoint if one is due
 //!
-//! With [I/O threads](crate::io_threads), it exchanges buffers with them instead of reading and writing.
+//! With [I/O threads](crate::net::io_threads), it exchanges buffers with them instead of reading and writing.
 //!
 //! A node of a cluster also exchanges messages with its peers in each turn (`member`). Without a lead and its
 //! lease, it serves no client. Without a lead it still accepts them, for the relay (`routing`).
@@ -24,6 +24,7 @@
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
 mod accepting;
+pub(crate) mod background_job;
 mod changes;
 mod containment;
 mod delegated;
@@ -31,6 +32,7 @@ mod dialling;
 mod discovering;
 mod drops;
 mod exhaustions;
+pub mod frontend_panics;
 mod grpc;
 mod handshakes;
 mod held_clients;
@@ -51,6 +53,9 @@ mod shared_settings;
 mod slave;
 mod sockets;
 mod stopping;
+pub(crate) mod stream_rest;
+pub(crate) mod sync_rest;
+pub(crate) mod turn_pacer;
 
 use std::collections::HashMap;
 use std::io;
@@ -67,27 +72,27 @@ use engine::clock::{Clock, since_boot};
 use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::Alarms;
 
-use crate::access::AccessRules;
-use crate::alarm::ResourceMonitor;
-use crate::audit::AuditLog;
-use crate::cluster_node::{ClusterNode, Reopening};
-use crate::connection::READ_BYTES;
-use crate::connection_table::ConnectionTable;
-use crate::dialling::Dials;
-use crate::discovery::Discovery;
+use crate::auth::access::AccessRules;
 use crate::error::ServerError;
-use crate::linger::LingeringSockets;
-use crate::listeners::{ClosedPort, Listener, ReservedPort};
+use crate::lifecycle::reload::Reload;
+use crate::logs::audit::AuditLog;
+use crate::logs::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::mailbox::ControlMailbox;
-use crate::reload::Reload;
-use crate::replication::Replication;
-use crate::stream_rest::StreamRest;
-use crate::sync_rest::SyncRest;
-use crate::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
-use crate::tls::ServerTls;
-use crate::tls::client::ClientSettings;
-use crate::turn_pacer::TurnPacer;
-use crate::waiting_sockets::WaitingSockets;
+use crate::net::connection::READ_BYTES;
+use crate::net::connection_table::ConnectionTable;
+use crate::net::dialling::Dials;
+use crate::net::discovery::Discovery;
+use crate::net::linger::LingeringSockets;
+use crate::net::listeners::{ClosedPort, Listener, ReservedPort};
+use crate::net::tls::ServerTls;
+use crate::net::tls::client::ClientSettings;
+use crate::net::waiting_sockets::WaitingSockets;
+use crate::nodes::cluster_node::{ClusterNode, Reopening};
+use crate::nodes::replication::Replication;
+use crate::reactor::stream_rest::StreamRest;
+use crate::reactor::sync_rest::SyncRest;
+use crate::reactor::turn_pacer::TurnPacer;
+use crate::system::alarm::ResourceMonitor;
 use containment::PanicContainment;
 use drops::ReportedDrops;
 use exhaustions::ReportedExhaustions;

@@ -12,7 +12,7 @@ use api::client::{ControlClient, ControlClientError};
 use api::question;
 use config::foreign::activemq::{self, XmlSurroundings};
 use config::{ServerConfig, SharedStore};
-use server::shared_store::{self, StoreHolder};
+use server::nodes::shared_store::{self, StoreHolder};
 
 use crate::running::{self, RunningMark};
 

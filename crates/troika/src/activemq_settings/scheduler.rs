@@ -2,7 +2,7 @@
 
 use config::activemq::ActivemqConfig;
 use jms::SchedulerSettings;
-use server::time_zone::system_time_zone;
+use server::system::time_zone::system_time_zone;
 
 pub(super) fn scheduler_settings(config: &ActivemqConfig) -> SchedulerSettings {
     let time_zone = config.scheduler_time_zone.clone();

@@ -9,7 +9,7 @@ use clap::Args;
 use config::{ConfiguredRole, ServerConfig};
 use joining::{JoinError, JoinSettings, RecoveryPoint};
 use serde_json::json;
-use server::shared_settings::changed_by_founding;
+use server::nodes::shared_settings::changed_by_founding;
 use store::FileDisk;
 use terminal::say::{say, say_plainly};
 
@@ -90,7 +90,7 @@ pub fn take_over_stopped(
     data_dir: &Path,
     dry_run: bool,
 ) -> Result<TakeOverReport, String> {
-    server::affiliation::take_over_stopped(&member_config(file, Some(data_dir))?, dry_run)
+    server::nodes::affiliation::take_over_stopped(&member_config(file, Some(data_dir))?, dry_run)
 }
 
 /// The configuration with which the stopped node runs.

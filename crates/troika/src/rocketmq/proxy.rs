@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use config::ListenHost;
 use config::trust::{Trust, with_remedy};
-use server::grpc_clients::GRPC_UPGRADE;
+use server::net::grpc_clients::GRPC_UPGRADE;
 
 use super::name_servers::{brokers, connect};
 

@@ -13,7 +13,7 @@ use broker::id::Millis;
 use gateway::bridges::{LinkId, PeerTest};
 use gateway::operated::OperatedBridges;
 use serde_json::{Value, json};
-use server::audit::AuditedAction;
+use server::logs::audit::AuditedAction;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 
 use super::change::permitted_definition;

@@ -1,8 +1,8 @@
 //! The recent panics of front ends.
 
 use api::answer::{Finding, FindingCode};
-use server::frontend_panics::FrontendPanic;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView};
+use server::reactor::frontend_panics::FrontendPanic;
 
 use super::{FINDINGS_MAX, Harm, RankedFinding};
 use crate::error::ControlError;

@@ -19,11 +19,11 @@ use api::request::ControlRequest;
 use gateway::access::{ADMINISTRATOR, Grants, OutsideLogin, RightsSource, User};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use server::forwarding::{
+use server::mailbox::ControlAuthor;
+use server::nodes::forwarding::{
     ExchangeFailure, ExchangeFrame, ForwardError, Forwarding, IncomingExchange, OutgoingExchange,
     PART_BYTES, decode_head, encode_head,
 };
-use server::mailbox::ControlAuthor;
 
 use crate::diagnosis;
 use crate::error::ControlError;

@@ -8,7 +8,7 @@ use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus};
 use api::question::{NoRow, Question};
 use api::request::ControlRequest;
 use serde::de::DeserializeOwned;
-use server::forwarding::{ExchangeFrame, encode_head};
+use server::nodes::forwarding::{ExchangeFrame, encode_head};
 
 use super::{ControlHead, encode_request, read_answer};
 use crate::diagnosis::LeadFindings;

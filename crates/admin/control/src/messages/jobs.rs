@@ -9,7 +9,7 @@ use broker::record::{Envelope, Record};
 use broker::schedule::{DelayedSelection, Schedule};
 use formats::language::StoredLanguage;
 use formats::openwire::job_properties::has_delay;
-use server::audit::AuditedAction;
+use server::logs::audit::AuditedAction;
 use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::delayed::DelayedBrowser;

@@ -15,7 +15,7 @@ use declarations::rabbitmq::sharding::sharded_queues;
 use declarations::rabbitmq::stream::age_ms;
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use server::stored_policy::StoredPolicy;
+use server::setup::stored_policy::StoredPolicy;
 
 use super::policy_keys::{DEDUPLICATION, KEYS, TIMELINE, UPSTREAM_PATTERN};
 use super::terms::{JsonTerm, Pairs};

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use api::rabbitmq::RabbitConnection;
 use rustls::SupportedCipherSuite;
-use server::tls::certificates;
-use server::tls::client_name::distinguished_name;
-use server::tls::details::TlsDetails;
+use server::net::tls::certificates;
+use server::net::tls::client_name::distinguished_name;
+use server::net::tls::details::TlsDetails;
 use x509_cert::Certificate;
 use x509_cert::der::Decode;
 use x509_cert::time::Time;

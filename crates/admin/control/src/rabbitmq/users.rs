@@ -11,7 +11,7 @@ use declarations::rocketmq::acl_entry::entry_line;
 use gateway::access::shown_topic_pattern;
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use server::users::{origin_after_change, secret_after_change};
+use server::setup::users::{origin_after_change, secret_after_change};
 
 use super::limits::{shown, stored};
 

@@ -8,8 +8,8 @@ use declarations::rabbitmq::super_stream::{find_stream, partition_index};
 use gateway::frontend::Protocol;
 use gateway::stream_report::{StreamConsumerReport, StreamCounters, StreamPublisherReport};
 use serde::Serialize;
-use server::connection_table::ConnectionSlot;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
+use server::net::connection_table::ConnectionSlot;
 
 use crate::error::ControlError;
 use crate::page::{EmitRow, emit_page};

@@ -14,7 +14,7 @@ use openwire::{
     OpenwireIdentity, ProducerInfo, RemoveInfo, ShutdownInfo, TIGHT_STRING_BYTES_MAX, Throwable,
     TransactionId, TransactionInfo, TransactionStep, WireFormatOptions,
 };
-use server::local_client;
+use server::mailbox::local_client;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::timeout;

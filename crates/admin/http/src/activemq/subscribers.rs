@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use openwire::{ConsumerId, Destination};
-use server::fair_queue::displaced;
+use server::system::fair_queue::displaced;
 use tokio::time::interval;
 
 use super::session::OpenwireSession;

@@ -8,7 +8,9 @@ use axum::body::{Body, BodyDataStream, Bytes, HttpBody};
 use axum::http::request::Parts;
 use axum::http::{Response, StatusCode};
 use futures_util::stream::{self, StreamExt};
-use server::forwarding::{ExchangeFrame, ForwardError, Forwarding, decode_head, encode_head};
+use server::nodes::forwarding::{
+    ExchangeFrame, ForwardError, Forwarding, decode_head, encode_head,
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};

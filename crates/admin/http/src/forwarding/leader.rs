@@ -9,7 +9,7 @@ use axum::http::{Request, response};
 use futures_util::stream::{self, Stream};
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
-use server::forwarding::{
+use server::nodes::forwarding::{
     CHECK_INTERVAL, ExchangeFailure, ExchangeFrame, Forwarding, IncomingExchange, PART_BYTES,
     decode_head, encode_head,
 };

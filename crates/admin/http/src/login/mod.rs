@@ -19,12 +19,12 @@ use broker::topology::{Topology, TopologyScope, UserSpec};
 use config::trust::with_remedy;
 use gateway::access::User;
 use gateway::guard::StoredRights;
-use server::access::chained::check_admitted;
-use server::access::{DISABLED, LoginRefusal, verify_password};
-use server::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
-use server::password_checker::PasswordChecker;
-use server::remote_logins::RemoteLogins;
-use server::throttle::LogThrottle;
+use server::auth::access::chained::check_admitted;
+use server::auth::access::{DISABLED, LoginRefusal, verify_password};
+use server::auth::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
+use server::auth::password_checker::PasswordChecker;
+use server::auth::remote_logins::RemoteLogins;
+use server::logs::throttle::LogThrottle;
 
 use super::reply::ApiError;
 use super::request::HttpPeer;

@@ -12,8 +12,10 @@ use api::rabbitmq::{
 use control::queries::TakeOverview;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use server::forwarding::{ExchangeFailure, ExchangeFrame, Forwarding, decode_head, encode_head};
 use server::mailbox::{InAnyRole, LoopEnded};
+use server::nodes::forwarding::{
+    ExchangeFailure, ExchangeFrame, Forwarding, decode_head, encode_head,
+};
 
 use crate::node::ApiNode;
 use crate::overview::{RATES_MODE, exchange_types};

@@ -5,7 +5,7 @@
 use broker::counters::{AddressCounters, ClientCounters, QueueReport};
 use control::queries::ConnectionDetails;
 use gateway::report::ChannelReport;
-use server::connection_table::TransferredBytes;
+use server::net::connection_table::TransferredBytes;
 
 use super::family::{Metric, MetricFamily, counter, gauge};
 use super::reading::{LoginAttempts, NodeReading, ProtocolReading};

@@ -12,7 +12,7 @@ use control::queries::{ConnectionDetails, CountGone};
 use control::rabbitmq::pid;
 use declarations::rabbitmq::exchange_kind::exchange_type;
 use gateway::frontend::Protocol;
-use server::connection_table::TransferredBytes;
+use server::net::connection_table::TransferredBytes;
 
 use super::bridges;
 use super::catalog::{

@@ -15,9 +15,9 @@ use control::queries::{
 use engine::progress::LogProgress;
 use gateway::frontend::Protocol;
 use gateway::report::TrafficReport;
-use server::alarm::AlarmLimits;
 use server::mailbox::{InAnyRole, LoopEnded, TakeTopology};
-use server::usage::ResourceUsage;
+use server::system::alarm::AlarmLimits;
+use server::system::usage::ResourceUsage;
 
 use super::selection::MetricSelection;
 use crate::node::ApiNode;

@@ -15,7 +15,7 @@ use control::queries::FindNamespace;
 use declarations::rocketmq::topic::{DEAD_PREFIX, RETRY_PREFIX};
 use gateway::frontend::Protocol;
 use server::mailbox::LoopEnded;
-use server::shared_settings::SharedValues;
+use server::nodes::shared_settings::SharedValues;
 
 use super::reading::Scrape;
 use super::text::{MetricKind, MetricsText, ScrapeResult};

@@ -12,7 +12,7 @@ const PLACES: [&str; 5] = [
     "frontends/front-mqtt",
     "codecs/mqtt/tests",
     "frontends/formats/src/mqtt",
-    "runtime/server/src/websocket",
+    "runtime/server/src/net/websocket",
     "troika/tests/operator/relay",
 ];
 

@@ -14,11 +14,11 @@ use broker::refusal::{Refusal, ResourceWords};
 use broker::topology::{Topology, TopologyChange};
 use gateway::internal_event::InternalEvent;
 
-use crate::apply_changes::ApplyChanges;
 use crate::mailbox::{
     ControlHandle, ControlSessionEnd, LoopEnded, LoopQuery, LoopView, TakeTopology,
     UNREAD_BYTES_MAX,
 };
+use crate::setup::apply_changes::ApplyChanges;
 
 /// Ends when it is dropped, or with its lead.
 pub struct ControlSession {

@@ -1,4 +1,4 @@
-//! Accepts connections, as far as the limits and the [places](crate::admission) for their logins allow.
+//! Accepts connections, as far as the limits and the [places](crate::net::admission) for their logins allow.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,16 +13,16 @@ use config::{ListenerName, TlsMode};
 use gateway::frontend::Peer;
 
 use super::Reactor;
-use crate::admission::{Entrance, Vacancy};
-use crate::connection::ConnectionStage;
-use crate::connection_table::ConnectionSlot;
-use crate::listeners::Listener;
-use crate::waiting_sockets;
+use crate::net::admission::{Entrance, Vacancy};
+use crate::net::connection::ConnectionStage;
+use crate::net::connection_table::ConnectionSlot;
+use crate::net::listeners::Listener;
+use crate::net::waiting_sockets;
 
 /// Connections that get a place, per turn and listener. Their logins follow in one turn, too, in which no other client
 /// is served.
 pub(super) const LOGINS_AT_ONCE: usize = 16;
-/// Sockets that are accepted only to [wait](crate::waiting_sockets), per turn and listener. Each takes a few
+/// Sockets that are accepted only to [wait](crate::net::waiting_sockets), per turn and listener. Each takes a few
 /// microseconds.
 const ACCEPTS_MAX: usize = 256;
 /// Delay before accepting again after the system refused a connection, usually because there are no

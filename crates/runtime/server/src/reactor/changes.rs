@@ -4,7 +4,7 @@ use gateway::dial::is_bridge_session;
 use gateway::frontend::Protocol;
 
 use super::Reactor;
-use crate::audit::{AuditedAction, ChangeOrigin};
+use crate::logs::audit::{AuditedAction, ChangeOrigin};
 
 impl Reactor {
     pub(super) fn note_committed_changes(&mut self) {

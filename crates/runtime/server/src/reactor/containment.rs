@@ -2,7 +2,7 @@
 //!
 //! The panic unwinds the whole turn, so neither the half-built command batch nor half-written output leaves the
 //! reactor. All that a front end can change belongs to one lead, and is dropped with it: it sees the broker's state
-//! only through shared references. [`FrontendPanics`](crate::frontend_panics::FrontendPanics) decides who is refused
+//! only through shared references. [`FrontendPanics`](crate::reactor::frontend_panics::FrontendPanics) decides who is refused
 //! afterwards. Every other panic goes on, and stops the node.
 
 use std::any::Any;
@@ -20,9 +20,9 @@ use gateway::internal_event::RecordReaders;
 
 use super::Reactor;
 use super::lead::LeadPhase;
-use crate::connection::{Connection, READ_BYTES};
 use crate::error::ServerError;
-use crate::frontend_panics::{CAUSED_A_PANIC, PanicCause, PanickingClient};
+use crate::net::connection::{Connection, READ_BYTES};
+use crate::reactor::frontend_panics::{CAUSED_A_PANIC, PanicCause, PanickingClient};
 
 #[derive(Default)]
 pub(super) struct PanicContainment {

@@ -1,10 +1,10 @@
-//! Passes the input that an [I/O thread](crate::io_threads) has read to its front end.
+//! Passes the input that an [I/O thread](crate::net::io_threads) has read to its front end.
 
 use broker::id::SessionId;
 
 use super::Reactor;
-use crate::connection::SocketRead;
-use crate::connection_table::ConnectionSlot;
+use crate::net::connection::SocketRead;
+use crate::net::connection_table::ConnectionSlot;
 
 impl Reactor {
     /// Like [`Reactor::read`], with at most `bytes_max` of one chunk.

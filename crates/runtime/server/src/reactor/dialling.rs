@@ -1,12 +1,12 @@
-//! Passes dials from the front ends to [`Dials`](crate::dialling::Dials), and their outcomes back.
+//! Passes dials from the front ends to [`Dials`](crate::net::dialling::Dials), and their outcomes back.
 
 use std::time::Instant;
 
 use gateway::dial::{DialFailure, DialFailureKind};
 
 use super::Reactor;
-use crate::connection_table::DialOrder;
-use crate::dialling::{DialRequest, DialSurroundings};
+use crate::net::connection_table::DialOrder;
+use crate::net::dialling::{DialRequest, DialSurroundings};
 
 impl Reactor {
     /// Once per turn, before the poll: the threads of attempts wake it.

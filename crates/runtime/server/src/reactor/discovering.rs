@@ -1,4 +1,4 @@
-//! Connects the front ends with [`Discovery`](crate::discovery::Discovery).
+//! Connects the front ends with [`Discovery`](crate::net::discovery::Discovery).
 
 use std::time::Instant;
 

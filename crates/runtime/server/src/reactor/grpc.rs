@@ -1,4 +1,4 @@
-//! Gives the socket of a gRPC client to the [translation](crate::grpc_clients).
+//! Gives the socket of a gRPC client to the [translation](crate::net::grpc_clients).
 
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -12,8 +12,8 @@ use config::{ListenerName, TlsMode, TransportOpening};
 use gateway::frontend::Peer;
 
 use super::Reactor;
-use crate::admission::Entrance;
-use crate::grpc_clients::{GRPC_UPGRADE, GrpcClient};
+use crate::net::admission::Entrance;
+use crate::net::grpc_clients::{GRPC_UPGRADE, GrpcClient};
 
 /// The first bytes of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

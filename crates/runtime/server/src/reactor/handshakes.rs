@@ -12,11 +12,11 @@ use gateway::frontend::{CloseMode, Connections};
 
 use super::Reactor;
 use super::accepting::LOGINS_AT_ONCE;
-use crate::connection::ConnectionStage;
-use crate::connection_table::ConnectionSlot;
-use crate::grpc_clients::GRPC_UPGRADE;
-use crate::tls::client;
-use crate::tls::stream::{HANDSHAKE_RECORD, TlsStream};
+use crate::net::connection::ConnectionStage;
+use crate::net::connection_table::ConnectionSlot;
+use crate::net::grpc_clients::GRPC_UPGRADE;
+use crate::net::tls::client;
+use crate::net::tls::stream::{HANDSHAKE_RECORD, TlsStream};
 
 /// For a PROXY header and a TLS handshake together.
 pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);

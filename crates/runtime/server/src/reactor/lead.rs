@@ -12,15 +12,15 @@ use gateway::event_loop::Engine;
 use gateway::frontends::Frontends;
 
 use super::Reactor;
-use crate::background_job::BackgroundJob;
-use crate::dialling::Dials;
 use crate::error::ServerError;
-use crate::lead_setup::{self, LoadDefinitions, PreparedLead};
 use crate::mailbox::{ControlHandle, NodeRole};
+use crate::net::dialling::Dials;
+use crate::nodes::shared_settings::SharedValues;
 use crate::parts::{CreateFrontends, CreateTracker, FindWebSocket, FrontendSetup};
-use crate::routing_rules::routing_rules;
-use crate::shared_settings::SharedValues;
-use crate::vhosts;
+use crate::reactor::background_job::BackgroundJob;
+use crate::setup::lead_setup::{self, LoadDefinitions, PreparedLead};
+use crate::setup::routing_rules::routing_rules;
+use crate::setup::vhosts;
 
 /// What every lead begins with.
 pub(crate) struct LeadSettings {
@@ -28,7 +28,7 @@ pub(crate) struct LeadSettings {
     pub find_websocket: FindWebSocket,
     pub create_tracker: CreateTracker,
     pub load_definitions: LoadDefinitions,
-    pub grpc: crate::grpc_clients::GrpcTranslation,
+    pub grpc: crate::net::grpc_clients::GrpcTranslation,
     pub config: ServerConfig,
     pub node: Arc<NodeIdentity>,
     pub handle: ControlHandle,

@@ -1,13 +1,13 @@
-//! The reactor's part of lingering sockets; see [`crate::linger`].
+//! The reactor's part of lingering sockets; see [`crate::net::linger`].
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use super::{Reactor, SHUTDOWN_GRACE, SHUTDOWN_QUIET};
-use crate::connection::Connection;
-use crate::connection_table::ConnectionSlot;
 use crate::error::ServerError;
-use crate::linger::WriteSide;
+use crate::net::connection::Connection;
+use crate::net::connection_table::ConnectionSlot;
+use crate::net::linger::WriteSide;
 
 impl Reactor {
     /// Ends the session of a connection, and keeps the socket until the peer has closed its side.

@@ -3,8 +3,8 @@
 use mio::net::TcpStream;
 
 use super::Reactor;
-use crate::admission::Entrance;
-use crate::local_client::LocalClient;
+use crate::mailbox::local_client::LocalClient;
+use crate::net::admission::Entrance;
 
 impl Reactor {
     pub(super) fn add_local_clients(&mut self) {

@@ -10,9 +10,9 @@ use gateway::frontend::Alarms;
 
 use super::Reactor;
 use super::lead::LeadPhase;
-use crate::cluster_node::Reopening;
 use crate::error::ServerError;
 use crate::mailbox::{ClusterAnswer, NodeRole};
+use crate::nodes::cluster_node::Reopening;
 
 impl Reactor {
     pub(super) fn receive_from_peers(&mut self) -> Result<(), ServerError> {

@@ -11,9 +11,9 @@ use gateway::frontend::{
 };
 
 use super::Reactor;
-use crate::connection::ConnectionStage;
-use crate::websocket::WebSocketStream;
-use crate::websocket::handshake::{self, REQUEST_BYTES_MAX, UpgradeOutcome};
+use crate::net::connection::ConnectionStage;
+use crate::net::websocket::WebSocketStream;
+use crate::net::websocket::handshake::{self, REQUEST_BYTES_MAX, UpgradeOutcome};
 
 impl Reactor {
     /// Continues with the unread bytes of a connection that awaits its opening. Its session may change.

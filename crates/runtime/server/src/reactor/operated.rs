@@ -1,7 +1,7 @@
 //! What an operator changes until the next start. It outlasts an opening of the data directory.
 
 use super::Reactor;
-use crate::alarm::AlarmChange;
+use crate::system::alarm::AlarmChange;
 
 #[derive(Default)]
 pub(crate) struct OperatedState {

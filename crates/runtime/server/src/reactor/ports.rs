@@ -11,8 +11,8 @@ use mio::{Interest, Token};
 
 use super::{ActiveListener, LISTENERS, PORT_REQUEST, Reactor};
 use crate::error::ServerError;
-use crate::listeners::{self, ClosedPort, Listener};
-use crate::port_offer::PortOffer;
+use crate::net::listeners::{self, ClosedPort, Listener};
+use crate::net::port_offer::PortOffer;
 
 /// Between two attempts to open a port that another process has taken.
 const PORT_RETRY: Duration = Duration::from_secs(1);

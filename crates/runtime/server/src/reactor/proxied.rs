@@ -7,8 +7,8 @@ use broker::id::SessionId;
 use gateway::frontend::{CloseMode, Connections, Peer};
 
 use super::Reactor;
-use crate::connection::ConnectionStage;
-use crate::proxy::{self, ProxyAnnouncement};
+use crate::net::connection::ConnectionStage;
+use crate::net::proxy::{self, ProxyAnnouncement};
 
 impl Reactor {
     /// Handles a new connection of a listener that expects PROXY headers.

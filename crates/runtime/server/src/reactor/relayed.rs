@@ -5,13 +5,13 @@ use links::{LinkErrorKind, RelayOffer};
 
 use super::Reactor;
 use super::held_clients::LEADER_IS_FULL;
-use crate::admission::{Entrance, Vacancy};
-use crate::connection::{Connection, ConnectionStage};
-use crate::connection_table::ConnectionSlot;
-use crate::relay::RelayOrigin;
-use crate::relay::header::{ClientTls, RelayHeader};
-use crate::tls::stream::TlsStream;
-use crate::transport::ClientTransport;
+use crate::net::admission::{Entrance, Vacancy};
+use crate::net::connection::{Connection, ConnectionStage};
+use crate::net::connection_table::ConnectionSlot;
+use crate::net::tls::stream::TlsStream;
+use crate::net::transport::ClientTransport;
+use crate::nodes::relay::RelayOrigin;
+use crate::nodes::relay::header::{ClientTls, RelayHeader};
 
 impl Reactor {
     /// Whether this node leads or is about to, and does not hand over.

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::{Reactor, TurnWork};
-use crate::turn_pacer::TurnStats;
+use crate::reactor::turn_pacer::TurnStats;
 
 /// A turn that has read this many bytes had a batch already.
 const BATCH_BYTES: usize = 16 << 10;

@@ -7,8 +7,8 @@ use broker::id::SessionId;
 use gateway::resume::Interruption;
 
 use super::Reactor;
-use crate::admission::Entrance;
-use crate::connection::Connection;
+use crate::net::admission::Entrance;
+use crate::net::connection::Connection;
 
 impl Reactor {
     /// At the end of a member's lead. Returns the replays of the connections that go on.

@@ -16,16 +16,16 @@ use super::handshakes::HANDSHAKE_LIMIT;
 use super::held_clients::HeldClients;
 use super::lead::LeadPhase;
 use super::{Reactor, SHUTDOWN_GRACE};
-use crate::cluster_node::{RelayProspect, RelayTarget};
 use crate::error::ServerError;
-use crate::relay::PairTracking;
-use crate::relay::header::RelayHeader;
+use crate::nodes::cluster_node::{RelayProspect, RelayTarget};
+use crate::nodes::relay::PairTracking;
+use crate::nodes::relay::header::RelayHeader;
 
 /// For how many T the ports stay open without a leader.
 const HOLD_TIMEOUTS: u32 = 3;
 /// Within so many T after a link has ended, this node knows whether the lead has ended, too.
 const PATIENCE_TIMEOUTS: u32 = 2;
-/// Further clients of a protocol [wait](crate::waiting_sockets) at their port.
+/// Further clients of a protocol [wait](crate::net::waiting_sockets) at their port.
 const HELD_MAX: usize = 256;
 /// The ticket of a dial without a client. No connection has this session.
 const NO_CLIENT: u64 = 0;

@@ -12,9 +12,9 @@ use mio::Waker;
 
 use super::Reactor;
 use super::lead::LeadPhase;
-use crate::background_job::BackgroundJob;
-use crate::client_addresses::{self, FoundHost};
-use crate::listeners::ReservedPort;
+use crate::net::listeners::ReservedPort;
+use crate::nodes::client_addresses::{self, FoundHost};
+use crate::reactor::background_job::BackgroundJob;
 
 /// The list is made at most this often.
 const LIST_INTERVAL: Duration = Duration::from_millis(100);

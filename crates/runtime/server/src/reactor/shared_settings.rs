@@ -4,9 +4,9 @@ use engine::clock::since_boot;
 
 use super::Reactor;
 use super::lead::LeadPhase;
-use crate::engine_settings::{retention, retention_hours};
 use crate::error::ServerError;
-use crate::report;
+use crate::logs::report;
+use crate::setup::engine_settings::{retention, retention_hours};
 
 impl Reactor {
     /// Must also be called before a lead decides anything: the node trims by its retention.

@@ -9,10 +9,10 @@ use gateway::frontend::{FrontendKind, Protocol};
 
 use super::Reactor;
 use super::lead::LeadPhase;
-use crate::cluster_node::ClusterNode;
 use crate::error::ServerError;
 use crate::mailbox::{ControlHandle, LoopEnded};
-use crate::replication::is_slave;
+use crate::nodes::cluster_node::ClusterNode;
+use crate::nodes::replication::is_slave;
 
 impl Reactor {
     /// Does nothing on any other node, or before the slave has applied its log.

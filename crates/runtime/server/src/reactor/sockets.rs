@@ -8,9 +8,9 @@ use gateway::first_bytes;
 use gateway::frontend::{CloseMode, Peer};
 
 use super::{DISCOVERY, LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER};
-use crate::connection::{Connection, ConnectionStage, SocketRead};
-use crate::connection_table::ConnectionSlot;
-use crate::linger::WriteSide;
+use crate::net::connection::{Connection, ConnectionStage, SocketRead};
+use crate::net::connection_table::ConnectionSlot;
+use crate::net::linger::WriteSide;
 
 /// Limit of bytes that all unauthenticated peers together have sent in large frames. This allows
 /// four of the largest frames of RocketMQ, whose producers send a signed message first.

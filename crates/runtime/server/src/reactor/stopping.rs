@@ -9,9 +9,9 @@ use gateway::resume::Interruption;
 
 use super::Reactor;
 use super::lead::LeadPhase;
-use crate::connection_table::ConnectionSlot;
-use crate::dialling::Dials;
 use crate::error::ServerError;
+use crate::net::connection_table::ConnectionSlot;
+use crate::net::dialling::Dials;
 
 /// The stop waits this long for dead letters to reach their queues. The others stay in their old
 /// queue and are moved after the next start.

@@ -18,9 +18,9 @@ use links::{
 use mio::{Events, Poll};
 use rustls::ProtocolVersion;
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
-use server::relay::header::{ClientTls, RelayHeader};
-use server::tls::details::TlsDetails;
-use server::transport::ClientTransport;
+use server::net::tls::details::TlsDetails;
+use server::net::transport::ClientTransport;
+use server::nodes::relay::header::{ClientTls, RelayHeader};
 use store::Rng;
 
 use super::nodes::{RelayingNodes, SECRET, TIMEOUT};

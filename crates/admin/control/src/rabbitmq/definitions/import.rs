@@ -7,8 +7,8 @@ use api::definitions::{DefinitionNote, DefinitionOutcome, ImportTotals};
 use broker::topology::Topology;
 use config::PasswordRule;
 use serde_json::{Map, Value};
-use server::apply_changes::ApplyChanges;
 use server::mailbox::session::WORDS;
+use server::setup::apply_changes::ApplyChanges;
 
 use super::ignored::{self, EarlierObjects};
 use super::plan::{self, Plan, PlanContext, PlannedObject};

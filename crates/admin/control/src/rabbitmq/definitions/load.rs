@@ -12,9 +12,9 @@ use api::definitions::{DefinitionNote, DefinitionOutcome, repeated_key};
 use broker::topology::{NamespaceAccess, Topology};
 use config::{PasswordRule, ServerConfig, text_file};
 use serde_json::{Map, Value};
-use server::apply_changes::ApplyChanges;
 use server::error::ServerError;
 use server::parts::DefinitionsFile;
+use server::setup::apply_changes::ApplyChanges;
 use sha2::{Digest, Sha256};
 
 use super::import::Definitions;

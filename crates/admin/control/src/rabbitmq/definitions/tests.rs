@@ -6,8 +6,8 @@ use broker::topology::{Topology, UserOrigin};
 use config::password;
 use engine::node_config;
 use serde_json::{Value, json};
-use server::apply_changes::ApplyChanges;
-use server::{users, vhosts};
+use server::setup::apply_changes::ApplyChanges;
+use server::{setup::users, setup::vhosts};
 
 use super::export;
 use super::import::{Definitions, ImportReport};

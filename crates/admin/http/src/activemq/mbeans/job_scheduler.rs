@@ -13,7 +13,7 @@ use broker::topology::Action;
 use control::messages::jobs::{self, JobSummary};
 use formats::openwire::cron::{local_time, parse_local_time};
 use serde_json::{Value, json};
-use server::time_zone::system_time_zone;
+use server::system::time_zone::system_time_zone;
 
 use super::attribute::JavaType::{Int, Table, Text, Void};
 use super::attribute::{Attribute, attribute};

@@ -1,0 +1,289 @@
+//! Authentication, for every front end. Permissions are part of the topology, or come from a backend.
+//!
+//! - `authenticator`: the stored users, and the networks that need no credentials.
+//! - `outside`: logins by a chain of backends. [`chained`] has what the HTTP API shares of that.
+//!
+//! A password that needs a slow hash is checked by another thread (`pending_logins`). Simulations have
+//! none: there, every login is answered at once.
+
+mod authenticator;
+pub mod chained;
+mod outside;
+#[cfg(test)]
+mod tests;
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use broker::id::{Millis, SessionId};
+use broker::topology::{Topology, UserSpec};
+use config::networks::Network;
+use config::{AccessConfig, PasswordRule};
+use gateway::access::{Access, Credentials, Denied, Login, User};
+use gateway::event_loop::AccessControl;
+use logins::Chain;
+
+use crate::auth::login_throttle::LoginThrottle;
+use crate::auth::password_checker::PasswordChecker;
+use crate::auth::pending_logins::{PendingLogin, PendingLogins};
+use crate::auth::remote_logins::{NamedUsers, RemoteLogins};
+use crate::logs::throttle::SourceThrottle;
+use crate::net::connection_table::ConnectionTable;
+use crate::reactor::ServerEventLoop;
+use crate::reactor::frontend_panics::FrontendPanics;
+use authenticator::Authenticator;
+
+pub use outside::{DeviceNames, OutsideBackends};
+
+pub const DISABLED: &str = "the user is disabled";
+
+/// Characters of a refused user name that are logged.
+const NAME_SHOWN_MAX: usize = 128;
+
+/// Which clients need no credentials, if their protocol has anonymous clients.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Anonymous {
+    /// Clients from these networks need no credentials.
+    pub networks: Vec<Network>,
+    /// The configuration has no users but those of the console. Apache's brokers accept any password until they are
+    /// configured, so the passwords of the default users are not checked.
+    pub has_default_users: bool,
+    pub activemq: ActivemqAnonymous,
+}
+
+/// Clients of ActiveMQ's protocols that send no credentials.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ActivemqAnonymous {
+    /// They are let in from all networks.
+    pub is_admitted: bool,
+    /// For `activemq.authorization`. Default: `anonymous`.
+    pub group: Option<String>,
+}
+
+impl ActivemqAnonymous {
+    pub fn of(config: &AccessConfig) -> ActivemqAnonymous {
+        ActivemqAnonymous {
+            is_admitted: config.activemq_anonymous,
+            group: config.activemq_anonymous_group.clone(),
+        }
+    }
+}
+
+/// What the server itself adds to the users of the topology.
+pub struct AccessRules {
+    anonymous: Anonymous,
+    /// Limits the log lines: a peer can fail to log in any number of times.
+    denied_log: SourceThrottle,
+    logins: RefCell<LoginThrottle>,
+    passwords: Arc<PasswordChecker>,
+    remote: Arc<RemoteLogins>,
+    /// `None` if every login is answered at once.
+    pending: Option<PendingLogins>,
+    /// `None` if there are only stored users, whatever the configuration becomes.
+    pub outside: Option<OutsideBackends>,
+    /// Whether a user has a `secret_key`, as of an access version of the topology. A fleet has many users.
+    has_signing_users: Cell<Option<(u64, bool)>>,
+    pub panics: FrontendPanics,
+    /// The connections of web pages of other sites. Trust in their address would not admit them.
+    pub(crate) foreign_pages: HashSet<SessionId>,
+    pub password_rule: PasswordRule,
+    /// The names of the protocols to which ActiveMQ's anonymous access does not extend.
+    pub uninvited_protocols: Vec<&'static str>,
+}
+
+impl AccessRules {
+    pub fn new(
+        anonymous: Anonymous,
+        passwords: Arc<PasswordChecker>,
+        remote: Arc<RemoteLogins>,
+        pending: Option<PendingLogins>,
+    ) -> AccessRules {
+        AccessRules {
+            anonymous,
+            denied_log: SourceThrottle::default(),
+            logins: RefCell::default(),
+            passwords,
+            remote,
+            pending,
+            outside: None,
+            has_signing_users: Cell::new(None),
+            panics: FrontendPanics::default(),
+            foreign_pages: HashSet::new(),
+            password_rule: PasswordRule::default(),
+            uninvited_protocols: Vec::new(),
+        }
+    }
+
+    /// Must be called before each poll, and before connections are accepted.
+    pub fn check_passwords(&self, connections: &mut ConnectionTable) {
+        if let Some(pending) = &self.pending {
+            pending.check_next(connections);
+        }
+    }
+
+    /// Must be called for every closed connection.
+    pub fn forget_login(&mut self, session: SessionId) {
+        self.foreign_pages.remove(&session);
+        if let Some(pending) = &self.pending {
+            pending.remove(session);
+        }
+    }
+
+    /// A thread that checks passwords has answered.
+    pub(crate) fn password_checked(&self, thread: usize) {
+        if let Some(pending) = &self.pending {
+            pending.checked(thread);
+        }
+    }
+
+    /// Goes on with a login whose password was checked.
+    pub fn finish(
+        &self,
+        login: PendingLogin,
+        is_right: bool,
+        topology: &Topology,
+        now: Millis,
+    ) -> Login {
+        let PendingLogin { session, peer, .. } = login;
+        let authenticator = self.authenticator(session, topology, now);
+        let credentials = Credentials::Password {
+            name: &login.name,
+            password: login.password.reveal(),
+        };
+        // The password may have been changed meanwhile.
+        let is_right = is_right && chained::stored_hash(topology, &login.name) == login.stored_hash;
+        match self.chain() {
+            Some(chain) => {
+                authenticator.run_chain(&chain, session, &peer, credentials, is_right, login.device)
+            }
+            None => Login::Finished(authenticator.decide(&peer, credentials, |_, _| is_right)),
+        }
+    }
+
+    fn authenticator<'a>(
+        &'a self,
+        session: SessionId,
+        topology: &'a Topology,
+        now: Millis,
+    ) -> Authenticator<'a> {
+        Authenticator {
+            topology,
+            rules: self,
+            now,
+            is_foreign_page: self.foreign_pages.contains(&session),
+        }
+    }
+
+    /// `None` if the stored users alone decide.
+    fn chain(&self) -> Option<Chain> {
+        self.outside.as_ref()?.service.chain()
+    }
+
+    /// Whether clients from this address have rights that those without an address lack.
+    pub(crate) fn trusts_address(&self, address: IpAddr) -> bool {
+        let mut networks = self.anonymous.networks.iter();
+        self.anonymous.activemq.is_admitted
+            || address.to_canonical().is_loopback()
+            || networks.any(|network| network.contains(address))
+            || self.remote.with_trust(|trust| trust.contains(address))
+    }
+
+    pub fn set_anonymous(&mut self, anonymous: Anonymous) {
+        self.anonymous = anonymous;
+    }
+
+    /// Also for the HTTP API, which shares them.
+    pub(crate) fn set_named_users(&self, named: NamedUsers) {
+        self.remote.configure(named);
+    }
+
+    /// The rules without any configuration.
+    #[cfg(test)]
+    pub fn unconfigured() -> AccessRules {
+        let anonymous = Anonymous {
+            networks: Network::loopback(),
+            has_default_users: true,
+            activemq: ActivemqAnonymous::default(),
+        };
+        let passwords = PasswordChecker::new().expect("the system has random bytes");
+        AccessRules::new(anonymous, Arc::new(passwords), Arc::default(), None)
+    }
+}
+
+impl AccessControl for AccessRules {
+    fn access<'a>(&'a self, topology: &'a Topology, now: Millis) -> impl Access + 'a {
+        Authenticator {
+            topology,
+            rules: self,
+            now,
+            is_foreign_page: false,
+        }
+    }
+}
+
+/// The user with this name and password, or the reason for the refusal. `check` gets the password and
+/// the stored hash, which is empty if there is none.
+pub fn verify_password<'t>(
+    topology: &'t Topology,
+    name: &str,
+    password: &[u8],
+    check: impl FnOnce(&[u8], &str) -> bool,
+) -> Result<&'t Arc<UserSpec>, &'static str> {
+    let user = topology.user(name);
+    let is_right = check(password, user.map_or("", |user| &user.password_hash));
+    let user = user.ok_or("no such user")?;
+    if password.is_empty() {
+        return Err("blank password");
+    }
+    if !is_right {
+        return Err("wrong password");
+    }
+    Ok(user)
+}
+
+/// Why credentials do not admit a peer.
+pub struct LoginRefusal {
+    pub reason: &'static str,
+    /// See [`Denied::remedy`].
+    pub remedy: Option<String>,
+}
+
+impl From<&'static str> for LoginRefusal {
+    fn from(reason: &'static str) -> LoginRefusal {
+        LoginRefusal {
+            reason,
+            remedy: None,
+        }
+    }
+}
+
+/// Gives the answer to a login that was pending to its front end.
+pub(crate) fn finish_login(
+    event_loop: &mut ServerEventLoop,
+    session: SessionId,
+    result: Result<User, Denied>,
+) {
+    // The connection may have ended with its lead, and so may its front end.
+    let Some(slot) = event_loop.connections.find(session) else {
+        return;
+    };
+    event_loop.connections.resume_login(session);
+    if result.is_err() {
+        event_loop.connections.places.password_refused(slot);
+    }
+    event_loop.with_frontend(session, |frontend, cx| {
+        frontend.login_finished(session, result, cx);
+    });
+}
+
+/// Empty if there is none.
+fn name_in(credentials: Credentials<'_>) -> &str {
+    match credentials {
+        Credentials::Missing | Credentials::Unreadable => "",
+        Credentials::Password { name, .. }
+        | Credentials::Verified { name }
+        | Credentials::Signature { name, .. } => name,
+    }
+}

@@ -1,0 +1,222 @@
+//! The logins of clients that a chain of backends decides, and the guard's questions to these backends.
+//!
+//! The event loop gives both to the thread of the backends, and gets the answers through its mailbox.
+
+use std::sync::Arc;
+
+use broker::id::SessionId;
+use config::activemq::ACTIVEMQ_ONLY_TAG;
+use gateway::access::{
+    Credentials, Denied, Login, RightsAsker, RightsDecision, RightsQuestion, User,
+};
+use gateway::frontend::Peer;
+use logins::{Chain, ChainResult, LoginAttempt, LoginService, Secret};
+
+use super::authenticator::{ACTIVEMQ_ONLY, Authenticator, NO_STORED_USERS, is_of_activemq};
+use super::chained::{self, StoredPassword, guessed_name};
+use super::{LoginRefusal, finish_login};
+use crate::auth::login_throttle::TOO_MANY_FAILURES;
+use crate::auth::pending_logins::PendingLogin;
+use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
+
+/// The backends, and the way back from their thread.
+pub struct OutsideBackends {
+    pub service: Arc<LoginService>,
+    pub handle: ControlHandle,
+    /// The user of the mechanism `ANONYMOUS`. Nothing proves its name, so no backend is asked about it.
+    pub anonymous_login_user: String,
+}
+
+/// What an MQTT client sends besides its credentials.
+pub struct DeviceNames {
+    pub vhost: String,
+    pub client_id: String,
+}
+
+impl OutsideBackends {
+    pub(super) fn ask(
+        &self,
+        session: SessionId,
+        asker: &Arc<dyn RightsAsker>,
+        question: RightsQuestion,
+    ) {
+        let (handle, asked) = (self.handle.clone(), question.clone());
+        let reply = move |decision| {
+            // Fails only if the event loop has ended.
+            let _ = handle.tell(DecidedRight {
+                session,
+                question,
+                decision,
+            });
+        };
+        asker.ask(asked, Box::new(reply));
+    }
+}
+
+impl Authenticator<'_> {
+    /// `None` if no chain decides about these credentials.
+    pub(super) fn log_in_by_chain(
+        &self,
+        session: SessionId,
+        peer: &Peer,
+        credentials: Credentials<'_>,
+        device: Option<DeviceNames>,
+    ) -> Option<Login> {
+        let (outside, pending) = self
+            .rules
+            .outside
+            .as_ref()
+            .zip(self.rules.pending.as_ref())?;
+        let chain = outside.service.chain()?;
+        let is_right = match credentials {
+            Credentials::Password { name, password } => {
+                let stored_hash = chained::stored_hash(self.topology, name);
+                let known =
+                    chained::check_fast(&chain, &self.rules.passwords, password, &stored_hash);
+                let Some(is_right) = known else {
+                    pending.add(PendingLogin {
+                        session,
+                        peer: *peer,
+                        name: name.into(),
+                        password: Secret::new(password),
+                        stored_hash,
+                        device,
+                    });
+                    return Some(Login::Pending);
+                };
+                is_right
+            }
+            Credentials::Verified { name } if name != outside.anonymous_login_user => true,
+            Credentials::Verified { name } if !self.admits_stored_users() => {
+                return Some(Login::Finished(Err(self.deny(
+                    peer,
+                    name,
+                    NO_STORED_USERS,
+                    None,
+                ))));
+            }
+            Credentials::Verified { .. }
+            | Credentials::Missing
+            | Credentials::Signature { .. }
+            | Credentials::Unreadable => return None,
+        };
+        let login = self.run_chain(&chain, session, peer, credentials, is_right, device);
+        if matches!(login, Login::Pending) {
+            pending.pause(session);
+        }
+        Some(login)
+    }
+
+    /// The credentials are a certificate or a password. `is_right`: they prove the stored user, if there is one.
+    pub(super) fn run_chain(
+        &self,
+        chain: &Chain,
+        session: SessionId,
+        peer: &Peer,
+        credentials: Credentials<'_>,
+        is_right: bool,
+        device: Option<DeviceNames>,
+    ) -> Login {
+        let name = super::name_in(credentials);
+        let password = match credentials {
+            Credentials::Password { password, .. } => Some(password),
+            _ => None,
+        };
+        if password.is_some()
+            && let Err(reason) = self.limit_guesses(peer, &guessed_name(name), true)
+        {
+            return Login::Finished(Err(self.deny(peer, name, reason, None)));
+        }
+        if is_right && chain.begins_with_stored_users() && self.topology.user(name).is_some() {
+            return Login::Finished(self.decide(peer, credentials, |_, _| true));
+        }
+        let (vhost, client_id) = device.map(|it| (it.vhost, it.client_id)).unzip();
+        let attempt = LoginAttempt {
+            name: name.to_owned(),
+            password: password.map(Secret::new),
+            address: peer.remote.ip(),
+            vhost,
+            client_id,
+        };
+        let (request, password) =
+            chained::request(attempt, peer.is_loopback(), is_right, self.topology);
+        let outside = self.rules.outside.as_ref().expect("it has the chain");
+        let (handle, peer, name) = (outside.handle.clone(), *peer, name.to_owned());
+        chain.start(request, move |result| {
+            // Fails only if the event loop has ended.
+            let _ = handle.tell(FinishedChain {
+                session,
+                peer,
+                name,
+                password,
+                result,
+            });
+        });
+        Login::Pending
+    }
+
+    fn finish_chain(&self, login: FinishedChain) -> Result<User, Denied> {
+        let (peer, name) = (&login.peer, &login.name);
+        let is_guess = login.result.as_ref().is_err_and(|it| it.is_guess);
+        // A guesser's logins may all have begun before the first one has failed.
+        if self
+            .limit_guesses(peer, &guessed_name(name), !is_guess)
+            .is_err()
+        {
+            return Err(self.deny(peer, name, TOO_MANY_FAILURES, None));
+        }
+        let admission = (login.result).map_err(|it| self.deny(peer, name, &it.reason, None))?;
+        let from = Some(peer.remote.ip()).filter(|_| !peer.is_loopback());
+        let remote = &self.rules.remote;
+        let checked = match !is_of_activemq(peer) && admission.user.has_tag(ACTIVEMQ_ONLY_TAG) {
+            true => Err(ACTIVEMQ_ONLY.into()),
+            false => {
+                chained::check_admitted(&admission, &login.password, self.topology, remote, from)
+            }
+        };
+        let user = admission.user;
+        checked.map_err(|LoginRefusal { reason, remedy }| {
+            self.deny(peer, user.name(), reason, remedy)
+        })?;
+        self.unless_panicked(peer, user)
+    }
+}
+
+/// The answer of a chain.
+struct FinishedChain {
+    session: SessionId,
+    peer: Peer,
+    /// As the client has sent it.
+    name: String,
+    password: StoredPassword,
+    result: ChainResult,
+}
+
+impl LoopQuery for FinishedChain {
+    type Answer = ();
+    // A guess counts even if its connection has ended with the lead.
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) {
+        let (event_loop, session) = (&mut *view.event_loop, self.session);
+        let (topology, now) = (event_loop.engine.topology(), event_loop.now);
+        let authenticator = event_loop.access.authenticator(session, topology, now);
+        let result = authenticator.finish_chain(self);
+        finish_login(event_loop, session, result);
+    }
+}
+
+/// A backend's answer to a question of the guard.
+struct DecidedRight {
+    session: SessionId,
+    question: RightsQuestion,
+    decision: RightsDecision,
+}
+
+impl LoopQuery for DecidedRight {
+    type Answer = ();
+
+    fn answer(self, view: &mut LoopView<'_>) {
+        (view.event_loop).rights_decided(self.session, &self.question, self.decision);
+    }
+}

@@ -1,0 +1,161 @@
+//! Limits how often a peer can guess the password of a user.
+//!
+//! Failures are counted for each user and address, so that an attacker does not lock out the user's
+//! own clients elsewhere. The limit is high, because a client with an old password tries again every
+//! few seconds, and others at its address may have the new one.
+//!
+//! Caveat: clients on this machine are not limited. Behind a proxy without PROXY headers, all clients
+//! look local, and one of them could lock out the others.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use broker::id::Millis;
+use broker::user_shares::UserShares;
+
+use crate::logs::throttle::network;
+
+/// Reason of a refusal, for the log.
+pub const TOO_MANY_FAILURES: &str = "too many failed logins of this user from this address";
+
+/// Failures in one window. Then the user cannot log in from there until the window ends.
+const FAILURES_MAX: u32 = 100;
+const WINDOW_MS: u64 = 60_000;
+/// An address's share of the counts. Its further users have one count together.
+const COUNTED_MAX: usize = 10_000;
+/// Between two searches for counts whose window has ended.
+const SWEEP_MS: u64 = 1000;
+
+#[derive(Default)]
+pub struct LoginThrottle {
+    failures: HashMap<(IpAddr, Arc<str>), FailureCount>,
+    /// How many entries of `failures` each address has.
+    shares: UserShares,
+    /// The counts of at most [`COUNTED_MAX`] addresses without room in `failures`. More are not limited.
+    further_users: HashMap<IpAddr, FailureCount>,
+    swept: Millis,
+}
+
+struct FailureCount {
+    since: Millis,
+    count: u32,
+}
+
+impl FailureCount {
+    fn is_open(&self, now: Millis) -> bool {
+        now.since(self.since) < WINDOW_MS
+    }
+}
+
+impl LoginThrottle {
+    /// Whether this user has failed too often from there. Counts a failure if the credentials are
+    /// wrong.
+    pub fn refuses(
+        &mut self,
+        now: Millis,
+        address: IpAddr,
+        user: &Arc<str>,
+        is_proven: bool,
+    ) -> bool {
+        let is_local = address.to_canonical().is_loopback();
+        if is_proven && self.failures.is_empty() && self.further_users.is_empty() || is_local {
+            return false;
+        }
+        let key = (network(address), Arc::clone(user));
+        let is_open = |count: &&mut FailureCount| count.is_open(now);
+        let own = self.failures.get_mut(&key).filter(is_open);
+        if let Some(known) = own.or_else(|| self.further_users.get_mut(&key.0).filter(is_open)) {
+            known.count = known.count.saturating_add(u32::from(!is_proven));
+            return known.count > FAILURES_MAX;
+        }
+        if !is_proven {
+            self.begin_count(now, key);
+        }
+        false
+    }
+
+    fn begin_count(&mut self, now: Millis, key: (IpAddr, Arc<str>)) {
+        if now.since(self.swept) >= SWEEP_MS {
+            self.swept = now;
+            self.further_users.retain(|_, count| count.is_open(now));
+            for ((address, _), _) in self.failures.extract_if(|_, count| !count.is_open(now)) {
+                self.shares.release(&address.to_string(), 1);
+            }
+        }
+        let first = FailureCount {
+            since: now,
+            count: 1,
+        };
+        let address: Arc<str> = key.0.to_string().into();
+        if let Some(ended) = self.failures.get_mut(&key) {
+            *ended = first;
+        } else if self.shares.has_room(&address, 1, COUNTED_MAX) {
+            self.shares.take(&address, 1);
+            self.failures.insert(key, first);
+        } else if self.further_users.len() < COUNTED_MAX {
+            self.further_users.insert(key.0, first);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    #[test]
+    fn a_guesser_is_refused_until_the_window_ends() {
+        let mut throttle = LoginThrottle::default();
+        let mut login = |at, address: &str, user: &str, is_proven| {
+            throttle.refuses(
+                Millis(at),
+                address.parse().unwrap(),
+                &user.into(),
+                is_proven,
+            )
+        };
+        for _ in 0..FAILURES_MAX {
+            assert!(!login(0, "10.0.0.7", "ann", false));
+        }
+        assert!(
+            !login(10, "10.0.0.7", "ann", true),
+            "the limit is not exceeded"
+        );
+        assert!(login(10, "10.0.0.7", "ann", false));
+        assert!(login(20, "10.0.0.7", "ann", true));
+        assert!(!login(20, "10.0.0.8", "ann", true), "another address");
+        assert!(!login(20, "10.0.0.7", "bob", true), "another user");
+        assert!(!login(WINDOW_MS, "10.0.0.7", "ann", true));
+    }
+
+    #[test]
+    fn the_memory_is_limited() {
+        let mut throttle = LoginThrottle::default();
+        for number in 0..3 * COUNTED_MAX as u32 + 10 {
+            let address = Ipv4Addr::from_bits(10 << 24 | number).into();
+            throttle.refuses(Millis(0), address, &"ann".into(), false);
+        }
+        assert!(throttle.failures.len() <= 2 * COUNTED_MAX);
+        assert_eq!(throttle.further_users.len(), COUNTED_MAX);
+    }
+
+    #[test]
+    fn an_address_that_fills_its_share_changes_nothing_for_others() {
+        let mut throttle = LoginThrottle::default();
+        let mut login = |at, host: u8, user: &str, is_proven| {
+            throttle.refuses(Millis(at), [10, 0, 0, host].into(), &user.into(), is_proven)
+        };
+        for number in 0..COUNTED_MAX {
+            assert!(!login(0, 7, &format!("user-{number}"), false));
+        }
+        for host in [7, 8] {
+            (0..FAILURES_MAX).for_each(|_| assert!(!login(0, host, "ann", false)));
+            assert!(login(0, host, "ann", false), "{host} does not escape");
+        }
+        assert!(!login(0, 8, "bob", true));
+        assert!(!login(WINDOW_MS, 7, "ann", false));
+        assert_eq!(throttle.shares.held_by("10.0.0.7"), 1);
+    }
+}

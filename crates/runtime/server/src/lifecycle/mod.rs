@@ -1,0 +1,8 @@
+//! The life of the process: its start, reloads, signals and its stop.
+
+pub(crate) mod reload;
+pub(crate) mod serve;
+pub(crate) mod service_manager;
+pub(crate) mod signals;
+pub(crate) mod start;
+pub(crate) mod startup_lock;

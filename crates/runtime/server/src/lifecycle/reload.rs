@@ -1,0 +1,264 @@
+//! Applies changed settings while the server runs: when it is asked to, by SIGHUP, and new TLS
+//! certificates whenever their files change.
+//!
+//! A thread of its own reads the files, because a file system can block, and gives the node
+//! commands as an operator does.
+//!
+//! Caveat: only the settings of [`ServerConfig::with_changeable`] are applied. The log names the
+//! sections with other changes. A node of a cluster applies only those that are its own, and tells the cluster what
+//! its file says of the shared ones.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread;
+use std::time::Duration;
+
+use broker::id::NamespaceId;
+use broker::topology::UserOrigin;
+use config::{PasswordRule, ServerConfig};
+use logins::LoginService;
+
+use crate::auth::remote_logins::{NamedUsers, RemoteLogins, admit_any};
+use crate::error::ServerError;
+use crate::lifecycle::startup_lock::check_users;
+use crate::logs::server_log::ServerLog;
+use crate::mailbox::session::WORDS;
+use crate::mailbox::{
+    ClusterAnswer, ClusterRequest, ControlHandle, InAnyRole, LoopEnded, LoopQuery, LoopView,
+    TakeTopology,
+};
+use crate::net::tls::ServerTls;
+use crate::net::tls::client::settings_of_backend;
+use crate::net::tls::files::FileVersions;
+use crate::setup::apply_changes::ApplyChanges;
+use crate::{setup::users, setup::vhosts};
+
+/// How often the files of certificates are compared.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A request to reload.
+pub(crate) struct Reload;
+
+struct Reloader {
+    config: ServerConfig,
+    tls: Arc<ServerTls>,
+    handle: ControlHandle,
+    log: Arc<ServerLog>,
+    remote: Arc<RemoteLogins>,
+    logins: Arc<LoginService>,
+    /// The flag that SIGHUP sets.
+    is_wanted: Arc<AtomicBool>,
+}
+
+/// Starts the thread. It ends when the sender is dropped.
+pub(crate) fn start(
+    config: &ServerConfig,
+    tls: Arc<ServerTls>,
+    handle: ControlHandle,
+    log: Arc<ServerLog>,
+    remote: Arc<RemoteLogins>,
+    logins: Arc<LoginService>,
+    is_wanted: Arc<AtomicBool>,
+) -> Sender<Reload> {
+    let (sender, requests) = mpsc::channel();
+    let reloader = Reloader {
+        config: config.clone(),
+        tls,
+        handle,
+        log,
+        remote,
+        logins,
+        is_wanted,
+    };
+    let thread = thread::Builder::new().name("reload".into());
+    if let Err(error) = thread.spawn(move || reloader.run(&requests)) {
+        tracing::warn!("changed settings need a restart: {error}");
+    }
+    sender
+}
+
+impl Reloader {
+    fn run(mut self, requests: &Receiver<Reload>) {
+        let mut loaded = FileVersions::of(&self.config.tls);
+        let mut last = loaded.clone();
+        loop {
+            let request = match loaded.is_empty() {
+                false => requests.recv_timeout(CHECK_INTERVAL),
+                true => requests.recv().map_err(RecvTimeoutError::from),
+            };
+            let now = FileVersions::of(&self.config.tls);
+            // Certificate and key are replaced one after the other: wait until both are complete.
+            let has_settled = now != loaded && now == last;
+            match request {
+                Ok(Reload) => {
+                    self.tls.reload();
+                    match self.reload() {
+                        Ok(()) => {}
+                        // If the server opens its directory again, the next thread reloads.
+                        Err(_) if self.config.cluster.is_some() => {
+                            return self.is_wanted.store(true, Ordering::Release);
+                        }
+                        Err(LoopEnded::Stopping) => return,
+                        Err(
+                            error @ (LoopEnded::NotLeading(_)
+                            | LoopEnded::LeadEnded { .. }
+                            | LoopEnded::CausedPanic),
+                        ) => {
+                            tracing::error!("the configuration is not loaded completely: {error}");
+                        }
+                    }
+                }
+                Err(RecvTimeoutError::Timeout) if has_settled => self.tls.reload(),
+                Err(RecvTimeoutError::Timeout) => {
+                    last = now;
+                    continue;
+                }
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+            loaded.clone_from(&now);
+            last = now;
+        }
+    }
+
+    fn reload(&mut self) -> Result<(), LoopEnded> {
+        let read = self.config.read_again().map_err(|error| error.to_string());
+        let topology = self.handle.ask(InAnyRole(TakeTopology))?;
+        let check = |config: &ServerConfig| -> Result<(), ServerError> {
+            let created = topology
+                .users()
+                .filter(|user| user.origin == UserOrigin::Runtime);
+            check_users(config, || admit_any(config, created))?;
+            ServerTls::open(&config.tls)?;
+            crate::net::tls::client::check_files(&config.bridges.tls)
+        };
+        // Both the whole file, and what of it applies without a restart, must be safe.
+        let checked = read.and_then(|new| {
+            let config = self.config.with_changeable(&new);
+            let checks = [&new, &config].map(check);
+            let refused = checks.into_iter().find_map(Result::err);
+            refused.map_or(Ok(()), |error| Err(error.to_string()))?;
+            let chains = self.logins.prepare(&config.logins, settings_of_backend)?;
+            Ok((new, config, chains))
+        });
+        let (new, config, chains) = match checked {
+            Ok(configs) => configs,
+            Err(error) => {
+                tracing::error!("the configuration stays as it is: {error}");
+                return Ok(());
+            }
+        };
+        self.logins.install(chains);
+        // Fails without the lead, and then the node has no logins.
+        let _ = self.handle.tell(EndRevokedLogins);
+        crate::logs::report::logins(&config.logins);
+        if self.config.cluster.is_some() {
+            return self.reload_in_cluster(new);
+        }
+        let pinned = config.differing_sections(&new);
+        if !pinned.is_empty() {
+            tracing::warn!("changes in {} need a restart", pinned.join(", "));
+        }
+        self.change_topology(&config)?;
+        self.handle.ask(UseConfig(config.clone()))?;
+        self.remote.configure(NamedUsers::of(&config));
+        self.log.set_level(&config.log.level);
+        crate::logs::report::trust(&config.trust());
+        self.config = config;
+        tracing::info!("configuration loaded");
+        Ok(())
+    }
+
+    fn reload_in_cluster(&mut self, new: ServerConfig) -> Result<(), LoopEnded> {
+        let config = self.config.with_changeable(&new);
+        // The cluster decides when shared settings take effect.
+        let shared = config.with_shared(&new);
+        let pinned = shared.differing_sections(&new);
+        if !pinned.is_empty() {
+            tracing::warn!("changes in {} need a restart", pinned.join(", "));
+        }
+        self.handle.ask(UseOwnSettings(config.clone()))?;
+        self.log.set_level(&config.log.level);
+        self.config = config;
+        match self
+            .handle
+            .cluster(ClusterRequest::Reloaded(Box::new(shared)))?
+        {
+            ClusterAnswer::Refused(why) => {
+                tracing::error!("the shared settings of the file are not used: {why}")
+            }
+            ClusterAnswer::Done | ClusterAnswer::Status(_) => {
+                tracing::info!("configuration loaded")
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes virtual hosts and users match the configuration, as at start.
+    fn change_topology(&self, config: &ServerConfig) -> Result<(), LoopEnded> {
+        let mut handle = &self.handle;
+        let _alone = handle.lock_rewriting();
+        let topology = handle.take_topology()?;
+        let mut changes = vhosts::changes(&topology, config);
+        match users::changes(&topology, config) {
+            Ok(users) => changes.extend(users),
+            Err(error) => tracing::error!("users stay as they are: {error}"),
+        }
+        let changes = changes
+            .into_iter()
+            .map(|change| (NamespaceId::DEFAULT, change));
+        let mut results = handle.apply(changes.collect())?;
+        let permissions = users::permissions(&handle.take_topology()?, config);
+        results.extend(handle.apply(permissions)?);
+        for refusal in results.into_iter().filter_map(Result::err) {
+            tracing::error!("not changed: {}", refusal.text(&WORDS));
+        }
+        Ok(())
+    }
+}
+
+/// Ends the connections of the login backends whose settings have changed.
+struct EndRevokedLogins;
+
+impl LoopQuery for EndRevokedLogins {
+    type Answer = ();
+
+    fn answer(self, view: &mut LoopView<'_>) {
+        let count = view.event_loop.end_revoked_logins();
+        if count > 0 {
+            tracing::info!("connections that end because their login backend has changed: {count}");
+        }
+    }
+}
+
+/// Replaces the rules for clients without credentials and for bridges, the limits of connections and alarms,
+/// and the configuration of the next lead. Connected clients are not affected.
+struct UseConfig(ServerConfig);
+
+impl LoopQuery for UseConfig {
+    type Answer = ();
+
+    fn answer(self, view: &mut LoopView<'_>) {
+        let anonymous = users::anonymous(&self.0);
+        view.event_loop.access.set_anonymous(anonymous);
+        view.event_loop.access.password_rule = PasswordRule::of(&self.0.access);
+        let connections = &mut view.event_loop.connections;
+        connections.set_bridges_config(&self.0.bridges, &self.0.access.trust);
+        view.monitor.reconfigure(view.config, &self.0);
+        *view.config = self.0;
+    }
+}
+
+/// Replaces the limits of connections and alarms, and leaves the settings that a cluster shares.
+struct UseOwnSettings(ServerConfig);
+
+impl LoopQuery for UseOwnSettings {
+    type Answer = ();
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) {
+        let config = view.config.with_own_changeable(&self.0);
+        view.monitor.reconfigure(view.config, &config);
+        *view.config = config;
+    }
+}

@@ -1,0 +1,908 @@
+//! All connections of the reactor, and the front ends' interface to them.
+
+mod delegating;
+mod dials;
+mod send;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use mio::net::TcpStream;
+
+use broker::command_batch::CommandBatch;
+use broker::id::{Millis, NamespaceId, SessionId};
+use broker::shared_bytes::SharedBytes;
+use broker::timeline::ClientDescription;
+use config::LimitsConfig;
+use gateway::access::User;
+use gateway::dial::{DialFailure, Dialler, Endpoint};
+use gateway::event_loop::ConnectionBuffers;
+use gateway::frontend::{
+    AdvertisedAddress, CloseMode, Connections, ListenerTraits, Peer, Protocol, TlsIdentity,
+};
+use gateway::limited_counts::LimitedCounts;
+use gateway::output_budget::OutputBudget;
+use gateway::refused_change::RefusedChange;
+
+use crate::logs::audit::RefusedChanges;
+use crate::logs::client_log::ClientLog;
+use crate::logs::throttle::network;
+use crate::net::admission::{Entrance, LoginPlaces};
+use crate::net::advertising::AdvertisingRules;
+use crate::net::connection::{Connection, PendingClose};
+use crate::net::dialling::rules::DialRules;
+use crate::net::grpc_clients::{GrpcOrigin, TlsStream};
+use crate::net::io_threads::{IoReport, IoThreads};
+use crate::net::transport::ClientTransport;
+use crate::system::fair_queue::displaced;
+pub(crate) use dials::DialOrder;
+
+/// The longest grace period that a front end can set.
+const GRACE_MAX: Duration = Duration::from_secs(3600);
+/// Empty send buffers that are kept for reuse, and the largest that is kept.
+const SPARE_BUFFERS_MAX: usize = 64;
+const SPARE_BUFFER_BYTES_MAX: usize = 1 << 20;
+const NEW_BUFFER_BYTES: usize = 4 << 10;
+/// Further connections with output in one turn begin with an empty buffer.
+const PREPARED_BUFFERS_MAX: usize = 256;
+/// The translation has two for each gRPC client.
+const GRPC_DESCRIPTORS: usize = 2;
+
+/// Index of a connection in the table, also its mio token.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct ConnectionSlot(pub u32);
+
+/// A session number is `generation 28 | slot 22`. So a session is found without a map, and its
+/// number is reused only after 268 million connections in the same slot.
+const SLOT_BITS: u32 = 22;
+const GENERATION_MAX: u32 = (1 << 28) - 1;
+
+fn session_number(slot: ConnectionSlot, generation: u32) -> u64 {
+    u64::from(generation) << SLOT_BITS | u64::from(slot.0)
+}
+
+fn slot_of(session: SessionId) -> ConnectionSlot {
+    ConnectionSlot((session.number() & ((1 << SLOT_BITS) - 1)) as u32)
+}
+
+/// The connections of one reactor.
+#[derive(Default)]
+pub struct ConnectionTable {
+    limits: LimitsConfig,
+    /// What the limit of open files allows, whatever is configured.
+    descriptors_max: usize,
+    /// In a cluster: until when this node may write to clients, by [`engine::clock::since_boot`].
+    lease_end: Option<Duration>,
+    /// `None` if the reactor reads and writes all sockets itself.
+    io_threads: Option<IoThreads>,
+    /// Empty between two calls; kept for its memory.
+    io_reports: Vec<IoReport>,
+    slots: Vec<SlotState>,
+    free: Vec<ConnectionSlot>,
+    count: usize,
+    /// Those of [`LocalClient`](crate::mailbox::local_client::LocalClient)s, which have two descriptors.
+    local_count: usize,
+    grpc_count: usize,
+    /// Connections to an [internal](Endpoint::is_internal) endpoint. They are in no other count.
+    internal_count: usize,
+    /// Connections since the start.
+    opened: u64,
+    /// Have something to read.
+    ready: Vec<ConnectionSlot>,
+    /// Have something to send.
+    dirty: Vec<ConnectionSlot>,
+    /// Their unread bytes are to be offered to the front end again.
+    resumed: Vec<SessionId>,
+    /// Their front ends have asked that another protocol serves them.
+    passed_on: Vec<(SessionId, Protocol)>,
+    /// Are being closed.
+    closing: Vec<SessionId>,
+    spare: Vec<Vec<u8>>,
+    pub(crate) output: OutputBudget,
+    /// Of the connections that have not logged in.
+    pub(crate) places: LoginPlaces,
+    /// Unauthenticated connections that may send a large frame, oldest first. Some are
+    /// authenticated or closed by now.
+    large_frames: VecDeque<SessionId>,
+    /// Output for closed sessions is written here and discarded.
+    discarded: Vec<u8>,
+    /// The connections in each namespace.
+    in_namespaces: LimitedCounts<NamespaceId>,
+    of_users: LimitedCounts<Arc<str>>,
+    /// The time of this turn.
+    pub now: Millis,
+    client_log: ClientLog,
+    /// The bytes of all closed connections.
+    pub closed_bytes: TransferredBytes,
+    /// For the audit log, which takes them in each turn.
+    pub refused_changes: RefusedChanges,
+    pub(crate) dial_rules: DialRules,
+    pub(crate) advertising: AdvertisingRules,
+    /// For the reactor, which takes them in each turn.
+    pub(crate) dial_orders: Vec<DialOrder>,
+    /// Why the last dialled connection was closed.
+    pub(crate) last_loss: Option<(SessionId, String)>,
+    /// Wakes the reactor when a job has ended. Without it, jobs run at once.
+    pub(crate) waker: Option<Arc<mio::Waker>>,
+}
+
+/// Bytes of connections, before encryption.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TransferredBytes {
+    pub received: u64,
+    pub sent: u64,
+}
+
+#[derive(Default)]
+struct SlotState {
+    generation: u32,
+    connection: Option<Connection>,
+    /// The session for which the slot is reserved, while it is dialled.
+    dial: Option<SessionId>,
+}
+
+impl ConnectionTable {
+    pub fn new(limits: LimitsConfig, descriptors_max: usize) -> ConnectionTable {
+        ConnectionTable {
+            limits,
+            descriptors_max,
+            ..ConnectionTable::default()
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The file descriptors of all connections.
+    pub fn descriptors(&self) -> usize {
+        self.count + self.local_count + GRPC_DESCRIPTORS * self.grpc_count
+    }
+
+    pub fn descriptors_max(&self) -> usize {
+        self.descriptors_max
+    }
+
+    /// `limits.connections`, or its default.
+    pub fn connections_max(&self, limits: &LimitsConfig) -> usize {
+        limits.connections.unwrap_or(self.descriptors_max)
+    }
+
+    pub fn local_count(&self) -> usize {
+        self.local_count
+    }
+
+    /// The connection is from within this process, for this user.
+    pub fn set_local_user(&mut self, session: SessionId, user: User) {
+        if let Some(connection) = self.of(session)
+            && connection.local_user.replace(Box::new(user)).is_none()
+        {
+            self.local_count += 1;
+        }
+    }
+
+    /// Puts a local socket in the place of a gRPC client's, which it returns with its TLS.
+    pub fn replace_for_grpc(
+        &mut self,
+        slot: ConnectionSlot,
+        local: TcpStream,
+    ) -> Option<(TcpStream, Option<Box<TlsStream>>)> {
+        let connection = self.slots[slot.0 as usize].connection.as_mut()?;
+        let tls = connection.client_tls();
+        connection.grpc = Some(Box::new(GrpcOrigin { tls }));
+        connection.peer_closed = false;
+        connection.became_writable();
+        self.grpc_count += 1;
+        let socket = std::mem::replace(connection.socket_mut(), local);
+        Some((socket, connection.tls.take()))
+    }
+
+    /// The number of connections since the start.
+    pub fn opened(&self) -> u64 {
+        self.opened
+    }
+
+    pub fn insert(
+        &mut self,
+        peer: Peer,
+        entrance: Entrance,
+        socket: TcpStream,
+    ) -> (ConnectionSlot, SessionId) {
+        let (slot, generation) = self.reserve();
+        let session = peer.protocol.session(session_number(slot, generation));
+        let connection = Connection::new(session, peer, socket);
+        let (from, now) = (peer.remote.ip(), connection.opened_at);
+        self.places.take(slot, entrance, from, now);
+        self.slots[slot.0 as usize].connection = Some(connection);
+        self.count += 1;
+        self.opened += 1;
+        (slot, session)
+    }
+
+    /// Takes a free slot. Returns it with its new generation.
+    fn reserve(&mut self) -> (ConnectionSlot, u32) {
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(SlotState::default());
+            ConnectionSlot((self.slots.len() - 1) as u32)
+        });
+        assert!(
+            slot.0 < 1 << SLOT_BITS,
+            "connections are limited below 2^{SLOT_BITS}"
+        );
+        let slot_state = &mut self.slots[slot.0 as usize];
+        slot_state.generation = (slot_state.generation + 1) & GENERATION_MAX;
+        (slot, slot_state.generation)
+    }
+
+    /// A client that has not logged in waits for the server, so it cannot be stalled.
+    pub(crate) fn pause_login(&mut self, session: SessionId) {
+        if let Some(slot) = self.find(session) {
+            self.places.pause(slot, Instant::now());
+        }
+    }
+
+    pub(crate) fn resume_login(&mut self, session: SessionId) {
+        if let Some(slot) = self.find(session) {
+            self.places.resume(slot, Instant::now());
+        }
+    }
+
+    /// A proxy has named the client of a connection.
+    pub fn set_peer(&mut self, session: SessionId, peer: Peer) {
+        let Some(connection) = self.of(session) else {
+            return;
+        };
+        connection.peer = peer;
+        self.places.set_address(slot_of(session), peer.remote.ip());
+    }
+
+    /// Changes the protocol of a connection that no front end knows yet. Returns its new session.
+    pub fn set_protocol(&mut self, session: SessionId, protocol: Protocol) -> SessionId {
+        let Some(connection) = self.of(session) else {
+            return protocol.session(session.number());
+        };
+        let changed = protocol.session_in(connection.transport.dialect, session.number());
+        (connection.session, connection.peer.protocol) = (changed, protocol);
+        changed
+    }
+
+    /// Sets the transport of a new connection. Returns its new session, which depends on the dialect.
+    pub fn set_transport(&mut self, session: SessionId, transport: ClientTransport) -> SessionId {
+        let Some(connection) = self.of(session) else {
+            return session;
+        };
+        connection.transport = transport;
+        let protocol = connection.peer.protocol;
+        self.set_protocol(session, protocol)
+    }
+
+    /// If unauthenticated peers hold more than `bytes_max` in large frames, returns the oldest of the
+    /// network that holds the most. It must be closed.
+    pub fn take_oldest_large_frame(&mut self, bytes_max: usize) -> Option<ConnectionSlot> {
+        self.forget_ended_large_frames();
+        let frames = || {
+            let sessions = self.large_frames.iter().enumerate();
+            sessions.filter_map(|(at, session)| {
+                let slot = &self.slots[slot_of(*session).0 as usize];
+                let connection = slot.connection.as_ref()?;
+                let from = network(connection.peer.remote.ip());
+                Some((from, connection.unread_len(), at, at))
+            })
+        };
+        if frames().map(|(_, bytes, ..)| bytes).sum::<usize>() <= bytes_max {
+            return None;
+        }
+        let at = displaced(frames())?;
+        let session = self.large_frames.remove(at)?;
+        self.find(session)
+    }
+
+    fn forget_ended_large_frames(&mut self) {
+        let mut expected = std::mem::take(&mut self.large_frames);
+        expected.retain(|session| self.get(*session).is_some_and(|it| !it.authenticated));
+        self.large_frames = expected;
+    }
+
+    pub fn remove(&mut self, slot: ConnectionSlot) -> Option<Connection> {
+        let connection = self.take(slot)?;
+        self.free.push(slot);
+        Some(connection)
+    }
+
+    /// Removes a connection but keeps its slot in use, because its socket is still registered with
+    /// that token. [`ConnectionTable::free`] ends this.
+    pub fn take(&mut self, slot: ConnectionSlot) -> Option<Connection> {
+        self.recall_and_flush(slot);
+        let connection = self.slots.get_mut(slot.0 as usize)?.connection.take()?;
+        if connection.is_internal() {
+            self.internal_count -= 1;
+            return Some(connection);
+        }
+        self.count -= 1;
+        self.local_count -= usize::from(connection.local_user.is_some());
+        self.grpc_count -= usize::from(connection.grpc.is_some());
+        self.closed_bytes.received += connection.received_bytes;
+        self.closed_bytes.sent += connection.sent_bytes;
+        if let Some(namespace) = &connection.namespace {
+            self.in_namespaces.leave(namespace);
+        }
+        if let Some(user) = &connection.user {
+            self.of_users.leave(user);
+        }
+        self.places.ended(slot, Instant::now());
+        Some(connection)
+    }
+
+    /// Frees the slot of a connection that was removed with [`ConnectionTable::take`].
+    pub fn free(&mut self, slot: ConnectionSlot) {
+        self.free.push(slot);
+    }
+
+    /// Removes all connections. Their sessions are over, and their unsent bytes stay unsent.
+    pub fn take_all(&mut self) -> Vec<Connection> {
+        for slot in self.slots() {
+            self.recall(slot);
+        }
+        let connections = self.slots().filter_map(|slot| self.remove(slot)).collect();
+        self.ready.clear();
+        self.dirty.clear();
+        self.resumed.clear();
+        self.closing.clear();
+        connections
+    }
+
+    pub fn at(&mut self, slot: ConnectionSlot) -> Option<&mut Connection> {
+        self.slots.get_mut(slot.0 as usize)?.connection.as_mut()
+    }
+
+    pub fn find(&self, session: SessionId) -> Option<ConnectionSlot> {
+        let slot = slot_of(session);
+        let connection = self.slots.get(slot.0 as usize)?.connection.as_ref()?;
+        (connection.session == session).then_some(slot)
+    }
+
+    fn get(&self, session: SessionId) -> Option<&Connection> {
+        let slot = self.slots.get(slot_of(session).0 as usize)?;
+        slot.connection.as_ref().filter(|it| it.session == session)
+    }
+
+    pub fn of(&mut self, session: SessionId) -> Option<&mut Connection> {
+        let slot = self.find(session)?;
+        self.at(slot)
+    }
+
+    /// How many connections are counted for each user.
+    pub fn counts_of_users(&self) -> impl Iterator<Item = (&Arc<str>, u64)> {
+        self.of_users.iter()
+    }
+
+    /// The sessions that are counted for a user.
+    pub fn of_user(&self, user: &str) -> Vec<SessionId> {
+        let open = self
+            .slots
+            .iter()
+            .filter_map(|slot| slot.connection.as_ref());
+        let own = open.filter(|connection| connection.user.as_deref() == Some(user));
+        own.map(|connection| connection.session).collect()
+    }
+
+    pub fn slots(&self) -> impl Iterator<Item = ConnectionSlot> + use<> {
+        self.slots_from(ConnectionSlot(0))
+    }
+
+    pub fn slots_from(
+        &self,
+        first: ConnectionSlot,
+    ) -> impl Iterator<Item = ConnectionSlot> + use<> {
+        (first.0..self.slots.len() as u32).map(ConnectionSlot)
+    }
+
+    /// Connections with something to read, each once.
+    pub fn take_ready(&mut self) -> Vec<ConnectionSlot> {
+        std::mem::take(&mut self.ready)
+    }
+
+    pub fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
+    /// Adds a connection to those with something to read, if it has.
+    pub fn queue_read(&mut self, slot: ConnectionSlot) {
+        if let Some(connection) = self.slots[slot.0 as usize].connection.as_mut()
+            && connection.readable
+            && !std::mem::replace(&mut connection.queued, true)
+        {
+            self.ready.push(slot);
+        }
+    }
+
+    /// Puts a connection back that [`ConnectionTable::take_ready`] returned.
+    pub fn read_later(&mut self, slot: ConnectionSlot) {
+        self.ready.push(slot);
+    }
+
+    /// Reads from the connection again if it is no longer paused or above a limit.
+    fn continue_reading(&mut self, session: SessionId) {
+        if let Some(slot) = self.find(session)
+            && let Some(connection) = &self.slots[slot.0 as usize].connection
+            && connection.may_read(&self.limits)
+        {
+            self.queue_read(slot);
+        }
+    }
+
+    /// Connections with something to send, each once.
+    fn take_dirty(&mut self) -> Vec<ConnectionSlot> {
+        std::mem::take(&mut self.dirty)
+    }
+
+    pub fn mark_dirty(&mut self, slot: ConnectionSlot) {
+        if let Some(connection) = self.slots[slot.0 as usize].connection.as_mut()
+            && !std::mem::replace(&mut connection.dirty, true)
+        {
+            self.dirty.push(slot);
+        }
+    }
+
+    pub fn has_resumed(&self) -> bool {
+        !self.resumed.is_empty() || !self.passed_on.is_empty()
+    }
+
+    pub fn take_passed_on(&mut self) -> Vec<(SessionId, Protocol)> {
+        std::mem::take(&mut self.passed_on)
+    }
+
+    pub fn take_closing(&mut self) -> Vec<SessionId> {
+        std::mem::take(&mut self.closing)
+    }
+
+    /// Puts a connection back that is not closed yet.
+    pub fn keep_closing(&mut self, session: SessionId) {
+        self.closing.push(session);
+    }
+
+    /// The earliest deadline of the connections that are being closed.
+    pub fn closing_deadline(&mut self) -> Option<Instant> {
+        let pending_close = std::mem::take(&mut self.closing);
+        let limits = pending_close
+            .iter()
+            .filter_map(|session| self.of(*session)?.pending_close);
+        let deadline = limits.map(|pending_close| pending_close.deadline).min();
+        self.closing = pending_close;
+        deadline
+    }
+
+    /// Logs the end of a client's connection.
+    pub fn log_disconnected(&self, connection: &Connection) {
+        if let (Some(client), Some(protocol)) =
+            (&connection.client, Protocol::of(connection.session))
+        {
+            self.client_log
+                .disconnected(self.now, protocol, &connection.peer, client);
+        }
+    }
+
+    /// Takes an empty send buffer back for reuse.
+    fn reclaim(&mut self, slot: ConnectionSlot) {
+        if let Some(buffer) = self.at(slot).and_then(Connection::take_drained) {
+            self.keep_spare(buffer);
+        }
+    }
+
+    fn keep_spare(&mut self, buffer: Vec<u8>) {
+        if is_reusable(&buffer) && self.spare.len() < SPARE_BUFFERS_MAX {
+            self.spare.push(buffer);
+        }
+    }
+}
+
+/// Whether an empty send buffer is worth keeping.
+pub(crate) fn is_reusable(buffer: &Vec<u8>) -> bool {
+    (NEW_BUFFER_BYTES..=SPARE_BUFFER_BYTES_MAX).contains(&buffer.capacity())
+}
+
+impl Connections for ConnectionTable {
+    fn out(&mut self, session: SessionId) -> &mut Vec<u8> {
+        let Some(slot) = self.find(session) else {
+            self.discarded.clear();
+            return &mut self.discarded;
+        };
+        self.mark_dirty(slot);
+        let connection = self.slots[slot.0 as usize]
+            .connection
+            .as_mut()
+            .expect("it was found");
+        // The buffer of an unauthenticated peer grows with its few answers. So do those of a message to a fleet.
+        let is_among_few = self.dirty.len() <= PREPARED_BUFFERS_MAX;
+        if connection.authenticated && !connection.has_buffer() && is_among_few {
+            let spare = self.spare.pop();
+            connection.give_buffer(spare.unwrap_or_else(|| Vec::with_capacity(NEW_BUFFER_BYTES)));
+        }
+        connection.out_mut()
+    }
+
+    fn append_shared(&mut self, session: SessionId, bytes: SharedBytes) {
+        if let Some(slot) = self.find(session) {
+            self.mark_dirty(slot);
+            self.at(slot).expect("it was found").append_shared(bytes);
+        }
+    }
+
+    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
+        self.order_dial(dialler, endpoint)
+    }
+
+    fn pass_on(&mut self, session: SessionId, protocol: Protocol) -> bool {
+        self.passed_on.push((session, protocol));
+        true
+    }
+
+    fn run_job(&mut self, job: Box<dyn FnOnce() + Send>) {
+        let Some(waker) = &self.waker else {
+            return job();
+        };
+        if let Err(error) = crate::reactor::background_job::BackgroundJob::start("job", waker, job)
+        {
+            tracing::error!("a thread for a front end's job cannot be started: {error}");
+        }
+    }
+
+    fn log_info(&mut self, line: &str) {
+        tracing::info!("{line}");
+    }
+
+    fn check_dial(&self, endpoint: &Endpoint) -> Result<(), DialFailure> {
+        self.dial_rules.check_endpoint(endpoint)
+    }
+
+    fn loss_reason(&self, session: SessionId) -> Option<&str> {
+        let (lost, reason) = self.last_loss.as_ref()?;
+        (*lost == session).then_some(reason)
+    }
+
+    fn set_duplex(&mut self, session: SessionId) {
+        if let Some(connection) = self.of(session) {
+            connection.is_duplex = true;
+        }
+        self.continue_reading(session);
+    }
+
+    fn set_authenticated(&mut self, session: SessionId) {
+        let Some(connection) = self.of(session) else {
+            return;
+        };
+        if std::mem::replace(&mut connection.authenticated, true) {
+            // A second login starts a new session at the broker, which has not received
+            // `Command::Hold`.
+            connection.delivery_paused = false;
+        } else {
+            self.places.logged_in(slot_of(session));
+        }
+    }
+
+    fn set_namespace(
+        &mut self,
+        session: SessionId,
+        namespace: NamespaceId,
+        connections_max: u64,
+    ) -> bool {
+        let Some(slot) = self.find(session) else {
+            return true;
+        };
+        let connection = &mut self.slots[slot.0 as usize].connection;
+        let assigned = &mut connection.as_mut().expect("it was found").namespace;
+        if assigned.is_none() && self.in_namespaces.enter(&namespace, connections_max) {
+            *assigned = Some(namespace);
+        }
+        *assigned == Some(namespace)
+    }
+
+    fn set_user(&mut self, session: SessionId, user: &Arc<str>, connections_max: u64) -> bool {
+        let Some(slot) = self.find(session) else {
+            return true;
+        };
+        let connection = &mut self.slots[slot.0 as usize].connection;
+        let assigned = &mut connection.as_mut().expect("it was found").user;
+        if assigned.is_none() && self.of_users.enter(user, connections_max) {
+            *assigned = Some(Arc::clone(user));
+        }
+        assigned.is_some()
+    }
+
+    fn connection_counts(&self, namespace: NamespaceId, user: &Arc<str>) -> [u64; 2] {
+        [
+            self.in_namespaces.count(&namespace),
+            self.of_users.count(user),
+        ]
+    }
+
+    fn set_client(&mut self, session: SessionId, user: &User, client: &str) {
+        let (now, Some(protocol), Some(slot)) =
+            (self.now, Protocol::of(session), self.find(session))
+        else {
+            return;
+        };
+        let slot_state = &mut self.slots[slot.0 as usize];
+        if let Some(connection) = &mut slot_state.connection
+            && connection.client.is_none()
+        {
+            let log = &self.client_log;
+            let known = log.connected(now, protocol, &connection.peer, user, client);
+            connection.client = Some(Box::new(known));
+        }
+    }
+
+    fn set_end_reason(&mut self, session: SessionId, reason: &str) {
+        if let Some(connection) = self.of(session)
+            && let Some(client) = &mut connection.client
+        {
+            client.set_end_reason(reason);
+        }
+    }
+
+    fn change_refused(&mut self, session: SessionId, change: RefusedChange) {
+        // The HTTP APIs report their own requests.
+        let client = self
+            .of(session)
+            .filter(|one| one.client.is_some() && one.local_user.is_none());
+        if let Some(peer) = client.map(|connection| connection.peer) {
+            self.refused_changes.add(session, &peer, change, self.now);
+        }
+    }
+
+    fn tls_identity(&self, session: SessionId) -> TlsIdentity {
+        let connection = self.get(session);
+        connection.map_or(TlsIdentity::Plain, Connection::tls_identity)
+    }
+
+    fn client_certificate(&self, session: SessionId) -> Option<Vec<u8>> {
+        let tls = self.get(session)?.client_tls()?;
+        Some(tls.details.certificate?.to_vec())
+    }
+
+    fn http_credentials(&self, session: SessionId) -> Option<(String, Vec<u8>)> {
+        self.get(session)?.websocket.as_ref()?.credentials.clone()
+    }
+
+    fn listener(&self, session: SessionId) -> ListenerTraits {
+        let traits = |connection: &Connection| ListenerTraits {
+            is_grpc: connection.grpc.is_some(),
+        };
+        self.get(session).map(traits).unwrap_or_default()
+    }
+
+    fn advertised_address(&self, session: SessionId) -> Option<AdvertisedAddress> {
+        let connection = self.get(session);
+        let connection = connection.filter(|it| it.peer.protocol.spec().has_advertised_address)?;
+        if let Some(origin) = &connection.relayed {
+            return origin.advertised.clone();
+        }
+        let tls = connection.client_tls().map(|it| it.details);
+        Some(self.advertising.address_for(&connection.peer, tls.as_ref()))
+    }
+
+    fn local_user(&self, session: SessionId) -> Option<&User> {
+        self.get(session)?.local_user.as_deref()
+    }
+
+    fn expect_frame(&mut self, session: SessionId, bytes: usize) {
+        let Some(connection) = self.of(session) else {
+            return;
+        };
+        let was_expected = connection.expects_large_frame();
+        connection.expect_large_frame(bytes);
+        if !was_expected && connection.expects_large_frame() {
+            if self.large_frames.len() > 2 * self.places.len() {
+                self.forget_ended_large_frames();
+            }
+            self.large_frames.push_back(session);
+        }
+    }
+
+    fn unsent(&self, session: SessionId) -> usize {
+        let connection = self.get(session);
+        connection.map_or(0, Connection::unsent)
+    }
+
+    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
+        Some(&mut self.output)
+    }
+
+    fn close(&mut self, session: SessionId, closing: CloseMode) {
+        let Some(connection) = self.of(session) else {
+            return self.cancel_dial(session);
+        };
+        // A WebSocket client waits for the server's last frame.
+        let closing = match closing {
+            CloseMode::AwaitPeer if connection.websocket.is_some() => CloseMode::AfterFlush,
+            other => other,
+        };
+        let grace = match closing {
+            CloseMode::Now | CloseMode::AfterFlush | CloseMode::AwaitPeer => Duration::ZERO,
+            CloseMode::Grace { limit_ms } => Duration::from_millis(limit_ms).min(GRACE_MAX),
+        };
+        let limit = Instant::now() + grace;
+        match &mut connection.pending_close {
+            // A second call may change the mode but never extends the deadline.
+            Some(pending_close) => {
+                pending_close.closing = closing;
+                pending_close.deadline = pending_close.deadline.min(limit);
+            }
+            None => {
+                connection.pending_close = Some(PendingClose {
+                    closing,
+                    deadline: limit,
+                    peer_closed: false,
+                });
+                self.closing.push(session);
+            }
+        }
+    }
+
+    fn resume(&mut self, session: SessionId) {
+        self.resumed.push(session);
+    }
+
+    fn pause_reading(&mut self, session: SessionId) {
+        if let Some(connection) = self.of(session) {
+            connection.read_paused = true;
+        }
+    }
+
+    fn resume_reading(&mut self, session: SessionId) {
+        if let Some(connection) = self.of(session) {
+            connection.read_paused = false;
+            self.resumed.push(session);
+        }
+    }
+}
+
+impl ConnectionBuffers for ConnectionTable {
+    fn output_budget(&self) -> Option<&OutputBudget> {
+        Some(&self.output)
+    }
+
+    fn measure_unsent(&mut self, session: SessionId) -> Option<usize> {
+        let slot = self.find(session)?;
+        let connection = self.at(slot)?;
+        match connection.is_delegated() {
+            true => self.note_io_change(slot),
+            false => connection.release_sent(),
+        }
+        Some(self.unsent(session))
+    }
+
+    fn offer_output(&mut self, session: SessionId) {
+        if let Some(slot) = self.find(session) {
+            self.presume_writable(slot);
+        }
+    }
+
+    fn describe(&self, session: SessionId) -> Option<ClientDescription> {
+        self.get(session).map(Connection::description)
+    }
+
+    fn warn_of_output(&mut self, line: &str) {
+        tracing::warn!("{line}");
+    }
+
+    fn take_resumed(&mut self) -> Vec<SessionId> {
+        std::mem::take(&mut self.resumed)
+    }
+
+    fn take_unread(&mut self, session: SessionId) -> Vec<u8> {
+        let connection = self.of(session).filter(|it| it.stage.is_open());
+        connection.map_or_else(Vec::new, Connection::take_unread)
+    }
+
+    fn keep_unread(&mut self, session: SessionId, bytes: Vec<u8>, consumed: usize) {
+        let Some(slot) = self.find(session) else {
+            return;
+        };
+        if let Some(connection) = self.slots[slot.0 as usize].connection.as_mut() {
+            connection.keep_unread(bytes, consumed);
+            connection.note_backpressure(&self.limits);
+        }
+        self.continue_reading(session);
+    }
+
+    fn relieve(&mut self, commands: &mut CommandBatch) {
+        self.flush_full_outboxes(commands);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn connect(listener: &mio::net::TcpListener) -> (TcpStream, Peer) {
+        let local = listener.local_addr().unwrap();
+        let stream = TcpStream::from_std(std::net::TcpStream::connect(local).unwrap());
+        let remote = stream.local_addr().unwrap();
+        let protocol = Protocol::Amqp;
+        let peer = Peer {
+            protocol,
+            remote,
+            local,
+        };
+        (stream, peer)
+    }
+
+    #[test]
+    fn closed_sessions_are_skipped() {
+        let any = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+        let listener = mio::net::TcpListener::bind(any).unwrap();
+        let mut table = ConnectionTable::default();
+        let (socket, peer) = connect(&listener);
+        let (slot, first) = table.insert(peer, Entrance::Inside, socket);
+        table.out(first).extend_from_slice(b"abc");
+        assert_eq!((table.unsent(first), table.take_dirty()), (3, vec![slot]));
+        table.remove(slot).unwrap();
+        let (socket, peer) = connect(&listener);
+        let (again, second) = table.insert(peer, Entrance::Inside, socket);
+        assert!(again == slot && first != second && Protocol::of(second) == Some(Protocol::Amqp));
+        table.out(first).extend_from_slice(b"lost");
+        table.close(first, CloseMode::Now);
+        assert_eq!(
+            (table.unsent(first), table.unsent(second), table.count()),
+            (0, 0, 1)
+        );
+        assert!(table.take_closing().is_empty() && table.take_dirty().is_empty());
+    }
+
+    /// Without this, deliveries to a restarted session would ignore a full socket.
+    #[test]
+    fn a_restarted_session_is_paused_again() {
+        let any = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+        let listener = mio::net::TcpListener::bind(any).unwrap();
+        let mut table = ConnectionTable::default();
+        let (socket, peer) = connect(&listener);
+        let (slot, session) = table.insert(peer, Entrance::Inside, socket);
+        table.set_authenticated(session);
+        table.at(slot).unwrap().delivery_paused = true;
+        table.set_authenticated(session);
+        assert!(!table.at(slot).unwrap().delivery_paused);
+    }
+
+    #[test]
+    fn strangers_displace_only_those_of_their_own_network() {
+        let any = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+        let listener = mio::net::TcpListener::bind(any).unwrap();
+        let mut table = ConnectionTable::default();
+        // All come through one proxy.
+        let [_, first, second, known] = [1, 2, 2, 2].map(|host| {
+            let (socket, proxy) = connect(&listener);
+            let (slot, session) = table.insert(proxy, Entrance::Inside, socket);
+            let remote = ([10, 0, 0, host], 50_000).into();
+            table.set_peer(session, Peer { remote, ..proxy });
+            (slot, session)
+        });
+        table.set_authenticated(known.1);
+        assert_eq!(table.places.len(), 3);
+        let displaced = [1, 2, 3].map(|host| table.places.crowding_out([10, 0, 0, host].into()));
+        assert_eq!(displaced, [None, None, Some(first.0)]);
+        table.remove(first.0);
+        table.remove(second.0);
+        assert_eq!(table.places.len(), 1);
+    }
+
+    #[test]
+    fn an_idle_connection_is_small_and_in_no_list() {
+        let any = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+        let listener = mio::net::TcpListener::bind(any).unwrap();
+        let mut table = ConnectionTable::default();
+        let (socket, peer) = connect(&listener);
+        let (slot, session) = table.insert(peer, Entrance::Inside, socket);
+        table.set_authenticated(session);
+        table.out(session).extend_from_slice(b"welcome");
+        table.keep_unread(session, b"request".into(), 7);
+        table.flush(&mut CommandBatch::default());
+        let connection = table.at(slot).unwrap();
+        assert!(!connection.has_buffer() && connection.take_unread().capacity() == 0);
+        assert!(!table.has_ready() && !table.has_new_output() && !table.has_resumed());
+        assert_eq!((table.places.len(), table.closing_deadline()), (0, None));
+        let bytes = size_of::<SlotState>() + size_of::<crate::logs::client_log::KnownClient>();
+        assert!(bytes <= 512, "{bytes}");
+    }
+}

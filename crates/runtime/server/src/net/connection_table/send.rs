@@ -1,0 +1,134 @@
+//! Writes to the sockets. While a socket is full, deliveries to its session are paused. What the sockets do not take
+//! counts for the [bound of all connections](gateway::output_budget).
+
+use std::time::Duration;
+
+use broker::command_batch::{Command, CommandBatch};
+use engine::clock::since_boot;
+use gateway::frontend::{CloseMode, Connections};
+use gateway::output_budget::FREE_OUTPUT_BYTES;
+
+use super::{ConnectionSlot, ConnectionTable};
+use crate::net::connection::SocketFlush;
+
+/// This much is worth a system call. A buffer that grows further would be copied.
+const EARLY_BYTES: usize = 128 << 10;
+
+/// A lower memory limit is meant to block publishers, and must not stop consumers.
+const MEMORY_LIMIT_MIN: u64 = 64 << 20;
+
+impl ConnectionTable {
+    pub fn follow_memory_limit(&mut self, bytes: Option<u64>) {
+        // 0 raises the alarm, and says nothing about the memory.
+        if bytes != Some(0) {
+            let bytes = bytes.map(|bytes| bytes.max(MEMORY_LIMIT_MIN));
+            self.output.follow_memory_limit(bytes);
+        }
+    }
+
+    /// Whether a connection has got bytes to send since the last flush.
+    pub fn has_new_output(&self) -> bool {
+        !self.dirty.is_empty()
+    }
+
+    /// Sends all unsent bytes, as far as the sockets take them.
+    pub fn flush(&mut self, commands: &mut CommandBatch) {
+        for slot in self.take_dirty() {
+            if let Some(connection) = self.at(slot) {
+                connection.dirty = false;
+                self.send(slot, commands);
+            }
+        }
+        self.post_io_orders();
+    }
+
+    /// Sends many unsent bytes early, and pauses deliveries if the socket is full: the
+    /// next round would add more.
+    pub(super) fn flush_full_outboxes(&mut self, commands: &mut CommandBatch) {
+        let limit = self
+            .limits
+            .outbox_bytes
+            .min(match self.output.is_rationing() {
+                true => FREE_OUTPUT_BYTES,
+                false => EARLY_BYTES,
+            });
+        for slot in self.take_dirty() {
+            let Some(connection) = self.at(slot) else {
+                continue;
+            };
+            connection.dirty = false;
+            if connection.unsent() > limit {
+                self.send(slot, commands);
+            } else {
+                self.mark_dirty(slot);
+            }
+        }
+        self.post_io_orders();
+    }
+
+    /// The next flush tries a write, even if the socket was full.
+    pub(super) fn presume_writable(&mut self, slot: ConnectionSlot) {
+        if let Some(connection) = self.slots[slot.0 as usize].connection.as_mut() {
+            connection.became_writable();
+            if let Some(threads) = &mut self.io_threads {
+                connection.order_write(slot, threads);
+            }
+            self.mark_dirty(slot);
+        }
+    }
+
+    /// `None`: no lease is needed.
+    pub fn set_lease_end(&mut self, end: Option<Duration>) {
+        self.lease_end = end;
+        if let Some(threads) = &self.io_threads {
+            threads.set_lease_end(end);
+        }
+    }
+
+    /// Another node may lead by now, so nothing must be written.
+    pub fn has_lost_lease(&self) -> bool {
+        self.lease_end.is_some_and(|end| since_boot() >= end)
+    }
+
+    fn send(&mut self, slot: ConnectionSlot, commands: &mut CommandBatch) {
+        if self.has_lost_lease() {
+            return self.mark_dirty(slot);
+        }
+        let Some(connection) = self.slots[slot.0 as usize].connection.as_mut() else {
+            return;
+        };
+        let session = connection.session;
+        let flushed = match &mut self.io_threads {
+            None => connection.flush(),
+            Some(threads) => connection.flush_or_hand_over(slot, threads, &self.limits),
+        };
+        let unsent = connection.unsent();
+        if flushed == SocketFlush::Broken {
+            self.close(session, CloseMode::Now);
+            return;
+        }
+        self.output.set_unsent(session, unsent);
+        if self.output.is_rationing() {
+            connection.release_sent();
+        }
+        if !connection.delivery_paused && unsent > self.limits.outbox_bytes {
+            connection.delivery_paused = true;
+            commands.push(session, Command::Pause);
+        } else if connection.delivery_paused && unsent <= self.limits.outbox_bytes / 2 {
+            connection.delivery_paused = false;
+            commands.push(session, Command::Resume);
+        }
+        let relieved =
+            connection.backpressured && unsent <= connection.backpressure_bytes(&self.limits);
+        if relieved {
+            // An unauthenticated peer is read from only after the front end has consumed its unread
+            // bytes.
+            connection.backpressured = !connection.authenticated;
+            self.resume(session);
+        }
+        if flushed == SocketFlush::All {
+            self.reclaim(slot);
+        }
+        self.continue_reading(session);
+    }
+}

@@ -1,0 +1,44 @@
+//! RocketMQ's gRPC clients, whose calls another crate translates to remoting.
+//!
+//! ```text
+//! client ⇄ reactor: accept, PROXY header, TLS handshake, relay, preface
+//!        ⇄ translation ⇄ local socket ⇄ reactor: an ordinary RocketMQ connection
+//! ```
+//!
+//! The leader gives the client's socket away, and puts one end of a local pair in its place. So the connection keeps
+//! its slot, its addresses and its limits, and operators see and close it like any other. The translation closes
+//! each of its two sockets when the other one ends.
+
+use std::io;
+use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
+
+use gateway::frontend::Peer;
+
+pub use crate::net::tls::stream::TlsStream;
+use crate::nodes::relay::header::ClientTls;
+
+/// As the first byte at the broker's port, it makes the connection one of the gRPC port, and the server repeats it. A
+/// separate proxy sends it, because name servers list no other port. No frame or handshake begins so.
+pub const GRPC_UPGRADE: u8 = 0xf7;
+
+/// Both sockets are non-blocking.
+pub struct GrpcClient {
+    pub peer: Peer,
+    /// The client's own, or the link from the member that relays it.
+    pub socket: TcpStream,
+    /// The handshake is finished.
+    pub tls: Option<Box<TlsStream>>,
+    /// What the client has sent so far, from the preface on.
+    pub unread: Vec<u8>,
+    /// The front end speaks remoting here.
+    pub frontend: UnixStream,
+}
+
+/// Takes clients, and never blocks. Dropping it ends all of them.
+pub type GrpcTranslation = Box<dyn FnMut(GrpcClient) -> io::Result<()>>;
+
+/// What a connection remembers of the socket that it has given away.
+pub struct GrpcOrigin {
+    pub tls: Option<ClientTls>,
+}

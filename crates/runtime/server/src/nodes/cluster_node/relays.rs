@@ -1,0 +1,108 @@
+//! What a member knows about relays: where its own clients can go, and through which members the leader's have come.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::{BrokerEngine, EngineRole};
+use links::{LinkError, LinkIdentity, Links, RelayLink, RelayOffer};
+use mio::Waker;
+
+use super::ClusterNode;
+use crate::nodes::relay::{Relay, RelayingMember};
+
+pub(crate) struct NodeRelays {
+    pub relay: Relay,
+    /// What the links have reported in this turn.
+    pub offers: Vec<RelayOffer>,
+    pub dialled: Vec<(u64, Result<Box<RelayLink>, LinkError>)>,
+    /// By their numbers.
+    members: BTreeMap<u64, Arc<RelayingMember>>,
+    /// When the links were last read. Silence counts up to then, so a stall of this node is none.
+    pub(super) read_at: Duration,
+}
+
+/// One lead of another member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct RelayTarget {
+    pub leader: u64,
+    term: u64,
+}
+
+/// Who can serve the clients of a node that does not.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum RelayProspect {
+    Leader(RelayTarget),
+    /// Nobody at present, but an election may change that.
+    Election,
+    Nobody,
+}
+
+impl NodeRelays {
+    pub fn new(reactor: Arc<Waker>) -> NodeRelays {
+        NodeRelays {
+            relay: Relay::new(reactor),
+            offers: Vec::new(),
+            dialled: Vec::new(),
+            members: BTreeMap::new(),
+            read_at: Duration::ZERO,
+        }
+    }
+
+    /// For one more client of that member.
+    pub fn member(&mut self, from: &LinkIdentity) -> Arc<RelayingMember> {
+        let (number, name) = (from.number, from.name.clone());
+        let known = self.members.entry(number);
+        Arc::clone(known.or_insert_with(|| Arc::new(RelayingMember { number, name })))
+    }
+
+    pub fn clients_of(&self, member: u64) -> usize {
+        let member = self.members.get(&member);
+        member.map_or(0, |member| Arc::strong_count(member) - 1)
+    }
+}
+
+impl ClusterNode {
+    pub fn links_mut(&mut self) -> Option<&mut Links> {
+        self.links.as_mut()
+    }
+
+    pub fn relay_prospect(&self, engine: &BrokerEngine) -> RelayProspect {
+        let is_member = matches!(engine.role(), EngineRole::Follows | EngineRole::Leads);
+        let replica = engine
+            .replica()
+            .filter(|replica| is_member && replica.may_serve() && !replica.is_witness());
+        let (Some(replica), Some(links)) = (replica, &self.links) else {
+            return RelayProspect::Nobody;
+        };
+        let leader = replica.leader().map(|leader| leader.number);
+        let Some(leader) = leader.filter(|leader| *leader != replica.number()) else {
+            return RelayProspect::Election;
+        };
+        let (now, timeout) = (self.relays.read_at, self.election_timeout);
+        // Answers show that the leader hears this node, too. They come less often than heartbeats.
+        if now >= replica.leader_heard_at() + timeout
+            || now >= links.answered_at(leader.0) + timeout * 3 / 2
+        {
+            return RelayProspect::Election;
+        }
+        match links.is_current(leader.0) {
+            true => RelayProspect::Leader(RelayTarget {
+                leader: leader.0,
+                term: replica.term().0,
+            }),
+            false => RelayProspect::Nobody,
+        }
+    }
+
+    /// A member that has relayed clients to this node, and has not answered for 2T. It has ended them by now,
+    /// but may be unable to say so.
+    pub fn take_silent_relay(&mut self) -> Option<u64> {
+        let (links, relays) = (self.links.as_ref()?, &mut self.relays);
+        let limit = 2 * self.election_timeout;
+        let mut members = relays.members.keys().copied();
+        let silent = members.find(|member| relays.read_at >= links.answered_at(*member) + limit)?;
+        relays.members.remove(&silent);
+        Some(silent)
+    }
+}

@@ -1,0 +1,426 @@
+//! Creates, changes and removes users at start, as the configuration requires.
+//!
+//! Users are part of the topology, one set for all protocols. Users from the configuration and the
+//! default users are marked. A start updates only these, and never users that were created at run
+//! time, unless the configuration contains them. A default user that was changed counts as created
+//! at run time. But while it has its password, it ends with the first configured user.
+
+use std::collections::HashSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use broker::id::NamespaceId;
+use broker::topology::{
+    NamespaceAccess, PermissionSpec, SigningSecret, Topology, TopologyChange, UserOrigin, UserSpec,
+};
+use config::activemq::CONSOLE_TAG;
+use config::networks::Network;
+use config::trust::TrustedNetwork;
+use config::{PasswordConfig, PasswordRule, ServerConfig, UserConfig, password};
+
+use crate::auth::access::{ActivemqAnonymous, Anonymous};
+use crate::error::ServerError;
+use crate::mailbox::{LoopQuery, LoopView};
+
+/// Users that a new server has if the configuration has none. The password is the name, and they are
+/// restricted to loopback. The guides of RabbitMQ and ActiveMQ use them.
+pub(crate) const DEFAULT_USERS: [&str; 2] = ["guest", "admin"];
+const ADMINISTRATOR: &str = "administrator";
+
+/// The default users that must exist. They are created at the first start, and when the last user of
+/// the configuration is removed from it. Those that an operator deleted or changed are left alone.
+fn default_users(topology: &Topology) -> Result<Vec<UserConfig>, ServerError> {
+    let is_configured = |user: &UserSpec| user.origin == UserOrigin::Configuration;
+    let is_default = |user: &UserSpec| {
+        is_configured(user) && user.loopback_only && DEFAULT_USERS.contains(&&*user.name)
+    };
+    let mut users = topology.users();
+    let is_new = match topology.user_count() {
+        0 => !topology.has_had_users(),
+        _ => users.all(|user| is_configured(user) && !is_default(user)),
+    };
+    let exists = |name: &&str| topology.user(name).is_some_and(|user| is_default(user));
+    let wanted = DEFAULT_USERS.into_iter();
+    wanted
+        .filter(|name| is_new || exists(name))
+        .map(|name| default_user(topology, name))
+        .collect()
+}
+
+/// Whether the server created this user, and it still has its default password. Its tags and limits
+/// may have been changed.
+pub fn is_built_in(user: &UserSpec) -> bool {
+    DEFAULT_USERS.contains(&&*user.name)
+        && user.loopback_only
+        && !user.needs_permissions
+        && !password::is_slow(&user.password_hash)
+        && password::verify(user.name.as_bytes(), &user.password_hash)
+}
+
+/// Whether the secret key of this user is a default password.
+pub(crate) fn has_default_secret(user: &UserSpec) -> bool {
+    let secret = user.signing_secret.as_ref();
+    DEFAULT_USERS.contains(&&*user.name) && secret.is_some_and(|it| *it.reveal() == *user.name)
+}
+
+/// The origin of a user after a change at run time. A configured one still ends with its entry.
+pub fn origin_after_change(known: &UserSpec) -> UserOrigin {
+    match is_built_in(known) {
+        true => UserOrigin::Runtime,
+        false => known.origin,
+    }
+}
+
+/// The secret key of a user who gets this password hash. A key that is the old password, or a default
+/// one, ends with the password: who knows that must not get in any more. May compute slow hashes.
+pub fn secret_after_change(known: &UserSpec, password_hash: &str) -> Option<SigningSecret> {
+    let secret = known.signing_secret.as_ref()?;
+    let matches = |hash: &str| password::verify(secret.reveal().as_bytes(), hash);
+    let is_outdated = *password_hash != *known.password_hash
+        && (has_default_secret(known) || matches(&known.password_hash))
+        && !matches(password_hash);
+    (!is_outdated).then(|| secret.clone())
+}
+
+/// Which OpenWire and RocketMQ clients need no credentials. Users that are created at run time do
+/// not change this.
+pub fn anonymous(config: &ServerConfig) -> Anonymous {
+    let is_of_console = |user: &UserConfig| user.tags.iter().any(|tag| tag == CONSOLE_TAG);
+    let has_default_users = config.users.iter().all(is_of_console);
+    let networks = match &config.access.anonymous_networks {
+        Some(networks) => networks.clone(),
+        None if has_default_users => Network::loopback(),
+        None => Vec::new(),
+    };
+    Anonymous {
+        networks,
+        has_default_users,
+        activemq: ActivemqAnonymous::of(&config.access),
+    }
+}
+
+/// Whether the configuration alone lets any client on another machine log in.
+pub(crate) fn admit_others(config: &ServerConfig) -> bool {
+    let networks = config.access.anonymous_networks.iter().flatten();
+    let access = &config.access;
+    let is_released =
+        |name: &String| DEFAULT_USERS.contains(&&**name) && access.remote_users.contains(name);
+    let local: HashSet<&String> = access.loopback_users.iter().collect();
+    let is_remote = |user: &UserConfig| {
+        (!user.loopback_only || is_released(&user.name)) && !local.contains(&user.name)
+    };
+    let has_default_users = config.users.is_empty() && access.default_users;
+    config.users.iter().any(is_remote)
+        // Without trust, this server would start on loopback.
+        || !config.listeners.opened_by_trust.is_empty()
+        || (!access.trust.is_empty() && trust_would_admit(config))
+        || access.activemq_anonymous
+        || config.logins.has_outside_backend()
+        // Routes need no credentials.
+        || config.rocketmq.name_server_only
+        || (has_default_users && access.remote_users.iter().any(is_released))
+        || networks.into_iter().any(|network| !network.is_loopback())
+}
+
+/// Whether the configuration alone lets any client on a trusted machine log in.
+fn trust_would_admit(config: &ServerConfig) -> bool {
+    let trust = config.trust();
+    let is_lifted = |user: &UserConfig| trust.users.contains(&user.name);
+    trust.admits_anybody() || config.users.iter().any(is_lifted)
+}
+
+/// The error for a server that other machines can reach at this address, but not use.
+pub(crate) fn unprotected(config: &ServerConfig, at: IpAddr) -> ServerError {
+    let remedy = || format!("; {}", config.trust().remedy(TrustedNetwork::Private));
+    let remedy = trust_would_admit(config).then(remedy).unwrap_or_default();
+    ServerError::UnprotectedListener { at, remedy }
+}
+
+/// The changes that make the users match the configuration.
+pub fn changes(
+    topology: &Topology,
+    config: &ServerConfig,
+) -> Result<Vec<TopologyChange>, ServerError> {
+    let has_default_users = config.users.is_empty() && config.access.default_users;
+    let wanted = match has_default_users {
+        true => default_users(topology)?,
+        false => config.users.clone(),
+    };
+    let names: HashSet<&str> = wanted.iter().map(|user| &*user.name).collect();
+    let is_replaced = |user: &UserSpec| {
+        user.origin == UserOrigin::Configuration || (!has_default_users && is_built_in(user))
+    };
+    let mut changes: Vec<TopologyChange> = topology
+        .users()
+        .filter(|user| is_replaced(user) && !names.contains(&*user.name))
+        .map(|user| TopologyChange::DeleteUser {
+            name: Arc::clone(&user.name),
+        })
+        .collect();
+    for user in &wanted {
+        let known = topology.user(&user.name).map(|known| &**known);
+        let spec = spec(user, known)?;
+        if known != Some(&spec) {
+            changes.push(TopologyChange::SetUser(spec));
+        }
+    }
+    Ok(changes)
+}
+
+/// The permissions that the configuration lists and the topology lacks. Their virtual hosts must exist. Others that
+/// the users have got at run time stay.
+pub fn permissions(
+    topology: &Topology,
+    config: &ServerConfig,
+) -> Vec<(NamespaceId, TopologyChange)> {
+    let listed = config.users.iter().flat_map(|user| {
+        let permissions = user.permissions.iter().flatten();
+        permissions.map(|permission| (&*user.name, permission))
+    });
+    let missing = listed.filter_map(|(user, listed)| {
+        let namespace = topology.namespace(&listed.vhost)?.id;
+        let spec = PermissionSpec {
+            namespace,
+            configure: listed.configure.as_str().into(),
+            write: listed.write.as_str().into(),
+            read: listed.read.as_str().into(),
+            ..PermissionSpec::new(user)
+        };
+        let access = topology.scope(namespace).access(user);
+        let is_set = matches!(access, NamespaceAccess::Limited(known) if known.spec == spec);
+        (!is_set).then_some((namespace, TopologyChange::SetPermission(spec)))
+    });
+    missing.collect()
+}
+
+/// The rule for new passwords that is in effect.
+pub struct TakePasswordRule;
+
+impl LoopQuery for TakePasswordRule {
+    type Answer = PasswordRule;
+
+    fn answer(self, view: &mut LoopView<'_>) -> PasswordRule {
+        view.event_loop.access.password_rule.clone()
+    }
+}
+
+/// A slow hash would protect nothing, because everybody knows the password, and delay the start.
+fn default_user(topology: &Topology, name: &str) -> Result<UserConfig, ServerError> {
+    let password = name.as_bytes();
+    let known = topology.user(name).map(|known| &*known.password_hash);
+    let is_kept = |hash: &&str| !password::is_slow(hash) && password::verify(password, hash);
+    let hash = match known.filter(is_kept) {
+        Some(hash) => hash.to_owned(),
+        None => password::fast_hash(password)?,
+    };
+    Ok(UserConfig {
+        password: Some(PasswordConfig::Hash(hash)),
+        tags: vec![ADMINISTRATOR.into()],
+        loopback_only: true,
+        ..UserConfig::new(name, name)
+    })
+}
+
+/// Converts a user for the topology. If the password is unchanged, its hash is kept, unless it is of a
+/// version that had only fast ones. Limits are set at run time only.
+fn spec(user: &UserConfig, known: Option<&UserSpec>) -> Result<UserSpec, ServerError> {
+    let known_hash = known.map(|known| &*known.password_hash);
+    let password_hash = match &user.password {
+        None => String::new(),
+        Some(PasswordConfig::Hash(hash)) => hash.clone(),
+        Some(PasswordConfig::Clear(password)) => {
+            let password = password.as_bytes();
+            let is_kept = |hash: &&str| password::is_slow(hash) && password::verify(password, hash);
+            match known_hash.filter(is_kept) {
+                Some(hash) => hash.into(),
+                None => password::hash(password)?,
+            }
+        }
+    };
+    let secret = user.secret_key.as_ref();
+    Ok(UserSpec {
+        signing_secret: secret.map(|secret| SigningSecret::new(&secret.0)),
+        tags: user.tags.iter().map(|tag| tag.as_str().into()).collect(),
+        loopback_only: user.loopback_only,
+        needs_permissions: user.permissions.is_some(),
+        connections_max: known.and_then(|known| known.connections_max),
+        channels_max: known.and_then(|known| known.channels_max),
+        ..UserSpec::configured(&user.name, &password_hash)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use broker::topology::{TopologyFact, TopologyLimits};
+
+    use super::*;
+    use config::SecretKey;
+
+    fn empty() -> Topology {
+        Topology::new(&[], |_| None, TopologyLimits::default())
+    }
+
+    /// Starts with these users and returns the changes.
+    fn start(topology: &mut Topology, configured: &[UserConfig]) -> Vec<String> {
+        let mut told = Vec::new();
+        let config = ServerConfig {
+            users: configured.to_vec(),
+            ..ServerConfig::default()
+        };
+        for change in changes(topology, &config).unwrap() {
+            let fact = match change {
+                TopologyChange::SetUser(spec) => {
+                    told.push(format!("+{}", spec.name));
+                    TopologyFact::UserSet(spec)
+                }
+                TopologyChange::DeleteUser { name } => {
+                    told.push(format!("-{name}"));
+                    TopologyFact::UserRemoved { name }
+                }
+                other => panic!("{other:?} is not about a user"),
+            };
+            topology.apply(&fact);
+        }
+        told
+    }
+
+    #[test]
+    fn a_server_with_a_backend_needs_no_user_and_has_no_anonymous_one() {
+        let text = "logins.http.url = 'http://127.0.0.1:1'";
+        let config = ServerConfig::parse("troika.toml".as_ref(), text, [], []).unwrap();
+        assert!(admit_others(&config) && anonymous(&config).networks.is_empty());
+        let mut topology = empty();
+        start(&mut topology, &[]);
+        let changes = changes(&topology, &config).unwrap();
+        let is_deletion = |change| matches!(change, &TopologyChange::DeleteUser { .. });
+        assert_eq!(Vec::from_iter(changes.iter().map(is_deletion)), [true; 2]);
+    }
+
+    #[test]
+    fn the_default_users_exist_until_one_is_configured() {
+        let mut topology = empty();
+        assert_eq!(start(&mut topology, &[]), ["+guest", "+admin"]);
+        assert_eq!(start(&mut topology, &[]), [""; 0]);
+        let ann = [UserConfig::new("ann", "one")];
+        assert_eq!(start(&mut topology, &ann), ["-admin", "-guest", "+ann"]);
+        assert_eq!(start(&mut topology, &[]), ["-ann", "+guest", "+admin"]);
+        // A configured user may have the name of a default one, without its restrictions.
+        let client = [UserConfig::new("guest", "sesame")];
+        assert_eq!(start(&mut topology, &client), ["-admin", "+guest"]);
+        assert!(!topology.user("guest").unwrap().loopback_only);
+    }
+
+    #[test]
+    fn a_user_is_changed_when_it_differs() {
+        let mut topology = empty();
+        let one = UserConfig::new("ann", "one");
+        start(&mut topology, std::slice::from_ref(&one));
+        let signing = UserConfig {
+            secret_key: Some(SecretKey("signing".into())),
+            ..one.clone()
+        };
+        let tagged = UserConfig {
+            tags: vec!["x".into()],
+            ..one.clone()
+        };
+        for (user, changed) in [
+            (one.clone(), &[][..]),
+            (UserConfig::new("ann", "two"), &["+ann"]),
+            (tagged, &["+ann"]),
+            (signing.clone(), &["+ann"]),
+            (signing, &[]),
+            (one, &["+ann"]),
+        ] {
+            let users = [user];
+            assert_eq!(start(&mut topology, &users), changed, "{users:?}");
+        }
+        assert_eq!(topology.user("ann").unwrap().signing_secret, None);
+    }
+
+    #[test]
+    fn a_user_made_at_run_time_stays() {
+        let mut topology = empty();
+        start(&mut topology, &[]);
+        topology.apply(&TopologyFact::UserSet(UserSpec {
+            origin: UserOrigin::Runtime,
+            ..UserSpec::configured("ops", "hash")
+        }));
+        assert_eq!(start(&mut topology, &[]), [""; 0]);
+        let ann = [UserConfig::new("ann", "one")];
+        assert_eq!(start(&mut topology, &ann), ["-admin", "-guest", "+ann"]);
+        assert_eq!(start(&mut topology, &[]), ["-ann"]);
+        assert!(topology.user("ops").is_some());
+    }
+
+    #[test]
+    fn a_default_user_that_an_operator_changed_or_deleted_is_left_alone() {
+        let mut topology = empty();
+        start(&mut topology, &[]);
+        let name = Arc::from("admin");
+        topology.apply(&TopologyFact::UserRemoved { name });
+        assert_eq!(start(&mut topology, &[]), [""; 0]);
+        topology.apply(&TopologyFact::UserSet(UserSpec {
+            origin: UserOrigin::Runtime,
+            ..UserSpec::configured("guest", "another hash")
+        }));
+        assert_eq!(start(&mut topology, &[]), [""; 0]);
+        let name = Arc::from("guest");
+        topology.apply(&TopologyFact::UserRemoved { name });
+        assert_eq!(
+            start(&mut topology, &[]),
+            [""; 0],
+            "even if no user is left"
+        );
+    }
+
+    #[test]
+    fn new_tags_do_not_keep_a_default_password() {
+        let mut topology = empty();
+        start(&mut topology, &[]);
+        topology.apply(&TopologyFact::UserSet(UserSpec {
+            origin: UserOrigin::Runtime,
+            tags: vec!["monitoring".into()],
+            ..UserSpec::clone(topology.user("admin").unwrap())
+        }));
+        assert_eq!(start(&mut topology, &[]), [""; 0]);
+        let ann = [UserConfig::new("ann", "one")];
+        assert_eq!(start(&mut topology, &ann), ["-admin", "-guest", "+ann"]);
+    }
+
+    #[test]
+    fn a_secret_key_that_is_the_password_ends_with_it() {
+        let hash = |password: &str| password::fast_hash(password.as_bytes()).unwrap();
+        for (name, secret, new_hash, is_kept) in [
+            ("ann", "old", hash("new"), false),
+            ("ann", "old", String::new(), false),
+            ("ann", "old", hash("old"), true),
+            ("ann", "own", hash("new"), true),
+            ("ann", "ann", hash("new"), true),
+            ("admin", "admin", hash("new"), false),
+        ] {
+            let known = UserSpec {
+                signing_secret: Some(SigningSecret::new(secret)),
+                ..UserSpec::configured(name, &hash("old"))
+            };
+            let after = secret_after_change(&known, &new_hash);
+            assert_eq!(after.is_some(), is_kept, "{name} {secret}");
+        }
+    }
+
+    #[test]
+    fn credentials_are_needed_as_soon_as_there_is_a_user() {
+        let networks = |text: &str| {
+            let path = std::path::Path::new("troika.toml");
+            let config = ServerConfig::parse(path, text, [], []).unwrap();
+            let networks = anonymous(&config).networks;
+            networks.iter().map(Network::to_string).collect::<Vec<_>>()
+        };
+        let user = "[[users]]\nname = \"ann\"\npassword = \"one\"\n";
+        let access = "[access]\nanonymous_networks = [\"10.0.0.0/8\"]\n";
+        assert_eq!(networks(""), ["127.0.0.0/8", "::1/128"]);
+        assert_eq!(networks(user), [""; 0]);
+        assert_eq!(networks(access), ["10.0.0.0/8"]);
+        assert_eq!(networks(&format!("{access}{user}")), ["10.0.0.0/8"]);
+        assert_eq!(networks("access.anonymous_networks = []"), [""; 0]);
+    }
+}

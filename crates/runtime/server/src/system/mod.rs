@@ -1,0 +1,9 @@
+//! What the machine provides, and what the server does when memory, disk or descriptors are short.
+
+pub mod alarm;
+pub(crate) mod descriptors;
+pub(crate) mod disk_shortage;
+pub(crate) mod entropy;
+pub mod fair_queue;
+pub mod time_zone;
+pub mod usage;
