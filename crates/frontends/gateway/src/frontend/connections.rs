@@ -1,0 +1,148 @@
+//! What a front end may do with its connections, whose sockets belong to the server.
+
+use std::sync::Arc;
+
+use broker::id::{NamespaceId, SessionId};
+use broker::shared_bytes::SharedBytes;
+
+use super::{AdvertisedAddress, ListenerTraits, Protocol, TlsIdentity};
+use crate::access::User;
+use crate::dial::{DialFailure, Dialler, Endpoint};
+use crate::output_budget::OutputBudget;
+use crate::refused_change::RefusedChange;
+
+/// Buffer limit of an unauthenticated connection: unread plus unsent bytes. Every frame that
+/// authentication needs is smaller, unless it has a token: see
+/// [`Access::token_bytes_max`](crate::access::Access::token_bytes_max).
+pub const UNAUTHENTICATED_BYTES_MAX: usize = 8 * 1024;
+/// A front end stops answering an unauthenticated peer while more than this is unsent. This limit,
+/// one more answer and the unread input together stay below [`UNAUTHENTICATED_BYTES_MAX`].
+pub const UNAUTHENTICATED_UNSENT_BYTES_MAX: usize = 1024;
+
+/// End reason of a connection that the client closed.
+pub const CLOSED_BY_CLIENT: &str = "closed by the client";
+
+/// The connections as a front end sees them. Calls for a closed session do nothing.
+pub trait Connections {
+    /// The buffer of bytes to send; append to it.
+    fn out(&mut self, session: SessionId) -> &mut Vec<u8>;
+    /// Appends to them, if possible without a copy. Whatever is before must not be changed any more.
+    fn append_shared(&mut self, session: SessionId, bytes: SharedBytes) {
+        self.out(session).extend_from_slice(&bytes);
+    }
+    /// Begins to connect. The front end gets `opened` or `dial_failed` later: see [`crate::dial`].
+    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId;
+    /// Runs work that would stall the event loop. A server does that on a thread, and calls
+    /// [`finish`](super::Frontend::finish) afterwards. If it has no thread, it drops the job.
+    fn run_job(&mut self, job: Box<dyn FnOnce() + Send>) {
+        job();
+    }
+    /// Writes a line to the operator's log that is no warning.
+    fn log_info(&mut self, _line: &str) {}
+    /// Fails if the settings forbid the endpoint, whatever its name resolves to.
+    fn check_dial(&self, _endpoint: &Endpoint) -> Result<(), DialFailure> {
+        Ok(())
+    }
+    /// Why the server has ended a dialled connection: TLS has failed, or new settings forbid it. Known
+    /// only during `closed`.
+    fn loss_reason(&self, _session: SessionId) -> Option<&str> {
+        None
+    }
+    /// Keeps reading an authenticated connection while much is unsent, so that two brokers that
+    /// both send cannot block each other. Dialled connections need no call.
+    fn set_duplex(&mut self, _session: SessionId) {}
+    /// Passes a connection to the front end of another protocol, which gets all its bytes. The caller must have
+    /// consumed and sent nothing, and gets `closed`. `false`: these connections cannot change their protocol.
+    fn pass_on(&mut self, _session: SessionId, _protocol: Protocol) -> bool {
+        false
+    }
+    /// Marks the peer as authenticated. Before, the connection is read in small portions, and only
+    /// while nothing is unsent: see [`UNAUTHENTICATED_BYTES_MAX`]. Connections without a socket
+    /// ignore this. Called again when the session restarts after
+    /// [`Command::End`](broker::command_batch::Command::End).
+    fn set_authenticated(&mut self, _session: SessionId) {}
+    /// Assigns a connection to a namespace, unless that has `connections_max` others. Returns whether
+    /// it is assigned. Connections without a socket are not counted.
+    fn set_namespace(
+        &mut self,
+        _session: SessionId,
+        _namespace: NamespaceId,
+        _connections_max: u64,
+    ) -> bool {
+        true
+    }
+    /// Counts a connection for the id of a user, unless that has `connections_max` others. Returns whether it
+    /// is counted. Later users of the same connection are not counted.
+    fn set_user(&mut self, _session: SessionId, _user: &Arc<str>, _connections_max: u64) -> bool {
+        true
+    }
+    /// How many connections are assigned to a namespace, and how many are counted for a user.
+    fn connection_counts(&self, _namespace: NamespaceId, _user: &Arc<str>) -> [u64; 2] {
+        [0, 0]
+    }
+    /// Sets the user and the client's own name for the operator's log. Called once.
+    fn set_client(&mut self, _session: SessionId, _user: &User, _client: &str) {}
+    /// Sets why the connection ends, for the operator's log. The first reason counts.
+    fn set_end_reason(&mut self, _session: SessionId, _reason: &str) {}
+    /// Reports a change that the front end has refused, for the audit log.
+    fn change_refused(&mut self, _session: SessionId, _change: RefusedChange) {}
+    /// Who the client is according to its TLS certificate.
+    fn tls_identity(&self, _session: SessionId) -> TlsIdentity {
+        TlsIdentity::Plain
+    }
+    /// The client's verified certificate, in DER. A follower passes on none above 8 KB.
+    fn client_certificate(&self, _session: SessionId) -> Option<Vec<u8>> {
+        None
+    }
+    /// The name and password in the HTTP request that has opened a WebSocket.
+    fn http_credentials(&self, _session: SessionId) -> Option<(String, Vec<u8>)> {
+        None
+    }
+    /// What the connection has from its listener.
+    fn listener(&self, _session: SessionId) -> ListenerTraits {
+        ListenerTraits::default()
+    }
+    /// See [`Context::advertised_address`](super::Context::advertised_address).
+    fn advertised_address(&self, _session: SessionId) -> Option<AdvertisedAddress> {
+        None
+    }
+    /// The user for whom the server has opened this connection to itself. The server has checked
+    /// the credentials, so the login needs none. Always `None` for a connection from the network.
+    fn local_user(&self, _session: SessionId) -> Option<&User> {
+        None
+    }
+    /// Lets an unauthenticated connection buffer one frame of this size, which carries the
+    /// credentials.
+    fn expect_frame(&mut self, _session: SessionId, _bytes: usize) {}
+    /// Number of unsent bytes.
+    fn unsent(&self, session: SessionId) -> usize;
+    /// `None` if the output of all connections has no bound.
+    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
+        None
+    }
+    /// Closes the connection. The front end always gets `closed` afterwards.
+    fn close(&mut self, session: SessionId, closing: CloseMode);
+    /// Offers the bytes again that `received` left over while it waited for an answer.
+    fn resume(&mut self, session: SessionId);
+    /// Stops reading the socket until [`Connections::resume_reading`], so that TCP backpressure
+    /// stops the peer. Bytes already read are still offered.
+    fn pause_reading(&mut self, session: SessionId);
+    /// Ends [`Connections::pause_reading`] and does what [`Connections::resume`] does.
+    fn resume_reading(&mut self, session: SessionId);
+}
+
+/// How the server closes a connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CloseMode {
+    Now,
+    /// Close after sending everything. Further input is discarded.
+    AfterFlush,
+    /// The peer got the answer to its close message and closes first: some clients report a broken
+    /// connection otherwise. Further input is discarded.
+    AwaitPeer,
+    /// Close after sending everything, when the peer has closed its side or the limit expires. The
+    /// front end gets further input and discards it.
+    Grace {
+        limit_ms: u64,
+    },
+}

@@ -1,0 +1,214 @@
+//! What the event loop lends to a front end for one call.
+
+use broker::command_batch::{Command, DeliveryOutcome, Positions};
+use broker::counters::{QueueReport, QueueSizes};
+use broker::event::{Delivery, Records};
+use broker::id::{ConsumerId, MessageRef, Millis, QueueId, ReactorId, SessionId, Token};
+use broker::record::Record;
+use broker::topology::{Namespace, Topology, TopologyChange, TopologyScope};
+
+use super::{AdvertisedAddress, Connections, Peer, ReplacedConnection};
+use crate::access::{Access, Credentials, Denied, User};
+use crate::expiry::Expiries;
+use crate::guard::{Decisions, Exception, GuardedCommands};
+
+/// What a front end may use during a call.
+pub struct Context<'a> {
+    /// The broker's time, which never goes back.
+    pub now: Millis,
+    /// How far it is ahead of the system's clock. Add this to a point in time that a client names.
+    pub ahead_ms: u64,
+    /// For routing; immutable, as of the last applied change.
+    pub topology: &'a Topology,
+    /// Finds queues, addresses and groups by name, in the namespace of the connection.
+    pub names: TopologyScope<'a>,
+    /// Collects commands and messages. Submitted when the batch ends.
+    pub commands: GuardedCommands<'a>,
+    /// Stored records. Records named by an event are readable while the event is handled.
+    pub records: &'a dyn Records,
+    /// The counts of a queue, without the commands of this batch.
+    pub queue_report: &'a dyn Fn(QueueId) -> Option<QueueReport>,
+    pub queue_sizes: &'a dyn Fn(QueueId) -> Option<QueueSizes>,
+    /// Whether this user may schedule another message.
+    pub has_room_for_job: &'a dyn Fn(&str) -> bool,
+    pub connections: &'a mut dyn Connections,
+    pub access: &'a dyn Access,
+    pub decisions: &'a Decisions,
+    /// 64 random bits.
+    pub entropy: &'a mut dyn FnMut() -> u64,
+    /// Consumer ids are unique per process, across all front ends.
+    pub next_consumer: &'a mut u64,
+    pub(crate) expiries: &'a mut Expiries,
+}
+
+impl<'a> Context<'a> {
+    /// Whether [`received`](super::Frontend::received) must stop before the next frame, because routing has taken
+    /// long. The rest is offered again in the next turn, and the socket is not read until then.
+    #[inline]
+    pub fn is_turn_over(&self) -> bool {
+        self.topology.exhaustions().filter_steps().is_turn_over()
+    }
+
+    /// Sets how much output the front end keeps for a connection, outside [`Connections::out`]. It counts for the
+    /// [bound of all connections](crate::output_budget).
+    #[inline]
+    pub fn set_held_output(&mut self, session: SessionId, bytes: usize) {
+        if let Some(budget) = self.connections.output_budget_mut() {
+            budget.set_held(session, bytes);
+        }
+    }
+
+    /// Whether the [bound of all connections](crate::output_budget) allows an answer with messages of this size. If
+    /// not, the front end or its client must try again later. Deliveries need no call: the broker holds them back.
+    #[inline]
+    pub fn may_send(&mut self, session: SessionId, bytes: impl FnOnce() -> usize) -> bool {
+        let unsent = self.connections.unsent(session);
+        let budget = self.connections.output_budget_mut();
+        budget.is_none_or(|it| it.has_plenty() || it.admits((session, unsent), bytes(), self.now))
+    }
+
+    pub fn new_consumer(&mut self) -> ConsumerId {
+        *self.next_consumer += 1;
+        ConsumerId::new(ReactorId::SINGLE, *self.next_consumer)
+    }
+
+    /// A stored record; `None` if it was removed or written by a newer version.
+    pub fn record(&self, message: MessageRef) -> Option<Record<'a>> {
+        Record::decode(self.records.record(message)?).ok()
+    }
+
+    /// The record of a message as it is in one of its queues: see [`broker::record_parts`].
+    #[inline]
+    pub fn record_in(&self, message: MessageRef, queue: QueueId) -> Option<Record<'a>> {
+        Record::decode_in(self.records.record(message)?, queue).ok()
+    }
+
+    /// The choice of the node that the client has dialled, or else the address that it has reached.
+    pub fn advertised_address(&self, session: SessionId, peer: &Peer) -> AdvertisedAddress {
+        let chosen = self.connections.advertised_address(session);
+        chosen.unwrap_or_else(|| AdvertisedAddress {
+            host: peer.reached_ip().to_string().into(),
+            port: peer.local.port(),
+        })
+    }
+
+    /// The record of a delivered message alone, also if it is one of a [packed](broker::streams) record.
+    #[inline]
+    pub fn delivered(&self, delivery: &Delivery) -> Option<Record<'a>> {
+        let bytes = self.records.record(delivery.message)?;
+        Record::decode_at(bytes, (delivery.queue, delivery.packed_at), self.records).ok()
+    }
+
+    /// Assigns a connection to its user, and to the namespace in which the user works. Must follow
+    /// [`Context::must_wait_to_enter`].
+    pub fn enter_namespace(
+        &mut self,
+        session: SessionId,
+        user: &User,
+        namespace: &Namespace,
+    ) -> Result<(), EntryRefusal> {
+        self.enter_in_place_of(ReplacedConnection::None, session, user, namespace)
+    }
+
+    /// The same for a connection that ends another one. It adds nothing to the limits in which that one counts.
+    pub fn enter_in_place_of(
+        &mut self,
+        replaced: ReplacedConnection,
+        session: SessionId,
+        user: &User,
+        namespace: &Namespace,
+    ) -> Result<(), EntryRefusal> {
+        if !self.admits(session, user, namespace) {
+            return Err(EntryRefusal::NoPermission);
+        }
+        let max = namespace.spec.connections_max;
+        let max = max.filter(|_| replaced == ReplacedConnection::None);
+        let max = max.unwrap_or(u64::MAX);
+        if !self.connections.set_namespace(session, namespace.id, max) {
+            return Err(EntryRefusal::NamespaceLimit(max));
+        }
+        let known = self.topology.user(user.id());
+        let max = known.and_then(|known| known.connections_max);
+        let max = max.filter(|_| replaced != ReplacedConnection::OfSameUser);
+        let max = max.unwrap_or(u64::MAX);
+        if !self.connections.set_user(session, user.id(), max) {
+            return Err(EntryRefusal::UserLimit(max));
+        }
+        self.expiries.enter(session, user);
+        Ok(())
+    }
+
+    /// Whether a login with a certificate for this name is worth a try.
+    pub fn may_know_user(&self, name: &str) -> bool {
+        self.topology.user(name).is_some() || self.access.has_outside_users()
+    }
+
+    /// The login of a connection that the server has opened to itself; `None` for one from the network.
+    pub fn local_login(&self, session: SessionId, peer: &Peer) -> Option<Result<User, Denied>> {
+        let user = self.connections.local_user(session)?;
+        let verified = Credentials::Verified { name: user.name() };
+        Some(match user.backend() {
+            Some(_) => Ok(user.clone()),
+            None => self.access.authenticate(peer, verified),
+        })
+    }
+
+    /// The limit that a connection would reach if it might enter a namespace.
+    pub fn reached_limit(&self, user: &User, namespace: &Namespace) -> Option<EntryRefusal> {
+        let counts = self.connections.connection_counts(namespace.id, user.id());
+        let [in_namespace, of_user] = counts;
+        let known = self.topology.user(user.id());
+        let namespace_max = namespace.spec.connections_max;
+        let namespace_max = namespace_max.filter(|max| in_namespace >= *max);
+        let user_max = known.and_then(|known| known.connections_max);
+        let user_max = user_max.filter(|max| of_user >= *max);
+        let namespace_limit = namespace_max.map(EntryRefusal::NamespaceLimit);
+        namespace_limit.or(user_max.map(EntryRefusal::UserLimit))
+    }
+
+    /// The same with the namespace of the front end.
+    pub fn enter_own_namespace(
+        &mut self,
+        session: SessionId,
+        user: &User,
+    ) -> Result<(), EntryRefusal> {
+        let namespace = self.topology.namespace_by_id(self.names.namespace());
+        namespace.map_or(Ok(()), |namespace| {
+            self.enter_namespace(session, user, namespace)
+        })
+    }
+
+    /// A command that changes the topology in the namespace of the connection.
+    pub fn change(&self, change: TopologyChange) -> impl FnOnce(Token) -> Command + use<> {
+        let namespace = self.names.namespace();
+        move |token| Command::change(token, namespace, change)
+    }
+
+    /// Settles deliveries that a session holds.
+    pub fn settle(
+        &mut self,
+        session: SessionId,
+        queue: QueueId,
+        positions: Positions,
+        outcome: DeliveryOutcome,
+    ) {
+        let settle = Command::Settle {
+            queue,
+            positions,
+            outcome,
+        };
+        self.commands
+            .push(session, Exception::HeldDelivery.permit(settle));
+    }
+}
+
+/// Why a connection may not enter a namespace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum EntryRefusal {
+    /// The user has no permission there.
+    NoPermission,
+    /// The namespace has this many connections, and may not have more.
+    NamespaceLimit(u64),
+    /// The user has this many connections, and may not have more.
+    UserLimit(u64),
+}
