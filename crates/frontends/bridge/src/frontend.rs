@@ -6,6 +6,7 @@ use broker::topology::TopologyFact;
 use gateway::bridges::{
     LinkId, LinkKind, LinkOrder, LinkState, LinkStatus, OrderOutcome, PeerTest,
 };
+use gateway::clock::Clocks;
 use gateway::dial::DialFailure;
 use gateway::frontend::{Alarms, Context, Frontend, Peer};
 use gateway::operated::{OperatedBridges, OperatedFrontend};
@@ -107,7 +108,7 @@ impl Frontend for BridgeFrontend {
         self.links.tick(cx.now);
     }
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         match self.phase {
             FrontendPhase::New => Some(Millis(0)),
             FrontendPhase::Running => {

@@ -71,6 +71,7 @@ use broker::topology::TopologyFact;
 use declarations::rabbitmq::federation;
 use declarations::rabbitmq::parameter::CLUSTER_NAME;
 use gateway::access::{Denied, User};
+use gateway::clock::Clocks;
 use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
 use jms::SharedJms;
@@ -401,7 +402,7 @@ impl Frontend for AmqpFrontend {
         }
     }
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         self.timers.first().map(|(at, _)| *at)
     }
 

@@ -45,6 +45,7 @@ use broker::id::{Millis, QueueId, SessionId};
 use broker::map::IdMap;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
+use gateway::clock::Clocks;
 use gateway::expiry::EXPIRED;
 use gateway::frontend::{Alarms, Context, Frontend, Peer};
 use jms::SharedJms;
@@ -244,7 +245,7 @@ impl Frontend for Amqp10Frontend {
         }
     }
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         let idle = self.timers.first().map(|(at, _)| *at);
         idle.into_iter()
             .chain(self.shared.space_timers.deadline())

@@ -54,6 +54,7 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use broker::map::IdMap;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
+use gateway::clock::Clocks;
 use gateway::expiry::EXPIRED;
 use gateway::frontend::{Alarms, Context, Frontend, Peer};
 use jms::SharedJms;
@@ -286,7 +287,7 @@ impl Frontend for MqttFrontend {
         MqttScope { cx, shared }.publish_due_wills();
     }
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         let shared = &self.shared;
         match shared.unreviewed.is_empty() {
             true => shared.timers.deadline(shared.wills.next_due()),

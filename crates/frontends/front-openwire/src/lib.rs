@@ -68,6 +68,7 @@ use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User};
+use gateway::clock::Clocks;
 use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
@@ -346,7 +347,7 @@ impl Frontend for OpenwireFrontend {
         }
     }
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         let timer = self.timers.first().map(|(at, _)| *at);
         let others = [self.jms.state().deadline(), self.shared.networks.deadline()];
         others.into_iter().flatten().chain(timer).min()

@@ -50,6 +50,7 @@ use broker::id::{Millis, SessionId, Token};
 use broker::map::IdMap;
 use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::TopologyFact;
+use gateway::clock::Clocks;
 use gateway::dial::DialFailure;
 use gateway::frontend::{Alarms, Context, DiskUsage, Frontend, Peer, Protocol};
 use gateway::guard::SessionCommand;
@@ -379,7 +380,7 @@ impl Frontend for RocketmqFrontend {
         self.shared.save_soft_state(cx);
     }
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         let is_quiet = self.connections.is_empty() && self.shared.is_quiet();
         let sweep = (!is_quiet).then_some(self.next_sweep);
         let assignments = self.shared.registry.routes.deadline();

@@ -52,6 +52,7 @@ use broker::id::{Millis, QueueId, SessionId};
 use broker::map::IdMap;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
+use gateway::clock::Clocks;
 use gateway::frontend::{Alarms, Context, Frontend, Peer, ProcessMemory};
 
 use connection::StreamConnection;
@@ -224,7 +225,7 @@ impl Frontend for StreamFrontend {
         }
     }
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         let shared = &self.shared;
         match shared.unpacking.is_used_up()
             || shared.lookups.is_used_up()

@@ -41,6 +41,7 @@ use broker::timeline::{ClientDescription, TimelineRecorder};
 use broker::topology::Topology;
 
 use crate::access::{Access, RightsDecision, RightsQuestion};
+use crate::clock::Clocks;
 use crate::dial::DialFailure;
 use crate::expiry::Expiries;
 use crate::flow_watch::FlowWatch;
@@ -177,6 +178,7 @@ pub struct EventLoop<E, C, A> {
     pub flow_watch: FlowWatch,
     pub frontends: Frontends,
     pub access: A,
+    clocks: Clocks,
     alarms: Alarms,
     decisions: Decisions,
     shares: InputShares,
@@ -210,6 +212,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             flow_watch: FlowWatch::default(),
             frontends,
             access,
+            clocks: Clocks::default(),
             alarms: Alarms::NONE,
             decisions: Decisions::default(),
             shares: InputShares::default(),
@@ -259,11 +262,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             self.expiries.deadline(self.ahead_ms),
             self.decisions.deadline(),
             interrupted,
-            output,
+            output.map(|at| self.clocks.to_broker(at)),
         ];
         own.into_iter()
             .flatten()
-            .chain(self.frontends.deadline())
+            .chain(self.frontends.deadline(self.clocks))
             .min()
     }
 
@@ -271,9 +274,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// it counts for none of their time limits. Must be called before the turn begins.
     pub fn time_skipped(&mut self, ms: u64) {
         self.engine.time_skipped(ms);
-        if let Some(budget) = self.connections.output_budget_mut() {
-            budget.time_skipped(ms);
-        }
+        self.clocks.skip(ms);
         self.for_each_frontend(|frontend, cx| frontend.time_skipped(ms, cx));
     }
 
@@ -296,7 +297,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             self.for_each_frontend(|frontend, cx| frontend.alarms_changed(alarms, cx));
         }
         self.for_each_frontend(|frontend, cx| {
-            if frontend.deadline().is_some_and(|at| at <= cx.now) {
+            if frontend.deadline(cx.clocks).is_some_and(|at| at <= cx.now) {
                 frontend.tick(cx);
             }
         });
@@ -621,6 +622,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         let mut cx = Context {
             now: self.now,
             ahead_ms: self.ahead_ms,
+            clocks: self.clocks,
             topology,
             names: topology.scope(NamespaceId::DEFAULT),
             commands: GuardedCommands::new(&mut self.commands),

@@ -15,6 +15,7 @@ use broker::id::{Millis, SessionId, Token};
 use broker::topology::TopologyFact;
 
 use crate::access::{Denied, User};
+use crate::clock::Clocks;
 use crate::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use crate::expiry::EXPIRED;
 use crate::operated::OperatedFrontend;
@@ -199,7 +200,8 @@ pub trait Frontend: OperatedFrontend {
     /// Called at [`Frontend::deadline`], or earlier.
     fn tick(&mut self, cx: &mut Context<'_>);
 
-    fn deadline(&self) -> Option<Millis>;
+    /// When the next [`Frontend::tick`] is due. `clocks` converts a time-out to the broker's time.
+    fn deadline(&self, clocks: Clocks) -> Option<Millis>;
 
     /// The time has skipped ahead by `ms`. That must not close a connection or end what a client holds.
     fn time_skipped(&mut self, _ms: u64, _cx: &mut Context<'_>) {}

@@ -5,6 +5,7 @@ use std::cell::Cell;
 use broker::counters::ClientCounters;
 use broker::id::{Millis, NamespaceId, SessionId};
 
+use crate::clock::Clocks;
 use crate::frontend::{Context, Frontend, FrontendKind, Protocol};
 use crate::frontend_call::{BatchSenders, FrontendCall};
 use crate::report::TrafficReport;
@@ -169,11 +170,11 @@ impl Frontends {
         })
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self, clocks: Clocks) -> Option<Millis> {
         let all = self.frontends.iter().zip(FrontendKind::ALL);
         let deadlines = all.filter_map(|(frontend, kind)| {
             self.call.set(for_all_sessions(kind));
-            frontend.as_ref()?.deadline()
+            frontend.as_ref()?.deadline(clocks)
         });
         let deadline = deadlines.min();
         self.end_call();

@@ -20,6 +20,7 @@
 
 pub mod access;
 pub mod bridges;
+pub mod clock;
 pub mod dial;
 pub mod event_loop;
 pub mod expiry;

@@ -25,7 +25,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use broker::dispatch::{FIRST_RATION_BYTES, RationRequest, Rationing};
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+
+use crate::clock::SteadyTime;
 
 /// A connection may have this much output, whatever the others have.
 pub const FREE_OUTPUT_BYTES: usize = FIRST_RATION_BYTES as usize;
@@ -77,9 +79,9 @@ pub struct OutputBudget {
     rationing: Option<Rationing>,
     /// Set while the bound is reached: the total above which connections are closed at once.
     ceiling_bytes: Option<usize>,
-    checked: Millis,
-    next_offer: Millis,
-    next_warning: Millis,
+    checked: SteadyTime,
+    next_offer: SteadyTime,
+    next_warning: SteadyTime,
     /// The broker has worked since its requests were taken.
     pub(crate) expects_requests: bool,
 }
@@ -89,7 +91,7 @@ struct OutputHolder {
     unsent_bytes: usize,
     held_bytes: usize,
     /// The first check since its bytes last fell.
-    still_since: Option<Millis>,
+    still_since: Option<SteadyTime>,
     /// See [`SLOW_PAUSE_MS`].
     is_slow_reader: bool,
 }
@@ -99,12 +101,11 @@ impl OutputHolder {
         self.unsent_bytes + self.held_bytes
     }
 
-    fn still_ms(&self, now: Millis) -> u64 {
-        self.still_since
-            .map_or(0, |since| now.0.saturating_sub(since.0))
+    fn still_ms(&self, now: SteadyTime) -> u64 {
+        self.still_since.map_or(0, |since| now.since(since))
     }
 
-    fn is_stalled(&self, now: Millis) -> bool {
+    fn is_stalled(&self, now: SteadyTime) -> bool {
         self.still_ms(now)
             >= if self.is_slow_reader {
                 SLOW_STALL_MS
@@ -118,9 +119,9 @@ struct OutputWaiter {
     ticket: u64,
     /// What waits in the broker, and the last answer that was refused, with its time.
     awaited_bytes: usize,
-    refused: Option<(usize, Millis)>,
+    refused: Option<(usize, SteadyTime)>,
     /// Since when its own output is not the reason.
-    since: Millis,
+    since: SteadyTime,
 }
 
 impl OutputWaiter {
@@ -166,9 +167,9 @@ impl Default for OutputBudget {
             level: OutputLevel::Low,
             rationing: None,
             ceiling_bytes: None,
-            checked: Millis(0),
-            next_offer: Millis(0),
-            next_warning: Millis(0),
+            checked: SteadyTime(0),
+            next_offer: SteadyTime(0),
+            next_warning: SteadyTime(0),
             expects_requests: false,
         }
     }
@@ -227,13 +228,6 @@ impl OutputBudget {
         (self.bytes, self.is_contended) = (0, false);
         self.holders.clear();
         self.line.clear();
-    }
-
-    pub(crate) fn time_skipped(&mut self, ms: u64) {
-        let still = (self.holders.values_mut()).filter_map(|it| it.still_since.as_mut());
-        for since in still.chain(self.line.values_mut().map(|it| &mut it.since)) {
-            *since = since.plus(ms);
-        }
     }
 
     fn total(&self) -> usize {
@@ -306,7 +300,7 @@ impl OutputBudget {
         unsent_bytes + self.holders.get(&session).map_or(0, |it| it.held_bytes)
     }
 
-    fn join_line(&mut self, session: SessionId, now: Millis) -> &mut OutputWaiter {
+    fn join_line(&mut self, session: SessionId, now: SteadyTime) -> &mut OutputWaiter {
         self.tickets += 1;
         self.line.entry(session).or_insert(OutputWaiter {
             ticket: self.tickets,
@@ -321,7 +315,7 @@ impl OutputBudget {
         &mut self,
         (session, unsent_bytes): (SessionId, usize),
         bytes: usize,
-        now: Millis,
+        now: SteadyTime,
     ) -> bool {
         let fits = self.total() < self.bytes_max
             || self.output_of(session, unsent_bytes) + bytes <= self.window_bytes();
@@ -342,7 +336,7 @@ impl OutputBudget {
         &mut self,
         request: RationRequest,
         unsent_bytes: Option<usize>,
-        now: Millis,
+        now: SteadyTime,
     ) -> Option<RationGrant> {
         let (session, awaited) = (request.session, request.awaited_bytes as usize);
         let Some(unsent_bytes) = unsent_bytes else {
@@ -361,12 +355,12 @@ impl OutputBudget {
         None
     }
 
-    pub(crate) fn deadline(&self) -> Option<Millis> {
-        let is_due = self.expects_requests.then_some(Millis(0));
+    pub(crate) fn deadline(&self) -> Option<SteadyTime> {
+        let is_due = self.expects_requests.then_some(SteadyTime(0));
         (!self.has_plenty()).then(|| is_due.unwrap_or_else(|| self.next_check()))
     }
 
-    pub(crate) fn next_check(&self) -> Millis {
+    pub(crate) fn next_check(&self) -> SteadyTime {
         let pause_ms = match self.line.is_empty() && self.ceiling_bytes.is_none() {
             true => IDLE_CHECK_MS,
             false => BUSY_CHECK_MS,
@@ -377,7 +371,7 @@ impl OutputBudget {
     }
 
     /// The sessions whose sockets must be offered their output, even if they seem full.
-    pub(crate) fn take_offers(&mut self, now: Millis) -> Vec<SessionId> {
+    pub(crate) fn take_offers(&mut self, now: SteadyTime) -> Vec<SessionId> {
         if now < self.next_offer {
             return Vec::new();
         }
@@ -386,7 +380,7 @@ impl OutputBudget {
     }
 
     /// A line for the log, if connections have waited long for the memory of others.
-    pub(crate) fn take_warning(&mut self, now: Millis) -> Option<String> {
+    pub(crate) fn take_warning(&mut self, now: SteadyTime) -> Option<String> {
         let waits_long = |it: &OutputWaiter| now >= it.since.plus(WARNED_WAIT_MS);
         if now < self.next_warning || !self.is_full() || !self.line.values().any(waits_long) {
             return None;
@@ -412,7 +406,7 @@ impl OutputBudget {
     pub(crate) fn check(
         &mut self,
         unsent: &BTreeMap<SessionId, usize>,
-        now: Millis,
+        now: SteadyTime,
     ) -> (Vec<SessionId>, Vec<RationGrant>) {
         self.checked = now;
         for session in self.sessions() {
@@ -530,8 +524,8 @@ mod tests {
     #[test]
     fn only_as_many_stalled_connections_are_closed_as_the_line_needs() {
         let (mut budget, mut unsent) = full_budget();
-        let late = Millis(10 * STALL_MS);
-        assert_eq!(budget.check(&unsent, Millis(0)), (vec![], vec![]));
+        let late = SteadyTime(10 * STALL_MS);
+        assert_eq!(budget.check(&unsent, SteadyTime(0)), (vec![], vec![]));
         assert_eq!(budget.check(&unsent, late), (vec![], vec![]), "none waits");
         let (session, awaited_bytes) = (SessionId(9), MB as u64);
         let request = RationRequest {
@@ -553,13 +547,16 @@ mod tests {
     fn a_refused_answer_stays_in_line_beside_smaller_ones() {
         let (mut budget, mut unsent) = full_budget();
         let session = SessionId(9);
-        assert!(!budget.admits((session, 0), MB, Millis(0)));
+        assert!(!budget.admits((session, 0), MB, SteadyTime(0)));
         unsent.insert(session, 0);
-        assert_eq!(budget.check(&unsent, Millis(0)).0, []);
-        assert!(budget.admits((session, 0), 100, Millis(1)));
-        assert_eq!(budget.check(&unsent, Millis(STALL_MS - 1)).0, []);
-        assert_eq!(budget.check(&unsent, Millis(STALL_MS)).0, [SessionId(0)]);
-        assert!(budget.admits((session, 0), MB, Millis(STALL_MS)));
+        assert_eq!(budget.check(&unsent, SteadyTime(0)).0, []);
+        assert!(budget.admits((session, 0), 100, SteadyTime(1)));
+        assert_eq!(budget.check(&unsent, SteadyTime(STALL_MS - 1)).0, []);
+        assert_eq!(
+            budget.check(&unsent, SteadyTime(STALL_MS)).0,
+            [SessionId(0)]
+        );
+        assert!(budget.admits((session, 0), MB, SteadyTime(STALL_MS)));
         assert_eq!(budget.line[&session].bytes(), 0);
     }
 
@@ -569,8 +566,8 @@ mod tests {
         unsent.insert(SessionId(9), 17 * MB);
         budget.set_unsent(SessionId(9), 17 * MB);
         budget.take_change();
-        assert_eq!(budget.check(&unsent, Millis(0)).0, []);
-        assert_eq!(budget.check(&unsent, Millis(10)).0, [SessionId(9)]);
+        assert_eq!(budget.check(&unsent, SteadyTime(0)).0, []);
+        assert_eq!(budget.check(&unsent, SteadyTime(10)).0, [SessionId(9)]);
     }
 
     fn enqueue(
@@ -583,7 +580,7 @@ mod tests {
             session: SessionId(number),
             awaited_bytes: bytes as u64,
         };
-        assert_eq!(budget.answer(request, Some(0), Millis(0)), None);
+        assert_eq!(budget.answer(request, Some(0), SteadyTime(0)), None);
         unsent.insert(request.session, 0);
     }
 
@@ -591,13 +588,13 @@ mod tests {
     fn the_longest_stalled_is_closed_first_and_a_slow_reader_last() {
         let (mut budget, mut unsent) = full_budget();
         unsent.extend([(SessionId(0), 3 * MB), (SessionId(1), 3 * MB)]);
-        budget.check(&unsent, Millis(0));
+        budget.check(&unsent, SteadyTime(0));
         unsent.insert(SessionId(1), 3 * MB - 1);
-        budget.check(&unsent, Millis(1_000));
+        budget.check(&unsent, SteadyTime(1_000));
         unsent.insert(SessionId(0), 3 * MB - 1);
-        budget.check(&unsent, Millis(20_000));
+        budget.check(&unsent, SteadyTime(20_000));
         enqueue(&mut budget, &mut unsent, 9, 8 * MB);
-        let closed = budget.check(&unsent, Millis(20_000 + 2 * STALL_MS)).0;
+        let closed = budget.check(&unsent, SteadyTime(20_000 + 2 * STALL_MS)).0;
         assert_eq!(closed, [2, 3, 1].map(SessionId));
     }
 
@@ -613,8 +610,8 @@ mod tests {
                 };
                 enqueue(&mut budget, &mut unsent, number, bytes);
             }
-            budget.check(&unsent, Millis(0));
-            let grants = budget.check(&unsent, Millis(STALL_MS)).1;
+            budget.check(&unsent, SteadyTime(0));
+            let grants = budget.check(&unsent, SteadyTime(STALL_MS)).1;
             assert!(
                 grants.len() <= 4 && grants[0].0 == SessionId(10),
                 "{grants:?}"
@@ -629,11 +626,11 @@ mod tests {
     #[test]
     fn offers_and_warnings_are_paced() {
         let (mut budget, mut unsent) = full_budget();
-        let offers = [0, OFFER_MS - 1, OFFER_MS].map(|ms| budget.take_offers(Millis(ms)).len());
+        let offers = [0, OFFER_MS - 1, OFFER_MS].map(|ms| budget.take_offers(SteadyTime(ms)).len());
         assert_eq!(offers, [4, 0, 4]);
         enqueue(&mut budget, &mut unsent, 9, MB);
         let warnings =
-            [9_000, 10_000, 69_000, 70_000].map(|ms| budget.take_warning(Millis(ms)).is_some());
+            [9_000, 10_000, 69_000, 70_000].map(|ms| budget.take_warning(SteadyTime(ms)).is_some());
         assert_eq!(warnings, [false, true, false, true]);
     }
 }

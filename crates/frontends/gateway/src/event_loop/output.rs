@@ -39,7 +39,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     #[cold]
     fn renew_rations(&mut self) -> Option<()> {
-        let (connections, now) = (&mut self.connections, self.now);
+        let (connections, now) = (&mut self.connections, self.clocks.to_steady(self.now));
         let budget = connections.output_budget_mut()?;
         budget.expects_requests = false;
         let mut grants = Vec::new();

@@ -9,15 +9,17 @@ use broker::topology::{Namespace, Topology, TopologyChange, TopologyScope};
 
 use super::{AdvertisedAddress, Connections, Peer, ReplacedConnection};
 use crate::access::{Access, Credentials, Denied, User};
+use crate::clock::{Clocks, SteadyTime};
 use crate::expiry::Expiries;
 use crate::guard::{Decisions, Exception, GuardedCommands};
 
 /// What a front end may use during a call.
 pub struct Context<'a> {
-    /// The broker's time, which never goes back.
+    /// The broker's time, which never goes back but may skip ahead. Time-outs use [`Context::steady_now`].
     pub now: Millis,
     /// How far it is ahead of the system's clock. Add this to a point in time that a client names.
     pub ahead_ms: u64,
+    pub clocks: Clocks,
     /// For routing; immutable, as of the last applied change.
     pub topology: &'a Topology,
     /// Finds queues, addresses and groups by name, in the namespace of the connection.
@@ -42,6 +44,12 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
+    /// The time of this turn on the [clock that never skips](crate::clock).
+    #[inline]
+    pub fn steady_now(&self) -> SteadyTime {
+        self.clocks.to_steady(self.now)
+    }
+
     /// Whether [`received`](super::Frontend::received) must stop before the next frame, because routing has taken
     /// long. The rest is offered again in the next turn, and the socket is not read until then.
     #[inline]
@@ -62,9 +70,9 @@ impl<'a> Context<'a> {
     /// not, the front end or its client must try again later. Deliveries need no call: the broker holds them back.
     #[inline]
     pub fn may_send(&mut self, session: SessionId, bytes: impl FnOnce() -> usize) -> bool {
-        let unsent = self.connections.unsent(session);
+        let (unsent, now) = (self.connections.unsent(session), self.steady_now());
         let budget = self.connections.output_budget_mut();
-        budget.is_none_or(|it| it.has_plenty() || it.admits((session, unsent), bytes(), self.now))
+        budget.is_none_or(|it| it.has_plenty() || it.admits((session, unsent), bytes(), now))
     }
 
     pub fn new_consumer(&mut self) -> ConsumerId {

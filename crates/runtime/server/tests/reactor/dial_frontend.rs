@@ -18,6 +18,7 @@ use std::collections::HashMap;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
+use gateway::clock::Clocks;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::frontend::{Alarms, CloseMode, Context, Frontend, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
@@ -138,7 +139,7 @@ impl Frontend for DialFrontend {
 
     fn tick(&mut self, _cx: &mut Context<'_>) {}
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         None
     }
 

@@ -33,6 +33,7 @@ use broker::record::{Envelope, Record};
 use broker::topology::{QueueSpec, TopologyChange, TopologyFact};
 use declarations::activemq::object::JmsObject;
 use formats::language::StoredLanguage;
+use gateway::clock::Clocks;
 use gateway::frontend::{Alarms, CloseMode, Context, Frontend, Peer};
 use gateway::guard::{Rights, SessionCommand};
 use gateway::operated::OperatedFrontend;
@@ -367,7 +368,7 @@ impl Frontend for LineFrontend {
 
     fn tick(&mut self, _cx: &mut Context<'_>) {}
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         None
     }
 

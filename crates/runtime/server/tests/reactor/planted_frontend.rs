@@ -14,6 +14,7 @@ use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::access::Credentials;
+use gateway::clock::Clocks;
 use gateway::frontend::{Context, Frontend, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
 use gateway::report::TrafficReport;
@@ -108,7 +109,7 @@ impl Frontend for PlantedFrontend {
         self.reach("tick");
     }
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         self.reach("deadline");
         (self.armed == "tick").then_some(Millis(0))
     }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
+use gateway::clock::Clocks;
 use gateway::frontend::{
     Context, Frontend, Peer, UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX,
 };
@@ -98,7 +99,7 @@ impl Frontend for LoginFrontend {
 
     fn tick(&mut self, _cx: &mut Context<'_>) {}
 
-    fn deadline(&self) -> Option<Millis> {
+    fn deadline(&self, _: Clocks) -> Option<Millis> {
         None
     }
 
