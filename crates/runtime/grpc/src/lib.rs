@@ -5,9 +5,9 @@
 //! client ⇄ socket ⇄ hyper, tonic (`framing`) ⇄ calls ⇄ link ⇄ the RocketMQ front end
 //! ```
 //!
-//! The reactor accepts a client, and [gives its socket away](server::net::grpc_clients) on the leader. One thread serves
-//! all of them (`connection`); it starts with the first. [`proto`] has the messages, and [`translate`] converts them
-//! without I/O.
+//! The reactor accepts a client, and [gives its socket away](server::net::grpc_clients) on the leader. One thread
+//! serves all of them (`connection`); it starts with the first. [`proto`] has the messages, and [`translate`]
+//! converts them without I/O.
 //!
 //! Invariants:
 //! - A connection to the front end belongs to one client's socket, and each ends with the other.

@@ -13,7 +13,8 @@
 //! - The broker has one clock, which never goes back. Its value is constant within a turn.
 //! - A disk error ends the process with an error that says what failed. Data that was not synced is
 //!   never confirmed.
-//! - A panic in a front end ends the lead ([`reactor::frontend_panics`]). Any other panic of the reactor ends the process.
+//! - A panic in a front end ends the lead ([`reactor::frontend_panics`]). Any other panic of the reactor ends the
+//!   process.
 //! - A blocked or closed standard output or log never stops the server.
 //! - A default password never works from another machine unless the configuration names its user.
 //!

@@ -2,8 +2,8 @@
 //!
 //! A server that starts right after a kill waits for the old process to end. A standby waits while
 //! another server uses the data directory; its ports are closed meanwhile. A standby checks at
-//! start whether it could take over. The brokers of one [store of ActiveMQ](crate::nodes::shared_store) are all standbys,
-//! and the first creates the data directory.
+//! start whether it could take over. The brokers of one [store of ActiveMQ](crate::nodes::shared_store) are all
+//! standbys, and the first creates the data directory.
 //!
 //! Caveat: a standby does not create a data directory. If shared storage is not mounted yet, it
 //! would create an empty one beside the real one.

@@ -2,8 +2,8 @@
 //!
 //! The panic unwinds the whole turn, so neither the half-built command batch nor half-written output leaves the
 //! reactor. All that a front end can change belongs to one lead, and is dropped with it: it sees the broker's state
-//! only through shared references. [`FrontendPanics`](crate::reactor::frontend_panics::FrontendPanics) decides who is refused
-//! afterwards. Every other panic goes on, and stops the node.
+//! only through shared references. [`FrontendPanics`](crate::reactor::frontend_panics::FrontendPanics) decides who
+//! is refused afterwards. Every other panic goes on, and stops the node.
 
 use std::any::Any;
 use std::collections::BTreeSet;
