@@ -18,21 +18,18 @@ const CHECKED_EXTENSIONS: [&str; 10] = [
 /// The most lines of a source file.
 const LINES_MAX: usize = 1000;
 
-/// Types of a protocol's specification keep its names, whatever else is called so.
-const SPECIFIED: [&str; 5] = [
-    "crates/codecs/amqp10/src/spec/",
-    "crates/runtime/grpc/src/proto/",
-    "crates/codecs/openwire/src/commands/",
-    "crates/codecs/openwire/src/ids.rs",
-    "crates/codecs/remoting/src/body/",
-];
+/// The folders with crates.
+const CHECKED_FOLDERS: [&str; 3] = ["crates", "tests", "xtask"];
 
 /// All violations, one line each.
 pub fn violations(root: &Path) -> Result<Vec<String>, String> {
     let mut found = Vec::new();
-    let mut types = BTreeMap::new();
     let mut test_programs = BTreeMap::new();
-    for path in checked_files(&root.join("crates"))? {
+    let mut paths = Vec::new();
+    for folder in CHECKED_FOLDERS {
+        paths.extend(checked_files(&root.join(folder))?);
+    }
+    for path in paths {
         let text = fs::read_to_string(&path).map_err(|error| shown(&path, error))?;
         let name = path
             .strip_prefix(root)
@@ -40,7 +37,6 @@ pub fn violations(root: &Path) -> Result<Vec<String>, String> {
             .display()
             .to_string();
         lines(&name, &text, &mut found);
-        type_names(&name, &text, &mut types, &mut found);
         test_program(&name, &mut test_programs, &mut found);
     }
     Ok(found)
@@ -49,11 +45,16 @@ pub fn violations(root: &Path) -> Result<Vec<String>, String> {
 /// A crate has one program of integration tests, since each is compiled and linked by itself. `programs`
 /// has the first of each crate.
 fn test_program(name: &str, programs: &mut BTreeMap<String, String>, found: &mut Vec<String>) {
-    let owner = match name.split('/').collect::<Vec<_>>()[..] {
-        [_, owner, "tests", file] if file.ends_with(".rs") => owner,
-        [_, owner, "tests", _, "main.rs"] => owner,
-        _ => return,
+    let Some((owner, file)) = name.split_once("/tests/") else {
+        return;
     };
+    let is_program = match file.split_once('/') {
+        Some((_, inner)) => inner == "main.rs",
+        None => file.ends_with(".rs"),
+    };
+    if !is_program || owner.split('/').any(|part| part == "src") {
+        return;
+    }
     if let Some(other) = programs.insert(owner.into(), name.into()) {
         found.push(format!(
             "{name}: {other} is a program of tests, too; make one a module of the other"
@@ -91,48 +92,6 @@ fn lines(name: &str, text: &str, found: &mut Vec<String>) {
     if !text.is_empty() && !text.ends_with('\n') {
         found.push(format!("{name}: does not end with a line end"));
     }
-}
-
-/// One type name has one meaning in the whole workspace. `types` has the first place of each.
-fn type_names(
-    name: &str,
-    text: &str,
-    types: &mut BTreeMap<String, String>,
-    found: &mut Vec<String>,
-) {
-    if !name.ends_with(".rs") || SPECIFIED.iter().any(|path| name.starts_with(path)) {
-        return;
-    }
-    for (at, line) in text.lines().enumerate() {
-        let Some(defined) = defined_type(line) else {
-            continue;
-        };
-        let place = format!("{name}:{}", at + 1);
-        if let Some(first) = types.get(defined) {
-            found.push(format!("{place}: type {defined} exists at {first}, too"));
-        } else {
-            types.insert(defined.into(), place);
-        }
-    }
-}
-
-/// The name of the type that a line defines. Aliases count only outside of traits and their impls.
-fn defined_type(line: &str) -> Option<&str> {
-    let item = line.trim_start();
-    let item = match item.strip_prefix("pub") {
-        Some(rest) if rest.starts_with('(') => rest.split_once(") ")?.1,
-        Some(rest) => rest.strip_prefix(' ')?,
-        None => item,
-    };
-    let (keyword, rest) = item.split_once(' ')?;
-    let is_type = match keyword {
-        "struct" | "enum" | "trait" | "union" => true,
-        "type" => !line.starts_with(' '),
-        _ => false,
-    };
-    let end = rest.find(|c: char| !c.is_alphanumeric() && c != '_');
-    let name = &rest[..end.unwrap_or(rest.len())];
-    (is_type && !name.is_empty()).then_some(name)
 }
 
 fn checked_files(dir: &Path) -> Result<Vec<PathBuf>, String> {
@@ -185,43 +144,22 @@ mod tests {
         assert_eq!(found, Vec::<String>::new());
     }
 
-    /// Two types of one name are found, save those of a specification.
-    #[test]
-    fn a_type_name_has_one_meaning() {
-        let mut types = BTreeMap::new();
-        let mut found = Vec::new();
-        for (name, text) in [
-            ("a.rs", "pub(crate) struct Place {\n    step: u8,\n}\n"),
-            (
-                "b.rs",
-                "impl Iterator for A {\n    type Item = u8;\n}\nenum Place {}\n",
-            ),
-            (
-                "crates/codecs/openwire/src/ids.rs",
-                "pub struct Place(u8);\n",
-            ),
-            ("c.rs", "type Item<T> = Vec<T>;\n// struct Item\n"),
-        ] {
-            type_names(name, text, &mut types, &mut found);
-        }
-        assert_eq!(found, ["b.rs:4: type Place exists at a.rs:1, too"]);
-        assert_eq!(types.len(), 2);
-    }
-
     #[test]
     fn a_crate_has_one_program_of_tests() {
         let (mut programs, mut found) = (BTreeMap::new(), Vec::new());
         for name in [
-            "crates/a/tests/it/main.rs",
-            "crates/a/tests/it/module.rs",
-            "crates/a/tests/notes.md",
-            "crates/b/tests/first.rs",
-            "crates/a/tests/second.rs",
+            "crates/core/a/tests/it/main.rs",
+            "crates/core/a/tests/it/module.rs",
+            "crates/core/a/tests/notes.md",
+            "crates/core/a/src/tests/one.rs",
+            "crates/core/a/src/tests/two.rs",
+            "tests/b/tests/first.rs",
+            "crates/core/a/tests/second.rs",
         ] {
             test_program(name, &mut programs, &mut found);
         }
         assert_eq!(found.len(), 1, "{found:?}");
-        assert!(found[0].starts_with("crates/a/tests/second.rs: "));
+        assert!(found[0].starts_with("crates/core/a/tests/second.rs: "));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -11,6 +12,35 @@ fn root() -> PathBuf {
         .expect("xtask")
         .to_path_buf()
 }
+
+/// The folders of the layers, from the bottom. Outside its tests, a crate uses none of a later layer.
+const LAYERS: [&str; 10] = [
+    "crates/codecs",
+    "crates/base",
+    "crates/core",
+    "crates/replication",
+    "crates/frontends",
+    "crates/runtime",
+    "crates/admin",
+    "crates/troika",
+    "tests",
+    "xtask",
+];
+
+/// The folder of each crate, by its name.
+static CRATES: LazyLock<BTreeMap<String, PathBuf>> = LazyLock::new(|| {
+    let mut found = BTreeMap::new();
+    let mut folders = Vec::from(["crates", "tests", "xtask"].map(|name| root().join(name)));
+    while let Some(folder) = folders.pop() {
+        if folder.join("Cargo.toml").exists() {
+            let name = folder.file_name().expect("a name").display().to_string();
+            assert_eq!(found.insert(name, folder), None, "two crates of one name");
+        } else if let Ok(entries) = fs::read_dir(folder) {
+            folders.extend(entries.map(|entry| entry.expect("an entry").path()));
+        }
+    }
+    found
+});
 
 /// Per crate, the workspace crates that it may use outside its tests.
 const MAY_USE: &[(&str, &[&str])] = &[
@@ -408,10 +438,8 @@ fn sources(crate_name: &str) -> Vec<(PathBuf, String)> {
         }
     }
     let mut found = Vec::new();
-    walk(
-        &root().join("crates").join(crate_name).join("src"),
-        &mut found,
-    );
+    walk(&CRATES[crate_name].join("src"), &mut found);
+    assert!(!found.is_empty(), "{crate_name} has no sources");
     found
 }
 
@@ -434,7 +462,7 @@ fn dependencies(manifest: &str) -> Vec<String> {
 }
 
 fn manifest(crate_name: &str) -> String {
-    let path = root().join("crates").join(crate_name).join("Cargo.toml");
+    let path = CRATES[crate_name].join("Cargo.toml");
     fs::read_to_string(path).expect("a manifest")
 }
 
@@ -452,7 +480,8 @@ fn violations(text: &str, words: &[&str]) -> Vec<String> {
             while let Some(at) = rest.find(&needle) {
                 let left = rest[..at].chars().next_back().or(before);
                 let right = rest[at + needle.len()..].chars().next();
-                if !left.is_some_and(is_word) && !right.is_some_and(is_word) {
+                let goes_on = needle.ends_with(is_word) && right.is_some_and(is_word);
+                if !left.is_some_and(is_word) && !goes_on {
                     found.push(format!("{}: {}", number + 1, line.trim()));
                     break;
                 }
@@ -477,21 +506,35 @@ fn check(crates: &[&str], words: &[&str]) {
 }
 
 #[test]
+fn no_crate_uses_a_higher_layer() {
+    let layer = |name: &str| {
+        let holds = |layer: &&str| CRATES[name].starts_with(root().join(layer));
+        LAYERS.iter().position(holds).expect("a layer")
+    };
+    for name in CRATES.keys() {
+        let own = layer(name);
+        for used in dependencies(&manifest(name)) {
+            let is_higher = CRATES.contains_key(&used) && layer(&used) > own;
+            assert!(!is_higher, "{name} uses {used}, which is in a higher layer");
+        }
+    }
+}
+
+#[test]
+fn every_crate_is_described() {
+    let architecture = source("ARCHITECTURE.md");
+    for name in CRATES.keys() {
+        assert!(manifest(name).contains("\ndescription = \""), "{name}");
+        let is_mapped = architecture.contains(&format!("`{name}`"));
+        assert!(is_mapped, "ARCHITECTURE.md lacks {name}");
+    }
+}
+
+#[test]
 fn crates_use_only_what_they_may() {
     let allowed: BTreeMap<_, _> = MAY_USE.iter().copied().collect();
-    let mut found: Vec<_> = fs::read_dir(root().join("crates"))
-        .expect("the crates")
-        .map(|entry| {
-            entry
-                .expect("an entry")
-                .file_name()
-                .into_string()
-                .expect("a name")
-        })
-        .collect();
-    found.sort();
-    let mut known: Vec<_> = allowed.keys().map(|name| name.to_string()).collect();
-    known.sort();
+    let found = Vec::from_iter(CRATES.keys());
+    let known = Vec::from_iter(allowed.keys());
     assert_eq!(found, known, "every crate has its rule");
     for (name, may) in &allowed {
         for dependency in dependencies(&manifest(name)) {
@@ -600,7 +643,7 @@ fn the_server_knows_protocols_and_listeners_only_by_their_rows() {
 }
 
 fn source(path: &str) -> String {
-    fs::read_to_string(root().join("crates").join(path)).expect("a source file")
+    fs::read_to_string(root().join(path)).expect("a source file")
 }
 
 /// The variants of a public enum that has no fields.
@@ -627,7 +670,9 @@ fn missing_in_properties(protocols: &str, interfaces: &str) -> Vec<String> {
             wanted.push((file, format!("Interface::{interface} ")));
         }
     }
-    wanted.retain(|(file, text)| !source(&format!("properties/src/{file}")).contains(text));
+    wanted.retain(|(file, text)| {
+        !source(&format!("tests/rights-and-cost/src/{file}")).contains(text)
+    });
     let lines = wanted.iter().map(|(file, text)| format!("{file}: {text}"));
     lines.collect()
 }
@@ -635,8 +680,8 @@ fn missing_in_properties(protocols: &str, interfaces: &str) -> Vec<String> {
 /// The properties themselves check that each interface has delivered and refused something.
 #[test]
 fn every_protocol_is_in_the_properties_of_rights_and_cost() {
-    let protocols = source("gateway/src/frontend/protocol.rs");
-    let interfaces = source("properties/src/interface.rs");
+    let protocols = source("crates/frontends/gateway/src/frontend/protocol.rs");
+    let interfaces = source("tests/rights-and-cost/src/interface.rs");
     assert_eq!(missing_in_properties(&protocols, &interfaces), [""; 0]);
     let with_new = |text: &str| text.replacen("    Amqp,\n", "    Amqp,\n    Pigeon,\n", 1);
     let missing = missing_in_properties(&with_new(&protocols), &with_new(&interfaces));
@@ -649,6 +694,7 @@ fn canaries_are_caught() {
         ("use std::fs::File;", CLOCKS_FILES_CHANCE),
         ("let now = Instant::now();", CLOCKS_FILES_CHANCE),
         ("let listener = TcpListener::bind(address)?;", SOCKETS),
+        ("let poll = mio::Poll::new()?;", SOCKETS),
         ("let task = tokio::spawn(work);", ASYNCHRONOUS),
         ("// the exchange of that name", PROTOCOL_WORDS),
         ("fn declare_exchange() {}", PROTOCOL_WORDS),
