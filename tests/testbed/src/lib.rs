@@ -1,6 +1,7 @@
 //! A node with all front ends, and clients that talk to it without sockets and clocks: for the tests of the front
 //! ends and for their fuzz targets. Most conversations are texts, see [`transcript`].
 
+pub mod amqp10_client;
 pub mod amqp_client;
 pub mod broker_groups;
 pub mod broker_network;

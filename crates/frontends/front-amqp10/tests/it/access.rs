@@ -12,9 +12,8 @@ use gateway::frontend::{Frontend, Protocol, TlsIdentity};
 use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 use jms::{ActivemqSettings, SharedJms};
 use testbed::amqp_client;
+use testbed::amqp10_client::{Amqp10Peer, node, node_with, receiver, sender};
 use testbed::harness::GatewayHarness;
-
-use crate::peer::{Amqp10Peer, node, node_with, receiver, sender};
 
 const ATTACHED: &str = "attach 0; flow 0 count=0 credit=1000";
 const FORBIDDEN: &str = "attach 0 null; detach 0 amqp:unauthorized-access";

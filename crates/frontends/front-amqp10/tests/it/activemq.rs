@@ -12,10 +12,9 @@ use gateway::frontend::Protocol;
 use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 use jms::policy::DestinationPolicy;
 use jms::{ActivemqSettings, RedeliveryPlugin, RedeliveryPolicy, SharedJms};
+use testbed::amqp10_client::{Amqp10Peer, counts, credit, message_with, receiver, sender};
 use testbed::harness::GatewayHarness;
 use testbed::openwire_client;
-
-use crate::peer::{Amqp10Peer, counts, credit, message_with, receiver, sender};
 
 pub const SENDER_ATTACHED: &str = "attach 0; flow 0 count=0 credit=1000";
 

@@ -2,8 +2,7 @@
 
 use amqp10::{AMQP_HEADER, Begin, Close, Detach, End, HEARTBEAT, Open, Performative};
 use front_amqp10::Amqp10Settings;
-
-use crate::peer::{Amqp10Peer, credit, node, node_with, receiver, sender};
+use testbed::amqp10_client::{Amqp10Peer, credit, node, node_with, receiver, sender};
 
 #[test]
 fn a_refused_client_learns_why() {

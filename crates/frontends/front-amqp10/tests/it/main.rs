@@ -6,7 +6,6 @@ mod connections;
 mod fuzz_corpus;
 mod management;
 mod observation;
-mod peer;
 mod queues;
 mod rabbitmq_sources;
 mod receiving;

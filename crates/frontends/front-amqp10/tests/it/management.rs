@@ -2,9 +2,8 @@
 
 use amqp10::{Attach, Map, Message, Properties, Transfer, Value, descriptor, write_section};
 use broker::topology::{PermissionSpec, TopologyChange, UserSpec};
+use testbed::amqp10_client::{Amqp10Peer, credit, node, receiver, sender};
 use testbed::harness::GatewayHarness;
-
-use crate::peer::{Amqp10Peer, credit, node, receiver, sender};
 
 const REQUESTS: u32 = 8;
 const RESPONSES: u32 = 9;

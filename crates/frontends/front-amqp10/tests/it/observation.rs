@@ -6,9 +6,8 @@ use broker::topology::{BindingTargetName, QueueSpec, TopologyChange};
 use declarations::predeclared::{EVENTS, TRACE};
 use declarations::rabbitmq::exchange::BindingEnds;
 use testbed::amqp_client::AmqpTestClient;
+use testbed::amqp10_client::{Amqp10Peer, credit, node, receiver, sender};
 use testbed::harness::GatewayHarness;
-
-use crate::peer::{Amqp10Peer, credit, node, receiver, sender};
 
 /// A consumer of all messages of an exchange.
 fn observer(node: &mut GatewayHarness, exchange: &str) -> AmqpTestClient {

@@ -7,9 +7,8 @@ use amqp10::{
 use broker::id::Durability;
 use broker::topology::{DeadLetter, Overflow, QueueSpec, QueueType, TopologyChange};
 use gateway::frontend::{Alarms, Protocol};
+use testbed::amqp10_client::{Amqp10Peer, counts, credit, message, node, receiver, sender};
 use testbed::harness::GatewayHarness;
-
-use crate::peer::{Amqp10Peer, counts, credit, message, node, receiver, sender};
 
 /// A node with the queue `special`, and a client whose link 0 sends there.
 fn special(change: impl FnOnce(&mut QueueSpec)) -> (GatewayHarness, Amqp10Peer) {

@@ -7,10 +7,10 @@ use amqp10::{
     Source, Symbols, Value, descriptor, write_section,
 };
 use testbed::amqp_client::AmqpTestClient;
+use testbed::amqp10_client::{Amqp10Peer, counts, credit, message_with, node, receiver, sender};
 use testbed::harness::GatewayHarness;
 
 use crate::management::{Fields, keyed, manager};
-use crate::peer::{Amqp10Peer, counts, credit, message_with, node, receiver, sender};
 
 const SQL: &str = "amqp:sql-filter";
 const QUORUM: (&str, Value<'static>) = ("x-queue-type", Value::String("quorum"));

@@ -4,9 +4,8 @@ use amqp10::{
     Attach, DeliveryState, Detach, Disposition, Flow, Map, Message, Modified, Open, Outcome,
     Performative, Rejected, Role, SenderSettleMode, Source, Symbol, Value,
 };
+use testbed::amqp10_client::{Amqp10Peer, counts, credit, node, receiver, sender};
 use testbed::harness::GatewayHarness;
-
-use crate::peer::{Amqp10Peer, counts, credit, node, receiver, sender};
 
 fn node_with_messages(bodies: &[&str]) -> GatewayHarness {
     let mut node = node();

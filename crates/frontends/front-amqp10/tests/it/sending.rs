@@ -7,8 +7,7 @@ use amqp10::{
 use broker::topology::TopologyChange;
 use front_amqp10::Amqp10Settings;
 use gateway::frontend::Alarms;
-
-use crate::peer::{
+use testbed::amqp10_client::{
     Amqp10Peer, counts, credit, message, message_with, node, node_with, receiver, sender,
 };
 

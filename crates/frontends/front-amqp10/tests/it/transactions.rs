@@ -6,10 +6,10 @@ use amqp10::{
     Value,
 };
 use jms::ActivemqSettings;
+use testbed::amqp10_client::{Amqp10Peer, counts, credit, message, receiver, sender};
 use testbed::harness::GatewayHarness;
 
 use crate::activemq::{SENDER_ATTACHED, jms_node};
-use crate::peer::{Amqp10Peer, counts, credit, message, receiver, sender};
 
 const COORDINATOR: u32 = 9;
 

@@ -10,8 +10,9 @@ use broker::topology::{QueueSpec, TopologyChange};
 use front_amqp10::{Amqp10Frontend, Amqp10Settings};
 use gateway::frontend::Protocol;
 use jms::SharedJms;
-use testbed::amqp_client;
-use testbed::harness::GatewayHarness;
+
+use crate::amqp_client;
+use crate::harness::GatewayHarness;
 
 /// A node with the durable queue `q`. It also serves AMQP 0-9-1.
 pub fn node() -> GatewayHarness {
