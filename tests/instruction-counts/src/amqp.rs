@@ -53,6 +53,7 @@ pub fn exchange_messages(count: u64) {
         received_bytes > least,
         "{received_bytes} bytes came of {least}"
     );
+    world.assert_acknowledged(count);
 }
 
 /// Nanoseconds per publish through an exchange of this type with `bindings` bindings, of which one

@@ -66,6 +66,7 @@ pub fn exchange_messages(count: u64) {
         received_bytes > least,
         "{received_bytes} bytes came of {least}"
     );
+    world.assert_acknowledged(count);
 }
 
 /// A connection with a link to a durable queue, and one from it.

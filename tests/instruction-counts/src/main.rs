@@ -4,9 +4,9 @@
 //! routes and queues can be measured without system calls (`cargo xtask bench routing`).
 //!
 //! ```text
-//! conversation PROTOCOL MESSAGES   a 1 KB message is published, confirmed, consumed, acknowledged
-//! conversation route BINDINGS      nanoseconds per publish through an address with BINDINGS bindings
-//! conversation temporary QUEUES    nanoseconds per declare and delete while QUEUES others exist
+//! instruction-counts PROTOCOL MESSAGES   a 1 KB message is published, confirmed, consumed, acknowledged
+//! instruction-counts route BINDINGS      nanoseconds per publish through an address with BINDINGS bindings
+//! instruction-counts temporary QUEUES    nanoseconds per declare and delete while QUEUES others exist
 //! ```
 //!
 //! Caveats: the clients are byte templates with patched numbers. Their small cost is included. Log
@@ -15,11 +15,19 @@
 
 mod amqp;
 mod amqp10;
+mod mqtt;
 mod openwire;
 mod rocketmq;
+mod stomp;
+mod stream;
 mod world;
 
 use std::process::ExitCode;
+
+use gateway::frontend::StompDialect;
+
+const USAGE: &str = "usage: instruction-counts \
+    amqp|amqp10|mqtt|openwire|rocketmq|stomp-activemq|stomp-rabbitmq|stream|route|temporary NUMBER";
 
 /// Messages that arrive together, as in one read of a socket under load.
 const BATCH: u64 = 32;
@@ -33,14 +41,18 @@ fn main() -> ExitCode {
         _ => ("", None),
     };
     let Some(number) = number else {
-        eprintln!("usage: conversation amqp|amqp10|openwire|rocketmq|route|temporary NUMBER");
+        eprintln!("{USAGE}");
         return ExitCode::FAILURE;
     };
     match what {
         "amqp" => amqp::exchange_messages(number),
         "amqp10" => amqp10::exchange_messages(number),
+        "mqtt" => mqtt::exchange_messages(number),
         "openwire" => openwire::exchange_messages(number),
         "rocketmq" => rocketmq::exchange_messages(number),
+        "stomp-activemq" => stomp::exchange_messages(StompDialect::Activemq, number),
+        "stomp-rabbitmq" => stomp::exchange_messages(StompDialect::Rabbitmq, number),
+        "stream" => stream::exchange_messages(number),
         "route" => {
             for kind in ["direct", "topic"] {
                 println!("{kind} {}", amqp::route(kind, number));

@@ -2,7 +2,7 @@
 //! ranges.
 
 use front_openwire::{OpenwireFrontend, OpenwireSettings};
-use gateway::frontend::Protocol;
+use gateway::frontend::{Frontend, Protocol};
 use openwire::client::OpenwireClient;
 use openwire::{
     AckType, BaseCommand, ConsumerInfo, Destination, Message, MessageAck, MessageId, MessageKind,
@@ -16,7 +16,7 @@ use crate::{BATCH, BODY, patch, places};
 const FIRST: u64 = 0x7a7b_7c7d_7e7f_0102;
 const LAST: u64 = 0x7a7b_7c7d_7e7f_0304;
 
-pub fn exchange_messages(count: u64) {
+pub fn frontend() -> Box<dyn Frontend> {
     let settings = OpenwireSettings {
         broker_name: "localhost".into(),
         broker_id: "ID:troika-1".into(),
@@ -27,10 +27,11 @@ pub fn exchange_messages(count: u64) {
         cluster_clients: Default::default(),
         networks: Default::default(),
     };
-    let mut world = ConversationWorld::new(
-        Protocol::Openwire,
-        Box::new(OpenwireFrontend::new(settings, Default::default())),
-    );
+    Box::new(OpenwireFrontend::new(settings, Default::default()))
+}
+
+pub fn exchange_messages(count: u64) {
+    let mut world = ConversationWorld::new(Protocol::Openwire, frontend());
     // Loose encoding without cache, so that frames differ only in their numbers.
     let options = WireFormatOptions {
         tight_encoding_enabled: false,
@@ -124,4 +125,5 @@ pub fn exchange_messages(count: u64) {
         received_bytes > least,
         "{received_bytes} bytes came of {least}"
     );
+    world.assert_acknowledged(count);
 }

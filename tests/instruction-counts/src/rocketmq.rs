@@ -68,4 +68,25 @@ pub fn exchange_messages(count: u64) {
         received_bytes > least,
         "{received_bytes} bytes came of {least}"
     );
+    world.assert_delivered(count);
+    let before_last_batch = (count / BATCH - 1) * BATCH;
+    assert_eq!(
+        committed_offset(&mut world, &mut client),
+        Some(before_last_batch)
+    );
+}
+
+fn committed_offset(world: &mut ConversationWorld, client: &mut RemotingClient) -> Option<u64> {
+    let fields = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0")];
+    let (mut request, mut offset) = (Vec::new(), None);
+    client.request_fields(RequestCode::QueryConsumerOffset, &fields, &[], &mut request);
+    world.forget();
+    world.send(&request);
+    let read = client.receive(world.received(), |answer| {
+        let field = answer.ext.iter().find(|(name, _)| name == "offset");
+        offset = field.and_then(|(_, value)| value.parse().ok());
+        Ok::<_, String>(())
+    });
+    read.expect("the answer of the broker");
+    offset
 }

@@ -6,8 +6,9 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 
 use broker::command_batch::CommandBatch;
+use broker::counters::ClientCounters;
 use broker::event::{Effects, Event, Load, Records, ShardEntry};
-use broker::id::{Index, MessageRef, Millis, SessionId, ShardId};
+use broker::id::{Index, MessageRef, Millis, NamespaceId, SessionId, ShardId};
 use broker::node::PublisherPace;
 use broker::node::{Node, NodeConfig};
 use broker::properties::Properties;
@@ -16,8 +17,11 @@ use broker::topology::{NamespaceAccess, Topology, TopologyLimits, TopologyScope}
 use gateway::access::{Access, Credentials, Denied, User};
 use gateway::dial::{Dialler, Endpoint};
 use gateway::event_loop::{AccessControl, ConnectionBuffers, Engine, EventLoop};
-use gateway::frontend::{Alarms, CloseMode, Connections, Frontend, Peer, Protocol};
+use gateway::frontend::{Alarms, CloseMode, Connections, Frontend, FrontendKind, Peer, Protocol};
+use gateway::frontends::Frontends;
 use store::{LogEntryBuilder, LogShard, RecordSlot, Term};
+
+use crate::BATCH;
 
 /// Log entries that can be read back. A fast consumer needs only the last ones.
 const ENTRIES_KEPT: usize = 256;
@@ -57,6 +61,11 @@ struct AllowAll;
 impl ConversationWorld {
     /// A new node with one connection to this front end.
     pub fn new(protocol: Protocol, frontend: Box<dyn Frontend>) -> ConversationWorld {
+        ConversationWorld::with_session(protocol.session(1), frontend)
+    }
+
+    /// A new node with one connection, whose session names its protocol and dialect.
+    pub fn with_session(session: SessionId, frontend: Box<dyn Frontend>) -> ConversationWorld {
         let node = Node::new(NodeConfig {
             addresses: [
                 declarations::predeclared::predeclared(),
@@ -79,7 +88,6 @@ impl ConversationWorld {
             effects: Effects::default(),
             meta: Vec::new(),
         };
-        let session = protocol.session(1);
         let connection = ConversationConnection {
             session,
             inbox: Vec::new(),
@@ -91,14 +99,16 @@ impl ConversationWorld {
             entropy += 1;
             entropy
         };
-        let frontends = [(protocol, frontend)].into_iter().collect();
+        let kind = FrontendKind::of_session(session).expect("a client's session");
+        let mut frontends = Frontends::default();
+        frontends.insert(kind, frontend, NamespaceId::DEFAULT);
         let mut event_loop = EventLoop::new(engine, connection, frontends, AllowAll, count);
         event_loop.now = Millis(1_700_000_000_000);
         let mut world = ConversationWorld { event_loop };
         world.run();
         let end = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let peer = Peer {
-            protocol,
+            protocol: world.protocol(),
             remote: end(50_000),
             local: end(5_672),
         };
@@ -129,6 +139,30 @@ impl ConversationWorld {
 
     pub fn forget(&mut self) {
         self.event_loop.connections.out.clear();
+    }
+
+    /// Panics unless the whole batches among `count` messages were confirmed and delivered once. Otherwise, a refusal
+    /// could pass as a cheap message.
+    pub fn assert_delivered(&mut self, count: u64) {
+        let (count, counters) = (count / BATCH * BATCH, self.counters());
+        assert_eq!(counters.confirmed, count, "{counters:?}");
+        assert_eq!(counters.deliveries.delivered, count, "{counters:?}");
+    }
+
+    /// Like [`ConversationWorld::assert_delivered`], and all batches but the last must be acknowledged.
+    pub fn assert_acknowledged(&mut self, count: u64) {
+        self.assert_delivered(count);
+        let deliveries = self.counters().deliveries;
+        assert_eq!(deliveries.acknowledged + BATCH, deliveries.delivered);
+    }
+
+    fn counters(&mut self) -> ClientCounters {
+        let protocol = self.protocol();
+        self.event_loop.frontends.counters(protocol).0
+    }
+
+    fn protocol(&self) -> Protocol {
+        Protocol::of(self.event_loop.connections.session).expect("a client's session")
     }
 
     fn run(&mut self) {

@@ -19,7 +19,16 @@ use crate::peers::install;
 const TOLERANCE: f64 = 0.10;
 /// Messages in the smaller of the two runs.
 const MESSAGES: u64 = 4096;
-const CONVERSATIONS: [&str; 3] = ["amqp", "openwire", "rocketmq"];
+const CONVERSATIONS: [&str; 8] = [
+    "amqp",
+    "amqp10",
+    "mqtt",
+    "openwire",
+    "rocketmq",
+    "stomp-activemq",
+    "stomp-rabbitmq",
+    "stream",
+];
 
 /// A count and its committed value.
 #[derive(Clone, PartialEq, Debug)]
@@ -139,7 +148,13 @@ fn figure(committed: &str, name: &str) -> Option<f64> {
     committed
         .lines()
         .filter(|line| !line.starts_with('#'))
-        .find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
+        .find_map(|line| {
+            line.strip_prefix(name)?
+                .strip_prefix(' ')?
+                .trim()
+                .parse()
+                .ok()
+        })
 }
 
 #[cfg(test)]
@@ -176,6 +191,7 @@ mod tests {
             Some(13.0)
         );
         assert_eq!(figure("# amqp 1\n", "amqp"), None);
+        assert_eq!(figure("amqp10\namqp10 7\namqp 8\n", "amqp"), Some(8.0));
     }
 
     #[test]
