@@ -28,7 +28,7 @@ use gateway::frontend::{
 };
 use gateway::operated::MovedOffsets;
 use gateway::refused_change::RefusedChange;
-use gateway::report::TrafficReport;
+use gateway::report::{ConnectionReport, TrafficReport};
 
 use crate::harness_access::HarnessAccess;
 use crate::harness_backend::HarnessBackend;
@@ -619,6 +619,19 @@ impl GatewayHarness {
     pub fn stop(&mut self) {
         self.event_loop.stopping();
         self.run();
+    }
+
+    /// Closes a connection as an operator does.
+    pub fn force_close(&mut self, session: SessionId, reason: &str) {
+        self.event_loop
+            .with_frontend(session, |it, cx| it.disconnect(session, reason, cx));
+        self.run();
+    }
+
+    /// `None` if the front end does not know the connection.
+    pub fn connection_report(&mut self, session: SessionId) -> Option<ConnectionReport> {
+        self.event_loop
+            .with_frontend(session, |it, _| it.connection_report(session))
     }
 
     /// Closes a connection as a drain of its node does.

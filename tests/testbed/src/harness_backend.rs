@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use broker::id::SessionId;
+use broker::id::{Millis, SessionId};
 use gateway::access::{
     AskedRight, Grants, OutsideLogin, RightsAsker, RightsDecision, RightsQuestion, RightsSource,
     User,
@@ -17,6 +17,8 @@ pub struct HarnessBackend {
     pub grants: Option<Grants>,
     /// Users get an identity of their own, not only rights.
     pub proves_users: bool,
+    /// When the grants of later logins expire.
+    pub expires: Option<Millis>,
     pub pace: BackendPace,
     pub decide: fn(&AskedRight) -> RightsDecision,
     /// All questions so far.
@@ -53,6 +55,7 @@ impl HarnessBackend {
         HarnessBackend {
             grants: None,
             proves_users: true,
+            expires: None,
             pace,
             decide: |right| match right {
                 AskedRight::Queue { name, .. }
@@ -86,7 +89,7 @@ impl HarnessBackend {
                 .grants
                 .clone()
                 .map_or_else(asked, RightsSource::Granted),
-            expires: None,
+            expires: self.expires,
         };
         if self.proves_users && known.is_proven() {
             return User::outside(known.name(), login).expect("a valid name");
