@@ -59,7 +59,8 @@ impl BrokerEngine {
         deadlines.min().filter(|_| !self.is_witness())
     }
 
-    pub(super) fn checkpoint(&mut self, now: Millis) {
+    /// Begins a checkpoint, even if none is due.
+    pub fn checkpoint(&mut self, now: Millis) {
         if self.is_witness() {
             return;
         }

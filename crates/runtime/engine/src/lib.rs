@@ -3,8 +3,8 @@
 //!
 //! The engine is a single node or a member of a cluster ([`EngineRole`]).
 //!
-//! [`offline`] reads and repairs a data directory that no server uses. The tests of this crate run
-//! whole nodes and their clients on a simulated disk.
+//! [`offline`] reads and repairs a data directory that no server uses. The crate `simulator` runs
+//! whole nodes and their clients on a simulated disk, through [`simulation`].
 //!
 //! Invariant: the engine opens no socket and reads no configuration. It gets [`EngineSettings`] and
 //! a [`store::Disk`].
@@ -39,6 +39,7 @@ mod read_back;
 mod repair;
 mod restore;
 mod settings;
+pub mod simulation;
 mod sizes;
 pub mod taps;
 #[cfg(test)]

@@ -15,7 +15,7 @@ const UNINDEXED_BYTES_MAX: u64 = 1 << 30;
 const WARNING_INTERVAL_MS: u64 = 60_000;
 
 /// How the key index gets the keys of a message.
-pub(super) const KEYS: KeyExtractor = KeyExtractor {
+pub const KEYS: KeyExtractor = KeyExtractor {
     version: formats::keys::VERSION,
     has_any: formats::keys::has_any,
     for_each: formats::keys::for_each_key,

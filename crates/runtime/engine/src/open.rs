@@ -72,7 +72,7 @@ impl BrokerEngine {
     }
 
     /// Like [`BrokerEngine::open`], with other store options: tests use small files.
-    pub(crate) fn open_with(
+    pub fn open_with(
         settings: &EngineSettings,
         disk: Arc<dyn Disk>,
         mut options: StoreOptions,
@@ -102,7 +102,7 @@ impl BrokerEngine {
     }
 
     /// Restores a single node and begins to lead. `now` gets the newest time in the log.
-    pub(crate) fn recover(
+    pub fn recover(
         settings: &EngineSettings,
         checked: CheckedStore,
         now: impl FnOnce(Millis) -> Millis,
@@ -117,7 +117,7 @@ impl BrokerEngine {
     }
 
     /// Restores the node from the checkpoint and the log. It does not lead yet.
-    pub(crate) fn recover_checked(
+    pub fn recover_checked(
         settings: &EngineSettings,
         mut checked: CheckedStore,
         check: Option<StartCheck<'_>>,

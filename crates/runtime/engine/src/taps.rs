@@ -37,7 +37,6 @@ pub struct MessageTaps {
     opened: u64,
     now: Millis,
     /// Gets a copy of each entry, for the follower of a simulation.
-    #[cfg(test)]
     pub(crate) entries: Option<std::sync::mpsc::Sender<ShardEntry>>,
 }
 
@@ -141,7 +140,6 @@ impl MessageTaps {
 
     /// The messages of a log entry are being stored.
     pub fn stored(&mut self, entry: &ShardEntry) {
-        #[cfg(test)]
         if let Some(entries) = &self.entries {
             entries.send(entry.clone()).expect("the follower lives");
         }

@@ -55,7 +55,7 @@ const PAGES_MIN: usize = 2;
 
 /// Sizes in memory and on disk.
 #[derive(Clone, Copy)]
-pub(crate) struct VolatileLimits {
+pub struct VolatileLimits {
     /// Records in memory.
     pub budget_bytes: usize,
     pub block_bytes_min: usize,
@@ -336,7 +336,6 @@ impl VolatileRecords {
     }
 
     /// Without threads: does the waiting work on the disk.
-    #[cfg(test)]
     pub fn step(&mut self) {
         self.spill.step();
     }

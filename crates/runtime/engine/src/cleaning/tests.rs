@@ -25,11 +25,10 @@ use broker::topology::{
 };
 use formats::language::StoredLanguage;
 use gateway::frontend::Alarms;
-use gateway::frontends::Frontends;
 use store::{CheckedStore, Completion, CrashLoss, NodeId, RecordId, SimDisk, StoreOptions};
 
 use super::super::BrokerEngine;
-use super::super::testing::simulation::event_loop::{SimEventLoop, event_loop};
+use super::super::testing::event_loop::{TestEventLoop, event_loop};
 use crate::EngineSettings;
 
 const SESSION: SessionId = SessionId(1);
@@ -45,7 +44,7 @@ const ROUNDS_MAX: usize = 10_000;
 struct CompactionHarness {
     disk: SimDisk,
     settings: EngineSettings,
-    event_loop: SimEventLoop,
+    event_loop: TestEventLoop,
     next_token: u64,
     events: Vec<Event>,
     /// The store has called its waker.
@@ -81,7 +80,7 @@ impl CompactionHarness {
         CompactionHarness {
             disk: disk.clone(),
             settings,
-            event_loop: event_loop(engine, Frontends::default(), NOW),
+            event_loop: event_loop(engine, NOW),
             next_token: 0,
             events: Vec::new(),
             is_woken,

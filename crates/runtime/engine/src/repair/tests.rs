@@ -19,12 +19,11 @@ use broker::streams::{
 };
 use broker::topology::{QueueSpec, QueueType, TopologyChange};
 use gateway::frontend::Alarms;
-use gateway::frontends::Frontends;
 use gateway::internal_event::InternalEvent;
 use store::{CheckedStore, FileDisk, NodeId, StoreOptions};
 
 use super::super::BrokerEngine;
-use super::super::testing::simulation::event_loop::{SimEventLoop, event_loop};
+use super::super::testing::event_loop::{TestEventLoop, event_loop};
 use crate::offline::{OfflineDataDir, repair};
 use crate::{EngineError, EngineSettings};
 
@@ -38,7 +37,7 @@ const SLOT_BYTES: usize = 8224;
 
 /// An engine without threads. The store works only in [`RepairHarness::run_until_idle`].
 struct RepairHarness {
-    event_loop: SimEventLoop,
+    event_loop: TestEventLoop,
     next_token: u64,
     events: Vec<InternalEvent>,
 }
@@ -51,7 +50,7 @@ impl RepairHarness {
         let engine =
             BrokerEngine::recover(&EngineSettings::default(), opened, |floor| floor.max(NOW))?;
         let mut harness = RepairHarness {
-            event_loop: event_loop(engine, Frontends::default(), NOW),
+            event_loop: event_loop(engine, NOW),
             next_token: 0,
             events: Vec::new(),
         };

@@ -1,11 +1,6 @@
-//! Simulations of the server and fixtures of its data directory. They belong to `engine`, because
-//! they check its state.
+//! Helpers and tests for an engine without front ends. The tests with clients are in the crate `simulator`.
 
 pub(super) mod branches;
-mod fixture;
-pub(super) mod released;
-pub(super) mod simulation;
+pub(super) mod event_loop;
 mod slow_reads;
 mod start_memory;
-
-use super::*;

@@ -9,10 +9,9 @@ use broker::record::Envelope;
 use broker::topology::{QueueSpec, TopologyChange};
 use formats::language::StoredLanguage;
 use gateway::frontend::Alarms;
-use gateway::frontends::Frontends;
 use store::{CheckedStore, NodeId, SimDisk, StoreOptions};
 
-use super::simulation::event_loop::{SimEventLoop, event_loop};
+use super::event_loop::{TestEventLoop, event_loop};
 use crate::volatile::{VolatileLimits, VolatileRecords};
 use crate::{BrokerEngine, EngineSettings};
 
@@ -22,7 +21,7 @@ const BODY_BYTES: usize = 5_000_000;
 const MESSAGES: u64 = 3;
 
 struct SlowDisk {
-    event_loop: SimEventLoop,
+    event_loop: TestEventLoop,
     /// How long each access takes.
     access_ms: u64,
 }
@@ -38,7 +37,7 @@ impl SlowDisk {
             BrokerEngine::recover(&EngineSettings::default(), opened, |_| NOW).unwrap();
         engine.records.volatile = VolatileRecords::new(disk, 1, VolatileLimits::new(1 << 20), None);
         SlowDisk {
-            event_loop: event_loop(engine, Frontends::default(), NOW),
+            event_loop: event_loop(engine, NOW),
             access_ms,
         }
     }

@@ -9,10 +9,9 @@ use broker::record::Envelope;
 use broker::topology::{QueueSpec, TopologyChange};
 use formats::language::StoredLanguage;
 use gateway::frontend::Alarms;
-use gateway::frontends::Frontends;
 use store::{CheckedStore, CrashLoss, NodeId, SimDisk, StoreOptions};
 
-use super::simulation::event_loop::{SimEventLoop, event_loop};
+use super::event_loop::{TestEventLoop, event_loop};
 use crate::{BrokerEngine, EngineSettings};
 
 const SESSION: SessionId = SessionId(1);
@@ -25,7 +24,7 @@ fn start(disk: &SimDisk) -> BrokerEngine {
     BrokerEngine::recover(&EngineSettings::default(), checked, |_| NOW).unwrap()
 }
 
-fn turn(server: &mut SimEventLoop) {
+fn turn(server: &mut TestEventLoop) {
     for _ in 0..4 {
         server.turn(|_| Alarms::NONE).unwrap();
         server.engine.checkpoint_if_due(NOW);
@@ -33,7 +32,7 @@ fn turn(server: &mut SimEventLoop) {
     }
 }
 
-fn declare(server: &mut SimEventLoop, name: &str) -> QueueId {
+fn declare(server: &mut TestEventLoop, name: &str) -> QueueId {
     let change = TopologyChange::DeclareQueue(QueueSpec::new(name, Durability::Durable));
     let command = Command::change(Token(0), NamespaceId::DEFAULT, change);
     server.commands.push(SESSION, command);
@@ -43,7 +42,7 @@ fn declare(server: &mut SimEventLoop, name: &str) -> QueueId {
 }
 
 /// Publishes 100 messages to all queues.
-fn fan_out(server: &mut SimEventLoop, queues: &[QueueId]) {
+fn fan_out(server: &mut TestEventLoop, queues: &[QueueId]) {
     let destinations: Vec<_> = queues.iter().copied().map(Destination::Queue).collect();
     let mut envelope = Envelope::new(StoredLanguage::Amqp.id(), "", "", NOW);
     (envelope.persistent, envelope.body) = (true, 2..2);
@@ -61,7 +60,7 @@ fn fan_out(server: &mut SimEventLoop, queues: &[QueueId]) {
     turn(server);
 }
 
-fn get(server: &mut SimEventLoop, queue: QueueId) -> bool {
+fn get(server: &mut TestEventLoop, queue: QueueId) -> bool {
     let get = Command::Get {
         token: Token(1),
         queue,
@@ -78,7 +77,7 @@ fn get(server: &mut SimEventLoop, queue: QueueId) -> bool {
 #[test]
 fn a_start_keeps_no_more_pages_than_the_run() {
     let disk = SimDisk::new();
-    let mut server = event_loop(start(&disk), Frontends::default(), NOW);
+    let mut server = event_loop(start(&disk), NOW);
     let queues = Vec::from_iter((0..200).map(|n| declare(&mut server, &format!("q{n}"))));
     let mut running = 0;
     for round in 0..30 {
@@ -93,14 +92,14 @@ fn a_start_keeps_no_more_pages_than_the_run() {
     assert!(replayed >= 24, "only {replayed} entries were replayed");
     let starting = started.node.resident_pages();
     assert!(starting <= running, "{starting} pages, after {running}");
-    let mut server = event_loop(started, Frontends::default(), NOW);
+    let mut server = event_loop(started, NOW);
     let received = (0..4000).take_while(|_| get(&mut server, queues[7]));
     assert_eq!(received.count(), 3000);
 }
 
 #[test]
 fn many_index_entries_in_few_bytes_make_a_checkpoint_due() {
-    let mut server = event_loop(start(&SimDisk::new()), Frontends::default(), NOW);
+    let mut server = event_loop(start(&SimDisk::new()), NOW);
     // With this cache, a checkpoint is due after 32,768 entries.
     server.engine.node.set_cached_pages_max(1);
     let queues = Vec::from_iter((0..10).map(|n| declare(&mut server, &format!("q{n}"))));

@@ -1,12 +1,18 @@
-//! Upgrades with faults. What an upgraded directory contains is checked in `testing/fixture/releases.rs`.
+//! Upgrades with faults. What an upgraded directory contains is checked by `simulator`, in `fixture/releases.rs`.
 
 use broker::bytes::ByteReader;
 use broker::id::{ConsumerGroupId, NamespaceId, PartitionId, Position, ShardId};
 use broker::shard_state::{ShardState, TransactionDecision};
 use store::{CrashLoss, LockedDisk, NodeId, REWRITE_DRAFT, REWRITE_MARK, SimDisk};
+use support::data_directories::{DirectoryFiles, released};
 
 use super::*;
-use crate::testing::released::{DirectoryFiles, on_simulated_disk, released};
+
+fn on_simulated_disk(files: &DirectoryFiles) -> SimDisk {
+    let disk = SimDisk::new();
+    files.iter().for_each(|(name, bytes)| disk.put(name, bytes));
+    disk
+}
 
 fn files(disk: &SimDisk) -> DirectoryFiles {
     let with_bytes = |name: String| (name.clone(), disk.bytes(&name).unwrap());

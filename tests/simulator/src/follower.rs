@@ -1,0 +1,91 @@
+//! A second node that replays the log entries of the simulated one, and must always have its digest.
+//! It is restored from checkpoints of its own, at other indexes.
+
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+use broker::event::{PageSlot, ShardEntry};
+use broker::id::{Index, ShardId};
+use broker::node::Node;
+use engine::{BrokerEngine, node_config};
+
+/// The follower is restored from a checkpoint after each of this many entries.
+const RESTORE_ENTRIES: usize = 37;
+
+pub(crate) struct SimFollower {
+    node: Node,
+    /// All entries from index 1 on.
+    log: Vec<ShardEntry>,
+    applied: usize,
+    channel: (Sender<ShardEntry>, Receiver<ShardEntry>),
+    next_page: u64,
+}
+
+impl SimFollower {
+    pub fn new() -> SimFollower {
+        SimFollower {
+            node: Node::new(node_config()),
+            log: Vec::new(),
+            applied: 0,
+            channel: channel(),
+            next_page: 0,
+        }
+    }
+
+    /// Follows an engine that has just started. Its crash may have lost the end of the log.
+    pub fn attach(&mut self, engine: &mut BrokerEngine) {
+        engine.copy_entries_to(self.channel.0.clone());
+        self.receive();
+        let applied = engine.node().applied().0 as usize;
+        self.log.truncate(applied);
+        if self.applied > applied {
+            (self.node, self.applied) = (Node::new(node_config()), 0);
+        }
+        self.catch_up(engine.node());
+    }
+
+    /// Applies what the leader has applied, and compares the digests if that is anything.
+    pub fn follow(&mut self, leader: &Node) {
+        if leader.applied() != Index(self.applied as u64) {
+            self.receive();
+            self.catch_up(leader);
+        }
+    }
+
+    fn receive(&mut self) {
+        let entries = self.channel.1.try_iter();
+        self.log
+            .extend(entries.filter(|entry| entry.shard == ShardId::LOG));
+    }
+
+    fn catch_up(&mut self, leader: &Node) {
+        let index = leader.applied();
+        while self.applied < index.0 as usize {
+            replay(&mut self.node, &self.log[self.applied]);
+            self.applied += 1;
+            if self.applied.is_multiple_of(RESTORE_ENTRIES) {
+                self.restore();
+            }
+        }
+        let (own, leaders) = (self.node.digest(), leader.digest());
+        assert_eq!(own, leaders, "a follower differs at log entry {index}");
+    }
+
+    fn restore(&mut self) {
+        let checkpoint = self.node.checkpoint(&mut |_| {
+            self.next_page += 1;
+            PageSlot(self.next_page)
+        });
+        self.node = Node::restore(node_config(), &checkpoint.state).expect("written by us");
+    }
+}
+
+fn replay(node: &mut Node, entry: &ShardEntry) {
+    let mut metas = vec![Vec::new(); entry.heads.len()];
+    for (head, meta) in entry.heads.iter().zip(&mut metas) {
+        head.encode_meta(meta);
+    }
+    let sizes = entry.heads.iter().map(|head| head.size);
+    let mut metas = sizes.zip(metas.iter().map(Vec::as_slice));
+    let replayed = node.replay(entry.index, entry.time, &mut metas, &entry.facts);
+    replayed.expect("a follower accepts what the leader has logged");
+}

@@ -1,0 +1,18 @@
+//! What the tests of all crates share: random numbers, the choice of seeds, and committed inputs.
+//!
+//! Invariant: this crate has no dependencies. Any crate can use it in tests without building more.
+
+pub mod data_directories;
+mod rng;
+mod seeds;
+
+use std::path::Path;
+
+pub use rng::Rng;
+pub use seeds::{chosen_seeds, repeat_command, seeds};
+
+/// The top directory of the repository.
+fn root() -> &'static Path {
+    let mut directories = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    directories.nth(2).expect("this crate is tests/support")
+}
