@@ -85,16 +85,13 @@ mod tests {
     /// No consumer misses a rewind, and one that checks often goes back no further than necessary.
     #[test]
     fn every_consumer_sees_every_rewind() {
-        let mut random = 7_u64;
+        let mut random = support::Rng::new(7);
         let mut rewinds = Rewinds::default();
         // For each consumer: how often it checks, the last rewind it has seen, and the lowest
         // position since then.
         let mut consumers: Vec<_> = [1, 3, 10, 100].map(|every| (every, 0, None)).into();
         for round in 1..5_000_u64 {
-            random = random
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            let position = Position((random >> 33) % 1000);
+            let position = Position(random.below(1000));
             rewinds.push(position);
             for (every, last_seen, lowest) in &mut consumers {
                 *lowest = Some(lowest.map_or(position, |at: Position| at.min(position)));

@@ -241,24 +241,20 @@ mod tests {
 
     #[test]
     fn runs_equal_a_lease_for_each_message() {
-        let mut seed = 7u64;
-        let mut random = |below: u64| {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) % below
-        };
+        let mut random = support::Rng::new(7);
         let mut leases = PartitionLeases::default().with_expiries();
         let mut model = BTreeMap::new();
         for step in 0..2000 {
-            let start = random(100);
-            let range = Position(start)..Position(start + random(12));
+            let start = random.below(100);
+            let range = Position(start)..Position(start + random.below(12));
             let terms = LeaseTerms {
                 stamp: Millis(step),
-                until: Millis(random(50)),
-                first_taken: Millis(random(3000)),
-                redeliveries: random(3) as u32,
-                attempt: random(2),
+                until: Millis(random.below(50)),
+                first_taken: Millis(random.below(3000)),
+                redeliveries: random.below(3) as u32,
+                attempt: random.below(2),
             };
-            let change = if random(2) == 0 {
+            let change = if random.below(2) == 0 {
                 model.extend((start..range.end.0).map(|at| (at, terms)));
                 LeaseChange::Granted(Box::new((range, terms)))
             } else {

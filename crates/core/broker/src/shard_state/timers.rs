@@ -403,22 +403,18 @@ mod tests {
     /// Compares with a sorted list: no message fires early or late or is lost, whatever the steps.
     #[test]
     fn timers_agree_with_a_sorted_list() {
-        let mut seed = 7u64;
-        let mut rng = |bound: u64| {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) % bound
-        };
+        let mut rng = support::Rng::new(7);
         let mut timers = Timers::default();
         let mut kept: Vec<(Millis, u64)> = Vec::new();
         let mut time = NOW;
         for index in 1..=3000 {
-            let reach = 1 << (1 + rng(31));
-            let ahead = rng(reach);
+            let reach = 1 << (1 + rng.below(31));
+            let ahead = rng.below(reach);
             timers.schedule(time.plus(ahead), entry(index), time);
             kept.push((time.plus(ahead), index));
-            if rng(3) == 0 {
-                let step = 1 << (1 + rng(24));
-                time = time.plus(rng(step));
+            if rng.below(3) == 0 {
+                let step = 1 << (1 + rng.below(24));
+                time = time.plus(rng.below(step));
                 kept.sort_unstable();
                 let due = kept.partition_point(|(due, _)| *due <= time);
                 let expected: Vec<_> = kept.drain(..due).collect();
