@@ -1,8 +1,8 @@
-//! The project's own commands: `cargo xtask check`, `test`, `ci`, `bench`, `soak`, `differential` and `dist`.
+//! The project's own commands: `cargo xtask check`, `test`, `ci`, `bench`, `fuzz`, `soak`, `differential` and `dist`.
 //!
 //! `check` runs no tests: format, lints and tidy. `test` runs the Rust tests of the workspace beside a few
-//! scenarios of crate `conformance` with real clients; `--all` adds the other scenarios, and the checks of the
-//! console's sources and of the packages. `ci` does all of that. What fails does not end the run. Its last
+//! scenarios of crate `conformance` with real clients; a higher tier adds the other scenarios, and the checks of the
+//! console's sources and of the packages. `ci` adds the lints. What fails does not end the run. Its last
 //! lines are the slowest tests, the times of its phases and the totals.
 //! Nothing is skipped silently: root installs missing tools from Debian packages, and the run lists each
 //! test that the machine cannot run, with the command that mends it. Such a test fails `ci`.
@@ -16,6 +16,7 @@ mod differential;
 mod features;
 #[cfg(test)]
 mod figures;
+mod fuzz;
 mod hot_functions;
 mod lint;
 mod package;
@@ -30,18 +31,21 @@ use std::process::{Command, ExitCode};
 use test::TestScope;
 
 const USAGE: &str = "usage: cargo xtask check|lint
-       cargo xtask test|ci [--all] [--long] [--filter TEXT] [--jobs N]
+       cargo xtask test|ci [--short|--ci|--all|--long] [--filter TEXT] [--io-threads on|off|auto] [--jobs N]
        cargo xtask hot-functions
 
-check   cargo fmt --check, clippy with warnings denied, tidy, lint
-lint    the linters of the other languages, and cargo doc with warnings denied
-test    the short run: the Rust tests, and a few scenarios with foreign clients
-        --all        every scenario, the console and the packages, too
-        --long       all, against a release build, with more kill rounds, thousands of simulated nodes,
-                     \"instructions per message\", \"hot functions\" and \"cargo install\"
-        --filter X   of all, what has X in its name: tests, scenarios, \"console build\", \"packages\"
-        --jobs N     scenarios side by side
-ci      check and test --all, side by side; a test that this machine cannot run fails it
+check   cargo fmt --check, clippy and cargo doc with warnings denied, tidy, lint
+lint    the linters of the other languages
+test    runs a tier of tests; each tier includes those before it
+        --short        the default: the Rust tests, and a few scenarios with foreign clients
+        --ci           every scenario with one client version, \"console build\" and \"packages\"
+        --all          all client versions, the foreign Rust suites, \"cargo doc\", more seeds and rounds
+        --long         a release build, hours of faults, thousands of simulated nodes,
+                       \"instructions per message\", \"hot functions\" and \"cargo install\"
+        --filter X     the tests of --all with X in their name; a whole name finds a test of any tier
+        --io-threads   the mode of all scenarios' servers; by default, half of them have I/O threads
+        --jobs N       scenarios side by side
+ci      test --ci, format, clippy and lint, side by side; a test that this machine cannot run fails it
 hot-functions   lists the functions of a busy server, which are linked next to each other";
 
 fn main() -> ExitCode {
@@ -54,14 +58,17 @@ fn main() -> ExitCode {
         Some((&"ci", rest)) => test::run(rest, TestScope::Everything),
         Some((&"part", [name, troika])) => test::run_part(name, troika),
         Some((&"bench", rest)) => bench::run(rest),
+        Some((&"fuzz", rest)) => fuzz::run(rest),
         Some((&"soak", rest)) => soak::run(rest),
         Some((&"differential", rest)) => differential::run(rest),
         Some((&"hot-functions", [])) => hot_functions::update(),
         Some((&"dist", rest)) => package::dist(rest),
         _ => Err(format!(
-            "{USAGE}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}",
+            "{USAGE}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}",
             bench::USAGE,
             bench::HELP,
+            fuzz::USAGE,
+            fuzz::HELP,
             soak::USAGE,
             soak::HELP,
             differential::USAGE,
@@ -113,7 +120,8 @@ fn check() -> Result<(), String> {
     cargo(FORMAT)?;
     cargo(CLIPPY)?;
     tidy()?;
-    lint::run()
+    lint::run()?;
+    lint::documentation()
 }
 
 fn tidy() -> Result<(), String> {

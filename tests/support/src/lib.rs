@@ -2,6 +2,7 @@
 //!
 //! Invariant: this crate has no dependencies. Any crate can use it in tests without building more.
 
+pub mod corpus;
 pub mod data_directories;
 mod rng;
 mod seeds;

@@ -4,19 +4,17 @@
 mod definitions;
 #[path = "../../../../fuzz/targets/policy.rs"]
 mod policy;
-#[path = "../../../../fuzz/replay.rs"]
-mod replay;
 
 use serde_json::{Value, json};
 
 #[test]
 fn definitions_corpus() {
-    replay::replay("definitions", definitions::run);
+    support::corpus::replay("definitions", definitions::run);
 }
 
 #[test]
 fn policy_corpus() {
-    replay::replay("policy", policy::run);
+    support::corpus::replay("policy", policy::run);
 }
 
 /// The copies of a value in which one part, or the whole, is replaced.
@@ -40,8 +38,8 @@ fn with_one_replaced(value: &Value, others: &[Value]) -> Vec<Value> {
 #[test]
 fn no_field_of_a_wrong_type_causes_a_panic() {
     let others = json!([null, true, -1, 1e300, u64::MAX, "text", [[]], { "a": {} }]);
-    let document = include_str!("../../../../fuzz/corpus/definitions/every-category");
-    let document: Value = serde_json::from_str(document).unwrap();
+    let document = support::corpus::text("definitions", "every-category");
+    let document: Value = serde_json::from_str(&document).unwrap();
     let whole = definitions::import(&document);
     assert_eq!((whole.policies().count(), whole.binding_count()), (2, 1));
     for changed in with_one_replaced(&document, others.as_array().unwrap()) {

@@ -110,7 +110,7 @@ fn every_listed_key_is_read() {
             }
             "rabbitmq.file" => Value::String(env!("CARGO_MANIFEST_DIR").into()),
             "activemq.file" => Value::String(format!(
-                "{}/../../../fuzz/corpus/activemq_xml/smallest",
+                "{}/tests/samples/activemq.xml",
                 env!("CARGO_MANIFEST_DIR")
             )),
             "activemq.scheduler" => Value::Boolean(false),
@@ -125,7 +125,7 @@ fn every_listed_key_is_read() {
             "activemq.discovery_uri" => Value::String("multicast://default".into()),
             "activemq.scheduler_time_zone" => Value::String("Asia/Shanghai".into()),
             "rocketmq.file" => Value::String(format!(
-                "{}/../../../fuzz/corpus/broker_conf/every-kind",
+                "{}/tests/samples/broker.conf",
                 env!("CARGO_MANIFEST_DIR")
             )),
             "rocketmq.auto_create_topics" | "rocketmq.auto_create_groups" => Value::Boolean(false),

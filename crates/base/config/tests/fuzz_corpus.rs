@@ -6,12 +6,13 @@ mod activemq_xml;
 mod broker_conf;
 #[path = "../../../../fuzz/targets/rabbitmq_conf.rs"]
 mod rabbitmq_conf;
-#[path = "../../../../fuzz/replay.rs"]
-mod replay;
+
+use std::sync::LazyLock;
 
 use rabbitmq_conf::translate;
 
-const EXAMPLE: &str = include_str!("../../../../fuzz/corpus/rabbitmq_conf/every-kind");
+static EXAMPLE: LazyLock<String> =
+    LazyLock::new(|| support::corpus::text("rabbitmq_conf", "every-kind"));
 const SEEDS: u64 = 2000;
 const PASSWORD: &str = "sesame";
 
@@ -58,7 +59,7 @@ fn variation(seed: u64) -> String {
 
 #[test]
 fn rabbitmq_conf_corpus() {
-    replay::replay("rabbitmq_conf", rabbitmq_conf::run);
+    support::corpus::replay("rabbitmq_conf", rabbitmq_conf::run);
     translate(EXAMPLE.as_bytes()).unwrap().check().unwrap();
 }
 
@@ -93,8 +94,8 @@ fn a_file_means_the_same_in_each_encoding_and_no_report_has_its_password() {
 
 #[test]
 fn no_advanced_config_causes_a_panic_or_shows_its_password() {
-    const ADVANCED: &str = include_str!("../../../../fuzz/corpus/rabbitmq_conf/advanced");
-    let words: Vec<&str> = ADVANCED
+    let advanced = support::corpus::text("rabbitmq_conf", "advanced");
+    let words: Vec<&str> = advanced
         .split_inclusive([',', '[', '{', ' ', '"'])
         .collect();
     let mut readable = 0;
@@ -119,7 +120,8 @@ fn no_advanced_config_causes_a_panic_or_shows_its_password() {
     assert!(rabbitmq_conf::translate_erlang("[".repeat(100_000).as_bytes()).is_none());
 }
 
-const XML: &str = include_str!("../../../../fuzz/corpus/activemq_xml/every-kind");
+static XML: LazyLock<String> =
+    LazyLock::new(|| support::corpus::text("activemq_xml", "every-kind"));
 
 /// What replaces a value or a name.
 #[rustfmt::skip]
@@ -130,7 +132,7 @@ const XML_PIECES: [&str; 18] = [
 
 #[test]
 fn activemq_xml_corpus() {
-    replay::replay("activemq_xml", activemq_xml::run);
+    support::corpus::replay("activemq_xml", activemq_xml::run);
     activemq_xml::translate(XML.as_bytes())
         .unwrap()
         .check()
@@ -182,11 +184,12 @@ fn a_changed_xml_means_the_same_in_each_encoding_and_never_loses_its_security() 
     assert!(accepted > 10 && refused > 10, "{accepted} {refused}");
 }
 
-const PROPERTIES: &str = include_str!("../../../../fuzz/corpus/broker_conf/every-kind");
+static PROPERTIES: LazyLock<String> =
+    LazyLock::new(|| support::corpus::text("broker_conf", "every-kind"));
 
 #[test]
 fn broker_conf_corpus() {
-    replay::replay("broker_conf", broker_conf::run);
+    support::corpus::replay("broker_conf", broker_conf::run);
     let translation = broker_conf::translate(PROPERTIES.as_bytes());
     translation.unwrap().check().unwrap();
 }

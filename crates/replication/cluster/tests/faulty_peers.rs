@@ -2,14 +2,12 @@
 
 #[path = "../../../../fuzz/targets/cluster_messages.rs"]
 mod cluster_messages;
-#[path = "../../../../fuzz/replay.rs"]
-mod replay;
 
 use store::Rng;
 
 #[test]
 fn the_corpus_passes() {
-    replay::replay("cluster_messages", cluster_messages::run);
+    support::corpus::replay("cluster_messages", cluster_messages::run);
 }
 
 #[test]

@@ -2,8 +2,6 @@
 
 #[path = "../../../../fuzz/targets/link_frames.rs"]
 mod link_frames;
-#[path = "../../../../fuzz/replay.rs"]
-mod replay;
 
 use links::wire::{LinkFrameKind, LinkHello, LinkPurpose};
 use links::{LinkErrorKind, LinkIdentity, LinkLane};
@@ -53,7 +51,7 @@ fn stream(frames: &[(LinkFrameKind, Vec<u8>)]) -> Vec<u8> {
 
 #[test]
 fn link_frames_corpus() {
-    replay::replay("link_frames", link_frames::run);
+    support::corpus::replay("link_frames", link_frames::run);
 }
 
 #[test]

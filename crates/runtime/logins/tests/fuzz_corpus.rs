@@ -2,17 +2,15 @@
 
 #[path = "../../../../fuzz/targets/http_verdict.rs"]
 mod http_verdict;
-#[path = "../../../../fuzz/replay.rs"]
-mod replay;
 #[path = "../../../../fuzz/targets/token_scopes.rs"]
 mod token_scopes;
 
 #[test]
 fn token_scopes_corpus() {
-    replay::replay("token_scopes", token_scopes::run);
+    support::corpus::replay("token_scopes", token_scopes::run);
 }
 
 #[test]
 fn http_verdict_corpus() {
-    replay::replay("http_verdict", http_verdict::run);
+    support::corpus::replay("http_verdict", http_verdict::run);
 }

@@ -151,5 +151,5 @@ fn replication_stops_the_start() {
 
 #[test]
 fn key_store_corpus() {
-    crate::replay::replay("key_store", key_store::run);
+    support::corpus::replay("key_store", key_store::run);
 }

@@ -67,8 +67,6 @@ mod relay;
 mod released_members;
 mod released_protocols;
 mod reload;
-#[path = "../../../../fuzz/replay.rs"]
-mod replay;
 mod replays;
 mod requesters;
 mod routes;

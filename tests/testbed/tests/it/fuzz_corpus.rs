@@ -14,8 +14,6 @@ mod frontend_rocketmq;
 mod frontend_stomp;
 #[path = "../../../../fuzz/targets/frontends.rs"]
 mod frontends;
-#[path = "../../../../fuzz/replay.rs"]
-mod replay;
 #[path = "../../../../fuzz/targets/selector.rs"]
 mod selector;
 #[path = "../../../../fuzz/targets/trace_context.rs"]
@@ -23,17 +21,17 @@ mod trace_context;
 
 #[test]
 fn frontend_amqp_corpus() {
-    replay::replay("frontend_amqp", frontend_amqp::run);
+    support::corpus::replay("frontend_amqp", frontend_amqp::run);
 }
 
 #[test]
 fn frontend_network_corpus() {
-    replay::replay("frontend_network", frontend_network::run);
+    support::corpus::replay("frontend_network", frontend_network::run);
 }
 
 #[test]
 fn frontend_network_corpus_with_changed_bytes() {
-    replay::replay("frontend_network", |input| {
+    support::corpus::replay("frontend_network", |input| {
         for at in (2..input.len()).step_by(input.len() / 40 + 1) {
             let mut changed = input.to_vec();
             changed[at] = [0, 1, 0xff][at % 3];
@@ -44,30 +42,30 @@ fn frontend_network_corpus_with_changed_bytes() {
 
 #[test]
 fn frontend_openwire_corpus() {
-    replay::replay("frontend_openwire", frontend_openwire::run);
+    support::corpus::replay("frontend_openwire", frontend_openwire::run);
 }
 
 #[test]
 fn frontend_rocketmq_corpus() {
-    replay::replay("frontend_rocketmq", frontend_rocketmq::run);
+    support::corpus::replay("frontend_rocketmq", frontend_rocketmq::run);
 }
 
 #[test]
 fn frontend_stomp_corpus() {
-    replay::replay("frontend_stomp", frontend_stomp::run);
+    support::corpus::replay("frontend_stomp", frontend_stomp::run);
 }
 
 #[test]
 fn trace_context_corpus() {
-    replay::replay("trace_context", trace_context::run);
+    support::corpus::replay("trace_context", trace_context::run);
 }
 
 #[test]
 fn selector_corpus() {
-    replay::replay("selector", selector::run);
+    support::corpus::replay("selector", selector::run);
 }
 
 #[test]
 fn erlang_selector_corpus() {
-    replay::replay("erlang_selector", erlang_selector::run);
+    support::corpus::replay("erlang_selector", erlang_selector::run);
 }

@@ -1,8 +1,5 @@
 //! Runs the fuzz targets on the corpus of `fuzz/`, without a fuzzer.
 
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
-
 #[path = "../../../../../fuzz/targets/amqp_connection.rs"]
 mod amqp_connection;
 #[path = "../../../../../fuzz/targets/amqp_fields.rs"]
@@ -10,10 +7,10 @@ mod amqp_fields;
 
 #[test]
 fn amqp_connection_corpus() {
-    replay::replay("amqp_connection", amqp_connection::run);
+    support::corpus::replay("amqp_connection", amqp_connection::run);
 }
 
 #[test]
 fn amqp_fields_corpus() {
-    replay::replay("amqp_fields", amqp_fields::run);
+    support::corpus::replay("amqp_fields", amqp_fields::run);
 }

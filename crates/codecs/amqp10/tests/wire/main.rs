@@ -6,10 +6,8 @@ mod client;
 mod examples;
 mod properties;
 mod random;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 #[test]
 fn amqp10_frames_corpus() {
-    replay::replay("amqp10_frames", amqp10_frames::run);
+    support::corpus::replay("amqp10_frames", amqp10_frames::run);
 }

@@ -6,10 +6,8 @@ mod examples;
 mod mqtt_packets;
 mod properties;
 mod random;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 #[test]
 fn mqtt_packets_corpus() {
-    replay::replay("mqtt_packets", mqtt_packets::run);
+    support::corpus::replay("mqtt_packets", mqtt_packets::run);
 }

@@ -1,8 +1,5 @@
 //! Runs the fuzz targets on the corpus of `fuzz/`, without a fuzzer.
 
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
-
 #[path = "../../../../../fuzz/targets/openwire_commands.rs"]
 mod openwire_commands;
 #[path = "../../../../../fuzz/targets/openwire_connection.rs"]
@@ -12,17 +9,17 @@ mod openwire_records;
 
 #[test]
 fn openwire_connection_corpus() {
-    replay::replay("openwire_connection", openwire_connection::run);
+    support::corpus::replay("openwire_connection", openwire_connection::run);
 }
 
 #[test]
 fn openwire_commands_corpus() {
-    replay::replay("openwire_commands", openwire_commands::run);
+    support::corpus::replay("openwire_commands", openwire_commands::run);
 }
 
 #[test]
 fn openwire_records_corpus() {
-    replay::replay("openwire_records", openwire_records::run);
+    support::corpus::replay("openwire_records", openwire_records::run);
 }
 
 #[path = "../../../../../fuzz/targets/openwire_outgoing.rs"]
@@ -30,5 +27,5 @@ mod openwire_outgoing;
 
 #[test]
 fn openwire_outgoing_corpus() {
-    replay::replay("openwire_outgoing", openwire_outgoing::run);
+    support::corpus::replay("openwire_outgoing", openwire_outgoing::run);
 }

@@ -1,8 +1,5 @@
 //! Runs the fuzz targets on the corpus of `fuzz/`, without a fuzzer.
 
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
-
 #[path = "../../../../../fuzz/targets/remoting_bodies.rs"]
 mod remoting_bodies;
 #[path = "../../../../../fuzz/targets/remoting_frames.rs"]
@@ -12,17 +9,17 @@ mod remoting_messages;
 
 #[test]
 fn remoting_frames_corpus() {
-    replay::replay("remoting_frames", remoting_frames::run);
+    support::corpus::replay("remoting_frames", remoting_frames::run);
 }
 
 #[test]
 fn remoting_bodies_corpus() {
-    replay::replay("remoting_bodies", remoting_bodies::run);
+    support::corpus::replay("remoting_bodies", remoting_bodies::run);
 }
 
 #[test]
 fn remoting_messages_corpus() {
-    replay::replay("remoting_messages", remoting_messages::run);
+    support::corpus::replay("remoting_messages", remoting_messages::run);
 }
 
 #[path = "../../../../../fuzz/targets/remoting_outgoing.rs"]
@@ -30,5 +27,5 @@ mod remoting_outgoing;
 
 #[test]
 fn remoting_outgoing_corpus() {
-    replay::replay("remoting_outgoing", remoting_outgoing::run);
+    support::corpus::replay("remoting_outgoing", remoting_outgoing::run);
 }

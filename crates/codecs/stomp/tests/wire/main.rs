@@ -2,12 +2,10 @@
 
 mod examples;
 mod properties;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 #[path = "../../../../../fuzz/targets/stomp_frames.rs"]
 mod stomp_frames;
 
 #[test]
 fn stomp_frames_corpus() {
-    replay::replay("stomp_frames", stomp_frames::run);
+    support::corpus::replay("stomp_frames", stomp_frames::run);
 }

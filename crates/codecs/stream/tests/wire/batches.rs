@@ -168,10 +168,6 @@ fn a_window_counts_only_as_far_as_the_batch_needs_it() {
 /// The corpus has what the compressors of clients, and the tools `lz4` and `zstd`, made of these messages.
 #[test]
 fn the_batches_of_other_compressors_are_read() {
-    let corpus = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../../fuzz/corpus/stream_batches"
-    );
     let message = |index: usize| {
         format!("message {index} ")
             .repeat(index * 4000)
@@ -179,9 +175,8 @@ fn the_batches_of_other_compressors_are_read() {
     };
     let messages: Vec<_> = (0..3).map(message).collect();
     let mut count = 0;
-    for file in std::fs::read_dir(corpus).unwrap().map(Result::unwrap) {
-        if file.file_name().to_string_lossy().starts_with("by-") {
-            let bytes = std::fs::read(file.path()).unwrap();
+    for (name, bytes) in support::corpus::inputs("stream_batches") {
+        if name.starts_with("by-") {
             let batch = StreamBatch {
                 codec: bytes[0],
                 count: 3,
@@ -189,7 +184,7 @@ fn the_batches_of_other_compressors_are_read() {
                 data: &bytes[7..],
             };
             let unpacked = unpack(&batch, 1).map(|unpacked| unpacked == messages);
-            assert_eq!(unpacked, Ok(true), "{file:?}");
+            assert_eq!(unpacked, Ok(true), "{name}");
             count += 1;
         }
     }

@@ -3,8 +3,6 @@
 mod batches;
 mod copies;
 mod frames;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 #[path = "../../../../../fuzz/targets/stream_batches.rs"]
 mod stream_batches;
 #[path = "../../../../../fuzz/targets/stream_frames.rs"]
@@ -12,12 +10,12 @@ mod stream_frames;
 
 #[test]
 fn stream_frames_corpus() {
-    replay::replay("stream_frames", stream_frames::run);
+    support::corpus::replay("stream_frames", stream_frames::run);
 }
 
 #[test]
 fn stream_batches_corpus() {
-    replay::replay("stream_batches", stream_batches::run);
+    support::corpus::replay("stream_batches", stream_batches::run);
 }
 
 /// SplitMix64.

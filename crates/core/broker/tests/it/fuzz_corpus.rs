@@ -1,8 +1,5 @@
 //! Replays the fuzzing corpus of `fuzz/` without a fuzzer.
 
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
-
 #[path = "../../../../../fuzz/targets/broker_checkpoint.rs"]
 mod broker_checkpoint;
 #[path = "../../../../../fuzz/targets/broker_facts.rs"]
@@ -12,15 +9,15 @@ mod pattern;
 
 #[test]
 fn broker_facts_corpus() {
-    replay::replay("broker_facts", broker_facts::run);
+    support::corpus::replay("broker_facts", broker_facts::run);
 }
 
 #[test]
 fn broker_checkpoint_corpus() {
-    replay::replay("broker_checkpoint", broker_checkpoint::run);
+    support::corpus::replay("broker_checkpoint", broker_checkpoint::run);
 }
 
 #[test]
 fn pattern_corpus() {
-    replay::replay("pattern", pattern::run);
+    support::corpus::replay("pattern", pattern::run);
 }

@@ -1,8 +1,5 @@
 //! Replays the corpus of `fuzz/` without a fuzzer: inputs that were interesting or found bugs.
 
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
-
 #[path = "../../../../../fuzz/targets/store_recovery.rs"]
 mod store_recovery;
 
@@ -11,16 +8,16 @@ mod store_wire;
 
 #[test]
 fn store_wire_corpus() {
-    replay::replay("store_wire", store_wire::run);
+    support::corpus::replay("store_wire", store_wire::run);
 }
 
 #[test]
 fn seeded_edits_of_an_entry_on_the_wire_are_refused_or_stored() {
-    let valid = include_bytes!("../../../../../fuzz/corpus/store_wire/batch");
-    assert!(store_wire::decodes(valid));
+    let valid = support::corpus::input("store_wire", "batch");
+    assert!(store_wire::decodes(&valid));
     let mut rng = store::Rng(1);
     let is_accepted = |_: &u32| {
-        let mut bytes = valid.to_vec();
+        let mut bytes = valid.clone();
         for _ in 0..=rng.below(3) {
             let at = rng.below(bytes.len() as u64) as usize;
             bytes[at] = [0, 1, 2, 255, rng.next_u64() as u8][rng.below(5) as usize];
@@ -33,7 +30,7 @@ fn seeded_edits_of_an_entry_on_the_wire_are_refused_or_stored() {
 
 #[test]
 fn store_recovery_corpus() {
-    replay::replay("store_recovery", store_recovery::run);
+    support::corpus::replay("store_recovery", store_recovery::run);
 }
 
 /// Edits bytes inside log entries: only with repaired checksums do some edits pass as valid.

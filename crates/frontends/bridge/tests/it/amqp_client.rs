@@ -1,9 +1,12 @@
 //! The client's side of the handshake.
 
+use std::sync::LazyLock;
+
 use bridge::remote::{AmqpLogin, PeerClient, PeerEvent};
 use gateway::bridges::BridgeUri;
 
-const CONVERSATION: &[u8] = include_bytes!("../../../../../fuzz/corpus/amqp_outgoing/conversation");
+static CONVERSATION: LazyLock<Vec<u8>> =
+    LazyLock::new(|| support::corpus::input("amqp_outgoing", "conversation"));
 
 /// The client, and its events until the first error, if the input arrives in pieces of this size.
 fn read(options: &str, input: &[u8], piece: usize) -> (PeerClient, Vec<String>) {
@@ -36,7 +39,7 @@ fn read(options: &str, input: &[u8], piece: usize) -> (PeerClient, Vec<String>) 
 #[test]
 fn a_conversation_is_read_in_pieces_of_any_size() {
     for piece in 1..=CONVERSATION.len() {
-        let (client, events) = read("heartbeat=90&frame_max=8192", CONVERSATION, piece);
+        let (client, events) = read("heartbeat=90&frame_max=8192", &CONVERSATION, piece);
         assert_eq!(events, ["Opened", "hi", "NOT_FOUND", "wrong: ****"]);
         assert_eq!(client.cluster_name(), Some("east"));
         assert_eq!(client.blockage(), Some("the peer blocks: low on disk"));
@@ -64,7 +67,7 @@ fn another_protocol_is_not_quoted() {
 
 #[test]
 fn no_other_mechanism_is_used_than_the_uri_names() {
-    let (_, events) = read("auth_mechanism=external", CONVERSATION, 100);
+    let (_, events) = read("auth_mechanism=external", &CONVERSATION, 100);
     assert_eq!(
         events,
         ["the peer offers no mechanism that the URI allows for a login"]

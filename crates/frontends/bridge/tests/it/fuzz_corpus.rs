@@ -1,8 +1,5 @@
 //! Runs the fuzz targets on the corpus of `fuzz/`, and on each input with one byte changed.
 
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
-
 #[path = "../../../../../fuzz/targets/amqp_outgoing.rs"]
 mod amqp_outgoing;
 #[path = "../../../../../fuzz/targets/shovel.rs"]
@@ -21,12 +18,12 @@ fn with_changes(input: &[u8], run: fn(&[u8])) {
 
 #[test]
 fn amqp_outgoing_corpus() {
-    replay::replay("amqp_outgoing", |input| {
+    support::corpus::replay("amqp_outgoing", |input| {
         with_changes(input, amqp_outgoing::run)
     });
 }
 
 #[test]
 fn shovel_corpus() {
-    replay::replay("shovel", |input| with_changes(input, shovel::run));
+    support::corpus::replay("shovel", |input| with_changes(input, shovel::run));
 }

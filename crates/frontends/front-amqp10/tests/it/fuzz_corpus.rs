@@ -4,17 +4,15 @@
 mod frontend_amqp10;
 #[path = "../../../../../fuzz/targets/frontends.rs"]
 mod frontends;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 #[test]
 fn frontend_amqp10_corpus() {
-    replay::replay("frontend_amqp10", frontend_amqp10::run);
+    support::corpus::replay("frontend_amqp10", frontend_amqp10::run);
 }
 
 #[test]
 fn frontend_amqp10_corpus_with_changed_bytes() {
-    replay::replay("frontend_amqp10", |input| {
+    support::corpus::replay("frontend_amqp10", |input| {
         for at in (2..input.len()).step_by(input.len() / 40 + 1) {
             let mut changed = input.to_vec();
             changed[at] = [0, 1, 0x40, 0xff][at % 4];

@@ -4,17 +4,15 @@
 mod frontend_mqtt;
 #[path = "../../../../../fuzz/targets/frontends.rs"]
 mod frontends;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 #[test]
 fn frontend_mqtt_corpus() {
-    replay::replay("frontend_mqtt", frontend_mqtt::run);
+    support::corpus::replay("frontend_mqtt", frontend_mqtt::run);
 }
 
 #[test]
 fn frontend_mqtt_corpus_with_changed_bytes() {
-    replay::replay("frontend_mqtt", |input| {
+    support::corpus::replay("frontend_mqtt", |input| {
         for at in (0..input.len()).step_by(input.len() / 40 + 1) {
             let mut changed = input.to_vec();
             changed[at] = [0, 1, 2, 0xff][at % 4];

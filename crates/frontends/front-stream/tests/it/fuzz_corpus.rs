@@ -4,17 +4,15 @@
 mod frontend_stream;
 #[path = "../../../../../fuzz/targets/frontends.rs"]
 mod frontends;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 #[test]
 fn frontend_stream_corpus() {
-    replay::replay("frontend_stream", frontend_stream::run);
+    support::corpus::replay("frontend_stream", frontend_stream::run);
 }
 
 #[test]
 fn frontend_stream_corpus_with_changed_bytes() {
-    replay::replay("frontend_stream", |input| {
+    support::corpus::replay("frontend_stream", |input| {
         for at in (0..input.len()).step_by(input.len() / 40 + 1) {
             let mut changed = input.to_vec();
             changed[at] = [0, 1, 2, 0xff][at % 4];

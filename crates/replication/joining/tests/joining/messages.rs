@@ -2,8 +2,6 @@
 
 #[path = "../../../../../fuzz/targets/join_messages.rs"]
 mod join_messages;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 use cluster::{Member, MemberKind, MemberNumber};
 use joining::message::{
@@ -177,5 +175,5 @@ fn cut_and_changed_messages_pass_the_fuzz_target() {
 
 #[test]
 fn join_messages_corpus() {
-    replay::replay("join_messages", join_messages::run);
+    support::corpus::replay("join_messages", join_messages::run);
 }

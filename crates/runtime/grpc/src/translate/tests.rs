@@ -1,7 +1,5 @@
 #[path = "../../../../../fuzz/targets/grpc_requests.rs"]
 mod grpc_requests;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 use bytes::Bytes;
 use hyper::HeaderMap;
@@ -476,7 +474,7 @@ fn headers_are_read_or_refused() {
 
 #[test]
 fn the_fuzz_target_takes_its_corpus_with_any_one_byte_changed() {
-    replay::replay("grpc_requests", |input| {
+    support::corpus::replay("grpc_requests", |input| {
         grpc_requests::run(input);
         for (at, byte) in
             (0..input.len()).flat_map(|at| [0, 1, 2, b' ', 0x7f, 0xff].map(|byte| (at, byte)))

@@ -19,8 +19,6 @@ use crate::AccountRights;
 
 #[path = "../../../../../fuzz/targets/ldap.rs"]
 mod fuzz_target;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 const BY_PATTERN: &str = "user_dn = 'uid=${username},dc=x'\n";
 
@@ -297,7 +295,7 @@ async fn a_server_that_misbehaves_admits_nobody() {
 
 #[test]
 fn ldap_corpus() {
-    replay::replay("ldap", fuzz_target::run);
+    support::corpus::replay("ldap", fuzz_target::run);
 }
 
 #[test]

@@ -2,10 +2,8 @@
 
 #[path = "../../../../../fuzz/targets/announcement.rs"]
 mod announcement;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 #[test]
 fn announcement_corpus() {
-    replay::replay("announcement", announcement::run);
+    support::corpus::replay("announcement", announcement::run);
 }

@@ -84,17 +84,17 @@ fn random_header(rng: &mut Rng) -> RelayHeader {
 
 #[test]
 fn relay_header_corpus() {
-    replay::replay("relay_header", relay_header::run);
+    support::corpus::replay("relay_header", relay_header::run);
 }
 
 /// What follows a header.
 #[test]
 fn client_openings_corpus_with_damage() {
-    replay::replay("client_openings", client_openings::run);
+    support::corpus::replay("client_openings", client_openings::run);
+    let conversation = support::corpus::input("client_openings", "conversation");
     for seed in 0..2000 {
         let rng = &mut Rng(seed);
-        let mut bytes =
-            include_bytes!("../../../../../fuzz/corpus/client_openings/conversation").to_vec();
+        let mut bytes = conversation.clone();
         for _ in 0..3 {
             let at = rng.below(bytes.len() as u64) as usize;
             bytes[at] = rng.below(256) as u8;

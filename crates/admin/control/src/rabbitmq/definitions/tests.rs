@@ -303,8 +303,8 @@ fn places(document: &Value) -> Vec<String> {
 
 #[test]
 fn an_unknown_key_is_reported_at_every_level() {
-    let document = include_str!("../../../../../../fuzz/corpus/definitions/every-category");
-    let document: Value = serde_json::from_str(document).unwrap();
+    let document = support::corpus::text("definitions", "every-category");
+    let document: Value = serde_json::from_str(&document).unwrap();
     let places = places(&document);
     assert!(places.len() > 15, "{places:?}");
     for place in places {

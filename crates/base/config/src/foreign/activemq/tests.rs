@@ -5,11 +5,13 @@ mod names;
 mod safeguards;
 
 use std::io::ErrorKind;
+use std::sync::LazyLock;
 
 use super::*;
 use crate::ServerConfig;
 
-const EVERY_KIND: &str = include_str!("../../../../../../fuzz/corpus/activemq_xml/every-kind");
+static EVERY_KIND: LazyLock<String> =
+    LazyLock::new(|| support::corpus::text("activemq_xml", "every-kind"));
 const ANN: &str = "<simpleAuthenticationPlugin><users><authenticationUser username='ann' password='sesame'/></users>\
                    </simpleAuthenticationPlugin>";
 
@@ -115,7 +117,7 @@ fn every_kind_of_element_becomes_a_valid_setting() {
     let expected = include_str!("../../../tests/every-kind.toml");
     let expected: toml::Table = toml::from_str(expected).unwrap();
     assert_eq!(toml::from_str(&translation.to_toml()), Ok(expected));
-    assert_eq!(config(EVERY_KIND, &files).users[0].name, "ann");
+    assert_eq!(config(&EVERY_KIND, &files).users[0].name, "ann");
 }
 
 #[test]

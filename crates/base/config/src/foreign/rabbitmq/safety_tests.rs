@@ -375,9 +375,7 @@ fn erlang(text: &str) -> TranslatedSettings {
 
 #[test]
 fn a_file_in_erlangs_syntax_means_what_a_rabbitmq_conf_would() {
-    let found = imported(&erlang(include_str!(
-        "../../../../../../fuzz/corpus/rabbitmq_conf/advanced"
-    )));
+    let found = imported(&erlang(&support::corpus::text("rabbitmq_conf", "advanced")));
     assert_eq!(rights(&found), "app [management] /=^c,^w,^r");
     let expected = "127.0.0.1:5673 0.0.0.0:5671? 127.0.0.1:15671!";
     assert_eq!(

@@ -7,13 +7,15 @@ mod safeguards;
 
 use std::fs;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use super::file::BrokerConfFile;
 use super::*;
 use crate::foreign::KeyOutcome;
 use crate::{ConfigOverride, ListenerName, ServerConfig};
 
-const EVERY_KIND: &str = include_str!("../../../../../../fuzz/corpus/broker_conf/every-kind");
+static EVERY_KIND: LazyLock<String> =
+    LazyLock::new(|| support::corpus::text("broker_conf", "every-kind"));
 const CLUSTER: &str = "cluster = { nodes = 'a,b,c', advertise = 'a', secret_file = 's' }";
 
 /// `own` is Troika's file, which names the other one.
@@ -89,7 +91,7 @@ fn only_its_switch_turns_forced_cleaning_on() {
 
 #[test]
 fn every_setting_arrives_and_is_printed_under_its_own_name() {
-    let config = load(EVERY_KIND, "").unwrap();
+    let config = load(&EVERY_KIND, "").unwrap();
     let printed = properties(&config, RocketmqPart::Broker);
     let expected = "bindAddress=0.0.0.0 listenPort=10921 brokerClusterName=shop brokerName=west brokerId=0 \
         brokerRole=ASYNC_MASTER brokerIP1=192.0.2.7 namesrvAddr=ns1:9876;[fd00::1]:9876 storePathRootDir=store \
@@ -105,7 +107,7 @@ fn every_setting_arrives_and_is_printed_under_its_own_name() {
         .to_toml();
     let imported = ServerConfig::parse(Path::new("troika.toml"), &imported, [], []).unwrap();
     assert_eq!(imported.differing_sections(&config), [""; 0]);
-    let overridden = load(EVERY_KIND, "rocketmq.default_queues = 9\ndata_dir = 'own'").unwrap();
+    let overridden = load(&EVERY_KIND, "rocketmq.default_queues = 9\ndata_dir = 'own'").unwrap();
     assert_eq!(
         overridden.differing_sections(&config),
         ["data_dir", "rocketmq"]
