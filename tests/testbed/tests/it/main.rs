@@ -2,6 +2,7 @@
 
 mod amqp_interop;
 mod clock;
+mod connection_events;
 mod copies;
 mod exhaustions;
 mod floods;
