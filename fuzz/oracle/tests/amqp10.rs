@@ -27,7 +27,7 @@ fn rebuild(value: Value<'_>, encoder: &mut Amqp10Encoder<'_>) {
 fn both_read_the_same_values() {
     let mut compared = 0;
     for seed in 0..SEEDS {
-        let bytes = Amqp10Random(seed).value(2);
+        let bytes = Amqp10Random::new(seed).value(2);
         let ours = Value::decode(&bytes).unwrap();
         // The oracle refuses some valid arrays, and panics on others.
         let read = std::panic::catch_unwind(|| serde_amqp::from_slice::<serde_amqp::Value>(&bytes));
@@ -50,7 +50,7 @@ fn both_read_the_same_values() {
 #[test]
 fn performatives_survive_the_oracle() {
     for seed in 0..SEEDS {
-        let (ours, mut bytes) = (Amqp10Random(seed).performative(), Vec::new());
+        let (ours, mut bytes) = (Amqp10Random::new(seed).performative(), Vec::new());
         ours.encode(&mut bytes);
         let theirs: Theirs =
             serde_amqp::from_slice(&bytes).unwrap_or_else(|error| panic!("{error}: {ours:?}"));

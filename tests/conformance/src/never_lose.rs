@@ -9,11 +9,13 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
+use support::Rng;
+
 use crate::case::ProgramLanguage;
 use crate::delivery_check::{self, CheckResult, DeliveryOrder};
 use crate::program::{ProgramLaunch, RunningProgram};
 use crate::progress::{LoadRecords, wait_until};
-use crate::random::{self, SplitMix};
+use crate::random;
 use crate::server::ServerUnderTest;
 use crate::toolchain::{GO_AMQP10, MQTT_CLIENTS, ScenarioNeed};
 
@@ -48,7 +50,7 @@ pub fn run(
     names: &str,
 ) -> Result<String, String> {
     let seed = random::new_seed();
-    let mut random = SplitMix::new(seed);
+    let mut random = Rng::new(seed);
     let records = load.records(dir)?;
     let mut running = load.start(server, dir, names, &["mode=load"])?;
     records.wait_for_progress(&[])?;

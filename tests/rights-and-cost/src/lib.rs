@@ -9,7 +9,7 @@
 //! `TROIKA_SIMULATION=17..18 cargo test -p rights-and-cost`.
 //!
 //! Caveats: the clock and the names that the server draws are real, so nothing here depends on expiry. There are no
-//! races between requests, no restarts and no cluster: the simulations of `engine` have those.
+//! races between requests, no restarts and no cluster: `simulator` has those.
 
 #![cfg(test)]
 
@@ -21,20 +21,7 @@ mod interface;
 mod rights;
 mod tested_server;
 
-use std::ops::Range;
-
-const SEEDS_VARIABLE: &str = "TROIKA_SIMULATION";
-
-/// The seeds that the environment asks for.
-fn chosen_seeds() -> Option<Range<u64>> {
-    let text = std::env::var(SEEDS_VARIABLE).ok()?;
-    let range = text.split_once("..");
-    let range = range.and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
-    Some(range.unwrap_or_else(|| panic!("{SEEDS_VARIABLE} must look like 17..18")))
-}
-
 /// The command that repeats a seed of the tests with this name.
 fn repetition(seed: u64, tests: &str) -> String {
-    let end = seed + 1;
-    format!("{SEEDS_VARIABLE}={seed}..{end} cargo test -p rights-and-cost {tests}")
+    support::repeat_command(seed, "rights-and-cost", tests)
 }

@@ -9,6 +9,8 @@ mod rabbitmq_conf;
 
 use std::sync::LazyLock;
 
+use support::Rng;
+
 use rabbitmq_conf::translate;
 
 static EXAMPLE: LazyLock<String> =
@@ -24,31 +26,16 @@ const PIECES: [&str; 30] = [
     "NaN", "[a, b]", "{a = 1}", "1979-05-27",
 ];
 
-/// A linear congruential generator.
-struct SeededChoices(u64);
-
-impl SeededChoices {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005);
-        self.0 = self.0.wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % limit
-    }
-
-    fn one_of<'a>(&mut self, texts: &[&'a str]) -> &'a str {
-        texts[self.below(texts.len())]
-    }
-}
-
 /// Lines of the example, some with another value or with a piece inside.
 fn variation(seed: u64) -> String {
-    let mut choices = SeededChoices(seed);
+    let mut choices = Rng::mmix(seed);
     let known: Vec<&str> = EXAMPLE.lines().skip(1).collect();
     let mut text = format!("default_pass = {PASSWORD}\n");
-    for _ in 0..=choices.below(6) {
-        let (line, piece) = (choices.one_of(&known), choices.one_of(&PIECES));
+    for _ in 0..=choices.index(6) {
+        let (line, piece) = (choices.choose(&known), choices.choose(&PIECES));
         let (key, _) = line.split_once('=').unwrap();
-        let (start, end) = line.split_at(choices.below(line.len() + 1));
-        text += &match choices.below(4) {
+        let (start, end) = line.split_at(choices.index(line.len() + 1));
+        text += &match choices.index(4) {
             0 => format!("{key}= {piece}\n"),
             1 => format!("{start}{piece}{end}\n"),
             _ => format!("{line}\n"),
@@ -100,11 +87,11 @@ fn no_advanced_config_causes_a_panic_or_shows_its_password() {
         .collect();
     let mut readable = 0;
     for seed in 0..SEEDS / 2 {
-        let mut choices = SeededChoices(seed);
+        let mut choices = Rng::mmix(seed);
         let mut changed = words.clone();
-        let piece = [choices.one_of(&words), choices.one_of(&PIECES)][choices.below(2)];
+        let piece = [choices.choose(&words), choices.choose(&PIECES)][choices.index(2)];
         let is_password = piece.contains(PASSWORD);
-        changed[choices.below(words.len())] = if is_password { "" } else { piece };
+        changed[choices.index(words.len())] = if is_password { "" } else { piece };
         eprintln!("seed {seed}");
         if let Some(translation) = rabbitmq_conf::translate_erlang(changed.concat().as_bytes()) {
             readable += 1;
@@ -143,12 +130,12 @@ fn activemq_xml_corpus() {
 fn a_changed_xml_means_the_same_in_each_encoding_and_never_loses_its_security() {
     let (mut accepted, mut refused) = (0, 0);
     for seed in 0..SEEDS / 16 {
-        let mut choices = SeededChoices(seed);
+        let mut choices = Rng::mmix(seed);
         // The odd parts are values.
         let mut parts: Vec<&str> = XML.split('"').collect();
-        for _ in 0..=choices.below(2) {
-            let at = choices.below(parts.len() / 2) * 2 + 1;
-            parts[at] = choices.one_of(&XML_PIECES);
+        for _ in 0..=choices.index(2) {
+            let at = choices.index(parts.len() / 2) * 2 + 1;
+            parts[at] = choices.choose(&XML_PIECES);
         }
         let mut text = parts.join("\"");
         if seed % 2 == 0 {
@@ -156,7 +143,7 @@ fn a_changed_xml_means_the_same_in_each_encoding_and_never_loses_its_security() 
                 .split(['<', '>', ' '])
                 .filter_map(|it| it.strip_prefix('/'))
                 .collect();
-            let tag = choices.one_of(&tags);
+            let tag = choices.choose(&tags);
             text = text.replace(&format!("<{tag}"), &format!("<x{tag}"));
             text = text.replace(&format!("</{tag}"), &format!("</x{tag}"));
         }
@@ -199,13 +186,13 @@ fn changed_properties_mean_the_same_as_windows_saves_them_and_never_lose_their_s
     let known: Vec<&str> = PROPERTIES.lines().collect();
     let (mut accepted, mut refused) = (0, 0);
     for seed in 0..SEEDS / 2 {
-        let mut choices = SeededChoices(seed);
+        let mut choices = Rng::mmix(seed);
         let mut text = String::new();
-        for _ in 0..=choices.below(6) {
-            let (line, piece) = (choices.one_of(&known), choices.one_of(&PIECES));
+        for _ in 0..=choices.index(6) {
+            let (line, piece) = (choices.choose(&known), choices.choose(&PIECES));
             let (key, _) = line.split_once('=').unwrap();
-            let (start, end) = line.split_at(choices.below(line.len() + 1));
-            text += &match choices.below(4) {
+            let (start, end) = line.split_at(choices.index(line.len() + 1));
+            text += &match choices.index(4) {
                 0 => format!("{key}= {piece}\n"),
                 1 => format!("{start}{piece}{end}\n"),
                 _ => format!("{line}\n"),

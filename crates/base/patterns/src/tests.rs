@@ -1,3 +1,5 @@
+use support::Rng;
+
 use super::compile::UNROLLED_MAX;
 use super::*;
 
@@ -212,60 +214,51 @@ fn the_names_of_a_list_share_a_budget() {
     assert!((10..500).contains(&matched("^(?:(?:){2999}){5}orders")));
 }
 
-/// Deterministic pseudo-random patterns.
-struct PatternRng(u64);
-
-impl PatternRng {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.0 >> 33) as usize % bound
-    }
-
-    fn one_of(&mut self, texts: &[&'static str]) -> &'static str {
-        texts[self.below(texts.len())]
-    }
-
-    fn pattern(
-        &mut self,
-        depth: usize,
-        groups: &[&'static str],
-        counts: &[&'static str],
-    ) -> String {
-        let mut text = String::new();
-        for _ in 0..=self.below(3) {
-            match depth > 0 && self.below(2) == 0 {
-                true => {
-                    text += self.one_of(groups);
-                    text += &self.pattern(depth - 1, groups, counts);
-                    text += ")";
-                }
-                false => text += self.one_of(&["a", "a", "b", ".", "[ab]", r"\w"]),
+fn random_pattern(
+    rng: &mut Rng,
+    depth: usize,
+    groups: &[&'static str],
+    counts: &[&'static str],
+) -> String {
+    let mut text = String::new();
+    for _ in 0..=rng.index(3) {
+        match depth > 0 && rng.index(2) == 0 {
+            true => {
+                text += rng.choose(groups);
+                text += &random_pattern(rng, depth - 1, groups, counts);
+                text += ")";
             }
-            text += self.one_of(counts);
-            text += self.one_of(&["", "", "", "|", "$"]);
+            false => text += rng.choose(&["a", "a", "b", ".", "[ab]", r"\w"]),
         }
-        text
+        text += rng.choose(counts);
+        text += rng.choose(&["", "", "", "|", "$"]);
     }
+    text
+}
 
-    fn name(&mut self, length: usize) -> String {
-        (0..length)
-            .map(|_| self.one_of(&["a", "a", "a", "b"]))
-            .collect()
-    }
+fn random_name(rng: &mut Rng, length: usize) -> String {
+    (0..length)
+        .map(|_| rng.choose(&["a", "a", "a", "b"]))
+        .collect()
 }
 
 #[test]
 fn regular_patterns_take_steps_in_proportion_to_program_and_name() {
-    let mut rng = PatternRng(1);
+    let mut rng = Rng::congruential(1, 1);
     for _ in 0..300 {
-        let pattern = rng.pattern(3, &["(", "(?:"], &["", "*", "+", "?", "*?", "{2}"]);
+        let pattern = random_pattern(
+            &mut rng,
+            3,
+            &["(", "(?:"],
+            &["", "*", "+", "?", "*?", "{2}"],
+        );
         let compiled = compile_pattern(&format!("(?:{pattern})c")).unwrap();
         for length in [10, 100] {
             let steps = 4 * compiled.0.instructions.len() * (length + 1) + 5000;
-            let found = compiled.search(&rng.name(length), &mut StepBudget::new(steps as u64));
+            let found = compiled.search(
+                &random_name(&mut rng, length),
+                &mut StepBudget::new(steps as u64),
+            );
             assert_eq!(found, Ok(false), "{pattern}");
         }
     }
@@ -287,15 +280,15 @@ fn programs_are_in_proportion_to_their_patterns_and_the_table_changes_no_answer(
         "{0,40}",
         "{1,60000}",
     ];
-    let (mut rng, mut answers) = (PatternRng(2), [0, 0]);
+    let (mut rng, mut answers) = (Rng::congruential(2, 1), [0, 0]);
     for _ in 0..500 {
-        let pattern = format!("(?:{})b$", rng.pattern(3, &groups, &counts));
+        let pattern = format!("(?:{})b$", random_pattern(&mut rng, 3, &groups, &counts));
         let compiled = compile_pattern(&pattern).unwrap();
         let size = compiled.0.instructions.len();
         assert!(size <= 4 * pattern.len() + UNROLLED_MAX, "{pattern}");
         // A pattern with a reference gets no table.
         let plain = compile_pattern(&format!("{pattern}()(?(1)|)")).unwrap();
-        let name = rng.name(12);
+        let name = random_name(&mut rng, 12);
         let search = |pattern: &NamePattern| pattern.search(&name, &mut StepBudget::new(20_000));
         if let (Ok(found), Ok(expected)) = (search(&compiled), search(&plain)) {
             assert_eq!(found, expected, "{pattern} on {name}");

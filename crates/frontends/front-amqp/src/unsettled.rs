@@ -183,19 +183,16 @@ mod tests {
     fn it_equals_a_map() {
         let mut deliveries = UnsettledDeliveries::default();
         let mut model = BTreeMap::new();
-        let mut random = 7_u64;
+        let mut rng = support::Rng::new(7);
         let mut next = 1;
         for _ in 0..20_000 {
-            random = random
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            let tag = (random >> 33) % next;
-            match random >> 60 {
+            let tag = rng.below(next);
+            match rng.below(16) {
                 0..8 => {
                     assert_eq!(deliveries.push(held(next)), next);
                     model.insert(next, held(next));
                     next += 1;
-                    if (random >> 20) % 2 == 1 {
+                    if rng.one_in(2) {
                         assert_eq!(deliveries.next_tag(), next);
                         next += 1;
                     }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::Value;
+use support::Rng;
 
 use super::load::{self, ClientWay};
 use super::machine::{ELECTION_TIMEOUT, ServerProgram};
@@ -20,7 +21,6 @@ use super::nodes::expect;
 use super::rounds::{self, RoundTally};
 use super::{ClusterCase, ClusterTrial};
 use crate::case::ServerSetup;
-use crate::random::SplitMix;
 
 pub const SCENARIOS: &[ClusterCase] = &[ClusterCase {
     setup: ServerSetup::Forgetful,
@@ -128,7 +128,7 @@ impl SiteFault {
     }
 }
 
-fn random_round(random: &mut SplitMix) -> SiteRound {
+fn random_round(random: &mut Rng) -> SiteRound {
     let strikes = loop {
         let strikes = [(); 2].map(|()| (random.choose(&ALL_FAULTS), random.choose(&GROUPS)));
         if is_promised(strikes) {
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn every_fault_is_drawn_first_and_second_but_one_copy_is_left() {
-        let mut random = SplitMix::new(1);
+        let mut random = Rng::new(1);
         let rounds = Vec::from_iter((0..1000).map(|_| random_round(&mut random).strikes));
         for (fault, place) in ALL_FAULTS.into_iter().flat_map(|it| [(it, 0), (it, 1)]) {
             let has = |strikes: &Vec<SiteStrike>| strikes.get(place) == Some(&(fault, 0));

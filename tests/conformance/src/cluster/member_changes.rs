@@ -8,7 +8,6 @@ use super::ClusterTrial;
 use super::machine::{ELECTION_TIMEOUT, MachineRole, ServerProgram};
 use super::nodes::{TestCluster, expect};
 use crate::process;
-use crate::random::SplitMix;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemberChange {
@@ -27,6 +26,7 @@ pub enum MemberChange {
 }
 
 use MemberChange::*;
+use support::Rng;
 
 /// What can happen to three voters.
 const OF_VOTERS: &[MemberChange] = &[
@@ -50,7 +50,7 @@ pub struct ChangePlan {
 }
 
 impl ChangePlan {
-    pub fn random(cluster: &TestCluster, random: &mut SplitMix) -> ChangePlan {
+    pub fn random(cluster: &TestCluster, random: &mut Rng) -> ChangePlan {
         let time = ELECTION_TIMEOUT * random.between(0, 300) as u32 / 100;
         ChangePlan {
             change: match cluster.special_member() {

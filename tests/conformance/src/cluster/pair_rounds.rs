@@ -7,6 +7,8 @@ use std::fs;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use support::Rng;
+
 use super::faults::NodeFault::*;
 use super::faults::{FaultRound, FaultScene, FaultTarget, NodeFault};
 use super::load::ClientWay;
@@ -16,7 +18,6 @@ use super::rounds::{self, RoundTally};
 use super::status::SeenCluster;
 use super::{ClusterCase, ClusterTrial, at_path};
 use crate::case::ServerSetup;
-use crate::random::SplitMix;
 
 pub const SCENARIOS: &[ClusterCase] = &[ClusterCase {
     setup: ServerSetup::Forgetful,
@@ -89,7 +90,7 @@ fn random_rounds(trial: &mut ClusterTrial) -> Result<String, String> {
     rounds::repeat(trial, "rounds of a pair", ROUNDS, next_round)
 }
 
-fn random_round(random: &mut SplitMix) -> PairRound {
+fn random_round(random: &mut Rng) -> PairRound {
     use FollowerFate::{IsStopped, Restarts, Runs};
     if random.between(0, ROUNDS_PER_TAKE_OVER) == 0 {
         return PairRound::TakeOver {
@@ -129,7 +130,7 @@ fn is_promised(
 
 fn next_round(
     trial: &mut ClusterTrial,
-    random: &mut SplitMix,
+    random: &mut Rng,
     tally: &mut RoundTally,
 ) -> Result<(), String> {
     let (round, began) = (random_round(random), Instant::now());
@@ -346,7 +347,7 @@ mod tests {
 
     #[test]
     fn every_fault_is_drawn_but_a_wipe_waits_for_the_other_node() {
-        let (mut random, mut missing) = (SplitMix::new(1), Vec::from(ALL_FAULTS));
+        let (mut random, mut missing) = (Rng::new(1), Vec::from(ALL_FAULTS));
         for _ in 0..1000 {
             if let PairRound::Faults {
                 first: (first, _),

@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use support::Rng;
+
 use super::faults::FaultTarget::{Follower, Leader, Same};
 use super::faults::NodeFault::*;
 use super::faults::{FaultLength, FaultRound, FaultTarget, NodeFault};
@@ -16,7 +18,6 @@ use super::nodes::{CLIENTS, NODES, PROXY, expect, others};
 use super::{ClusterCase, ClusterTrial, shown_times};
 use crate::case::ServerSetup;
 use crate::network::BridgedNetwork;
-use crate::random::SplitMix;
 use crate::toolchain::ScenarioNeed;
 
 const ALL_WAYS: &[ClientWay] = &[ClientWay::List, ClientWay::Proxy, ClientWay::EachNode];
@@ -130,7 +131,7 @@ pub fn repeat(
     trial: &mut ClusterTrial,
     name: &str,
     rounds: u32,
-    mut next_round: impl FnMut(&mut ClusterTrial, &mut SplitMix, &mut RoundTally) -> Result<(), String>,
+    mut next_round: impl FnMut(&mut ClusterTrial, &mut Rng, &mut RoundTally) -> Result<(), String>,
 ) -> Result<String, String> {
     let (seed, began) = (trial.seed, Instant::now());
     let rounds = trial.rounds.unwrap_or(rounds);
@@ -138,7 +139,7 @@ pub fn repeat(
         "{name}: TROIKA_CLUSTER_SEED={seed}, files in {}",
         trial.cluster.dir.display()
     );
-    let (mut random, mut tally, mut done) = (SplitMix::new(seed), RoundTally::default(), 0);
+    let (mut random, mut tally, mut done) = (Rng::new(seed), RoundTally::default(), 0);
     loop {
         done += 1;
         let at_round = |reason| format!("round {done} of TROIKA_CLUSTER_SEED={seed}: {reason}");
@@ -160,7 +161,7 @@ pub fn repeat(
 
 fn next_round(
     trial: &mut ClusterTrial,
-    random: &mut SplitMix,
+    random: &mut Rng,
     tally: &mut RoundTally,
 ) -> Result<(), String> {
     if random.between(0, ROUNDS_PER_CHANGE) == 0 {
@@ -212,7 +213,7 @@ impl RoundTally {
 }
 
 /// `special` is the role of the member that is no ordinary voter, if there is one.
-fn random_round(random: &mut SplitMix, special: Option<MachineRole>) -> FaultRound {
+fn random_round(random: &mut Rng, special: Option<MachineRole>) -> FaultRound {
     let faults = loop {
         let mut pair = [random.choose(&ALL_FAULTS), random.choose(&ALL_FAULTS)];
         pair.sort_by_key(|fault| fault.rank());
@@ -310,7 +311,7 @@ mod tests {
 
     #[test]
     fn random_rounds_have_every_pair_but_those_beyond_the_promise() {
-        let mut random = SplitMix::new(1);
+        let mut random = Rng::new(1);
         let mut missing = BTreeSet::new();
         for (at, first) in ALL_FAULTS.iter().enumerate() {
             missing.extend(ALL_FAULTS[at..].iter().map(|second| [*first, *second]));
@@ -337,7 +338,7 @@ mod tests {
 
     #[test]
     fn a_seed_repeats_its_rounds() {
-        let shown = |seed| format!("{:?}", random_round(&mut SplitMix::new(seed), None));
+        let shown = |seed| format!("{:?}", random_round(&mut Rng::new(seed), None));
         assert_eq!(shown(7), shown(7));
         assert_ne!(shown(7), shown(8));
     }

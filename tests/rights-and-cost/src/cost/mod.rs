@@ -23,8 +23,8 @@ use serde_json::{Value, json};
 use crate::clients::RandomClient;
 use crate::clients::management::ManagementActor;
 use crate::interface::Interface;
+use crate::repetition;
 use crate::tested_server::{OPERATOR, TestedServer, own_process};
-use crate::{chosen_seeds, repetition};
 
 const SEEDS: Range<u64> = 0..1;
 const RUNS_MAX: usize = 3;
@@ -49,7 +49,7 @@ fn repeated(run: impl Fn() -> CostViolations) -> CostViolations {
 }
 
 fn assert_none(tests: &str, run: fn(u64, &[Interface], PlantedCost) -> CostViolations) {
-    for seed in chosen_seeds().unwrap_or(SEEDS) {
+    for seed in support::seeds(SEEDS) {
         let violations = repeated(|| run(seed, &Interface::all(), None));
         let lines = violations
             .iter()

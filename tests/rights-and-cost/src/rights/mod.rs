@@ -23,8 +23,8 @@ use std::ops::Range;
 
 use crate::attempt::RightTo;
 use crate::interface::Interface;
+use crate::repetition;
 use crate::tested_server::{OPERATOR, share_process};
-use crate::{chosen_seeds, repetition};
 use judge::RightsRule;
 use outside::RightsOrigin;
 use run::RightsRun;
@@ -55,7 +55,7 @@ fn nobody_exceeds_its_rights() {
                 .or_insert(format!("{label}: {text}\n    {command}\n"));
         }
     };
-    for seed in chosen_seeds().unwrap_or(SEEDS) {
+    for seed in support::seeds(SEEDS) {
         let mut run = RightsRun::begin(seed, None);
         (0..STEPS).for_each(|_| run.step());
         exercised.add(&mut run);
@@ -66,7 +66,7 @@ fn nobody_exceeds_its_rights() {
         );
     }
     let mut missing = Vec::new();
-    if chosen_seeds().is_none() {
+    if support::chosen_seeds().is_none() {
         let run = exercise_the_rest(&mut exercised);
         finish(
             run,
@@ -181,7 +181,7 @@ fn outside_users_get_the_answers_of_stored_ones() {
     let mut interfaces = Interface::all();
     interfaces.retain(|it| !it.is_rocketmq() && !it.is_http());
     let mut failures = Vec::new();
-    for seed in chosen_seeds().unwrap_or(1..3) {
+    for seed in support::seeds(1..3) {
         let (expected, _) = run_with(seed, RightsOrigin::Stored, &interfaces);
         for origin in [RightsOrigin::Granted, RightsOrigin::Asked] {
             let (story, mut found) = run_with(seed, origin, &interfaces);
@@ -203,7 +203,7 @@ fn outside_users_do_not_exceed_their_rights_over_http() {
         Interface::ActivemqApi,
         Interface::Amqp,
     ];
-    for (seed, origin) in chosen_seeds().unwrap_or(0..2).zip(
+    for (seed, origin) in support::seeds(0..2).zip(
         [RightsOrigin::Asked, RightsOrigin::Granted]
             .into_iter()
             .cycle(),

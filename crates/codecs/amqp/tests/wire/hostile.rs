@@ -177,20 +177,12 @@ fn every_changed_property_octet_is_survived() {
 
 #[test]
 fn noise_is_survived() {
-    // A fixed xorshift sequence that prefers the octets of plausible frames.
-    let mut state = 0x2545_F491_4F6C_DD1D_u64;
-    let mut random = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state
-    };
+    // A fixed sequence that prefers the octets of plausible frames.
+    let mut rng = support::Rng::new(1);
     let plausible = [0, 0, 0, 1, 2, 3, 8, 10, 20, 40, 60, 0xCE];
     for _ in 0..3000 {
-        let noise: Vec<u8> = (0..200)
-            .map(|_| plausible[(random() % plausible.len() as u64) as usize])
-            .collect();
-        let mut machine = running(if random() % 2 == 0 { 0 } else { 1 << 20 });
+        let noise: Vec<u8> = (0..200).map(|_| rng.choose(&plausible)).collect();
+        let mut machine = running(if rng.one_in(2) { 0 } else { 1 << 20 });
         feed(&mut machine, &noise, 50);
         assert!(machine.collected_octets() <= 21_000);
     }

@@ -6,7 +6,7 @@ use crate::amqp10_frames;
 use crate::random::Amqp10Random;
 
 fn seeds(count: u64) -> impl Iterator<Item = Amqp10Random> {
-    (0..count).map(Amqp10Random)
+    (0..count).map(Amqp10Random::new)
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn performatives_survive_encoding() {
             Ok((performative, &[][..]))
         );
         assert_eq!(
-            Frame::split(&out[..random.below(out.len())], u32::MAX),
+            Frame::split(&out[..random.rng.index(out.len())], u32::MAX),
             Ok(None)
         );
     }
@@ -73,7 +73,7 @@ fn transfers_fill_their_frames_and_carry_every_byte() {
 fn damaged_input_keeps_the_rules_of_the_fuzz_target() {
     for mut random in seeds(3000) {
         let mut bytes = Vec::new();
-        match random.below(3) {
+        match random.rng.index(3) {
             0 => bytes = random.value(3),
             1 => (0..4).for_each(|_| random.performative().write_frame(0, &mut bytes)),
             _ => {
@@ -82,9 +82,11 @@ fn damaged_input_keeps_the_rules_of_the_fuzz_target() {
                 bytes.extend(random.value(2));
             }
         }
-        for _ in 0..random.below(3) {
-            let at = random.below(bytes.len());
-            bytes[at] = random.pick(&[0, 1, 0x40, 0x45, 0xc0, 0xe0, 0xf0, 0xff]);
+        for _ in 0..random.rng.index(3) {
+            let at = random.rng.index(bytes.len());
+            bytes[at] = random
+                .rng
+                .choose(&[0, 1, 0x40, 0x45, 0xc0, 0xe0, 0xf0, 0xff]);
         }
         amqp10_frames::run(&bytes);
     }

@@ -1,9 +1,12 @@
 //! Random values in random encodings, written without the codec, and random performatives. `fuzz/oracle` uses them, too.
 
 use amqp10::*;
+use support::Rng;
 
-/// SplitMix64.
-pub struct Amqp10Random(pub u64);
+/// Draws values and performatives.
+pub struct Amqp10Random {
+    pub rng: Rng,
+}
 
 /// Format codes of fixed width, with their widths.
 const FIXED: [(u8, usize); 24] = [
@@ -41,24 +44,19 @@ const MAP: Map<'static> = Map::of(&[
 ]);
 
 impl Amqp10Random {
-    pub fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        ((mixed ^ (mixed >> 31)) % bound as u64) as usize
-    }
-
-    pub fn pick<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len())]
+    pub fn new(seed: u64) -> Amqp10Random {
+        Amqp10Random {
+            rng: Rng::new(seed),
+        }
     }
 
     pub fn value(&mut self, depth: usize) -> Vec<u8> {
         loop {
-            let described = depth > 0 && self.below(8) == 0;
+            let described = depth > 0 && self.rng.index(8) == 0;
             let code = self.code(depth);
             if let Some(data) = self.data(code, depth) {
                 let descriptor: &[u8] = if described {
-                    self.pick(&[&b"\x00\x53\x99"[..], b"\x00\xa3\x01x"])
+                    self.rng.choose(&[&b"\x00\x53\x99"[..], b"\x00\xa3\x01x"])
                 } else {
                     &[]
                 };
@@ -68,9 +66,9 @@ impl Amqp10Random {
     }
 
     fn code(&mut self, depth: usize) -> u8 {
-        match self.below(2) {
-            0 => self.pick(&FIXED).0,
-            _ => self.pick(&OTHERS[..if depth == 0 { 9 } else { 15 }]),
+        match self.rng.index(2) {
+            0 => self.rng.choose(&FIXED).0,
+            _ => self.rng.choose(&OTHERS[..if depth == 0 { 9 } else { 15 }]),
         }
     }
 
@@ -80,21 +78,27 @@ impl Amqp10Random {
             0 => u8::try_from(n).ok().map(|n| vec![n]),
             _ => Some((n as u32).to_be_bytes().to_vec()),
         };
-        let count = self.below(4);
+        let count = self.rng.index(4);
         let content = match code {
-            0x56 => return Some(vec![self.pick(&[0, 1])]),
-            0x73 => return Some(u32::from(self.pick(&['a', '🙂'])).to_be_bytes().to_vec()),
+            0x56 => return Some(vec![self.rng.choose(&[0, 1])]),
+            0x73 => {
+                return Some(
+                    u32::from(self.rng.choose(&['a', '🙂']))
+                        .to_be_bytes()
+                        .to_vec(),
+                );
+            }
             0x98 => return Some(vec![count as u8; 16]),
             ..0xa0 => {
                 let width = FIXED.iter().find(|fixed| fixed.0 == code)?.1;
                 // None of these bytes makes a NaN.
                 return Some(
                     (0..width)
-                        .map(|_| self.pick(&[0, 0, 1, 0x7e, 0x80, 0xfe]))
+                        .map(|_| self.rng.choose(&[0, 0, 1, 0x7e, 0x80, 0xfe]))
                         .collect(),
                 );
             }
-            0xa0..0xc0 => vec![b'a'; self.pick(&[0, 1, 5, 250, 255, 256])],
+            0xa0..0xc0 => vec![b'a'; self.rng.choose(&[0, 1, 5, 250, 255, 256])],
             0xc0 | 0xd0 => [
                 number(count)?,
                 (0..count).flat_map(|_| self.value(depth - 1)).collect(),
@@ -115,11 +119,11 @@ impl Amqp10Random {
     }
 
     fn flag(&mut self) -> bool {
-        self.below(2) == 0
+        self.rng.index(2) == 0
     }
 
     fn number(&mut self) -> u32 {
-        self.pick(&[0, 1, 255, 256, 70_000, u32::MAX])
+        self.rng.choose(&[0, 1, 255, 256, 70_000, u32::MAX])
     }
 
     fn maybe<T>(&mut self, make: impl FnOnce(&mut Self) -> T) -> Option<T> {
@@ -127,27 +131,28 @@ impl Amqp10Random {
     }
 
     fn text(&mut self) -> &'static str {
-        self.pick(&["", "a", "/queues/ä", str::from_utf8(&[b'x'; 300]).unwrap()])
+        self.rng
+            .choose(&["", "a", "/queues/ä", str::from_utf8(&[b'x'; 300]).unwrap()])
     }
 
     fn map(&mut self) -> Map<'static> {
-        self.pick(&[Map::default(), MAP])
+        self.rng.choose(&[Map::default(), MAP])
     }
 
     fn symbols(&mut self) -> Symbols<'static> {
-        Symbols::of(self.pick(&[&[][..], &["a"], &["b", "cd"]]))
+        Symbols::of(self.rng.choose(&[&[][..], &["a"], &["b", "cd"]]))
     }
 
     fn error(&mut self) -> Option<Error<'static>> {
         self.maybe(|r| Error {
-            condition: r.pick(&[condition::NOT_FOUND, condition::STOLEN]),
+            condition: r.rng.choose(&[condition::NOT_FOUND, condition::STOLEN]),
             description: r.maybe(Self::text),
             info: r.map(),
         })
     }
 
     fn outcome(&mut self) -> Outcome<'static> {
-        match self.below(5) {
+        match self.rng.index(5) {
             0 => Outcome::Accepted,
             1 => Outcome::Released,
             2 => Outcome::Rejected(Rejected {
@@ -163,7 +168,7 @@ impl Amqp10Random {
     }
 
     fn state(&mut self) -> DeliveryState<'static> {
-        match self.below(4) {
+        match self.rng.index(4) {
             0 => DeliveryState::Received(Received {
                 section_number: self.number(),
                 section_offset: self.number().into(),
@@ -179,12 +184,12 @@ impl Amqp10Random {
     fn source(&mut self) -> Source<'static> {
         Source {
             address: self.maybe(Self::text),
-            durable: self.pick(&[
+            durable: self.rng.choose(&[
                 TerminusDurability::None,
                 TerminusDurability::Configuration,
                 TerminusDurability::UnsettledState,
             ]),
-            expiry_policy: self.pick(&[
+            expiry_policy: self.rng.choose(&[
                 ExpiryPolicy::LinkDetach,
                 ExpiryPolicy::SessionEnd,
                 ExpiryPolicy::ConnectionClose,
@@ -202,7 +207,7 @@ impl Amqp10Random {
     }
 
     fn target(&mut self) -> TargetOrCoordinator<'static> {
-        if self.below(4) == 0 {
+        if self.rng.index(4) == 0 {
             return TargetOrCoordinator::Coordinator(Coordinator {
                 capabilities: Symbols::of(&[LOCAL_TRANSACTIONS]),
             });
@@ -231,11 +236,13 @@ impl Amqp10Random {
 
     pub fn performative(&mut self) -> Performative<'static> {
         let r = self;
-        let role = r.pick(&[Role::Sender, Role::Receiver]);
-        let rcv_settle_mode = r.pick(&[ReceiverSettleMode::First, ReceiverSettleMode::Second]);
+        let role = r.rng.choose(&[Role::Sender, Role::Receiver]);
+        let rcv_settle_mode = r
+            .rng
+            .choose(&[ReceiverSettleMode::First, ReceiverSettleMode::Second]);
         let (handle, offered_capabilities, desired_capabilities, properties) =
             (r.number(), r.symbols(), r.symbols(), r.map());
-        match r.below(9) {
+        match r.rng.index(9) {
             0 => Performative::Open(Open {
                 container_id: r.text(),
                 hostname: r.maybe(Self::text),
@@ -262,7 +269,7 @@ impl Amqp10Random {
                 name: r.text(),
                 handle,
                 role,
-                snd_settle_mode: r.pick(&[
+                snd_settle_mode: r.rng.choose(&[
                     SenderSettleMode::Unsettled,
                     SenderSettleMode::Settled,
                     SenderSettleMode::Mixed,

@@ -14,10 +14,10 @@ fn for_each_packet(
 ) {
     for seed in 0..SEEDS {
         for version in MqttVersion::ALL {
-            MqttRandom(seed).packet(version, |packet, decoder| {
+            MqttRandom::new(seed).packet(version, |packet, decoder| {
                 let mut bytes = Vec::new();
                 packet.encode(version, &mut bytes);
-                look(&mut MqttRandom(!seed), version, packet, decoder, bytes);
+                look(&mut MqttRandom::new(!seed), version, packet, decoder, bytes);
             });
         }
     }
@@ -85,7 +85,7 @@ fn comparable(mut packet: MqttPacket<'_>) -> (MqttPacket<'_>, Vec<Vec<String>>) 
 fn a_packet_decodes_to_itself_and_no_part_of_it_does() {
     for_each_packet(|random, version, packet, decoder, bytes| {
         assert_eq!(decoder.decode(&bytes), Ok(Some((packet, bytes.len()))));
-        for end in (0..bytes.len().min(8)).chain([random.below(bytes.len())]) {
+        for end in (0..bytes.len().min(8)).chain([random.rng.index(bytes.len())]) {
             assert_eq!(
                 decoder.decode(&bytes[..end]),
                 Ok(None),
@@ -113,10 +113,10 @@ fn a_packet_survives_the_other_codec() {
 fn a_damaged_packet_is_refused_or_read_as_the_other_codec_does() {
     let (mut refused, mut compared) = (0, 0);
     for_each_packet(|random, version, _, decoder, mut bytes| {
-        for _ in 0..=random.below(2) {
-            let at = random.below(bytes.len().min(200));
-            let flipped = bytes[at] ^ (1 << random.below(8));
-            bytes[at] = random.pick(&[flipped, flipped, 0, 1, b'#', 0xFF]);
+        for _ in 0..=random.rng.index(2) {
+            let at = random.rng.index(bytes.len().min(200));
+            let flipped = bytes[at] ^ (1 << random.rng.index(8));
+            bytes[at] = random.rng.choose(&[flipped, flipped, 0, 1, b'#', 0xFF]);
         }
         let side = match (decoder.sender, decoder.version) {
             (MqttSender::Client, None) => 0,
@@ -162,10 +162,12 @@ fn is_known_to_both(version: MqttVersion, packet: &MqttPacket<'_>) -> bool {
 #[test]
 fn filters_and_topics_are_valid_as_for_the_other_codec() {
     for seed in 0..5 * SEEDS {
-        let mut random = MqttRandom(seed);
-        let text = String::from_iter(
-            (0..=random.below(5)).map(|_| random.pick(&["a", "é", "/", "/", "+", "#", "$share/"])),
-        );
+        let mut random = MqttRandom::new(seed);
+        let text = String::from_iter((0..=random.rng.index(5)).map(|_| {
+            random
+                .rng
+                .choose(&["a", "é", "/", "/", "+", "#", "$share/"])
+        }));
         // It overlooks text after a + in the last level.
         let last = text.rsplit('/').next().unwrap();
         let is_filter = mqtt_proto::TopicFilter::try_from(&*text).is_ok()

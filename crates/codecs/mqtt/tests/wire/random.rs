@@ -2,9 +2,12 @@
 
 use mqtt::MqttProperty::*;
 use mqtt::*;
+use support::Rng;
 
-/// SplitMix64.
-pub struct MqttRandom(pub u64);
+/// Draws packets.
+pub struct MqttRandom {
+    pub rng: Rng,
+}
 
 const TEXTS: [&str; 5] = [
     "",
@@ -17,36 +20,28 @@ const TOPICS: [&str; 5] = ["a", "/", "a/b.c", "$x/é/", "a b"];
 const FILTERS: [&str; 6] = ["#", "+", "a/+/#", "/+/", "$x/é", "$share/g/+/a"];
 
 impl MqttRandom {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        mixed ^ (mixed >> 31)
-    }
-
-    pub fn below(&mut self, count: usize) -> usize {
-        self.next() as usize % count
+    pub fn new(seed: u64) -> MqttRandom {
+        MqttRandom {
+            rng: Rng::new(seed),
+        }
     }
 
     fn flag(&mut self) -> bool {
-        self.below(2) == 0
-    }
-
-    pub fn pick<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len())]
+        self.rng.index(2) == 0
     }
 
     fn id(&mut self) -> u16 {
-        (self.next() as u16).max(1)
+        (self.rng.next_u64() as u16).max(1)
     }
 
     fn qos(&mut self) -> Qos {
-        self.pick(&[Qos::AtMostOnce, Qos::AtLeastOnce, Qos::ExactlyOnce])
+        self.rng
+            .choose(&[Qos::AtMostOnce, Qos::AtLeastOnce, Qos::ExactlyOnce])
     }
 
     fn reason(&mut self, version: MqttVersion, codes: &[u8]) -> MqttReason {
         MqttReason(if version == MqttVersion::V5 {
-            self.pick(codes)
+            self.rng.choose(codes)
         } else {
             0
         })
@@ -60,10 +55,13 @@ impl MqttRandom {
         buffer: &'b mut Vec<u8>,
     ) -> MqttProperties<'b> {
         let mut chosen = Vec::new();
-        if version == MqttVersion::V5 && self.below(4) > 0 {
+        if version == MqttVersion::V5 && self.rng.index(4) > 0 {
             chosen.extend(candidates.iter().filter(|_| self.flag()));
-            chosen.extend((0..self.below(4)).map(|_| User(self.pick(&TEXTS), self.pick(&TEXTS))));
-            chosen.sort_by_cached_key(|_| self.next());
+            chosen.extend(
+                (0..self.rng.index(4))
+                    .map(|_| User(self.rng.choose(&TEXTS), self.rng.choose(&TEXTS))),
+            );
+            chosen.sort_by_cached_key(|_| self.rng.next_u64());
         }
         MqttProperties::write(chosen, buffer)
     }
@@ -71,16 +69,19 @@ impl MqttRandom {
     fn message_properties(&mut self, last: MqttProperty<'static>) -> [MqttProperty<'static>; 6] {
         [
             PayloadFormat(self.flag().into()),
-            MessageExpiry(self.next() as u32),
-            ContentType(self.pick(&TEXTS)),
-            ResponseTopic(self.pick(&TOPICS)),
+            MessageExpiry(self.rng.next_u64() as u32),
+            ContentType(self.rng.choose(&TEXTS)),
+            ResponseTopic(self.rng.choose(&TOPICS)),
             CorrelationData(b"\0\xFF"),
             last,
         ]
     }
 
     fn subscription_id(&mut self) -> MqttProperty<'static> {
-        SubscriptionId(self.pick(&[1, 127, 128, 16_384, 2_097_152, 268_435_455]))
+        SubscriptionId(
+            self.rng
+                .choose(&[1, 127, 128, 16_384, 2_097_152, 268_435_455]),
+        )
     }
 
     /// Calls `look` with a packet, and with the decoder that accepts it.
@@ -92,8 +93,8 @@ impl MqttRandom {
             version: Some(version),
             ..MqttDecoder::for_server(u32::MAX)
         };
-        let explanation = [ReasonString(self.pick(&TEXTS))];
-        let (packet, decoder) = match self.below(if is_v5 { 13 } else { 12 }) {
+        let explanation = [ReasonString(self.rng.choose(&TEXTS))];
+        let (packet, decoder) = match self.rng.index(if is_v5 { 13 } else { 12 }) {
             0 => {
                 let connect = self.connect(version, &mut first, &mut second);
                 (
@@ -111,14 +112,14 @@ impl MqttRandom {
                     _ => (self.subscription_id(), client),
                 };
                 let (qos, candidates) = (self.qos(), self.message_properties(last));
-                second.resize(self.pick(&[0, 1, 100, 120, 16_380]), b'x');
+                second.resize(self.rng.choose(&[0, 1, 100, 120, 16_380]), b'x');
                 let publish = MqttPublish {
                     qos,
                     retain: self.flag(),
                     dup: qos > Qos::AtMostOnce && self.flag(),
                     id: if qos > Qos::AtMostOnce { self.id() } else { 0 },
                     properties: self.properties(version, &candidates, &mut first),
-                    ..MqttPublish::new(self.pick(&TOPICS), &second)
+                    ..MqttPublish::new(self.rng.choose(&TOPICS), &second)
                 };
                 (MqttPacket::Publish(publish), decoder)
             }
@@ -134,14 +135,18 @@ impl MqttRandom {
                     properties: self.properties(version, &explanation, &mut first),
                 };
                 let packet = match kind {
-                    4 => self.pick(&[MqttPacket::PubAck(ack), MqttPacket::PubRec(ack)]),
-                    _ => self.pick(&[MqttPacket::PubRel(ack), MqttPacket::PubComp(ack)]),
+                    4 => self
+                        .rng
+                        .choose(&[MqttPacket::PubAck(ack), MqttPacket::PubRec(ack)]),
+                    _ => self
+                        .rng
+                        .choose(&[MqttPacket::PubRel(ack), MqttPacket::PubComp(ack)]),
                 };
-                (packet, self.pick(&[client, server]))
+                (packet, self.rng.choose(&[client, server]))
             }
             6 => {
                 let filters =
-                    Vec::from_iter((0..=self.below(3)).map(|_| self.subscription(version)));
+                    Vec::from_iter((0..=self.rng.index(3)).map(|_| self.subscription(version)));
                 let candidates = [self.subscription_id()];
                 let subscribe = MqttSubscribe {
                     id: self.id(),
@@ -155,7 +160,7 @@ impl MqttRandom {
                     id: self.id(),
                     properties: self.properties(version, &[], &mut first),
                     filters: MqttFilters::write(
-                        (0..=self.below(3)).map(|_| self.pick(&FILTERS)),
+                        (0..=self.rng.index(3)).map(|_| self.rng.choose(&FILTERS)),
                         &mut second,
                     ),
                 };
@@ -181,12 +186,12 @@ impl MqttRandom {
                     client,
                 )
             }
-            10 => self.pick(&[
+            10 => self.rng.choose(&[
                 (MqttPacket::PingReq, server),
                 (MqttPacket::PingResp, client),
             ]),
             11 => {
-                let candidates = [explanation[0], SessionExpiry(self.next() as u32)];
+                let candidates = [explanation[0], SessionExpiry(self.rng.next_u64() as u32)];
                 let notice = MqttNotice {
                     reason: self.reason(version, &[0, 4, 0x81, 0x95]),
                     properties: self.properties(version, &candidates, &mut first),
@@ -209,13 +214,13 @@ impl MqttRandom {
 
     fn subscription(&mut self, version: MqttVersion) -> (&'static str, MqttSubscriptionOptions) {
         let (filter, mut options) = (
-            self.pick(&FILTERS),
+            self.rng.choose(&FILTERS),
             MqttSubscriptionOptions::new(self.qos()),
         );
         if version == MqttVersion::V5 {
             options.no_local = split_shared(filter).0.is_none() && self.flag();
             options.retain_as_published = self.flag();
-            options.retain_handling = self.pick(&[
+            options.retain_handling = self.rng.choose(&[
                 RetainHandling::Always,
                 RetainHandling::IfNew,
                 RetainHandling::Never,
@@ -232,14 +237,14 @@ impl MqttRandom {
     ) -> MqttConnect<'b> {
         let candidates = self.message_properties(WillDelay(5));
         let will = MqttWill {
-            topic: self.pick(&TOPICS),
-            payload: self.pick(&TEXTS).as_bytes(),
+            topic: self.rng.choose(&TOPICS),
+            payload: self.rng.choose(&TEXTS).as_bytes(),
             qos: self.qos(),
             retain: self.flag(),
             properties: self.properties(version, &candidates, second),
         };
         let candidates = [
-            SessionExpiry(self.next() as u32),
+            SessionExpiry(self.rng.next_u64() as u32),
             ReceiveMaximum(self.id()),
             MaximumPacketSize(70_000),
             TopicAliasMaximum(3),
@@ -247,7 +252,7 @@ impl MqttRandom {
             RequestProblemInformation(0),
             AuthenticationMethod("m"),
         ];
-        let user = self.flag().then(|| self.pick(&TEXTS));
+        let user = self.flag().then(|| self.rng.choose(&TEXTS));
         MqttConnect {
             clean_start: self.flag(),
             keep_alive_s: self.id(),
@@ -256,7 +261,7 @@ impl MqttRandom {
             password: (self.flag() && (user.is_some() || version == MqttVersion::V5))
                 .then_some(b"\0\xFF"),
             properties: self.properties(version, &candidates, first),
-            ..MqttConnect::new(version, self.pick(&TEXTS))
+            ..MqttConnect::new(version, self.rng.choose(&TEXTS))
         }
     }
 
@@ -277,7 +282,7 @@ impl MqttRandom {
             ResponseInformation("r"),
             ServerReference("s"),
         ];
-        let reason = MqttReason(self.pick(&[0, 0, 0x84, 0x85, 0x86, 0x87, 0x88]));
+        let reason = MqttReason(self.rng.choose(&[0, 0, 0x84, 0x85, 0x86, 0x87, 0x88]));
         MqttConnAck {
             session_present: version > MqttVersion::V31 && !reason.is_error() && self.flag(),
             reason,

@@ -1,54 +1,37 @@
 //! Properties of random frames. A seed defines a case.
 
 use stomp::{StompCommand, StompDecoder, StompFrame, StompVersion, StompWriter, frame_length};
+use support::Rng;
 
 use crate::stomp_frames;
 
 const SEEDS: u64 = 1_000;
 
-/// SplitMix64.
-struct StompRandom(u64);
+fn random_text(rng: &mut Rng) -> String {
+    let characters = ['a', 'c', 'n', 'r', ' ', ':', '\\', '\n', '\r', 'ä', '🙂'];
+    (0..rng.index(6)).map(|_| rng.choose(&characters)).collect()
+}
 
-impl StompRandom {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        ((mixed ^ (mixed >> 31)) % bound as u64) as usize
-    }
-
-    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len())]
-    }
-
-    fn text(&mut self) -> String {
-        let characters = ['a', 'c', 'n', 'r', ' ', ':', '\\', '\n', '\r', 'ä', '🙂'];
-        (0..self.below(6)).map(|_| self.pick(&characters)).collect()
-    }
-
-    fn bytes(&mut self) -> Vec<u8> {
-        (0..self.below(20))
-            .map(|_| self.pick(b"ab\n\r\0:\xff"))
-            .collect()
-    }
+fn random_bytes(rng: &mut Rng) -> Vec<u8> {
+    (0..rng.index(20))
+        .map(|_| rng.choose(b"ab\n\r\0:\xff"))
+        .collect()
 }
 
 /// A written frame, with its headers and its body.
-fn written(
-    random: &mut StompRandom,
-    version: StompVersion,
-) -> (Vec<u8>, Vec<[String; 2]>, Vec<u8>) {
-    let names = (0..random.below(24)).map(|at| format!("{at}-"));
-    let headers = Vec::from_iter(names.map(|name| [name + &random.text(), random.text()]));
-    let (body, mut out) = (random.bytes(), Vec::new());
-    let command = random.pick(&[StompCommand::Send, StompCommand::Message]);
+fn written(random: &mut Rng, version: StompVersion) -> (Vec<u8>, Vec<[String; 2]>, Vec<u8>) {
+    let names = (0..random.index(24)).map(|at| format!("{at}-"));
+    let headers =
+        Vec::from_iter(names.map(|name| [name + &random_text(random), random_text(random)]));
+    let (body, mut out) = (random_bytes(random), Vec::new());
+    let command = random.choose(&[StompCommand::Send, StompCommand::Message]);
     let mut frame = StompWriter::new(command, version, &mut out);
     // The second of each name is ignored.
     for [name, value] in &headers {
         frame.header(name, value);
         frame.header(name, "again");
     }
-    match random.below(2) {
+    match random.index(2) {
         0 => frame.body(&body),
         _ => frame.sized_body(&body),
     }
@@ -67,9 +50,9 @@ fn own_headers(frame: &StompFrame<'_>) -> Vec<[String; 2]> {
 #[test]
 fn a_written_frame_is_read_back_byte_by_byte() {
     for seed in 0..SEEDS {
-        let mut random = StompRandom(seed);
+        let mut random = Rng::new(seed);
         let mut decoder = StompDecoder::default();
-        decoder.version = random.pick(&StompVersion::ALL);
+        decoder.version = random.choose(&StompVersion::ALL);
         let (bytes, headers, body) = written(&mut random, decoder.version);
         assert_eq!(
             frame_length(&bytes.repeat(2)),
@@ -97,14 +80,14 @@ fn a_written_frame_is_read_back_byte_by_byte() {
 #[test]
 fn damaged_streams_have_the_same_result_however_they_are_split() {
     for seed in 0..SEEDS {
-        let mut random = StompRandom(seed);
-        let mut bytes = vec![random.below(256) as u8, random.below(256) as u8];
+        let mut random = Rng::new(seed);
+        let mut bytes = vec![random.index(256) as u8, random.index(256) as u8];
         for _ in 0..3 {
             bytes.extend(written(&mut random, StompVersion::V1_2).0);
         }
-        for _ in 0..random.below(3) {
-            let at = random.below(bytes.len());
-            bytes.splice(at..at + 1, random.bytes());
+        for _ in 0..random.index(3) {
+            let at = random.index(bytes.len());
+            bytes.splice(at..at + 1, random_bytes(&mut random));
         }
         stomp_frames::run(&bytes);
     }

@@ -1,7 +1,8 @@
 use stream::{BATCH_BYTES_MAX, StreamBatch, StreamCode, StreamCodec, StreamUnpacker};
+use support::Rng;
 
 use crate::stream_batches::{self, unpack};
-use crate::{StreamRandom, hex};
+use crate::{damage, hex};
 
 fn packed<'a>(
     codec: StreamCodec,
@@ -11,12 +12,12 @@ fn packed<'a>(
     StreamBatch::pack(codec, messages.iter().map(Vec::as_slice), buffer)
 }
 
-fn random_messages(random: &mut StreamRandom, size_max: usize) -> Vec<Vec<u8>> {
-    let alphabet = [2, 256][random.below(2)];
-    let count = 1 + random.below(20);
+fn random_messages(random: &mut Rng, size_max: usize) -> Vec<Vec<u8>> {
+    let alphabet = [2, 256][random.index(2)];
+    let count = 1 + random.index(20);
     let mut message = || {
-        (0..random.below(size_max))
-            .map(|_| random.below(alphabet) as u8)
+        (0..random.index(size_max))
+            .map(|_| random.index(alphabet) as u8)
             .collect()
     };
     (0..count).map(|_| message()).collect()
@@ -24,7 +25,7 @@ fn random_messages(random: &mut StreamRandom, size_max: usize) -> Vec<Vec<u8>> {
 
 #[test]
 fn a_batch_unpacks_only_with_the_right_header() {
-    let (mut random, mut buffer) = (StreamRandom(2), Vec::new());
+    let (mut random, mut buffer) = (Rng::new(2), Vec::new());
     for codec in StreamCodec::ALL {
         for size_max in [1, 10, 300, 300, 20_000] {
             let messages = random_messages(&mut random, size_max);
@@ -73,7 +74,7 @@ fn a_batch_unpacks_only_with_the_right_header() {
 
 #[test]
 fn damaged_batches_are_refused_or_as_stated() {
-    let (mut random, mut buffer) = (StreamRandom(3), Vec::new());
+    let (mut random, mut buffer) = (Rng::new(3), Vec::new());
     for codec in StreamCodec::ALL {
         for _ in 0..10 {
             let batch = packed(codec, &random_messages(&mut random, 40), &mut buffer);
@@ -82,7 +83,7 @@ fn damaged_batches_are_refused_or_as_stated() {
                 batch.unpacked_bytes.to_be_bytes(),
             );
             let input = [&[batch.codec][..], &count, &size, batch.data].concat();
-            (0..50).for_each(|_| stream_batches::run(&random.damage(&input)));
+            (0..50).for_each(|_| stream_batches::run(&damage(&mut random, &input)));
         }
     }
 }

@@ -2,8 +2,9 @@ use std::collections::BTreeSet;
 
 use stream::StreamFrame::{Request, Response};
 use stream::*;
+use support::Rng;
 
-use crate::{StreamRandom, hex, stream_frames};
+use crate::{damage, hex, stream_frames};
 
 const OK: StreamCode = StreamCode::OK;
 const PAIRS: StreamPairs<'static> = StreamList::of(&[("k", "v")]);
@@ -206,10 +207,10 @@ fn malformed_frames_are_refused() {
 
 #[test]
 fn damaged_frames_are_refused_or_survive_being_written_again() {
-    let mut random = StreamRandom(1);
+    let mut random = Rng::new(1);
     for (text, _) in examples() {
         let fields = hex(text);
-        (0..300).for_each(|_| stream_frames::run(&framed(&random.damage(&fields))));
+        (0..300).for_each(|_| stream_frames::run(&framed(&damage(&mut random, &fields))));
     }
 }
 
@@ -270,8 +271,8 @@ fn a_chunk_is_the_same_in_its_frame_and_shared() {
         stream_frames::read_in_pieces(&whole[1..]),
         Some((bodies, whole.len() - 1))
     );
-    let mut random = StreamRandom(4);
-    (0..2000).for_each(|_| stream_frames::run(&random.damage(&whole[1..])));
+    let mut random = Rng::new(4);
+    (0..2000).for_each(|_| stream_frames::run(&damage(&mut random, &whole[1..])));
     assert_eq!(
         chunk.messages(),
         Ok(vec![(9, b"a".to_vec()), (10, b"bc".to_vec())])

@@ -14,8 +14,8 @@ use broker::filter::{Comparison, Literal, Operand, Predicate};
 use broker::id::{ConsumerId, Durability, NamespaceId, Position, QueueId, SessionId};
 use broker::record::{Envelope, Language};
 use broker::topology::{QueueSpec, TopologyChange};
+use support::Rng;
 
-use super::rng::TestRng;
 use super::script_words::message_group;
 use super::test_node::{TestNode, queue};
 
@@ -43,7 +43,7 @@ enum ColorFilterForm {
 }
 
 impl ColorFilter {
-    fn random(rng: &mut TestRng) -> ColorFilter {
+    fn random(rng: &mut Rng) -> ColorFilter {
         let color = rng.below(COLORS.len() as u64) as u8;
         let (colors, form) = match rng.below(6) {
             0 => (!0, ColorFilterForm::Everything),
@@ -96,7 +96,7 @@ struct FilterDelivery {
 
 struct FilterModel {
     world: TestNode,
-    rng: TestRng,
+    rng: Rng,
     queue: QueueId,
     sent: u64,
     free: FreeMessages,
@@ -173,7 +173,7 @@ impl FilterModel {
         let queue = world.queue("q");
         FilterModel {
             world,
-            rng: TestRng::new(seed),
+            rng: Rng::mmix(seed),
             queue,
             sent: 0,
             free: BTreeMap::new(),

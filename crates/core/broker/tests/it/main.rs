@@ -32,7 +32,6 @@ mod removals;
 mod render;
 mod retained;
 mod retention;
-mod rng;
 mod rule_targets;
 mod script;
 mod script_rules;

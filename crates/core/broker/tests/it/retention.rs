@@ -6,8 +6,8 @@ use broker::node::{MACHINE_VERSION_FOURTH, Retention, SpaceDemand};
 use broker::record::{Envelope, Language};
 use broker::shard_state::SpanWalk;
 use broker::topology::{QueueSpec, QueueType, TopologyChange};
+use support::Rng;
 
-use super::rng::TestRng;
 use super::test_node::{TestNode, partitioned, queue};
 
 const SESSION: SessionId = SessionId(1);
@@ -181,7 +181,7 @@ fn check_live(test: &mut TestNode, logs: &[RetainingLog]) {
 fn retention_holds_for_any_rate_and_size() {
     for seed in 0..18 {
         println!("seed {seed}");
-        let (mut rng, mut test) = (TestRng::new(seed), TestNode::new());
+        let (mut rng, mut test) = (Rng::mmix(seed), TestNode::new());
         let age_ms = [5000, 600_000, 6 * HOUR_MS][seed as usize % 3];
         let limits = Retention {
             age_ms: Some(age_ms),

@@ -12,8 +12,8 @@ use broker::streams::{
     StreamCommand, StreamFilter, StreamSubscription, StreamTracking,
 };
 use broker::topology::{QueueSpec, QueueType};
+use support::Rng;
 
-use super::rng::TestRng;
 use super::test_node::{SyncMode, TestNode, queue};
 
 const S: SessionId = SessionId(1);
@@ -151,13 +151,8 @@ struct StreamModel {
 }
 
 impl StreamModel {
-    fn add_random(
-        &mut self,
-        test: &mut TestNode,
-        stream: QueueId,
-        rng: &mut TestRng,
-    ) -> Option<Token> {
-        let colour = |rng: &mut TestRng| [None, Some("red"), Some("blue")][rng.below(3) as usize];
+    fn add_random(&mut self, test: &mut TestNode, stream: QueueId, rng: &mut Rng) -> Option<Token> {
+        let colour = |rng: &mut Rng| [None, Some("red"), Some("blue")][rng.below(3) as usize];
         if rng.below(4) == 0 {
             let value = colour(rng);
             let property = value.map(|it| format!(" x-stream-filter-value={it}"));
@@ -227,9 +222,9 @@ impl StreamModel {
 #[test]
 fn all_readers_get_the_messages_of_random_appends() {
     for seed in 0..4 {
-        let (mut test, mut rng) = (TestNode::new(), TestRng::new(seed));
+        let (mut test, mut rng) = (TestNode::new(), Rng::mmix(seed));
         let (stream, mut model) = (stream_of(&mut test, None), StreamModel::default());
-        let mut grow = |test: &mut TestNode, rng: &mut TestRng| {
+        let mut grow = |test: &mut TestNode, rng: &mut Rng| {
             for _ in 0..2 {
                 let adds = 1 + rng.below(4);
                 let tokens: Vec<_> = (0..adds)

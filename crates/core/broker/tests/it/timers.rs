@@ -10,8 +10,8 @@ use broker::event::{CommandAnswer, Event};
 use broker::id::{ConsumerId, Millis, NamespaceId, SessionId, Token};
 use broker::record::{Envelope, Language};
 use broker::topology::TopologyChange;
+use support::Rng;
 
-use super::rng::TestRng;
 use super::test_node::{START, SyncMode, TestNode, queue};
 
 const SESSION: SessionId = SessionId(1);
@@ -170,7 +170,7 @@ impl TimerHarness {
 fn each_message_fires_when_it_is_due() {
     for seed in 0..20 {
         let mut harness = TimerHarness::new();
-        let mut rng = TestRng::new(seed);
+        let mut rng = Rng::mmix(seed);
         for _ in 0..30 {
             for _ in 0..rng.below(40) {
                 let reach = 1 << (1 + rng.below(31));
@@ -200,7 +200,7 @@ fn each_message_fires_when_it_is_due() {
 fn a_crash_between_two_buckets_loses_nothing() {
     for seed in 0..12 {
         let mut harness = TimerHarness::new();
-        let mut rng = TestRng::new(seed);
+        let mut rng = Rng::mmix(seed);
         let mut seen = BTreeSet::new();
         for _ in 0..1500 {
             let due = START.plus(HOUR_MS + rng.below(20_000));
@@ -254,7 +254,7 @@ fn a_crash_between_two_buckets_loses_nothing() {
 #[test]
 fn overdue_messages_fire_in_order() {
     let mut harness = TimerHarness::new();
-    let mut rng = TestRng::new(1);
+    let mut rng = Rng::mmix(1);
     for _ in 0..6000 {
         let due = harness.world.now.plus(1 + rng.below(40 * DAY_MS));
         harness.publish(due);
@@ -272,7 +272,7 @@ fn overdue_messages_fire_in_order() {
 #[test]
 fn delayed_messages_can_be_listed() {
     let mut harness = TimerHarness::new();
-    let mut rng = TestRng::new(1);
+    let mut rng = Rng::mmix(1);
     for _ in 0..6000 {
         let due = harness.world.now.plus(HOUR_MS + rng.below(40 * DAY_MS));
         harness.publish(due);
@@ -311,7 +311,7 @@ fn delayed_messages_can_be_listed() {
 #[test]
 fn a_bucket_is_read_completely_before_it_fires() {
     let mut harness = TimerHarness::new();
-    let mut rng = TestRng::new(1);
+    let mut rng = Rng::mmix(1);
     // The start of a finest bucket.
     let start = Millis((START.0 >> 6 << 6) + 3200);
     for _ in 0..6000 {
@@ -331,7 +331,7 @@ fn many_timers_need_few_pages_in_memory() {
     const COUNT: u64 = 200_000;
     const PAGES_MAX: usize = 96;
     let mut harness = TimerHarness::new();
-    let mut rng = TestRng::new(1);
+    let mut rng = Rng::mmix(1);
     for _ in 0..COUNT {
         let due = harness.world.now.plus(HOUR_MS + rng.below(2 * DAY_MS));
         harness.publish(due);

@@ -11,8 +11,8 @@ use broker::event::{CommandAnswer, Event};
 use broker::id::{ConsumerId, Durability, NamespaceId, Position, QueueId, SessionId};
 use broker::record::{Envelope, Language};
 use broker::topology::{DeadLetter, QueueOptions, QueueSpec, TopologyChange};
+use support::Rng;
 
-use super::rng::TestRng;
 use super::test_node::{TestNode, queue};
 
 const SEEDS: u64 = 150;
@@ -23,7 +23,7 @@ const SESSION: SessionId = SessionId(1);
 
 struct VolatileHarness {
     world: TestNode,
-    rng: TestRng,
+    rng: Rng,
     /// The maximum number of messages published at a time.
     burst: u64,
     next: u64,
@@ -121,7 +121,7 @@ impl VolatileHarness {
     }
 
     fn begin(world: TestNode, seed: u64, burst: u64) -> VolatileHarness {
-        let rng = TestRng::new(seed);
+        let rng = Rng::mmix(seed);
         let mut harness = VolatileHarness {
             world,
             rng,

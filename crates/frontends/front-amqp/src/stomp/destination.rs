@@ -160,11 +160,9 @@ mod tests {
     #[test]
     fn a_shown_queue_is_found_again() {
         let parts = ["a", "/", "%", "%2F", "%20", "ü", " ", ",", "*", "\n", "?"];
-        let mut random = 7_usize;
+        let mut rng = support::Rng::new(7);
         for _ in 0..2_000 {
-            random = random.wrapping_mul(1_103_515_245).wrapping_add(12_345);
-            let digits = (1..=1 + random % 4).map(|place| (random >> (4 * place)) % parts.len());
-            let name = String::from_iter(digits.map(|digit| parts[digit]));
+            let name = String::from_iter((0..=rng.below(4)).map(|_| rng.choose(&parts)));
             let shown = RouteAsDestination("", &name).to_string();
             let found = RabbitmqDestination::parse(&shown, |known| known.name() == name);
             assert_eq!(

@@ -169,11 +169,10 @@ mod tests {
 
     #[test]
     fn a_link_takes_all_its_deliveries_in_order_and_no_others() {
-        let (mut deliveries, mut dice) = (before_the_wrap(1000), 49_u32);
+        let (mut deliveries, mut rng) = (before_the_wrap(1000), support::Rng::new(49));
         for _ in 0..5000 {
-            dice = dice.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            let (handle, next) = (dice >> 29, deliveries.ids_used as u32);
-            match (dice >> 16) % 16 {
+            let (handle, next) = (rng.below(8) as u32, deliveries.ids_used as u32);
+            match rng.below(16) {
                 0 => {
                     let own = deliveries.by_id.values().filter(|it| it.handle == handle);
                     let mut own = Vec::from_iter(own.map(|it| it.position));

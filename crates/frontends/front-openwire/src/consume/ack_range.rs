@@ -144,17 +144,13 @@ mod tests {
     /// resolved wrongly.
     #[test]
     fn ranges_after_rollbacks_are_resolved() {
-        let mut seed = 1_u64;
-        let mut random = |below: usize| {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) as usize % below
-        };
+        let mut rng = support::Rng::congruential(1, 1);
         for ahead_max in 1..=2 {
             let mut dispatched: Vec<i64> = (0..3_000).collect();
             let mut client = dispatched.clone();
             let mut ahead = Vec::new();
             while client.len() > 40 {
-                let mut batch = client[..1 + random(6)].to_vec();
+                let mut batch = client[..1 + rng.index(6)].to_vec();
                 let place = |message: &i64| dispatched.binary_search(message).expect("held");
                 let claim = OpenwireAckRange {
                     first: Some(place(&batch[0])),
@@ -170,16 +166,16 @@ mod tests {
                 let first = batch[0];
                 batch.sort_unstable();
                 assert_eq!(found, batch);
-                if random(2) == 0 {
+                if rng.index(2) == 0 {
                     dispatched.retain(|message| !batch.contains(message));
                     client.retain(|message| !batch.contains(message));
                     ahead.retain(|message| !batch.contains(message));
                     continue;
                 }
                 keep_ahead(&mut ahead, first, claim.first == Some(0));
-                if random(4) == 0 {
-                    for _ in 0..=random(ahead_max) {
-                        let early = client.remove(random(40));
+                if rng.index(4) == 0 {
+                    for _ in 0..=rng.index(ahead_max) {
+                        let early = client.remove(rng.index(40));
                         client.insert(0, early);
                     }
                 }

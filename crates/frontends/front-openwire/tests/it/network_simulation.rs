@@ -11,11 +11,11 @@
 //! Caveat: the log is in memory, and syncs at once.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use front_openwire::BridgeOptions;
 use gateway::frontend::Alarms;
 use openwire::{ConsumerInfo, Destination, OpenwireCommand};
+use support::Rng;
 
 use testbed::broker_network::{BrokerNetwork, NetworkClient, connector};
 use testbed::network_tap::MissedAdvisory;
@@ -32,7 +32,7 @@ const QUIET_MS: u64 = 1_500;
 
 struct NetworkSimulation {
     network: BrokerNetwork,
-    state: u64,
+    rng: Rng,
     has_faults: bool,
     is_mesh: bool,
     consumers: Vec<(Destination, NetworkClient)>,
@@ -69,7 +69,7 @@ impl NetworkSimulation {
         let shape = seed % 4;
         let mut simulation = NetworkSimulation {
             network: network(shape),
-            state: seed,
+            rng: Rng::mmix(seed),
             has_faults: !seed.is_multiple_of(3),
             is_mesh: shape == MESH,
             consumers: Vec::new(),
@@ -80,7 +80,7 @@ impl NetworkSimulation {
         simulation.network.cut(|_| true);
         simulation.network.tap.planted = planted;
         simulation.network.advance_time(QUIET_MS);
-        simulation.home = simulation.below(3);
+        simulation.home = simulation.rng.index(3);
         simulation.read_subscription();
         simulation.network.advance_time(QUIET_MS);
         for phase in 0..PHASES {
@@ -93,17 +93,11 @@ impl NetworkSimulation {
         checked.map_err(|rule| format!("seed {seed}, at the end: {rule}"))
     }
 
-    fn below(&mut self, bound: usize) -> usize {
-        let multiplied = self.state.wrapping_mul(6_364_136_223_846_793_005);
-        self.state = multiplied.wrapping_add(1_442_695_040_888_963_407);
-        (self.state >> 33) as usize % bound
-    }
-
     fn step(&mut self) {
-        let (at, name) = (self.below(3), QUEUES[self.below(QUEUES.len())]);
-        let chosen = self.below(self.consumers.len().max(1));
+        let (at, name) = (self.rng.index(3), QUEUES[self.rng.index(QUEUES.len())]);
+        let chosen = self.rng.index(self.consumers.len().max(1));
         let has_consumers = !self.consumers.is_empty();
-        match self.below(40) {
+        match self.rng.index(40) {
             0..=7 => self.send(at, queue(name)),
             8..=9 => self.send(at, topic(DURABLE_TOPIC)),
             10..=11 => self.open(queue(name)),
@@ -120,9 +114,9 @@ impl NetworkSimulation {
     }
 
     fn disturb(&mut self, at: usize) {
-        match self.below(6) {
+        match self.rng.index(6) {
             0 | 1 if !self.network.wires.is_empty() => {
-                let chosen = self.below(self.network.wires.len());
+                let chosen = self.rng.index(self.network.wires.len());
                 let wire = self.network.wires[chosen];
                 self.network.cut(|it| *it == wire);
             }
@@ -152,7 +146,7 @@ impl NetworkSimulation {
 
     /// The network does not know of the consumer yet.
     fn open(&mut self, destination: Destination) {
-        let (at, prefetch) = (self.below(3), [1, 100][self.below(2)]);
+        let (at, prefetch) = (self.rng.index(3), [1, 100][self.rng.index(2)]);
         let mut client = self.network.client(at);
         let world = &mut self.network.brokers[at];
         client.jms.consume(world, 1, destination.clone(), prefetch);
@@ -253,17 +247,9 @@ impl NetworkSimulation {
     }
 }
 
-fn seeds() -> Range<u64> {
-    let Ok(chosen) = std::env::var("TROIKA_SIMULATION") else {
-        return 0..8;
-    };
-    let (first, end) = chosen.split_once("..").expect("a range, such as 17..18");
-    first.parse().unwrap()..end.parse().unwrap()
-}
-
 #[test]
 fn networks_lose_nothing_and_follow_their_consumers() {
-    let failures = seeds().filter_map(|seed| NetworkSimulation::run(seed, None).err());
+    let failures = support::seeds(0..8).filter_map(|seed| NetworkSimulation::run(seed, None).err());
     assert_eq!(Vec::from_iter(failures), [""; 0]);
 }
 

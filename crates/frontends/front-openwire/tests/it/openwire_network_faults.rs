@@ -63,13 +63,7 @@ fn a_message_that_was_not_stored_is_no_repeat() {
 #[test]
 fn cuts_and_crashes_neither_lose_nor_repeat_nor_reorder() {
     for seed in 1..=12_u64 {
-        let mut state = seed;
-        let mut below = |bound: u64| {
-            state = state
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            (state >> 33) % bound
-        };
+        let mut rng = support::Rng::mmix(seed);
         let mut network = forwarding(
             &["q"],
             BridgeOptions {
@@ -79,9 +73,9 @@ fn cuts_and_crashes_neither_lose_nor_repeat_nor_reorder() {
         );
         let mut sent = Vec::new();
         for _ in 0..150 {
-            match below(16) {
+            match rng.below(16) {
                 0 => network.cut(|_| true),
-                1 => network.crash(below(2) as usize),
+                1 => network.crash(rng.below(2) as usize),
                 2..=5 => {
                     sent.push(sent.len().to_string());
                     network.send(A, &queue("q"), &sent[sent.len() - 1]);
@@ -90,7 +84,7 @@ fn cuts_and_crashes_neither_lose_nor_repeat_nor_reorder() {
                     .brokers
                     .iter_mut()
                     .for_each(|it| it.advance_time(100)),
-                8 => network.muted = [None, None, Some(B)][below(3) as usize],
+                8 => network.muted = [None, None, Some(B)][rng.below(3) as usize],
                 _ => drop(network.step()),
             }
         }

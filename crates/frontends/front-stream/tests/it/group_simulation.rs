@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use support::Rng;
 use testbed::harness::GatewayHarness;
 use testbed::stream_client::{StreamPeer, harness};
 
@@ -39,7 +40,7 @@ struct GroupSimulation {
     world: GatewayHarness,
     publisher: StreamPeer,
     clients: Vec<GroupClient>,
-    random: u64,
+    rng: Rng,
     arrivals: u64,
     /// The messages that each group has received.
     deliveries: [usize; GROUPS.len()],
@@ -71,7 +72,7 @@ impl GroupSimulation {
             world,
             publisher,
             clients,
-            random: seed,
+            rng: Rng::mmix(seed),
             arrivals: 0,
             deliveries: [0; GROUPS.len()],
             handovers: 0,
@@ -79,22 +80,14 @@ impl GroupSimulation {
         }
     }
 
-    fn below(&mut self, limit: u64) -> u64 {
-        self.random = self
-            .random
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.random >> 33) % limit
-    }
-
     fn step(&mut self) {
-        let (index, id) = (self.below(CLIENTS as u64) as usize, self.below(IDS));
-        match self.below(20) {
+        let (index, id) = (self.rng.below(CLIENTS as u64) as usize, self.rng.below(IDS));
+        match self.rng.below(20) {
             0..=8 => self.join_or_leave(index, id),
             9..=15 => self.answer(index),
             16 => self.reconnect(index),
             17 => {
-                let ms = self.below(50_000);
+                let ms = self.rng.below(50_000);
                 self.world.advance_time(ms);
             }
             _ => self.publish(),
@@ -111,7 +104,7 @@ impl GroupSimulation {
         if self.clients[index].members.remove(&id).is_some() {
             return self.send(index, &format!("unsubscribe {id}"));
         }
-        let group = self.below(GROUPS.len() as u64) as usize;
+        let group = self.rng.below(GROUPS.len() as u64) as usize;
         self.arrivals += 1;
         self.clients[index].members.insert(
             id,
@@ -242,10 +235,7 @@ impl GroupSimulation {
 
 #[test]
 fn a_group_has_exactly_one_active_member() {
-    let chosen = std::env::var("TROIKA_SIMULATION").ok().and_then(|text| {
-        let (first, end) = text.split_once("..")?;
-        Some(first.parse().ok()?..end.parse().ok()?)
-    });
+    let chosen = support::chosen_seeds();
     let (mut handovers, mut timeouts) = (0, 0);
     for seed in chosen.clone().unwrap_or(0..50_u64) {
         println!("seed {seed}");

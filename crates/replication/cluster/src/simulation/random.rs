@@ -8,19 +8,9 @@ use store::{CrashLoss, TailDamage};
 use super::world::ReplicaWorld;
 use super::{PlantedFault, T};
 
-const SEEDS_VARIABLE: &str = "TROIKA_SIMULATION";
 const FAULTS: usize = 24;
 /// Enough to catch the planted faults.
 pub const SEEDS: Range<u64> = 0..48;
-
-fn chosen_seeds(usual: Range<u64>) -> Range<u64> {
-    let Ok(chosen) = std::env::var(SEEDS_VARIABLE) else {
-        return usual;
-    };
-    let bounds = chosen.split_once("..");
-    let parsed = bounds.and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
-    parsed.unwrap_or_else(|| panic!("{SEEDS_VARIABLE} is from..to, not {chosen:?}"))
-}
 
 pub fn run(seed: u64, planted: Option<PlantedFault>) -> ReplicaWorld {
     let world = ReplicaWorld::empty(seed, [3, 3, 3, 5, 3, 3, 3, 4][seed as usize % 8]);
@@ -229,7 +219,7 @@ fn a_damaged_end_on_one_member_is_safe_during_random_faults() {
 
 pub fn run_seeds(usual: Range<u64>, run: fn(u64, Option<PlantedFault>) -> ReplicaWorld) {
     let (mut leads, mut joins, mut confirms, mut failed) = (0, 0, 0, Vec::new());
-    for seed in chosen_seeds(usual) {
+    for seed in support::seeds(usual) {
         match catch_unwind(|| run(seed, None)) {
             Ok(world) => {
                 leads += world.judge.leads();
@@ -243,7 +233,7 @@ pub fn run_seeds(usual: Range<u64>, run: fn(u64, Option<PlantedFault>) -> Replic
         }
     }
     eprintln!("{leads} leads, {joins} joins, {confirms} confirms");
-    assert_eq!(failed, [], "repeat one with {SEEDS_VARIABLE}=from..to");
+    assert_eq!(failed, [], "repeat one with TROIKA_SIMULATION=from..to");
 }
 
 #[test]

@@ -469,22 +469,16 @@ fn it_behaves_like_a_map() {
     for seed in 1..=12u64 {
         let dir = tempfile::tempdir().unwrap();
         let mut fixture = VolatileFixture::open(dir.path(), SIZES);
-        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let mut random_below = |below: u64| {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            state % below
-        };
+        let mut rng = support::Rng::new(seed);
         let mut known = BTreeMap::new();
         let mut index = 0;
         for _ in 0..600 {
-            let at = random_below(known.len().max(1) as u64) as usize;
-            match random_below(10) {
+            let at = rng.below(known.len().max(1) as u64) as usize;
+            match rng.below(10) {
                 0..4 => {
-                    index += 1 + random_below(3);
-                    let sizes: Vec<_> = (0..1 + random_below(6))
-                        .map(|_| 1 + random_below(3000) as usize)
+                    index += 1 + rng.below(3);
+                    let sizes: Vec<_> = (0..1 + rng.below(6))
+                        .map(|_| 1 + rng.below(3000) as usize)
                         .collect();
                     for (slot, size) in (0..).zip(&sizes) {
                         known.insert(message_ref(index, slot), record(index, slot, *size));
@@ -493,7 +487,7 @@ fn it_behaves_like_a_map() {
                 }
                 4..8 => {
                     let from = known.keys().nth(at).copied();
-                    let count = 1 + random_below(4) as usize;
+                    let count = 1 + rng.below(4) as usize;
                     let from = from
                         .into_iter()
                         .flat_map(|from| known.range(from..))

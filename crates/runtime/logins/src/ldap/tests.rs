@@ -169,14 +169,9 @@ async fn failure(backend: &LdapBackend) -> BackendFailure {
 fn odd_names() -> impl Iterator<Item = String> {
     const PIECES: &str =
         "a|é| |#|,|+|=|\\|\"|<|;|*|(|)|&|!|\0|\\2c|2a|${user_dn}|${vhost}|.|^|\\E|ou=admins";
-    let (pieces, mut state) = (Vec::from_iter(PIECES.split('|')), 1_u64);
-    let mut next = move |limit: usize| {
-        state = state
-            .wrapping_mul(6364136223846793005)
-            .wrapping_add(1442695040888963407);
-        (state >> 33) as usize % limit
-    };
-    (0..3000).map(move |_| (0..=next(6)).map(|_| pieces[next(pieces.len())]).collect())
+    let pieces = Vec::from_iter(PIECES.split('|'));
+    let mut rng = support::Rng::new(1);
+    (0..3000).map(move |_| (0..=rng.below(6)).map(|_| rng.choose(&pieces)).collect())
 }
 
 #[test]

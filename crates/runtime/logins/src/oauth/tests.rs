@@ -378,12 +378,8 @@ fn a_claim_stays_text_in_a_scope() {
         "$",
         "订",
     ];
-    let mut dice = 52_u64;
-    let mut text = || {
-        dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        let count = 1 + (dice >> 62);
-        String::from_iter((0..count).map(|at| PIECES[(dice >> (24 + 8 * at)) as usize % 20]))
-    };
+    let mut rng = support::Rng::new(52);
+    let mut text = || String::from_iter((0..=rng.below(4)).map(|_| rng.choose(&PIECES)));
     for _ in 0..500 {
         let (own, other) = (text(), text());
         let claims = json!({"sub": own});

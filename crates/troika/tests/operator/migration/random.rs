@@ -7,19 +7,15 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use support::Rng;
 
-use super::random_definitions::{HARSH_MS, MigrationDice, RandomMigration};
+use super::random_definitions::{HARSH_MS, RandomMigration};
 use super::{MigrationSide, checked};
 use crate::control::done;
 use crate::waiting::until;
 
 const ROUNDS: u64 = 3;
-
-fn seeds() -> std::ops::Range<u64> {
-    let seeds = std::env::var("TROIKA_SIMULATION").unwrap_or_else(|_| "0..2".to_owned());
-    let (first, end) = seeds.split_once("..").expect("seeds such as 0..100");
-    first.parse().unwrap()..end.parse().unwrap()
-}
+const SEEDS: std::ops::Range<u64> = 0..2;
 
 /// The sorted bodies of each queue.
 fn contents(side: &MigrationSide) -> BTreeMap<String, Vec<String>> {
@@ -63,7 +59,7 @@ fn await_moved(old: &MigrationSide, queues: &[(&String, u64)], here: &MigrationS
 }
 
 fn migrate(seed: u64, is_activemq: bool) {
-    let mut dice = MigrationDice(seed);
+    let mut dice = Rng::mmix(seed);
     let definitions = match is_activemq {
         true => RandomMigration::of_activemq(&mut dice),
         false => RandomMigration::of_rabbitmq(&mut dice),
@@ -148,10 +144,10 @@ fn migrate(seed: u64, is_activemq: bool) {
 
 #[test]
 fn each_body_of_rabbitmq_arrives() {
-    seeds().for_each(|seed| migrate(seed, false));
+    support::seeds(SEEDS).for_each(|seed| migrate(seed, false));
 }
 
 #[test]
 fn each_body_of_activemq_arrives_once() {
-    seeds().for_each(|seed| migrate(seed, true));
+    support::seeds(SEEDS).for_each(|seed| migrate(seed, true));
 }

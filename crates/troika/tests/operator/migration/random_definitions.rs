@@ -4,37 +4,19 @@
 //! import does not replace them.
 
 use serde_json::{Map, Value, json};
+use support::Rng;
 
 /// What a harsh time to live or idle limit allows.
 pub const HARSH_MS: u64 = 100;
 const MILD_MS: u64 = 3_600_000;
 
-/// A linear congruential generator.
-pub struct MigrationDice(pub u64);
-
-impl MigrationDice {
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005);
-        self.0 = self.0.wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
-    }
-
-    pub fn one_in(&mut self, chances: u64) -> bool {
-        self.below(chances) == 0
-    }
-
-    fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
-        choices[self.below(choices.len() as u64) as usize]
-    }
-
-    /// Each key with a chance of one in three.
-    fn some_of(&mut self, prefix: &str, all: Value) -> Map<String, Value> {
-        let all = all.as_object().unwrap().iter();
-        let chosen = all.filter(|_| self.one_in(3));
-        chosen
-            .map(|(key, value)| (format!("{prefix}{key}"), value.clone()))
-            .collect()
-    }
+/// Each key with a chance of one in three.
+fn some_of(rng: &mut Rng, prefix: &str, all: Value) -> Map<String, Value> {
+    let all = all.as_object().unwrap().iter();
+    let chosen = all.filter(|_| rng.one_in(3));
+    chosen
+        .map(|(key, value)| (format!("{prefix}{key}"), value.clone()))
+        .collect()
 }
 
 #[derive(Default)]
@@ -57,10 +39,10 @@ fn limits(is_harsh: bool) -> Value {
     json!({"message-ttl": ms, "expires": ms, "max-length": length, "max-length-bytes": bytes})
 }
 
-fn rules(dice: &mut MigrationDice, prefix: &str, is_harsh: bool) -> Map<String, Value> {
-    let mut rules = dice.some_of(prefix, limits(is_harsh));
-    let overflow = dice.pick(&["drop-head", "reject-publish"]);
-    rules.extend(dice.some_of(prefix, json!({"overflow": overflow})));
+fn rules(dice: &mut Rng, prefix: &str, is_harsh: bool) -> Map<String, Value> {
+    let mut rules = some_of(dice, prefix, limits(is_harsh));
+    let overflow = dice.choose(&["drop-head", "reject-publish"]);
+    rules.extend(some_of(dice, prefix, json!({"overflow": overflow})));
     if dice.one_in(2) {
         rules.insert(format!("{prefix}dead-letter-exchange"), "".into());
         rules.insert(format!("{prefix}dead-letter-routing-key"), "dead".into());
@@ -68,7 +50,7 @@ fn rules(dice: &mut MigrationDice, prefix: &str, is_harsh: bool) -> Map<String, 
     rules
 }
 
-fn queue(dice: &mut MigrationDice, name: &str, kind: &str, is_harsh: bool) -> Value {
+fn queue(dice: &mut Rng, name: &str, kind: &str, is_harsh: bool) -> Value {
     let own = match kind {
         "stream" => json!({
             "max-age": "1h", "max-length-bytes": 1 << 20, "stream-max-segment-size-bytes": 1 << 16,
@@ -84,7 +66,7 @@ fn queue(dice: &mut MigrationDice, name: &str, kind: &str, is_harsh: bool) -> Va
             "queue-master-locator": "client-local", "message-deduplication": is_harsh,
         }),
     };
-    let mut arguments = dice.some_of("x-", own);
+    let mut arguments = some_of(dice, "x-", own);
     if kind != "stream" {
         arguments.extend(rules(dice, "x-", is_harsh));
     }
@@ -120,7 +102,7 @@ impl RandomMigration {
     }
 
     /// Policies of both layers at the new broker.
-    fn add_harsh_policies(&mut self, dice: &mut MigrationDice, name: &str) {
+    fn add_harsh_policies(&mut self, dice: &mut Rng, name: &str) {
         let pattern = format!("^{name}$");
         let definition = rules(dice, "", true);
         if !definition.is_empty() && dice.one_in(2) {
@@ -133,7 +115,7 @@ impl RandomMigration {
             harsh["priority"] = 9.into();
             self.add(1, "policies", harsh);
         }
-        let definition = dice.some_of("", limits(true));
+        let definition = some_of(dice, "", limits(true));
         if !definition.is_empty() && dice.one_in(2) {
             let value = json!({"pattern": pattern, "apply-to": "queues", "definition": definition});
             self.add(
@@ -144,7 +126,7 @@ impl RandomMigration {
         }
     }
 
-    pub fn of_rabbitmq(dice: &mut MigrationDice) -> RandomMigration {
+    pub fn of_rabbitmq(dice: &mut Rng) -> RandomMigration {
         let mut it = RandomMigration::default();
         it.add(0, "queues", json!({"name": "dead"}));
         it.add(1, "queues", json!({"name": "shovelled"}));
@@ -152,7 +134,7 @@ impl RandomMigration {
         it.routes.push(("all".into(), String::new()));
         for number in 0..10 {
             let name = format!("q{number}");
-            let kind = dice.pick(&[
+            let kind = dice.choose(&[
                 "classic", "classic", "classic", "quorum", "quorum", "stream",
             ]);
             it.add(0, "queues", queue(dice, &name, kind, false));
@@ -205,7 +187,7 @@ impl RandomMigration {
         it
     }
 
-    pub fn of_activemq(dice: &mut MigrationDice) -> RandomMigration {
+    pub fn of_activemq(dice: &mut Rng) -> RandomMigration {
         let mut it = RandomMigration::default();
         let queues = [
             "a",
@@ -230,8 +212,8 @@ impl RandomMigration {
             let later = Vec::from_iter(order[at + 1..].iter().copied().filter(|it| *it != "t"));
             let topics = ["VirtualTopic.t", "nobody", "t"];
             let (queue, topic) = (
-                dice.pick(&later),
-                dice.pick(&topics[..if at < 2 { 3 } else { 2 }]),
+                dice.choose(&later),
+                dice.choose(&topics[..if at < 2 { 3 } else { 2 }]),
             );
             let kind = if name == "t" { "topic" } else { "queue" };
             rules += &format!(

@@ -2,8 +2,9 @@
 //!
 //! A restart would hide a leak, so all restarts lie in the first third. Bursts occur in each third.
 
+use support::Rng;
+
 use super::{SoakLayout, SoakPlan};
-use crate::random::SplitMix;
 
 /// Each incident occurs once in this many days, and at least once.
 const ROUND_DAYS: u32 = 180;
@@ -31,7 +32,7 @@ pub enum BurstRemoval {
 }
 
 /// The incidents in their order, each with its earliest day.
-pub fn draw(plan: &SoakPlan, random: &mut SplitMix) -> Vec<(u32, SoakIncident)> {
+pub fn draw(plan: &SoakPlan, random: &mut Rng) -> Vec<(u32, SoakIncident)> {
     use SoakIncident::*;
     let mut removals = [
         BurstRemoval::Consumer,

@@ -3,6 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use support::Rng;
+
 use super::SoakPlan;
 use super::calendar::{self, BurstRemoval, SoakIncident};
 use super::flows::{
@@ -12,7 +14,6 @@ use super::flows::{
 use super::usage::{MB, METERS, SoakSample};
 use super::watch::SoakWatch;
 use crate::cluster::shown_times;
-use crate::random::SplitMix;
 use crate::stall::STALL_LIMIT;
 
 /// A day takes at least this long, and longer on a busy machine.
@@ -30,7 +31,7 @@ const BURST_BLOCKED: Duration = Duration::from_millis(500);
 pub struct SoakCourse<'a, 'b> {
     watch: &'a mut SoakWatch<'b>,
     plan: &'a SoakPlan,
-    random: SplitMix,
+    random: Rng,
     /// The end of each ordinary day since the last restart.
     evenings: Vec<SoakSample>,
     /// The days at whose end a disk was above its promised size for a while.
@@ -44,7 +45,7 @@ impl<'a, 'b> SoakCourse<'a, 'b> {
         SoakCourse {
             watch,
             plan,
-            random: SplitMix::new(plan.seed),
+            random: Rng::new(plan.seed),
             evenings: Vec::new(),
             days_above: 0,
             recoveries: Vec::new(),

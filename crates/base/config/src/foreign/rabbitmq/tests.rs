@@ -381,20 +381,11 @@ fn no_file_causes_a_panic() {
         .split_inclusive(['.', '=', '\n', ' '])
         .chain(["é", "\"", "$(", ":"])
         .collect();
-    let mut seed = 1u64;
+    let mut rng = support::Rng::new(1);
     for _ in 0..3000 {
-        let mut next = || {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) as usize
-        };
         let lines: Vec<&str> = USUAL.lines().collect();
-        let start = lines[next() % lines.len()]
-            .split_inclusive('=')
-            .next()
-            .unwrap();
-        let text: String = (0..next() % 4)
-            .map(|_| pieces[next() % pieces.len()])
-            .collect();
+        let start = rng.choose(&lines).split_inclusive('=').next().unwrap();
+        let text: String = (0..rng.below(4)).map(|_| rng.choose(&pieces)).collect();
         if let Ok(lines) = sources::parse(Path::new("a"), &format!("{start}{text}"), |_| None) {
             toml::from_str::<toml::Table>(
                 &keys::translate(&lines, ConfSurroundings::default()).to_toml(),

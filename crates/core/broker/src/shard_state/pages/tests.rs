@@ -13,38 +13,32 @@ fn entry(number: u64) -> IndexEntry {
 /// Random pushes, settlements and spills, compared with a set of numbers.
 #[test]
 fn pages_agree_with_a_set() {
-    let mut random = 12345u64;
-    let mut next = |bound: u64| {
-        random = random
-            .wrapping_mul(6364136223846793005)
-            .wrapping_add(1442695040888963407);
-        (random >> 33) % bound
-    };
+    let mut rng = support::Rng::mmix(12345);
     let mut pages = IndexPages::default();
     let mut model = BTreeSet::new();
     let mut freed = Vec::new();
     let mut disk: BTreeMap<PageSlot, Vec<u8>> = BTreeMap::new();
     for step in 0..20_000u64 {
-        match next(10) {
+        match rng.below(10) {
             0..5 => {
                 let position = pages.push(entry(pages.next().0), Millis(step));
                 assert!(model.insert(position));
             }
             5..9 => {
-                let position = Position(next(pages.next().0 + 2));
+                let position = Position(rng.below(pages.next().0 + 2));
                 assert_eq!(pages.settle(position, &mut freed), model.remove(&position));
             }
-            _ if next(100) == 0 => {
-                let start = next(pages.next().0 + 1);
-                let range = Position(start)..Position(start + next(2000));
+            _ if rng.below(100) == 0 => {
+                let start = rng.below(pages.next().0 + 1);
+                let range = Position(start)..Position(start + rng.below(2000));
                 let gone: Vec<_> = model.range(range.clone()).copied().collect();
                 assert_eq!(pages.settle_range(range, &mut freed), gone.len() as u64);
                 gone.iter()
                     .for_each(|position| assert!(model.remove(position)));
             }
-            _ if next(50) == 0 => {
+            _ if rng.below(50) == 0 => {
                 // The tail is often closed before it is full.
-                pages.close_tail_of(next(PAGE_ENTRIES as u64) as usize);
+                pages.close_tail_of(rng.below(PAGE_ENTRIES as u64) as usize);
                 for (first, _) in pages.spill(&mut |bytes| {
                     let slot = PageSlot(disk.len() as u64);
                     disk.insert(slot, bytes);
@@ -60,7 +54,7 @@ fn pages_agree_with_a_set() {
                 pages = again;
             }
             _ => {
-                let from = Position(next(pages.next().0 + 2));
+                let from = Position(rng.below(pages.next().0 + 2));
                 assert_eq!(pages.next_live(from), model.range(from..).next().copied());
                 match pages.get(from) {
                     EntryLookup::Entry(found) => assert_eq!(found, entry(from.0)),

@@ -85,18 +85,18 @@ fn the_patterns_of_all_policies_share_a_budget() {
 
 #[test]
 fn the_indexes_of_permissions_agree_with_them() {
-    let (mut rng, mut topology, mut most) = (TopologyRng(9), fresh(), 0);
+    let (mut rng, mut topology, mut most) = (Rng::mmix(9), fresh(), 0);
     for _ in 0..3000 {
         let namespaces: Vec<_> = topology
             .namespaces()
             .map(|namespace| namespace.id)
             .collect();
-        let id = namespaces[rng.below(namespaces.len())];
-        let change = match rng.below(8) {
+        let id = namespaces[rng.index(namespaces.len())];
+        let change = match rng.index(8) {
             0 => TopologyChange::DeclareAddress(address("x", Router::Pattern)),
             1 => delete_address("x"),
             2 => TopologyChange::SetTopicPermission(TopicPermissionSpec::new("u", "x")),
-            3 if rng.below(4) == 0 => TopologyChange::SetUser(UserSpec::configured("v", "")),
+            3 if rng.index(4) == 0 => TopologyChange::SetUser(UserSpec::configured("v", "")),
             _ => replay::administration(&mut rng, &topology),
         };
         let facts = topology
@@ -150,7 +150,7 @@ fn the_indexes_of_permissions_agree_with_them() {
 
 #[test]
 fn a_long_key_visits_each_node_of_the_patterns_once() {
-    let mut rng = TopologyRng(4);
+    let mut rng = Rng::mmix(4);
     let mut topology = fresh();
     make(
         &mut topology,
@@ -160,7 +160,7 @@ fn a_long_key_visits_each_node_of_the_patterns_once() {
         ))],
     );
     let mut text = |words: &[&'static str], count: usize| {
-        let words: Vec<&str> = (0..count).map(|_| words[rng.below(words.len())]).collect();
+        let words: Vec<&str> = (0..count).map(|_| words[rng.index(words.len())]).collect();
         words.join(".")
     };
     let words = ["a", "b", "c", "", "*", "*", "#"];

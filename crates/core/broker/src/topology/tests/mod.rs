@@ -18,6 +18,8 @@ mod text_limits;
 
 use std::sync::Arc;
 
+use support::Rng;
+
 use super::*;
 use crate::counters::AddressCounters;
 use crate::filter::{Literal, Predicate};
@@ -208,19 +210,6 @@ impl Properties for ColouredMessage {
 /// Matches messages with another colour, or without one.
 fn not_coloured(colour: &str) -> Arc<Predicate> {
     Arc::new(Predicate::differs("colour", Literal::Text(colour.into())))
-}
-
-/// Deterministic pseudo-random numbers.
-struct TopologyRng(u64);
-
-impl TopologyRng {
-    fn below(&mut self, sides: usize) -> usize {
-        self.0 = self
-            .0
-            .wrapping_mul(6364136223846793005)
-            .wrapping_add(1442695040888963407);
-        ((self.0 >> 33) % sides as u64) as usize
-    }
 }
 
 /// Checks that all indexes agree.

@@ -6,10 +6,10 @@ use super::*;
 
 const WORDS: [&str; 5] = ["a", "b", "", "*", "#"];
 
-fn text(rng: &mut TopologyRng, words: &[&str], length_max: usize) -> String {
-    let length = rng.below(length_max + 1);
+fn text(rng: &mut Rng, words: &[&str], length_max: usize) -> String {
+    let length = rng.index(length_max + 1);
     (0..length)
-        .map(|_| words[rng.below(words.len())])
+        .map(|_| words[rng.index(words.len())])
         .collect::<Vec<_>>()
         .join(".")
 }
@@ -38,7 +38,7 @@ fn split(text: &str) -> Vec<&str> {
 
 #[test]
 fn patterns_agree_with_their_definition() {
-    let mut rng = TopologyRng(1);
+    let mut rng = Rng::mmix(1);
     let mut hits = 0;
     for _ in 0..20_000 {
         let (pattern, key) = (text(&mut rng, &WORDS, 6), text(&mut rng, &WORDS[..3], 6));
@@ -124,18 +124,18 @@ struct ModelRoute {
     partitioned: BTreeSet<AddressId>,
 }
 
-pub(super) fn change(rng: &mut TopologyRng) -> TopologyChange {
-    let name = |rng: &mut TopologyRng| format!("n{}", rng.below(8));
-    let target = |rng: &mut TopologyRng| {
-        if rng.below(3) == 0 {
+pub(super) fn change(rng: &mut Rng) -> TopologyChange {
+    let name = |rng: &mut Rng| format!("n{}", rng.index(8));
+    let target = |rng: &mut Rng| {
+        if rng.index(3) == 0 {
             to_address(&name(rng))
         } else {
             to_queue(&name(rng))
         }
     };
-    let owner = [None, None, Some(S1), Some(S2)][rng.below(4)];
-    let durability = [Durability::Durable, Durability::Volatile][rng.below(2)];
-    match rng.below(20) {
+    let owner = [None, None, Some(S1), Some(S2)][rng.index(4)];
+    let durability = [Durability::Durable, Durability::Volatile][rng.index(2)];
+    match rng.index(20) {
         0..=2 => {
             let routers = [
                 Router::Direct,
@@ -144,17 +144,17 @@ pub(super) fn change(rng: &mut TopologyRng) -> TopologyChange {
                 Router::Headers,
                 Router::Selector,
             ];
-            let router = routers[rng.below(5)];
+            let router = routers[rng.index(5)];
             TopologyChange::DeclareAddress(AddressSpec {
                 durability,
-                auto_delete: rng.below(4) == 0,
-                alternate: (rng.below(2) == 0).then(|| name(rng).into()),
+                auto_delete: rng.index(4) == 0,
+                alternate: (rng.index(2) == 0).then(|| name(rng).into()),
                 owner,
                 ..address(&name(rng), router)
             })
         }
         3 => {
-            let parted = Some(partitions(rng.below(4) as u32 + 1));
+            let parted = Some(partitions(rng.index(4) as u32 + 1));
             let spec = address(&name(rng), Router::Partitioned);
             TopologyChange::SetPartitions(AddressSpec {
                 partitions: parted,
@@ -162,7 +162,7 @@ pub(super) fn change(rng: &mut TopologyRng) -> TopologyChange {
             })
         }
         4..=6 => {
-            let implicit = rng.below(2) == 0;
+            let implicit = rng.index(2) == 0;
             TopologyChange::DeclareQueue(QueueSpec {
                 durability,
                 owner,
@@ -172,11 +172,11 @@ pub(super) fn change(rng: &mut TopologyRng) -> TopologyChange {
         }
         7 => delete_queue(&name(rng)),
         8 => delete_address(&name(rng)),
-        9 if rng.below(4) == 0 => end_session([S1, S2][rng.below(2)]),
+        9 if rng.index(4) == 0 => end_session([S1, S2][rng.index(2)]),
         10..=12 => unbind(&name(rng), target(rng), &text(rng, &WORDS, 3)),
         _ => {
-            let filter = (rng.below(3) == 0).then(|| not_coloured(["red", "blue"][rng.below(2)]));
-            let arguments = [rng.below(2) as u8].into();
+            let filter = (rng.index(3) == 0).then(|| not_coloured(["red", "blue"][rng.index(2)]));
+            let arguments = [rng.index(2) as u8].into();
             let key = text(rng, &WORDS, 3).into();
             TopologyChange::Bind {
                 source: name(rng).into(),
@@ -191,7 +191,7 @@ pub(super) fn change(rng: &mut TopologyRng) -> TopologyChange {
 
 #[test]
 fn random_topologies_route_like_the_model() {
-    let mut rng = TopologyRng(7);
+    let mut rng = Rng::mmix(7);
     let (mut reached, mut cached) = (0, 0);
     let mut cache = RouteCache::new();
     let mut route = Route::default();
@@ -215,8 +215,8 @@ fn random_topologies_route_like_the_model() {
                 text(&mut rng, &WORDS[..3], 3),
                 text(&mut rng, &WORDS[..3], 3),
             ];
-            let keys: Vec<&str> = keys[..1 + rng.below(2)].iter().map(|key| &**key).collect();
-            let properties = ColouredMessage(["red", "blue", "green"][rng.below(3)]);
+            let keys: Vec<&str> = keys[..1 + rng.index(2)].iter().map(|key| &**key).collect();
+            let properties = ColouredMessage(["red", "blue", "green"][rng.index(3)]);
             let expected = naive(&topology, name, &keys, &properties);
             let address = topology.scope(NamespaceId::DEFAULT).address(name).unwrap();
             topology.route(address, &keys, &properties, &mut route);
@@ -243,7 +243,7 @@ fn random_topologies_route_like_the_model() {
 /// Replaying only the durable facts, or decoding a checkpoint, gives the same durable part.
 #[test]
 fn a_replay_equals_the_live_topology() {
-    let mut rng = TopologyRng(99);
+    let mut rng = Rng::mmix(99);
     let (mut live, mut replayed) = (fresh(), fresh());
     let (mut durable_bindings, mut volatile_queues) = (0, 0);
     for round in 0..5_000 {

@@ -33,13 +33,13 @@ fn seen(topology: &Topology) -> String {
 
 #[test]
 fn a_topology_with_orphans_equals_a_swept_one() {
-    let mut rng = TopologyRng(11);
+    let mut rng = Rng::mmix(11);
     let (mut lazy, mut swept, mut with_orphans) = (fresh(), fresh(), 0);
     for _ in 0..200 {
-        let (number, other) = (rng.below(ROUTERS.len()), rng.below(3));
+        let (number, other) = (rng.index(ROUTERS.len()), rng.index(3));
         let (source, target) = (format!("x{number}"), format!("q{other}"));
         let declared = AddressSpec {
-            auto_delete: rng.below(2) == 0,
+            auto_delete: rng.index(2) == 0,
             alternate: Some("x2".into()),
             ..address(&source, ROUTERS[number])
         };
@@ -47,19 +47,19 @@ fn a_topology_with_orphans_equals_a_swept_one() {
             TopologyChange::DeclareAddress(declared),
             TopologyChange::DeclareQueue(queue(&target)),
         ];
-        let to = [to_queue(&target), to_address(&format!("x{other}"))][rng.below(4) / 3].clone();
-        let keys = 1..[3, 25][rng.below(2)];
+        let to = [to_queue(&target), to_address(&format!("x{other}"))][rng.index(4) / 3].clone();
+        let keys = 1..[3, 25][rng.index(2)];
         changes.extend(keys.map(|key| bind(&source, to.clone(), &key.to_string())));
-        changes.push(match rng.below(4) {
-            0 => delete_queue(&format!("q{}", rng.below(3))),
-            1 => delete_address(&format!("x{}", rng.below(ROUTERS.len()))),
+        changes.push(match rng.index(4) {
+            0 => delete_queue(&format!("q{}", rng.index(3))),
+            1 => delete_address(&format!("x{}", rng.index(ROUTERS.len()))),
             _ => unbind(&source, to, "1"),
         });
         for change in &changes {
             assert_eq!(run(&mut lazy, change), run(&mut swept, change));
             swept.sweep(usize::MAX);
         }
-        lazy.sweep(rng.below(25));
+        lazy.sweep(rng.index(25));
         with_orphans += usize::from(lazy.has_orphans());
         assert_eq!(seen(&lazy), seen(&swept));
         check_consistent(&lazy);

@@ -5,13 +5,13 @@ use super::*;
 const NAMESPACES: [&str; 3] = [Topology::DEFAULT_NAMESPACE, "a", "b"];
 
 /// A change that only an operator makes, or that the node makes after one.
-pub(super) fn administration(rng: &mut TopologyRng, topology: &Topology) -> TopologyChange {
-    let user: Arc<str> = ["u", "v"][rng.below(2)].into();
-    let name: Arc<str> = ["p", "q"][rng.below(2)].into();
-    let layer = [PolicyLayer::User, PolicyLayer::Operator][rng.below(2)];
-    let namespace = NAMESPACES[rng.below(3)];
+pub(super) fn administration(rng: &mut Rng, topology: &Topology) -> TopologyChange {
+    let user: Arc<str> = ["u", "v"][rng.index(2)].into();
+    let name: Arc<str> = ["p", "q"][rng.index(2)].into();
+    let layer = [PolicyLayer::User, PolicyLayer::Operator][rng.index(2)];
+    let namespace = NAMESPACES[rng.index(3)];
     let closed = topology.closed_namespaces().next();
-    match (rng.below(24), closed) {
+    match (rng.index(24), closed) {
         (0..=2, _) => TopologyChange::SetNamespace(NamespaceSpec::new(namespace)),
         (3, _) => TopologyChange::DeleteNamespace {
             name: namespace.into(),
@@ -19,15 +19,15 @@ pub(super) fn administration(rng: &mut TopologyRng, topology: &Topology) -> Topo
         (4..=8, Some(id)) => TopologyChange::EmptyNamespace { id, at_most: 3 },
         (9..=11, _) => TopologyChange::SetPolicy(PolicySpec {
             targets: PolicyTargets {
-                queues: rng.below(4) > 0,
-                addresses: rng.below(4) > 0,
+                queues: rng.index(4) > 0,
+                addresses: rng.index(4) > 0,
             },
             options: PolicyOptions {
-                messages_max: Some(rng.below(3) as u64),
-                alternate: Some(format!("n{}", rng.below(8)).into()),
+                messages_max: Some(rng.index(3) as u64),
+                alternate: Some(format!("n{}", rng.index(8)).into()),
                 ..PolicyOptions::default()
             },
-            ..PolicySpec::new(name, layer, [".*", "^n[0-3]", "^topics$"][rng.below(3)])
+            ..PolicySpec::new(name, layer, [".*", "^n[0-3]", "^topics$"][rng.index(3)])
         }),
         (12..=13, _) => TopologyChange::DeletePolicy { layer, name },
         (14..=15, _) => TopologyChange::SetUser(UserSpec::created(&user)),
@@ -36,7 +36,7 @@ pub(super) fn administration(rng: &mut TopologyRng, topology: &Topology) -> Topo
         (18, _) => TopologyChange::DeletePermission { user },
         (19, _) => TopologyChange::SetTopicPermission(TopicPermissionSpec::new(user, "topics")),
         (21, _) => {
-            let address = format!("n{}", rng.below(8));
+            let address = format!("n{}", rng.index(8));
             TopologyChange::SetTopicPermission(TopicPermissionSpec::new(user, address))
         }
         (20, _) => TopologyChange::DeleteTopicPermissions {
@@ -46,14 +46,14 @@ pub(super) fn administration(rng: &mut TopologyRng, topology: &Topology) -> Topo
         _ => TopologyChange::ApplyPolicies {
             prefix: "".into(),
             after: None,
-            cost_max: 1 + rng.below(100),
+            cost_max: 1 + rng.index(100),
         },
     }
 }
 
 #[test]
 fn a_replay_and_a_checkpoint_equal_the_live_topology_in_every_namespace() {
-    let mut rng = TopologyRng(5);
+    let mut rng = Rng::mmix(5);
     let (mut live, mut replayed) = (fresh(), fresh());
     let (mut predeclared_changed, mut namespaces_removed) = (0, 0);
     for round in 0..20_000 {
@@ -61,11 +61,11 @@ fn a_replay_and_a_checkpoint_equal_the_live_topology_in_every_namespace() {
             live.set_replicated();
         }
         // Requests may still arrive for a namespace that was deleted.
-        let namespace = match live.namespace(NAMESPACES[rng.below(3)]) {
+        let namespace = match live.namespace(NAMESPACES[rng.index(3)]) {
             Some(namespace) => namespace.id,
             None => NamespaceId(live.counters.namespace - 1),
         };
-        let change = match rng.below(2) {
+        let change = match rng.index(2) {
             0 => model::change(&mut rng),
             _ => administration(&mut rng, &live),
         };

@@ -90,9 +90,9 @@ fn malicious_patterns_take_bounded_time() {
         ],
     );
     // 2,000 random patterns of 20 parts, and one with 60 `#`.
-    let mut rng = TopologyRng(3);
+    let mut rng = Rng::mmix(3);
     for _ in 0..2_000 {
-        let words: Vec<&str> = (0..20).map(|_| ["a", "*", "#"][rng.below(3)]).collect();
+        let words: Vec<&str> = (0..20).map(|_| ["a", "*", "#"][rng.index(3)]).collect();
         make(&mut topology, &[bind("x", to_queue("q"), &words.join("."))]);
     }
     make(

@@ -13,8 +13,8 @@ use broker::command_batch::{
 use broker::id::{ConsumerId, Millis, NamespaceId, Position, QueueId, SessionId, Token};
 use broker::record::{Envelope, Language};
 use broker::topology::{Overflow, QueueOptions, ReturnOptions, TopologyChange};
+use support::Rng;
 
-use super::rng::TestRng;
 use super::test_node::{SyncMode, TestNode, queue};
 
 const QUEUES: [&str; 2] = ["a", "b"];
@@ -68,7 +68,7 @@ struct ModelMessage {
 
 struct BrokerModel {
     world: TestNode,
-    rng: TestRng,
+    rng: Rng,
     seed: u64,
     /// The options of the limited queue.
     limits: QueueOptions,
@@ -89,7 +89,7 @@ struct BrokerModel {
 }
 
 /// The number of messages or the total size of their bodies is limited.
-fn limits(seed: u64, rng: &mut TestRng) -> QueueOptions {
+fn limits(seed: u64, rng: &mut Rng) -> QueueOptions {
     let overflow = match seed % 4 {
         0 => return QueueOptions::default(),
         1 => Overflow::Refuse,
@@ -130,7 +130,7 @@ fn random_commands() {
 impl BrokerModel {
     fn new(seed: u64) -> BrokerModel {
         let mut world = TestNode::new();
-        let mut rng = TestRng::new(seed);
+        let mut rng = Rng::mmix(seed);
         let limits = limits(seed, &mut rng);
         for (number, name) in QUEUES.iter().enumerate() {
             let mut spec = queue(name);

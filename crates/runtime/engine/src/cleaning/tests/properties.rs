@@ -6,11 +6,7 @@ use super::world::{DrawnLoad, GARBAGE_BYTES, SpaceWorld, TICKS_PER_SECOND};
 use super::*;
 
 fn for_seeds(count: u64, check: impl Fn(SpaceWorld)) {
-    let chosen = std::env::var("TROIKA_SIMULATION").ok().map(|text| {
-        let (start, end) = text.split_once("..").expect("a range of seeds");
-        start.parse().unwrap()..end.parse().unwrap()
-    });
-    for seed in chosen.unwrap_or(0..count) {
+    for seed in support::seeds(0..count) {
         let world = SpaceWorld::new(seed);
         eprintln!("seed {seed}: {:?}", world.load);
         check(world);
