@@ -7,8 +7,9 @@
 use std::collections::VecDeque;
 
 use amqp::{Method, ReplyCode};
-use broker::id::{Millis, NamespaceId};
+use broker::id::NamespaceId;
 use broker::topology::TopologyChange;
+use gateway::clock::SteadyTime;
 
 use crate::end::LinkFault;
 
@@ -58,7 +59,7 @@ pub struct Calls {
     pub(crate) waiting: VecDeque<EndCall>,
     pub(crate) is_ready: bool,
     pub(crate) consumer: Option<SourceConsumer>,
-    pub(crate) wake_at: Option<Millis>,
+    pub(crate) wake_at: Option<SteadyTime>,
     pub(crate) cluster_name: Option<String>,
 }
 
@@ -99,7 +100,7 @@ impl Calls {
     }
 
     /// Asks for one call of [`LinkPlan::woken`](crate::LinkPlan::woken), in place of an earlier request.
-    pub fn wake_at(&mut self, at: Millis) {
+    pub fn wake_at(&mut self, at: SteadyTime) {
         self.wake_at = Some(at);
     }
 

@@ -7,11 +7,12 @@
 use std::fmt;
 
 use broker::event::Event;
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use broker::record::Record;
 use declarations::forbidden::Forbidden;
 
 use crate::end_context::EndContext;
+use crate::transport::Transport;
 
 /// One of the two ends of a link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -64,6 +65,17 @@ pub enum EndState<'a> {
     Blocked(&'a str),
 }
 
+impl EndState<'_> {
+    /// A `blockage` counts only once the end is ready.
+    pub(crate) fn new(is_ready: bool, blockage: Option<&str>) -> EndState<'_> {
+        match (is_ready, blockage) {
+            (false, _) => EndState::Starting,
+            (true, None) => EndState::Ready,
+            (true, Some(reason)) => EndState::Blocked(reason),
+        }
+    }
+}
+
 /// The time that an end has to become ready.
 pub const START_MS_MAX: u64 = 60_000;
 
@@ -97,14 +109,24 @@ pub enum SourceOutcome {
 /// An end gets the calls for the sessions that it has made with [`EndContext::dial`] and
 /// [`EndContext::open_session`].
 pub trait LinkEnd {
+    /// `None` for an end in this broker, and for one that drives its connection itself.
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        None
+    }
+
     /// The first call.
-    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult;
+    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if let Some(transport) = self.transport() {
+            transport.dial(cx);
+        }
+        Ok(())
+    }
 
     fn state(&self) -> EndState<'_>;
 
     /// A dialled connection is established.
-    fn opened(&mut self, _session: SessionId, _cx: &mut EndContext<'_, '_>) -> EndResult {
-        Ok(())
+    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.transport().map_or(Ok(()), |it| it.opened(session, cx))
     }
 
     /// Returns how many bytes it has consumed, like
@@ -121,11 +143,14 @@ pub trait LinkEnd {
     /// A connection was not established, or the peer has closed it.
     fn lost(
         &mut self,
-        _session: SessionId,
+        session: SessionId,
         fault: LinkFault,
-        _cx: &mut EndContext<'_, '_>,
+        cx: &mut EndContext<'_, '_>,
     ) -> EndResult {
-        Err(fault)
+        match self.transport() {
+            Some(transport) => transport.lost(session, fault, cx),
+            None => Err(fault),
+        }
     }
 
     /// An event of the broker.
@@ -133,24 +158,16 @@ pub trait LinkEnd {
         Ok(())
     }
 
-    /// The link reads it after every call.
-    fn deadline(&self) -> Option<Millis> {
-        None
-    }
-
-    /// Called at [`LinkEnd::deadline`], which must then be later.
+    /// The [timer](EndContext::start_timer) of the end has expired.
     fn tick(&mut self, _cx: &mut EndContext<'_, '_>) -> EndResult {
         Ok(())
     }
-
-    /// The time has skipped ahead. That must not count as silence of the peer.
-    fn time_skipped(&mut self, _ms: u64) {}
 
     /// Ends a batch in which anything has happened to the link, also to its other end or to the alarms.
     /// The end writes what it has collected. A source looks at [`EndContext::room`], and asks for more.
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult;
 
-    /// The last call, also after an error. The end may write a farewell. The link then closes its
+    /// The last call, also after an error. The end may write its last settlements. The link then closes its
     /// connections and ends its sessions, which returns unsettled messages to the source.
     fn stop(&mut self, _cx: &mut EndContext<'_, '_>) {}
 }

@@ -11,6 +11,7 @@ use formats::amqp::rendering::with_native;
 use formats::language::StoredLanguage;
 use formats::partition::PartitionChooser;
 use gateway::bridges::LinkCounters;
+use gateway::clock::SteadyTime;
 use gateway::dial::{Dialler, Endpoint, local_bridge_session};
 use gateway::frontend::{Alarms, CloseMode, Context};
 use gateway::guard::{LinkRights, SessionCommand};
@@ -91,6 +92,9 @@ pub(crate) struct AttemptState {
     pub is_connected: bool,
     /// Each with whether it is dialled.
     pub sessions: Vec<(SessionId, bool)>,
+    /// The connection that is not read.
+    paused: Option<SessionId>,
+    pub timer: Option<SteadyTime>,
     /// A command was not permitted, so the attempt ends.
     pub forbidden: Option<Forbidden>,
 }
@@ -113,6 +117,12 @@ impl EndContext<'_, '_> {
         self.shared.alarms
     }
 
+    /// Why this broker takes no messages now.
+    pub fn alarm(&self) -> Option<&'static str> {
+        let Alarms { memory, disk } = self.alarms();
+        (memory.then_some("low on memory")).or(disk.then_some("low on disk"))
+    }
+
     /// The largest body that this broker accepts.
     pub fn message_bytes_max(&self) -> u64 {
         self.shared.message_bytes_max
@@ -126,6 +136,31 @@ impl EndContext<'_, '_> {
     pub fn dial(&mut self, endpoint: &Endpoint) -> SessionId {
         let session = self.cx.connections.dial(Dialler::Bridges, endpoint);
         self.own(session, true)
+    }
+
+    /// Stops or resumes reading the connection of an end that has only one.
+    pub fn set_paused(&mut self, session: SessionId, is_paused: bool) {
+        match (self.is_paused(), is_paused) {
+            (false, true) => self.cx.connections.pause_reading(session),
+            (true, false) => self.cx.connections.resume_reading(session),
+            (false, false) | (true, true) => {}
+        }
+        self.attempt.paused = is_paused.then_some(session);
+    }
+
+    /// Whether the connection is not read, so that the peer's silence means nothing.
+    pub fn is_paused(&self) -> bool {
+        self.attempt.paused.is_some()
+    }
+
+    /// Asks for one call of [`LinkEnd::tick`](crate::LinkEnd::tick). A timer that is running keeps its time.
+    pub fn start_timer(&mut self, delay_ms: u64) {
+        let due = self.cx.steady_now().plus(delay_ms);
+        self.attempt.timer.get_or_insert(due);
+    }
+
+    pub fn cancel_timer(&mut self) {
+        self.attempt.timer = None;
     }
 
     /// A session for commands to this broker.
@@ -158,6 +193,7 @@ impl EndContext<'_, '_> {
             return;
         };
         self.shared.owners.remove(&session);
+        self.attempt.paused.take_if(|paused| *paused == session);
         let (_, is_dialled) = sessions.swap_remove(at);
         if is_dialled {
             let limit_ms = CLOSE_MS_MAX;
@@ -280,9 +316,12 @@ impl EndContext<'_, '_> {
         self.link.window.refuse(number, reason);
     }
 
-    /// The target has refused this message or another one. The link sends it again, alone.
-    pub fn repeat(&mut self, number: MessageNumber) {
-        self.link.window.repeat(number);
+    /// The target has refused one of these messages. If they are several, the link sends each again, alone.
+    pub fn refuse_one_of(&mut self, numbers: impl Iterator<Item = MessageNumber>, reason: &str) {
+        match Vec::from_iter(numbers)[..] {
+            [only] => self.refuse(only, reason),
+            ref several => several.iter().for_each(|it| self.link.window.repeat(*it)),
+        }
     }
 }
 

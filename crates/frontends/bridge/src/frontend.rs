@@ -8,7 +8,7 @@ use gateway::bridges::{
 };
 use gateway::clock::Clocks;
 use gateway::dial::DialFailure;
-use gateway::frontend::{Alarms, Context, Frontend, Peer};
+use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer};
 use gateway::operated::{OperatedBridges, OperatedFrontend};
 
 use crate::end::{LinkFault, Side};
@@ -55,13 +55,15 @@ impl BridgeFrontend {
     }
 }
 
+impl FrontendHooks for BridgeFrontend {
+    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
+        self.lost(session, LinkFault(failure.reason), cx);
+    }
+}
+
 impl Frontend for BridgeFrontend {
     fn opened(&mut self, session: SessionId, _: Peer, cx: &mut Context<'_>) {
         (self.links).call(session, cx, |end, cx| end.opened(session, cx));
-    }
-
-    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
-        self.lost(session, LinkFault(failure.reason), cx);
     }
 
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
@@ -104,27 +106,20 @@ impl Frontend for BridgeFrontend {
             self.federation.start(cx.topology);
         }
         self.shovels.tick(cx.now);
-        self.federation.tick(cx.now);
-        self.links.tick(cx.now);
+        self.federation.tick(cx.steady_now());
+        self.links.tick(cx.steady_now());
     }
 
-    fn deadline(&self, _: Clocks) -> Option<Millis> {
+    fn deadline(&self, clocks: Clocks) -> Option<Millis> {
         match self.phase {
             FrontendPhase::New => Some(Millis(0)),
             FrontendPhase::Running => {
-                let deadlines = [
-                    self.links.deadline(),
-                    self.shovels.deadline(),
-                    self.federation.deadline(),
-                ];
-                deadlines.into_iter().flatten().min()
+                let deadlines = [self.links.deadline(), self.federation.deadline()];
+                let steady = deadlines.into_iter().flatten().min();
+                clocks.earliest(steady, self.shovels.deadline())
             }
             FrontendPhase::Stopped => None,
         }
-    }
-
-    fn time_skipped(&mut self, ms: u64, _: &mut Context<'_>) {
-        self.links.time_skipped(ms);
     }
 
     fn finish(&mut self, cx: &mut Context<'_>) {
@@ -150,7 +145,7 @@ impl Frontend for BridgeFrontend {
 }
 
 impl OperatedBridges for BridgeFrontend {
-    fn begin_test(&mut self, test: PeerTest, now: Millis) -> LinkId {
+    fn begin_test(&mut self, test: PeerTest) -> LinkId {
         self.tests_begun += 1;
         // The link of a shovel has no name of its own.
         let id = LinkId {
@@ -160,7 +155,7 @@ impl OperatedBridges for BridgeFrontend {
             link: self.tests_begun.to_string().into(),
         };
         let plan = PeerTestPlan(test);
-        (self.links).add(id.clone(), plan.options(), Box::new(plan), now);
+        (self.links).add(id.clone(), plan.options(), Box::new(plan));
         id
     }
 
@@ -177,8 +172,8 @@ impl OperatedBridges for BridgeFrontend {
         }
     }
 
-    fn end_test(&mut self, test: &LinkId, now: Millis) {
-        self.links.remove(test, now);
+    fn end_test(&mut self, test: &LinkId) {
+        self.links.remove(test);
     }
 }
 
@@ -195,7 +190,7 @@ impl OperatedFrontend for BridgeFrontend {
         self.links.reports(last, count_max)
     }
 
-    fn order_link(&mut self, id: &LinkId, order: LinkOrder, cx: &mut Context<'_>) -> OrderOutcome {
-        self.links.order(id, order, cx.now)
+    fn order_link(&mut self, id: &LinkId, order: LinkOrder, _: &mut Context<'_>) -> OrderOutcome {
+        self.links.order(id, order)
     }
 }

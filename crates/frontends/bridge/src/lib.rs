@@ -37,6 +37,7 @@ mod plan;
 pub mod remote;
 mod route;
 pub mod shovel;
+mod transport;
 mod uris;
 mod window;
 
@@ -51,4 +52,5 @@ pub use links::BridgeLinks;
 pub use local::{LocalSource, LocalTarget};
 pub use plan::{LinkAckMode, LinkOptions, LinkPlan, MessageEdit, SourceMessage};
 pub use route::TargetRoute;
+pub use transport::Transport;
 pub use uris::{EndPlace, endpoint, idle_options};

@@ -4,9 +4,10 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use broker::map::IdMap;
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
+use gateway::clock::{Clocks, SteadyTime};
 use gateway::frontend::{Alarms, Context};
 
 use crate::end::{EndResult, LinkEnd};
@@ -20,7 +21,7 @@ const DUE_PER_TURN_MAX: usize = 64;
 struct LinkEntry {
     link: Box<Link>,
     /// Its entry in `timers`.
-    timer: Option<Millis>,
+    timer: Option<SteadyTime>,
     /// Whether `touched` contains it.
     is_touched: bool,
     /// What [`BridgeLinks::take_progress`] has last been given.
@@ -32,47 +33,49 @@ pub struct BridgeLinks {
     keys: BTreeMap<LinkId, u64>,
     entries: IdMap<u64, LinkEntry>,
     last_key: u64,
-    timers: BTreeSet<(Millis, u64)>,
+    timers: BTreeSet<(SteadyTime, u64)>,
     /// They are driven when the batch ends.
     touched: Vec<u64>,
     progress: Vec<(LinkId, u64)>,
     /// That of the topology when the last batch ended.
     access_version: u64,
+    /// For the times in a status.
+    clocks: Clocks,
     pub(crate) shared: SharedState,
 }
 
 impl BridgeLinks {
     /// Starts a link in one of the next turns. A link with the same id first stops in order.
-    pub fn add(&mut self, id: LinkId, options: LinkOptions, plan: Box<dyn LinkPlan>, now: Millis) {
+    pub fn add(&mut self, id: LinkId, options: LinkOptions, plan: Box<dyn LinkPlan>) {
         if let Some(key) = self.keys.get(&id).copied() {
             let next = Box::new(Link::new(key, id, options, plan));
             let link = self.touch(key);
             link.goal = LinkGoal::Leave(Some(next));
-            return link.drain(now);
+            return link.drain();
         }
         self.last_key += 1;
         let key = self.last_key;
         self.keys.insert(id.clone(), key);
         let entry = LinkEntry {
             link: Box::new(Link::new(key, id, options, plan)),
-            timer: Some(now),
+            timer: Some(SteadyTime(0)),
             is_touched: false,
             remaining: None,
         };
         self.entries.insert(key, entry);
-        self.timers.insert((now, key));
+        self.timers.insert((SteadyTime(0), key));
     }
 
     /// The link stops in order, after [`LinkPlan::leaving`]. Operators no longer see it.
-    pub fn remove(&mut self, id: &LinkId, now: Millis) {
+    pub fn remove(&mut self, id: &LinkId) {
         if let Some(key) = self.keys.get(id).copied() {
             let link = self.touch(key);
             link.goal = LinkGoal::Leave(None);
-            link.drain(now);
+            link.drain();
         }
     }
 
-    pub fn set_paused(&mut self, id: &LinkId, is_paused: bool, now: Millis) {
+    pub fn set_paused(&mut self, id: &LinkId, is_paused: bool) {
         let is_changed = |link: &Link| matches!(link.goal, LinkGoal::Pause) != is_paused;
         if self.current(id).is_some_and(is_changed)
             && let Some(link) = self.current_mut(id)
@@ -81,16 +84,16 @@ impl BridgeLinks {
                 true => LinkGoal::Pause,
                 false => LinkGoal::Run,
             };
-            link.drain(now);
+            link.drain();
         }
     }
 
-    pub fn order(&mut self, id: &LinkId, order: LinkOrder, now: Millis) -> OrderOutcome {
+    pub fn order(&mut self, id: &LinkId, order: LinkOrder) -> OrderOutcome {
         let Some(link) = self.current_mut(id) else {
             return OrderOutcome::UnknownLink;
         };
         match order {
-            LinkOrder::Restart => link.drain(now),
+            LinkOrder::Restart => link.drain(),
             LinkOrder::Skip if link.core.window.skip() => {}
             LinkOrder::Skip => return OrderOutcome::NothingToSkip,
         }
@@ -138,12 +141,6 @@ impl BridgeLinks {
         }
         &mut entry.link
     }
-
-    fn touch_all(&mut self, mut act: impl FnMut(&mut Link)) {
-        for key in Vec::from_iter(self.keys.values().copied()) {
-            act(self.touch(key));
-        }
-    }
 }
 
 /// For the front end.
@@ -153,7 +150,10 @@ impl BridgeLinks {
         let ids = self.keys.range((from, Bound::Unbounded));
         let links = ids.filter_map(|(id, _)| self.current(id));
         let links = links.filter(|link| link.core.plan.is_listed());
-        links.take(count_max).map(Link::status).collect()
+        links
+            .take(count_max)
+            .map(|it| it.status(self.clocks))
+            .collect()
     }
 
     pub(crate) fn owner_of(&self, session: SessionId) -> Option<&LinkId> {
@@ -162,7 +162,7 @@ impl BridgeLinks {
     }
 
     pub(crate) fn status(&self, id: &LinkId) -> Option<LinkStatus> {
-        self.current(id).map(Link::status)
+        self.current(id).map(|it| it.status(self.clocks))
     }
 
     /// Calls the end that owns a session. `None` if there is none, or if it has failed.
@@ -181,12 +181,12 @@ impl BridgeLinks {
         entry.link.call(side, &mut LinkScope { cx, shared }, act)
     }
 
-    pub(crate) fn deadline(&self) -> Option<Millis> {
-        let touched = (!self.touched.is_empty()).then_some(Millis(0));
+    pub(crate) fn deadline(&self) -> Option<SteadyTime> {
+        let touched = (!self.touched.is_empty()).then_some(SteadyTime(0));
         touched.or(self.timers.first().map(|(at, _)| *at))
     }
 
-    pub(crate) fn tick(&mut self, now: Millis) {
+    pub(crate) fn tick(&mut self, now: SteadyTime) {
         for _ in 0..DUE_PER_TURN_MAX {
             let Some((_, key)) = self.timers.first().copied().filter(|(at, _)| *at <= now) else {
                 return;
@@ -198,6 +198,7 @@ impl BridgeLinks {
     }
 
     pub(crate) fn finish(&mut self, cx: &mut Context<'_>) {
+        self.clocks = cx.clocks;
         let version = cx.topology.access_version();
         if std::mem::replace(&mut self.access_version, version) != version {
             let entries = self.keys.values().map(|key| (*key, &self.entries[key]));
@@ -246,11 +247,9 @@ impl BridgeLinks {
 
     pub(crate) fn alarms_changed(&mut self, alarms: Alarms) {
         self.shared.alarms = alarms;
-        self.touch_all(|_| {});
-    }
-
-    pub(crate) fn time_skipped(&mut self, ms: u64) {
-        self.touch_all(|link| link.time_skipped(ms));
+        for key in Vec::from_iter(self.keys.values().copied()) {
+            self.touch(key);
+        }
     }
 
     /// The server stops: all links end at once.

@@ -10,11 +10,10 @@ use gateway::bridges::{LinkStatus, PeerTest};
 use gateway::dial::Endpoint;
 use gateway::frontend::Context;
 
-use crate::end::{
-    EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt, Target,
+use crate::end::{EndResult, LinkEnd, LinkFault, Source, Target};
+use crate::ends::{
+    Amqp10Remote, Amqp10Target, IdleEnd, OpenwireTarget, RemotePeer, RocketmqTarget,
 };
-use crate::end_context::EndContext;
-use crate::ends::{Amqp10Remote, Amqp10Target, OpenwireTarget, RemotePeer, RocketmqTarget};
 use crate::plan::{LinkAckMode, LinkOptions, LinkPlan};
 use crate::remote::{AmqpLogin, AmqpPeer, AmqpTarget};
 use crate::route::TargetRoute;
@@ -75,7 +74,7 @@ impl LinkPlan for PeerTestPlan {
     }
 
     fn source(&mut self, _: usize, _: &Context<'_>) -> EndResult<Box<dyn Source>> {
-        Ok(Box::new(EmptySource))
+        Ok(Box::new(IdleEnd))
     }
 
     fn target(&mut self, _: usize, _: &Context<'_>) -> EndResult<Box<dyn Target>> {
@@ -86,27 +85,5 @@ impl LinkPlan for PeerTestPlan {
 
     fn is_listed(&self) -> bool {
         false
-    }
-}
-
-struct EmptySource;
-
-impl LinkEnd for EmptySource {
-    fn start(&mut self, _: &mut EndContext<'_, '_>) -> EndResult {
-        Ok(())
-    }
-
-    fn state(&self) -> EndState<'_> {
-        EndState::Ready
-    }
-
-    fn finish(&mut self, _: &mut EndContext<'_, '_>) -> EndResult {
-        Ok(())
-    }
-}
-
-impl Source for EmptySource {
-    fn settle(&mut self, _: SourceReceipt, _: SourceOutcome, _: &mut EndContext<'_, '_>) {
-        unreachable!("it puts nothing into the window")
     }
 }

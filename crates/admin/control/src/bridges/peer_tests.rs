@@ -9,7 +9,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use api::bridge::{BridgeEnd, BridgeFault, BridgeFaultCode, BridgeKind, PeerTestRow};
-use broker::id::Millis;
 use gateway::bridges::{LinkId, PeerTest};
 use gateway::operated::OperatedBridges;
 use serde_json::{Value, json};
@@ -110,14 +109,13 @@ fn row((test, result): (&PeerTest, Option<Result<(), String>>)) -> PeerTestRow {
 fn each<Item, Answer>(
     view: &mut LoopView<'_>,
     items: Vec<Item>,
-    act: impl Fn(&mut dyn OperatedBridges, Item, Millis) -> Answer,
+    act: impl Fn(&mut dyn OperatedBridges, Item) -> Answer,
 ) -> Vec<Answer> {
-    let now = view.event_loop.now;
     let mut frontends = view.event_loop.frontends.each();
     let Some(bridges) = frontends.find_map(|frontend| frontend.as_bridges()) else {
         return Vec::new();
     };
-    let answers = items.into_iter().map(|item| act(bridges, item, now));
+    let answers = items.into_iter().map(|item| act(bridges, item));
     answers.collect()
 }
 
@@ -127,7 +125,7 @@ impl LoopQuery for BeginTests {
     type Answer = Vec<LinkId>;
 
     fn answer(self, view: &mut LoopView<'_>) -> Vec<LinkId> {
-        each(view, self.0, |it, test, now| it.begin_test(test, now))
+        each(view, self.0, |it, test| it.begin_test(test))
     }
 }
 
@@ -137,7 +135,7 @@ impl LoopQuery for ReadTests {
     type Answer = Vec<Option<Result<(), String>>>;
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
-        each(view, self.0, |it, id, _| it.test_result(&id))
+        each(view, self.0, |it, id| it.test_result(&id))
     }
 }
 
@@ -147,6 +145,6 @@ impl LoopQuery for EndTests {
     type Answer = ();
 
     fn answer(self, view: &mut LoopView<'_>) {
-        each(view, self.0, |it, id, now| it.end_test(&id, now));
+        each(view, self.0, |it, id| it.end_test(&id));
     }
 }

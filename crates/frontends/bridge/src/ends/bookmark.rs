@@ -28,7 +28,7 @@ pub struct SourceIdentity {
 }
 
 /// A durable bookmark.
-pub(super) struct FoundBookmark {
+pub(crate) struct FoundBookmark {
     pub offsets: BTreeMap<DeduplicationKey, u64>,
     pub keys: Vec<DeduplicationKey>,
     /// When the source was first read.
@@ -37,9 +37,10 @@ pub(super) struct FoundBookmark {
     pub unique_name: String,
 }
 
-pub(super) struct BookmarkSession {
+/// The session in which an end reads and writes its bookmark.
+pub(crate) struct BookmarkSession {
     identity: SourceIdentity,
-    /// The source may use it for its own commands.
+    /// The end may use it for its own commands.
     pub session: SessionId,
     is_initialized: bool,
 }
@@ -51,6 +52,12 @@ impl BookmarkSession {
             session: SessionId(0),
             is_initialized: false,
         }
+    }
+
+    /// For an end that takes the stored bookmark as it is, without [`BookmarkSession::event`].
+    pub fn of(owner: BookmarkOwner) -> BookmarkSession {
+        let source = String::new();
+        BookmarkSession::new(SourceIdentity { owner, source })
     }
 
     pub fn owner(&self) -> &BookmarkOwner {

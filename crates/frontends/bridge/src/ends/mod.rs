@@ -9,6 +9,7 @@
 
 mod amqp10;
 mod bookmark;
+mod idle;
 mod lanes;
 mod openwire;
 mod partitions;
@@ -26,10 +27,11 @@ pub use self::openwire::{JmsDestination, OpenwireSource, OpenwireTarget};
 pub(crate) use self::openwire::{SubscriptionTakeover, mqtt_session};
 pub(crate) use self::stream::StreamOffset;
 pub use bookmark::SourceIdentity;
-pub(crate) use bookmark::is_of_bookmark;
+pub(crate) use bookmark::{BookmarkSession, is_of_bookmark};
+pub(crate) use idle::IdleEnd;
 pub use partitions::PartitionSource;
 pub(crate) use rocketmq::with_topic;
-pub use rocketmq::{MirrorSource, MirrorTarget, RocketmqSource, RocketmqTarget};
+pub use rocketmq::{MirrorSource, RocketmqSource, RocketmqTarget};
 pub(crate) use stream_copy::{OriginalStream, StreamCopySource};
 
 /// A broker or a name server, and how to log in there.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use broker::command_batch::{Command, PartitionRead};
 use broker::event::{CommandAnswer, Event, ReadResult};
-use broker::id::{AddressId, Millis, NamespaceId, PartitionId, Position, Token};
+use broker::id::{AddressId, NamespaceId, PartitionId, Position, Token};
 use broker::topology::Address;
 use gateway::frontend::Context;
 
@@ -27,8 +27,6 @@ pub struct PartitionSource {
     lanes: Lanes,
     /// By lane.
     partitions: Vec<PartitionId>,
-    /// `None` until the bookmark is read.
-    check_at: Option<Millis>,
     is_ready: bool,
 }
 
@@ -41,7 +39,6 @@ impl PartitionSource {
             bookmark: BookmarkSession::new(identity),
             lanes: Lanes::default(),
             partitions: Vec::new(),
-            check_at: None,
             is_ready: false,
         }
     }
@@ -57,7 +54,7 @@ impl PartitionSource {
 
     /// Adds the partitions that are new.
     fn check(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.check_at = Some(cx.cx.now.plus(CHECK_MS));
+        cx.start_timer(CHECK_MS);
         let address = self.find(cx.cx)?;
         if address.id != self.address {
             return Err(LinkFault::new(format!(
@@ -105,10 +102,7 @@ impl LinkEnd for PartitionSource {
     }
 
     fn state(&self) -> EndState<'_> {
-        match self.is_ready {
-            true => EndState::Ready,
-            false => EndState::Starting,
-        }
+        EndState::new(self.is_ready, None)
     }
 
     fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -131,15 +125,11 @@ impl LinkEnd for PartitionSource {
                 }
             }
         }
-        if !self.is_ready && self.check_at.is_some() && self.lanes.is_measured() {
+        if !self.is_ready && cx.attempt.timer.is_some() && self.lanes.is_measured() {
             self.is_ready = true;
             cx.link.plan.measured(self.lanes.backlog().unwrap_or(0));
         }
         Ok(())
-    }
-
-    fn deadline(&self) -> Option<Millis> {
-        self.check_at
     }
 
     fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {

@@ -22,6 +22,7 @@ use declarations::rabbitmq::federation::{
 use formats::amqp::path::{RECEIVED_FROM, has_visited};
 use formats::amqp::rendering::whole_key;
 use gateway::bridges::LinkStatus;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 
 use super::bindings::{RuleChange, WantedRules};
@@ -77,7 +78,7 @@ struct ExchangeAttempt {
     /// The one in use, as an index of [`SUFFIXES`].
     collector: usize,
     is_consuming: bool,
-    due: Millis,
+    due: SteadyTime,
     /// The entries for `x-received-from`, of a first and of a repeated delivery.
     path_entries: [EncodedTable; 2],
 }
@@ -320,7 +321,7 @@ impl ExchangePlan {
         });
     }
 
-    fn check_at(&mut self, due: Millis, calls: &mut Calls) {
+    fn check_at(&mut self, due: SteadyTime, calls: &mut Calls) {
         self.attempt.due = due;
         calls.wake_at(due);
     }
@@ -400,7 +401,7 @@ impl LinkPlan for ExchangePlan {
             let name = self.collector_name(index);
             self.probe(AwaitedCall::CollectorProbe(index), &name, calls);
         }
-        self.check_at(cx.now.plus(CONSUME_AFTER_MS), calls);
+        self.check_at(cx.steady_now().plus(CONSUME_AFTER_MS), calls);
         Ok(())
     }
 
@@ -450,7 +451,7 @@ impl LinkPlan for ExchangePlan {
     }
 
     fn woken(&mut self, calls: &mut Calls, cx: &mut Context<'_>) -> EndResult {
-        if self.attempt.due <= cx.now {
+        if self.attempt.due <= cx.steady_now() {
             match self.attempt.phase {
                 CollectorPhase::Binding | CollectorPhase::Following
                     if !self.attempt.is_consuming =>
@@ -472,7 +473,7 @@ impl LinkPlan for ExchangePlan {
                 true => CHECK_MS,
                 false => CONSUME_AFTER_MS,
             };
-            self.check_at(cx.now.plus(pause_ms), calls);
+            self.check_at(cx.steady_now().plus(pause_ms), calls);
         }
         self.send_bindings(calls);
         Ok(())

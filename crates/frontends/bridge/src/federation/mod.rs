@@ -21,10 +21,11 @@ use std::sync::Arc;
 
 use broker::command_batch::Command;
 use broker::event::Event;
-use broker::id::{AddressId, BindingId, Millis, NamespaceId, QueueId, SessionId, Token};
+use broker::id::{AddressId, BindingId, NamespaceId, QueueId, SessionId, Token};
 use broker::topology::{BindingTarget, BindingTargetName, PolicySpec, Topology, TopologyFact};
 use declarations::rabbitmq::parameter::{CLUSTER_NAME, given_cluster_name};
 use gateway::bridges::{LinkId, UPSTREAM, UPSTREAM_SET};
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::guard::Exception;
 
@@ -208,12 +209,12 @@ impl Federation {
 
 /// Starting and removing links.
 impl Federation {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<SteadyTime> {
         let is_busy = !self.marked.is_empty() || !self.scans.is_empty();
-        is_busy.then_some(Millis(0)).or(self.naming.retry_at)
+        is_busy.then_some(SteadyTime(0)).or(self.naming.retry_at)
     }
 
-    pub fn tick(&mut self, now: Millis) {
+    pub fn tick(&mut self, now: SteadyTime) {
         if self.naming.retry_at.take_if(|at| *at <= now).is_some() {
             self.marked.extend(self.objects.keys());
         }
@@ -275,7 +276,7 @@ impl Federation {
             // The next policy may select the same upstreams, whose buffers must not be deleted in between.
             Some((UpstreamChoice::Undecided, _)) => return true,
             Some((UpstreamChoice::NotFederated, _)) | None => {
-                self.forget(target, links, cx.now);
+                self.forget(target, links);
                 return true;
             }
         };
@@ -293,12 +294,12 @@ impl Federation {
             let link = LinkDefinition::new(&object, one, &cluster, cx.topology);
             wanted.entry(link.id.clone()).or_insert((link, one));
         }
-        if self.remove_unwanted(target, &wanted, links, cx.now) {
+        if self.remove_unwanted(target, &wanted, links) {
             return false;
         }
         for (id, (link, selected)) in wanted {
-            self.set_link(target, &object, link, links, cx.now);
-            links.set_paused(&id, selected.is_paused, cx.now);
+            self.set_link(target, &object, link, links);
+            links.set_paused(&id, selected.is_paused);
         }
         true
     }
@@ -309,7 +310,6 @@ impl Federation {
         target: BindingTarget,
         wanted: &BTreeMap<LinkId, (LinkDefinition, &SelectedUpstream)>,
         links: &mut BridgeLinks,
-        now: Millis,
     ) -> bool {
         let running = &mut self.objects.get_mut(&target).expect("it is followed").links;
         let (before, is_queue) = (running.len(), matches!(target, BindingTarget::Queue(_)));
@@ -317,7 +317,7 @@ impl Federation {
             let next = wanted.get(id);
             let stays = next.is_some_and(|(next, _)| is_queue || link.has_same_buffer(next));
             if !stays {
-                links.remove(id, now);
+                links.remove(id);
             }
             stays
         });
@@ -331,7 +331,6 @@ impl Federation {
         object: &LocalObject,
         link: LinkDefinition,
         links: &mut BridgeLinks,
-        now: Millis,
     ) {
         let federated = self.objects.get_mut(&target).expect("it is followed");
         match federated.links.get(&link.id) {
@@ -362,7 +361,7 @@ impl Federation {
                 Box::new(QueuePlan::new(link, policy, Arc::clone(spec), has_demand))
             }
         };
-        links.add(id, options, plan, now);
+        links.add(id, options, plan);
     }
 
     /// Begins to follow the bindings of an exchange, or the demand of a queue.
@@ -387,12 +386,12 @@ impl Federation {
         }
     }
 
-    fn forget(&mut self, target: BindingTarget, links: &mut BridgeLinks, now: Millis) {
+    fn forget(&mut self, target: BindingTarget, links: &mut BridgeLinks) {
         let Some(object) = self.objects.remove(&target) else {
             return;
         };
         self.link_count -= object.links.len();
-        object.links.keys().for_each(|id| links.remove(id, now));
+        object.links.keys().for_each(|id| links.remove(id));
         if let BindingTarget::Address(id) = target {
             self.bindings.remove_all_from(id);
         }
@@ -427,7 +426,7 @@ impl Federation {
             (true, Err(refusal)) => {
                 let line = format!("federation cannot give the cluster a name: {refusal}");
                 links.shared.log_lines.push(line);
-                self.naming.failed(cx.now);
+                self.naming.failed(cx.steady_now());
             }
             (false, Ok(_)) => {
                 self.demand_changed(QueueId(token.0 >> 1), token.0 & 1 == 1, links, cx)

@@ -2,9 +2,10 @@
 //! upstream, and each would discard the other's messages as its own.
 
 use broker::command_batch::Command;
-use broker::id::{Millis, NamespaceId, SessionId, Token};
+use broker::id::{NamespaceId, SessionId, Token};
 use broker::topology::TopologyChange;
 use declarations::rabbitmq::parameter::CLUSTER_NAME;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::guard::Exception;
 
@@ -13,7 +14,7 @@ const RETRY_MS: u64 = 5_000;
 pub(super) struct ClusterNaming {
     pub session: SessionId,
     is_asking: bool,
-    pub retry_at: Option<Millis>,
+    pub retry_at: Option<SteadyTime>,
 }
 
 impl ClusterNaming {
@@ -43,7 +44,7 @@ impl ClusterNaming {
         self.is_asking = false;
     }
 
-    pub fn failed(&mut self, now: Millis) {
+    pub fn failed(&mut self, now: SteadyTime) {
         self.is_asking = false;
         self.retry_at = Some(now.plus(RETRY_MS));
     }

@@ -1,6 +1,6 @@
 //! The successive attempts of one end of a link.
 
-use broker::id::Millis;
+use gateway::clock::SteadyTime;
 use gateway::dial::Backoff;
 use gateway::frontend::Context;
 
@@ -24,9 +24,9 @@ pub(super) struct Attempts<E: ?Sized> {
     misses: usize,
     backoff: Backoff,
     /// When the next attempt begins. `None`: only after a restart.
-    pub due: Option<Millis>,
+    pub due: Option<SteadyTime>,
     /// Set until the end is ready for the first time.
-    pub start_limit: Option<Millis>,
+    pub start_limit: Option<SteadyTime>,
     /// Why the last attempt has ended; kept until another one is ready.
     pub fault: Option<LinkFault>,
 }
@@ -40,7 +40,7 @@ impl<E: LinkEnd + ?Sized> Attempts<E> {
             number: 0,
             misses: 0,
             backoff: Backoff::new(link.options.reconnect_delay_ms),
-            due: Some(Millis(0)),
+            due: Some(SteadyTime(0)),
             start_limit: None,
             fault: None,
         }
@@ -71,7 +71,7 @@ impl<E: LinkEnd + ?Sized> Attempts<E> {
         self.end.is_some() && self.start_limit.is_none()
     }
 
-    pub fn is_due(&self, now: Millis) -> bool {
+    pub fn is_due(&self, now: SteadyTime) -> bool {
         self.end.is_none() && self.due.is_some_and(|due| due <= now)
     }
 
@@ -82,18 +82,24 @@ impl<E: LinkEnd + ?Sized> Attempts<E> {
         scope: &mut LinkScope<'_, '_>,
     ) -> EndResult {
         link.counters.reconnects += u64::from(self.fault.is_some());
-        self.start_limit = Some(scope.cx.now.plus(START_MS_MAX));
+        self.start_limit = Some(scope.cx.steady_now().plus(START_MS_MAX));
         self.end = Some(end?);
         self.call(link, scope, E::start).unwrap_or(Ok(()))
     }
 
     /// Calls what is due, and notes when the end has become ready.
     pub fn poll(&mut self, link: &mut LinkCore, scope: &mut LinkScope<'_, '_>) -> EndResult {
-        let now = scope.cx.now;
-        let deadline = self.end.as_deref().and_then(LinkEnd::deadline);
-        if deadline.is_some_and(|at| at <= now) {
-            self.call(link, scope, E::tick).transpose()?;
-        }
+        let now = scope.cx.steady_now();
+        let tick = |end: &mut E, cx: &mut EndContext<'_, '_>| {
+            if cx.attempt.timer.take_if(|at| *at <= now).is_some() {
+                end.tick(cx)?;
+            }
+            match end.transport() {
+                Some(it) if it.deadline().is_some_and(|at| at <= now) => it.tick(cx),
+                Some(_) | None => Ok(()),
+            }
+        };
+        self.call(link, scope, tick).transpose()?;
         let (Some(state), Some(limit)) = (self.end_state(), self.start_limit) else {
             return Ok(());
         };
@@ -108,29 +114,26 @@ impl<E: LinkEnd + ?Sized> Attempts<E> {
     }
 
     /// The deadline of a running attempt.
-    pub fn deadline(&self) -> Option<Millis> {
-        let own = self.end.as_deref()?.deadline();
-        own.into_iter().chain(self.start_limit).min()
-    }
-
-    pub fn time_skipped(&mut self, ms: u64) {
-        self.start_limit = self.start_limit.map(|limit| limit.plus(ms));
-        if let Some(end) = &mut self.end {
-            end.time_skipped(ms);
-        }
+    pub fn deadline(&mut self) -> Option<SteadyTime> {
+        let transport = self.end.as_mut()?.transport().and_then(|it| it.deadline());
+        let deadlines = [transport, self.state.timer, self.start_limit];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Ends the attempt. The next one is due at once.
     pub fn stop(&mut self, link: &mut LinkCore, scope: &mut LinkScope<'_, '_>) {
         self.call(link, scope, |end, cx| {
             end.stop(cx);
+            if let Some(transport) = end.transport() {
+                transport.stop(cx);
+            }
             while let Some((session, _)) = cx.attempt.sessions.last() {
                 cx.close(*session);
             }
         });
         self.end = None;
         self.state = AttemptState::default();
-        self.due = Some(Millis(0));
+        self.due = Some(SteadyTime(0));
     }
 
     /// Forgets earlier faults.
@@ -146,11 +149,11 @@ impl<E: LinkEnd + ?Sized> Attempts<E> {
         self.misses += 1;
         let was_ready = self.start_limit.is_none();
         if !was_ready && self.misses < link.plan.uri_count(self.side) {
-            self.due = Some(cx.now);
+            self.due = Some(cx.steady_now());
             return;
         }
         self.misses = 0;
         let retries = link.options.reconnect_delay_ms > 0;
-        self.due = retries.then(|| self.backoff.failed(cx.now, (cx.entropy)()));
+        self.due = retries.then(|| self.backoff.failed(cx.steady_now(), (cx.entropy)()));
     }
 }

@@ -66,7 +66,7 @@ impl Link {
     }
 
     fn retry_refused(&mut self, scope: &mut LinkScope<'_, '_>) {
-        let (window, now) = (&mut self.core.window, scope.cx.now);
+        let (window, now) = (&mut self.core.window, scope.cx.steady_now());
         if !window.is_held() {
             self.retry_at = None;
         } else if self.retry_at.is_some_and(|at| at <= now) {

@@ -10,6 +10,7 @@ mod status;
 use broker::id::Millis;
 use broker::topology::Topology;
 use gateway::bridges::{LinkCounters, LinkId, LinkState};
+use gateway::clock::SteadyTime;
 use gateway::dial::Backoff;
 use gateway::guard::LinkRights;
 
@@ -45,8 +46,8 @@ pub(crate) struct Link {
     settled_early: u64,
     refusals: Backoff,
     /// When a refused message is sent again.
-    retry_at: Option<Millis>,
-    drain_limit: Millis,
+    retry_at: Option<SteadyTime>,
+    drain_limit: Option<SteadyTime>,
     /// The plan has made its last calls.
     has_left: bool,
     is_woken: bool,
@@ -82,7 +83,7 @@ impl Link {
             settled_early: 0,
             refusals: forwarding::refusal_backoff(),
             retry_at: None,
-            drain_limit: Millis(0),
+            drain_limit: None,
             has_left: false,
             is_woken: false,
             permitted_at: None,
@@ -93,10 +94,8 @@ impl Link {
     }
 
     /// Stops both ends once the messages in flight are confirmed, then follows the goal.
-    pub fn drain(&mut self, now: Millis) {
-        if !std::mem::replace(&mut self.core.is_draining, true) {
-            self.drain_limit = now.plus(DRAIN_MS_MAX);
-        }
+    pub fn drain(&mut self) {
+        self.core.is_draining = true;
     }
 
     pub fn wake(&mut self) {
@@ -115,12 +114,6 @@ impl Link {
     /// The messages until the quota is used.
     pub fn remaining(&self) -> Option<u64> {
         Some(self.core.plan.quota()?.saturating_sub(self.core.finished))
-    }
-
-    pub fn time_skipped(&mut self, ms: u64) {
-        self.source.time_skipped(ms);
-        self.target.time_skipped(ms);
-        self.drain_limit = self.drain_limit.plus(ms);
     }
 
     /// `None` if the end has failed.
@@ -189,11 +182,11 @@ impl Link {
         self.stop_target(scope);
         self.source.reset();
         self.target.reset();
-        self.core.is_draining = false;
+        (self.core.is_draining, self.drain_limit) = (false, None);
     }
 
     /// Does all that is possible now. Returns when it must be called again without another cause.
-    pub fn drive(&mut self, scope: &mut LinkScope<'_, '_>) -> Option<Millis> {
+    pub fn drive(&mut self, scope: &mut LinkScope<'_, '_>) -> Option<SteadyTime> {
         let is_busy = (0..STEPS_MAX).all(|_| {
             let before = self.progress();
             self.step(scope);
@@ -201,13 +194,13 @@ impl Link {
         });
         self.note_state(scope);
         let deadlines = [
-            is_busy.then_some(scope.cx.now),
+            is_busy.then_some(scope.cx.steady_now()),
             self.source.deadline(),
             self.target.deadline(),
             self.source.state.calls.wake_at,
             self.next_attempt().filter(|_| !self.core.is_draining),
             self.retry_at,
-            self.core.is_draining.then_some(self.drain_limit),
+            self.drain_limit,
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -237,8 +230,11 @@ impl Link {
         self.check(Side::Target, Some(polled), scope);
         let polled = self.source.poll(&mut self.core, scope);
         self.check(Side::Source, Some(polled), scope);
-        if self.core.is_draining && (self.is_drained() || self.drain_limit <= scope.cx.now) {
-            self.stop(scope);
+        if self.core.is_draining {
+            let now = scope.cx.steady_now();
+            if *self.drain_limit.get_or_insert(now.plus(DRAIN_MS_MAX)) <= now || self.is_drained() {
+                self.stop(scope);
+            }
         }
     }
 
@@ -262,7 +258,7 @@ impl Link {
     }
 
     fn start_ends(&mut self, scope: &mut LinkScope<'_, '_>) {
-        let now = scope.cx.now;
+        let now = scope.cx.steady_now();
         if self.current_state() == LinkState::Stopped {
             // The ends must not hold messages or connections for ever.
             if self.source.end.is_some() {
@@ -290,7 +286,10 @@ impl Link {
 
     fn wake_plan(&mut self, scope: &mut LinkScope<'_, '_>) {
         let (state, plan) = (&mut self.source.state, &mut self.core.plan);
-        let is_due = state.calls.wake_at.take_if(|at| *at <= scope.cx.now);
+        let is_due = state
+            .calls
+            .wake_at
+            .take_if(|at| *at <= scope.cx.steady_now());
         let is_woken = std::mem::take(&mut self.is_woken) || is_due.is_some();
         if let LinkGoal::Leave(None) = self.goal {
             if !std::mem::replace(&mut self.has_left, true) && state.is_connected {

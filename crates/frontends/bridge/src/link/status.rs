@@ -1,7 +1,7 @@
 //! What operators see of a link.
 
-use broker::id::Millis;
 use gateway::bridges::{LinkState, LinkStatus};
+use gateway::clock::{Clocks, SteadyTime};
 
 use super::{Link, LinkGoal};
 use crate::end::{EndState, Side};
@@ -52,7 +52,7 @@ impl Link {
     }
 
     /// When an end that is down starts again. A source waits for its target.
-    pub(super) fn next_attempt(&self) -> Option<Millis> {
+    pub(super) fn next_attempt(&self) -> Option<SteadyTime> {
         if !matches!(self.goal, LinkGoal::Run) || self.state == LinkState::Stopped {
             None
         } else if self.target.end.is_none() {
@@ -64,13 +64,15 @@ impl Link {
         }
     }
 
-    pub fn status(&self) -> LinkStatus {
+    pub fn status(&self, clocks: Clocks) -> LinkStatus {
         let window = &self.core.window;
         let refused = window.refused().and_then(|it| window.slot(it.number));
-        let next_attempt = self.next_attempt().filter(|at| *at > Millis(0));
+        let next_attempt = self.next_attempt().filter(|at| *at > SteadyTime(0));
         let mut status = LinkStatus {
             reason: self.reason(),
-            next_attempt: next_attempt.or(self.retry_at),
+            next_attempt: next_attempt
+                .or(self.retry_at)
+                .map(|at| clocks.to_broker(at)),
             counters: self.core.counters,
             unconfirmed: window.open() as u64,
             oldest_unconfirmed: window.slot(window.first()).map(|slot| slot.taken),

@@ -5,26 +5,21 @@
 //! is settled. After a crash it may include messages that the queue was about to refuse, unless
 //! they were in a transaction.
 
-use broker::bookmark::{Bookmark, BookmarkChange, BookmarkOwner};
-use broker::command_batch::Command;
+use broker::bookmark::{Bookmark, BookmarkOwner};
 use broker::event::{CommandAnswer, Event};
-use broker::id::{SessionId, Token};
+use broker::id::Token;
 use broker::record::Record;
-use gateway::guard::Exception;
 
 use super::LocalTarget;
 use super::target::COMMIT;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
 use crate::end_context::{CALL_TOKEN, EndContext};
+use crate::ends::{BookmarkSession, is_of_bookmark};
 use crate::route::TargetRoute;
-
-/// No message has this number.
-const READ_TOKEN: Token = Token(1 << 62);
 
 pub(crate) struct MigrationTarget {
     target: LocalTarget,
-    owner: BookmarkOwner,
-    session: SessionId,
+    bookmark: BookmarkSession,
     /// The messages that are stored or in flight.
     count: u64,
     /// `None` until the bookmark is read.
@@ -40,8 +35,7 @@ impl MigrationTarget {
         target.keeps_origin = true;
         MigrationTarget {
             target,
-            owner,
-            session: SessionId(0),
+            bookmark: BookmarkSession::of(owner),
             count: 0,
             logged: None,
             committed: 0,
@@ -51,27 +45,15 @@ impl MigrationTarget {
     fn log_count(&mut self, cx: &mut EndContext<'_, '_>) {
         if self.logged.is_some_and(|logged| logged != self.count) {
             self.logged = Some(self.count);
-            let change = Box::new(BookmarkChange {
-                owner: self.owner.clone(),
-                offsets: vec![(Bookmark::moved_key(), self.logged)],
-                keys: Vec::new(),
-            });
-            (cx.cx.commands).push(
-                self.session,
-                Exception::BridgeState.permit(Command::Bookmark(change)),
-            );
+            let offsets = vec![(Bookmark::moved_key(), self.logged)];
+            self.bookmark.write(offsets, Vec::new(), cx);
         }
     }
 }
 
 impl LinkEnd for MigrationTarget {
     fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.session = cx.open_session();
-        let (token, owner) = (READ_TOKEN, Box::new(self.owner.clone()));
-        (cx.cx.commands).push(
-            self.session,
-            Exception::BridgeState.permit(Command::ReadBookmark { token, owner }),
-        );
+        self.bookmark.start(cx);
         self.target.start(cx)
     }
 
@@ -83,8 +65,8 @@ impl LinkEnd for MigrationTarget {
     }
 
     fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
-        if let Event::Done { token, result, .. } = &event
-            && *token == READ_TOKEN
+        if let Event::Done { result, .. } = &event
+            && is_of_bookmark(&event)
         {
             let Ok(CommandAnswer::Bookmark(bookmark)) = result else {
                 return Err(LinkFault::new("the count of moved messages cannot be read"));

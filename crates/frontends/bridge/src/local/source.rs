@@ -198,10 +198,7 @@ impl LinkEnd for LocalSource {
     }
 
     fn state(&self) -> EndState<'_> {
-        match self.is_ready {
-            true => EndState::Ready,
-            false => EndState::Starting,
-        }
+        EndState::new(self.is_ready, None)
     }
 
     fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {

@@ -262,13 +262,7 @@ impl LinkEnd for LocalTarget {
             return Err(LinkFault(format!("vhost '{}' was deleted", self.vhost)));
         }
         self.session().execute_calls(cx)?;
-        let alarms = cx.alarms();
-        self.state = match (cx.attempt.calls.is_ready, alarms.memory, alarms.disk) {
-            (false, ..) => EndState::Starting,
-            (true, true, _) => EndState::Blocked("low on memory"),
-            (true, false, true) => EndState::Blocked("low on disk"),
-            (true, false, false) => EndState::Ready,
-        };
+        self.state = EndState::new(cx.attempt.calls.is_ready, cx.alarm());
         Ok(())
     }
 }

@@ -2,13 +2,15 @@
 
 use amqp::{Method, encode};
 use broker::event::Event;
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 
 use super::call_channel::CallChannel;
 use super::client::{PeerClient, PeerEvent};
 use super::{AmqpPeer, CALLS, MESSAGES};
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
+use crate::transport::Transport;
 
 /// Heartbeats are sent twice per interval. The peer is given up after two intervals of silence.
 const SILENT_TICKS_MAX: u32 = 4;
@@ -45,9 +47,8 @@ pub(super) struct PeerConnection {
     dialled: Option<(SessionId, PeerClient)>,
     calls: CallChannel,
     /// The end of the time for the handshake, then the next heartbeat.
-    due: Option<Millis>,
+    due: Option<SteadyTime>,
     silent_ticks: u32,
-    is_paused: bool,
 }
 
 impl PeerConnection {
@@ -58,24 +59,13 @@ impl PeerConnection {
             calls: CallChannel::default(),
             due: None,
             silent_ticks: 0,
-            is_paused: false,
         }
-    }
-
-    pub fn start(&mut self, cx: &mut EndContext<'_, '_>) {
-        let client = PeerClient::new(self.peer.login.clone(), cx.message_bytes_max());
-        self.dialled = Some((cx.dial(&self.peer.endpoint), client));
-        self.due = self.peer.login.timeout_ms.map(|ms| cx.cx.now.plus(ms));
     }
 
     /// `None` unless the handshake is complete.
     pub fn open(&self) -> Option<(ChannelOutput, &PeerClient)> {
         let (session, client) = self.dialled.as_ref()?;
         (client.is_open()).then_some((ChannelOutput(*session), client))
-    }
-
-    pub fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) {
-        encode::protocol_header(cx.cx.connections.out(session));
     }
 
     pub fn received(
@@ -94,7 +84,7 @@ impl PeerConnection {
                 None => return Ok(done),
                 Some(PeerEvent::Handled) => {}
                 Some(PeerEvent::Opened) => {
-                    self.due = next_heartbeat(client, cx.cx.now);
+                    self.due = next_heartbeat(client, cx.cx.steady_now());
                     channel.handle(PeerEvent::Opened, ChannelOutput(session), cx)?;
                     cx.connected(client.cluster_name().map(str::to_owned))?;
                 }
@@ -107,8 +97,7 @@ impl PeerConnection {
                 Some(event) => channel.handle(event, ChannelOutput(session), cx)?,
             }
         }
-        self.is_paused = true;
-        cx.cx.connections.pause_reading(session);
+        cx.set_paused(session, true);
         Ok(done)
     }
 
@@ -120,20 +109,36 @@ impl PeerConnection {
         let Some((session, client)) = &self.dialled else {
             return;
         };
-        if self.is_paused && !channel.is_full(cx) {
-            self.is_paused = false;
-            cx.cx.connections.resume_reading(*session);
+        if !channel.is_full(cx) {
+            cx.set_paused(*session, false);
         }
         if client.is_open() {
             self.calls.send(*session, cx);
         }
     }
+}
 
-    pub fn deadline(&self) -> Option<Millis> {
+impl Transport for PeerConnection {
+    fn dial(&mut self, cx: &mut EndContext<'_, '_>) {
+        let client = PeerClient::new(self.peer.login.clone(), cx.message_bytes_max());
+        self.dialled = Some((cx.dial(&self.peer.endpoint), client));
+        self.due = self
+            .peer
+            .login
+            .timeout_ms
+            .map(|ms| cx.cx.steady_now().plus(ms));
+    }
+
+    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
+        encode::protocol_header(cx.cx.connections.out(session));
+        Ok(())
+    }
+
+    fn deadline(&self) -> Option<SteadyTime> {
         self.due
     }
 
-    pub fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         let endpoint = &self.peer.endpoint;
         let Some((ChannelOutput(session), client)) = self.open() else {
             let text = format!("{endpoint} has not answered within the connection_timeout");
@@ -144,25 +149,21 @@ impl PeerConnection {
             let text = format!("{endpoint} has sent no heartbeat for {seconds} s");
             return Err(LinkFault(text));
         }
-        self.due = next_heartbeat(client, cx.cx.now);
-        self.silent_ticks += u32::from(!self.is_paused);
+        self.due = next_heartbeat(client, cx.cx.steady_now());
+        self.silent_ticks += u32::from(!cx.is_paused());
         if cx.cx.connections.unsent(session) == 0 {
             encode::heartbeat(cx.cx.connections.out(session));
         }
         Ok(())
     }
 
-    pub fn time_skipped(&mut self, ms: u64) {
-        self.due = self.due.map(|due| due.plus(ms));
-    }
-
-    pub fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
+    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
         if let Some((session, client)) = &mut self.dialled {
             client.close(cx.cx.connections.out(*session));
         }
     }
 }
 
-fn next_heartbeat(client: &PeerClient, now: Millis) -> Option<Millis> {
+fn next_heartbeat(client: &PeerClient, now: SteadyTime) -> Option<SteadyTime> {
     (client.heartbeat_ms() > 0).then(|| now.plus(client.heartbeat_ms() / 2))
 }

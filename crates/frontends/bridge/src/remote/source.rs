@@ -2,7 +2,7 @@
 
 use amqp::{DeliveryTag, Method, TableRef, encode};
 use broker::event::Event;
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 
 use super::client::{PeerEvent, unexpected};
 use super::connection::{ChannelOutput, MessageChannel, PeerConnection};
@@ -10,6 +10,7 @@ use super::{AmqpPeer, MESSAGES};
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
 use crate::plan::SourceMessage;
+use crate::transport::Transport;
 
 pub(crate) struct AmqpSource {
     connection: PeerConnection,
@@ -180,22 +181,13 @@ impl Consuming {
 }
 
 impl LinkEnd for AmqpSource {
-    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.start(cx);
-        Ok(())
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.connection)
     }
 
     fn state(&self) -> EndState<'_> {
-        match (&self.channel.obstacle, self.channel.is_ready) {
-            (Some(obstacle), _) => EndState::Blocked(obstacle),
-            (None, true) => EndState::Ready,
-            (None, false) => EndState::Starting,
-        }
-    }
-
-    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.opened(session, cx);
-        Ok(())
+        let obstacle = self.channel.obstacle.as_deref();
+        EndState::new(self.channel.is_ready || obstacle.is_some(), obstacle)
     }
 
     fn received(
@@ -209,18 +201,6 @@ impl LinkEnd for AmqpSource {
 
     fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.connection.event(event, cx)
-    }
-
-    fn deadline(&self) -> Option<Millis> {
-        self.connection.deadline()
-    }
-
-    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.connection.time_skipped(ms);
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -237,7 +217,6 @@ impl LinkEnd for AmqpSource {
         if let Some((out, _)) = self.connection.open() {
             self.channel.acknowledge(out, cx);
         }
-        self.connection.stop(cx);
     }
 }
 

@@ -4,26 +4,24 @@
 use std::collections::VecDeque;
 
 use amqp::{PropertiesRef, Table, TableRef};
-use broker::bookmark::{BookmarkChange, BookmarkOwner};
-use broker::command_batch::Command;
+use broker::bookmark::BookmarkOwner;
 use broker::deduplication_key::DeduplicationKey;
 use broker::event::{CommandAnswer, Event};
-use broker::id::{Millis, SessionId, Token};
+use broker::id::SessionId;
 use broker::record::Record;
-use gateway::guard::Exception;
 
 use super::{AmqpPeer, AmqpSource};
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
+use crate::ends::BookmarkSession;
+use crate::transport::Transport;
 
 /// An argument of the consumer, and a header of each delivery.
 const OFFSET: &str = "x-stream-offset";
-const READ_TOKEN: Token = Token(1 << 62);
 
 pub(crate) struct AmqpStreamSource {
     source: AmqpSource,
-    owner: BookmarkOwner,
-    session: SessionId,
+    bookmark: BookmarkSession,
     is_read: bool,
     /// Where an earlier attempt has stopped. Without it, the consumer's own argument counts.
     start: Option<u64>,
@@ -54,8 +52,7 @@ impl AmqpStreamSource {
     pub fn new(peer: AmqpPeer, owner: BookmarkOwner) -> AmqpStreamSource {
         AmqpStreamSource {
             source: AmqpSource::new(peer),
-            owner,
-            session: SessionId(0),
+            bookmark: BookmarkSession::of(owner),
             is_read: false,
             start: None,
             offsets: VecDeque::new(),
@@ -65,12 +62,7 @@ impl AmqpStreamSource {
 
 impl LinkEnd for AmqpStreamSource {
     fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.session = cx.open_session();
-        let (token, owner) = (READ_TOKEN, Box::new(self.owner.clone()));
-        (cx.cx.commands).push(
-            self.session,
-            Exception::BridgeState.permit(Command::ReadBookmark { token, owner }),
-        );
+        self.bookmark.start(cx);
         Ok(())
     }
 
@@ -78,8 +70,8 @@ impl LinkEnd for AmqpStreamSource {
         self.source.state()
     }
 
-    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.source.opened(session, cx)
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        self.source.transport()
     }
 
     fn received(
@@ -112,18 +104,6 @@ impl LinkEnd for AmqpStreamSource {
         };
         (self.is_read, self.start) = (true, bookmark.offsets.get(&offset_key()).copied());
         self.source.start(cx)
-    }
-
-    fn deadline(&self) -> Option<Millis> {
-        self.source.deadline()
-    }
-
-    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.source.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.source.time_skipped(ms);
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -159,15 +139,8 @@ impl Source for AmqpStreamSource {
     fn stage(&mut self, receipts: &[SourceReceipt], cx: &mut EndContext<'_, '_>) {
         let last = receipts.last().map_or(0, |it| it.number);
         if let Ok(at) = self.offsets.binary_search_by_key(&last, |(tag, _)| *tag) {
-            let change = Box::new(BookmarkChange {
-                owner: self.owner.clone(),
-                offsets: vec![(offset_key(), Some(self.offsets[at].1 + 1))],
-                keys: Vec::new(),
-            });
-            (cx.cx.commands).push(
-                self.session,
-                Exception::BridgeState.permit(Command::Bookmark(change)),
-            );
+            let offsets = vec![(offset_key(), Some(self.offsets[at].1 + 1))];
+            self.bookmark.write(offsets, Vec::new(), cx);
         }
     }
 }

@@ -8,17 +8,17 @@ use std::collections::VecDeque;
 use amqp::error::SHORT_STRING_MAX;
 use amqp::{DeliveryTag, Method, encode};
 use broker::event::Event;
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use broker::record::Record;
 use formats::amqp::rendering::{has_long_key, with_native};
 
 use super::client::{PeerEvent, unexpected};
 use super::connection::{ChannelOutput, MessageChannel, PeerConnection};
 use super::{AmqpPeer, MESSAGES};
-use crate::calls::CallError;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
 use crate::end_context::EndContext;
 use crate::route::TargetRoute;
+use crate::transport::Transport;
 
 /// Beyond it, further messages wait in the window for the next confirm.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
@@ -71,7 +71,7 @@ impl MessageChannel for Publishing {
             },
             PeerEvent::TooLarge(_) => self.returned(cx)?,
             PeerEvent::ChannelClosed(_, error) if !self.unconfirmed.is_empty() => {
-                self.refused_with_channel(&error, cx);
+                cx.refuse_one_of(self.unconfirmed.drain(..).flatten(), &error.text);
                 self.open(out, cx);
             }
             PeerEvent::ChannelClosed(_, error) | PeerEvent::Closed(error) => {
@@ -143,21 +143,11 @@ impl Publishing {
         cx.counters().unroutable += 1;
         Ok(())
     }
-
-    /// The error does not say which message has caused it. Sending them one at a time shows that.
-    fn refused_with_channel(&mut self, error: &CallError, cx: &mut EndContext<'_, '_>) {
-        let numbers = Vec::from_iter(self.unconfirmed.drain(..).flatten());
-        match numbers[..] {
-            [only] => cx.refuse(only, &error.text),
-            _ => numbers.into_iter().for_each(|number| cx.repeat(number)),
-        }
-    }
 }
 
 impl LinkEnd for AmqpTarget {
-    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.start(cx);
-        Ok(())
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.connection)
     }
 
     fn state(&self) -> EndState<'_> {
@@ -165,11 +155,6 @@ impl LinkEnd for AmqpTarget {
             None => EndState::Starting,
             Some((_, client)) => client.blockage().map_or(EndState::Ready, EndState::Blocked),
         }
-    }
-
-    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.opened(session, cx);
-        Ok(())
     }
 
     fn received(
@@ -185,26 +170,10 @@ impl LinkEnd for AmqpTarget {
         self.connection.event(event, cx)
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        self.connection.deadline()
-    }
-
-    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.connection.time_skipped(ms);
-    }
-
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.connection.finish(&self.channel, cx);
         self.channel.is_ready = self.channel.has_confirms && cx.attempt.calls.is_ready;
         Ok(())
-    }
-
-    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
-        self.connection.stop(cx);
     }
 }
 

@@ -14,7 +14,7 @@ use super::plan::ShovelPlan;
 use crate::calls::Calls;
 use crate::end::{EndResult, LinkFault, Source, Target};
 use crate::ends::{
-    JmsDestination, MirrorSource, MirrorTarget, OpenwireSource, OpenwireTarget, OriginalStream,
+    IdleEnd, JmsDestination, MirrorSource, OpenwireSource, OpenwireTarget, OriginalStream,
     PartitionSource, RemotePeer, RocketmqSource, RocketmqTarget, SourceIdentity, StreamCopySource,
 };
 use crate::local::{LocalSource, LocalTarget, MigrationTarget};
@@ -98,7 +98,7 @@ impl ShovelPlan {
     ) -> EndResult<Box<dyn Target>> {
         let end = &self.definition.target;
         if self.definition.mirrored_brokers.is_some() || self.definition.stream_port.is_some() {
-            return Ok(Box::new(MirrorTarget));
+            return Ok(Box::new(IdleEnd));
         }
         let uri = end.uri(attempt);
         if self.definition.is_migration {

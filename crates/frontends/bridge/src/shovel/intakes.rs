@@ -109,7 +109,7 @@ impl ShovelIntakes {
                     false => self.waiting.remove(id),
                 };
             if has_changed {
-                links.order(id, LinkOrder::Restart, cx.now);
+                links.order(id, LinkOrder::Restart);
             }
         }
     }

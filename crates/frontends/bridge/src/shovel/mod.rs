@@ -121,13 +121,13 @@ impl Shovels {
         } = fact
             && **component == *SHOVEL
         {
-            self.remove(&link_id(*namespace, name), links, cx.now);
+            self.remove(&link_id(*namespace, name), links);
         } else if let TopologyFact::QueueSet { spec, .. } = fact {
             self.intakes.queue_set(spec, links, cx);
         } else if let TopologyFact::NamespaceClosed { id: namespace } = fact {
             let ids = self.running.keys().filter(|id| id.namespace == *namespace);
             for id in Vec::from_iter(ids.cloned()) {
-                self.remove(&id, links, cx.now);
+                self.remove(&id, links);
             }
         }
     }
@@ -142,10 +142,10 @@ impl Shovels {
         let (id, is_paused) = (link_id(namespace, &parameter.name), parameter.paused);
         let known = self.running.get(&id).map(|it| &it.parameter);
         if known.is_none_or(|it| it.value != parameter.value || it.creator != parameter.creator) {
-            self.remove(&id, links, cx.now);
+            self.remove(&id, links);
             self.add(id.clone(), parameter, links, cx);
         }
-        links.set_paused(&id, is_paused, cx.now);
+        links.set_paused(&id, is_paused);
     }
 
     fn add(
@@ -186,7 +186,7 @@ impl Shovels {
             vhost,
             progress.remaining,
         );
-        links.add(id.clone(), options, Box::new(plan), cx.now);
+        links.add(id.clone(), options, Box::new(plan));
         let shovel = RunningShovel {
             parameter,
             progress,
@@ -199,11 +199,11 @@ impl Shovels {
         }
     }
 
-    fn remove(&mut self, id: &LinkId, links: &mut BridgeLinks, now: Millis) {
+    fn remove(&mut self, id: &LinkId, links: &mut BridgeLinks) {
         let Some(shovel) = self.running.remove(id) else {
             return;
         };
-        links.remove(id, now);
+        links.remove(id);
         self.intakes.remove(id);
         if let Some(until) = shovel.progress.until {
             self.ends.remove(&(until, id.clone()));

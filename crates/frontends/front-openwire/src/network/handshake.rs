@@ -120,7 +120,7 @@ impl OpenwireConnection {
                 peer.name
             ));
         }
-        scope.shared.networks.started(scope.session, scope.cx.now);
+        scope.shared.networks.started(scope.session, scope.cx);
         // Clients give their passwords to a listed broker, so a user with limited rights cannot list one.
         let everything = JmsObject::Queue(">");
         let is_trusted =

@@ -285,16 +285,16 @@ impl Networks {
     }
 
     /// The handshake is done.
-    pub(super) fn started(&mut self, session: SessionId, now: Millis) {
+    pub(super) fn started(&mut self, session: SessionId, cx: &Context<'_>) {
         if let Some(link) = self.link(session) {
-            link.enter(LinkState::Running, now);
+            link.enter(LinkState::Running, cx.now);
             link.status.reason = None;
             if let Some(dialling) = &mut link.dialling {
                 dialling.due = None;
-                dialling.backoff.succeeded(now);
+                dialling.backoff.succeeded(cx.steady_now());
             }
         }
-        self.local.next_sweep.get_or_insert(now);
+        self.local.next_sweep.get_or_insert(cx.now);
     }
 
     /// The first reason counts.
@@ -320,7 +320,10 @@ impl Networks {
         };
         let due = match std::mem::take(&mut dialling.is_restarting) || dialling.current > 0 {
             true => cx.now,
-            false => dialling.backoff.failed(cx.now, (cx.entropy)()),
+            false => {
+                let due = dialling.backoff.failed(cx.steady_now(), (cx.entropy)());
+                cx.clocks.to_broker(due)
+            }
         };
         (dialling.due, link.status.next_attempt, link.session) = (Some(due), Some(due), None);
         link.status.counters.reconnects += 1;

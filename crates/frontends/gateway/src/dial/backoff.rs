@@ -1,6 +1,6 @@
 //! The pause between two attempts of a bridge.
 
-use broker::id::Millis;
+use crate::clock::SteadyTime;
 
 const PAUSE_MS_MAX: u64 = 30_000;
 /// After a connection that has worked for this long, the pauses begin anew.
@@ -13,7 +13,7 @@ pub struct Backoff {
     first_ms: u64,
     max_ms: u64,
     next_ms: u64,
-    working_since: Option<Millis>,
+    working_since: Option<SteadyTime>,
 }
 
 impl Backoff {
@@ -33,12 +33,12 @@ impl Backoff {
     }
 
     /// The link works: it has connected and logged in.
-    pub fn succeeded(&mut self, now: Millis) {
+    pub fn succeeded(&mut self, now: SteadyTime) {
         self.working_since.get_or_insert(now);
     }
 
     /// An attempt or a working link has failed. Returns the time of the next attempt.
-    pub fn failed(&mut self, now: Millis, entropy: u64) -> Millis {
+    pub fn failed(&mut self, now: SteadyTime, entropy: u64) -> SteadyTime {
         let since = self.working_since.take();
         if since.is_some_and(|since| now.since(since) >= STABLE_MS) {
             self.reset();
@@ -46,7 +46,7 @@ impl Backoff {
         let pause_ms = self.next_ms;
         self.next_ms = pause_ms.saturating_mul(2).min(self.max_ms);
         let jitter_ms = entropy % (pause_ms / 4 + 1);
-        Millis(now.0.saturating_add(pause_ms - jitter_ms))
+        now.plus(pause_ms - jitter_ms)
     }
 
     /// The next pause is the first one again.
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     fn pauses<const N: usize>(backoff: &mut Backoff) -> [u64; N] {
-        [(); N].map(|()| backoff.failed(Millis(0), 0).0)
+        [(); N].map(|()| backoff.failed(SteadyTime(0), 0).0)
     }
 
     #[test]
@@ -77,15 +77,15 @@ mod tests {
         for (worked_ms, pause_ms) in [(59_999, 4_000), (60_000, 1_000)] {
             let mut backoff = Backoff::new(1_000);
             assert_eq!(pauses(&mut backoff), [1_000, 2_000]);
-            backoff.succeeded(Millis(7));
-            let now = Millis(7 + worked_ms);
+            backoff.succeeded(SteadyTime(7));
+            let now = SteadyTime(7 + worked_ms);
             assert_eq!(backoff.failed(now, 0).since(now), pause_ms);
         }
     }
 
     #[test]
     fn jitter_takes_at_most_a_quarter() {
-        let pause = |entropy| Backoff::new(1_000).failed(Millis(0), entropy).0;
+        let pause = |entropy| Backoff::new(1_000).failed(SteadyTime(0), entropy).0;
         let all = Vec::from_iter((0..1_000).chain([u64::MAX]).map(pause));
         assert_eq!(all.iter().min(), Some(&750));
         assert_eq!(all.iter().max(), Some(&1_000));

@@ -2,12 +2,14 @@
 
 use amqp10::client::{Amqp10Client, Amqp10ClientError, Amqp10ClientEvent, Amqp10LinkId};
 use amqp10::{Attach, Error, Outcome, Rejected};
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 
 use super::Amqp10Remote;
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
 use crate::ends::lost_at;
+use crate::transport::Transport;
 
 /// The sections of a message may exceed the largest body by this much.
 const SECTION_BYTES_MAX: usize = 1 << 20;
@@ -48,7 +50,7 @@ pub(super) struct Amqp10Dialled {
     pub only_logs_in: bool,
     /// The peer has accepted the connection, and has begun a session.
     pub has_session: bool,
-    next_tick: Option<Millis>,
+    next_tick: Option<SteadyTime>,
 }
 
 impl Amqp10Dialled {
@@ -63,21 +65,6 @@ impl Amqp10Dialled {
             has_session: false,
             next_tick: None,
         }
-    }
-
-    pub fn dial(&mut self, cx: &mut EndContext<'_, '_>) {
-        self.session = cx.dial(&self.peer.endpoint);
-    }
-
-    pub fn opened(&mut self, cx: &mut EndContext<'_, '_>) {
-        let options = &mut self.peer.options;
-        if options.container_id.is_empty() {
-            options.container_id = format!("troika-bridge-{:016x}", (cx.cx.entropy)());
-        }
-        let body_bytes_max = usize::try_from(cx.message_bytes_max()).unwrap_or(usize::MAX);
-        options.message_bytes_max = body_bytes_max.saturating_add(SECTION_BYTES_MAX);
-        let out = cx.cx.connections.out(self.session);
-        self.client = Some(Amqp10Client::connect(options.clone(), out));
     }
 
     /// A larger payload is incomplete.
@@ -112,7 +99,7 @@ impl Amqp10Dialled {
                 if !self.only_logs_in {
                     client.attach(session, &Attach { name, ..*attach }, out)?;
                 }
-                self.next_tick = Some(cx.cx.now);
+                self.next_tick = Some(cx.cx.steady_now());
             }
             self.translate(event, |event| handle(event, cx))
         });
@@ -195,16 +182,44 @@ impl Amqp10Dialled {
         }
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    fn fault(&self, fault: LinkFault) -> LinkFault {
+        lost_at(&self.peer.endpoint, fault)
+    }
+}
+
+impl Transport for Amqp10Dialled {
+    fn dial(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.session = cx.dial(&self.peer.endpoint);
+    }
+
+    fn opened(&mut self, _: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let options = &mut self.peer.options;
+        if options.container_id.is_empty() {
+            options.container_id = format!("troika-bridge-{:016x}", (cx.cx.entropy)());
+        }
+        let body_bytes_max = usize::try_from(cx.message_bytes_max()).unwrap_or(usize::MAX);
+        options.message_bytes_max = body_bytes_max.saturating_add(SECTION_BYTES_MAX);
+        let out = cx.cx.connections.out(self.session);
+        self.client = Some(Amqp10Client::connect(options.clone(), out));
+        Ok(())
+    }
+
+    fn lost(&mut self, _: SessionId, fault: LinkFault, _: &mut EndContext<'_, '_>) -> EndResult {
+        Err(self.fault(fault))
+    }
+
+    fn deadline(&self) -> Option<SteadyTime> {
         self.next_tick
     }
 
-    pub fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        let now = cx.cx.now;
-        let (Some(client), Some(_)) = (&mut self.client, self.next_tick.take_if(|at| *at <= now))
-        else {
+    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let now = cx.cx.steady_now();
+        let Some(client) = &mut self.client else {
             return Ok(());
         };
+        if cx.is_paused() {
+            client.excuse_silence();
+        }
         let own_ms = Some(u64::from(self.peer.options.idle_timeout_ms) / 2).filter(|ms| *ms > 0);
         let period_ms = own_ms
             .into_iter()
@@ -215,19 +230,9 @@ impl Amqp10Dialled {
         ticked.map_err(|error| self.fault(error.into()))
     }
 
-    pub fn excuse_silence(&mut self) {
-        if let Some(client) = &mut self.client {
-            client.excuse_silence();
-        }
-    }
-
-    pub fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
+    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
         if let Some(client) = &mut self.client {
             client.close(cx.cx.connections.out(self.session));
         }
-    }
-
-    pub fn fault(&self, fault: LinkFault) -> LinkFault {
-        lost_at(&self.peer.endpoint, fault)
     }
 }

@@ -4,7 +4,7 @@ use amqp::error::SHORT_STRING_MAX;
 use amqp10::{
     Attach, DeliveryState, Error, Modified, Outcome, Role, SenderSettleMode, Symbols, condition,
 };
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use broker::properties::Value;
 use broker::record::Record;
 use declarations::activemq::names::TOPICS;
@@ -15,6 +15,7 @@ use super::connection::{Amqp10Dialled, Amqp10EndEvent};
 use super::{Amqp10Remote, durability, jms_destination};
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
+use crate::transport::Transport;
 
 /// The window is checked after this many bytes.
 const SLICE_BYTES: usize = 64 << 10;
@@ -30,7 +31,6 @@ pub(crate) struct Amqp10Source {
     connection: Amqp10Dialled,
     address: String,
     is_ready: bool,
-    is_paused: bool,
     /// Names a message that cannot be taken. Reconnecting would only return it and its followers again and again.
     obstacle: Option<String>,
     /// Delivery ids that the peer has yet to be told.
@@ -44,7 +44,6 @@ impl Amqp10Source {
             connection: Amqp10Dialled::new(peer),
             address: address.into(),
             is_ready: false,
-            is_paused: false,
             obstacle: None,
             accepted: Vec::new(),
             rejected: Vec::new(),
@@ -163,20 +162,12 @@ impl LinkEnd for Amqp10Source {
     }
 
     fn state(&self) -> EndState<'_> {
-        match (&self.obstacle, self.is_ready) {
-            (Some(obstacle), _) => EndState::Blocked(obstacle),
-            (None, true) => EndState::Ready,
-            (None, false) => EndState::Starting,
-        }
+        let obstacle = self.obstacle.as_deref();
+        EndState::new(self.is_ready || obstacle.is_some(), obstacle)
     }
 
-    fn opened(&mut self, _: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.opened(cx);
-        Ok(())
-    }
-
-    fn lost(&mut self, _: SessionId, fault: LinkFault, _: &mut EndContext<'_, '_>) -> EndResult {
-        Err(self.connection.fault(fault))
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.connection)
     }
 
     fn received(
@@ -207,8 +198,7 @@ impl LinkEnd for Amqp10Source {
         let (bytes_max, mut done) = (self.connection.payload_bytes_max(), 0);
         for slice in bytes.chunks(SLICE_BYTES) {
             if self.is_full(cx) {
-                self.is_paused = true;
-                cx.cx.connections.pause_reading(session);
+                cx.set_paused(session, true);
                 break;
             }
             self.connection.received(slice, &attach, cx, |event, cx| {
@@ -233,30 +223,14 @@ impl LinkEnd for Amqp10Source {
         Ok(done)
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        self.connection.deadline()
-    }
-
-    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        if self.is_paused {
-            self.connection.excuse_silence();
-        }
-        self.connection.tick(cx)
-    }
-
-    fn time_skipped(&mut self, _: u64) {
-        self.connection.excuse_silence();
-    }
-
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.dispose(cx)?;
         self.grant(cx)?;
         if cx.link.is_draining && cx.link.window.in_flight() == 0 {
             self.connection.detach(cx);
         }
-        if self.is_paused && !self.is_full(cx) {
-            self.is_paused = false;
-            cx.cx.connections.resume_reading(self.connection.session);
+        if !self.is_full(cx) {
+            cx.set_paused(self.connection.session, false);
         }
         Ok(())
     }
@@ -264,7 +238,6 @@ impl LinkEnd for Amqp10Source {
     fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
         // If this fails, the peer delivers the messages again.
         let _ = self.dispose(cx);
-        self.connection.stop(cx);
     }
 }
 

@@ -6,14 +6,15 @@ use std::collections::BTreeMap;
 
 use amqp10::client::Amqp10Send;
 use amqp10::{Attach, Role, SenderSettleMode, Symbols};
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use broker::record::Record;
 use formats::amqp10::delivery::{self, Amqp10Delivery};
 
 use super::connection::{Amqp10Dialled, Amqp10EndEvent};
 use super::{Amqp10Remote, ShovelAnnotations, durability, jms_destination};
-use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
+use crate::end::{EndResult, EndState, LinkEnd, MessageNumber, Target};
 use crate::end_context::EndContext;
+use crate::transport::Transport;
 
 /// A broker without room withholds credit or outcomes. After this time the status says so.
 const BLOCKED_AFTER_MS: u64 = 5_000;
@@ -33,8 +34,6 @@ pub(crate) struct Amqp10Target {
     annotations: ShovelAnnotations,
     /// By delivery id.
     unconfirmed: BTreeMap<u32, MessageNumber>,
-    /// When it counts as blocked, unless the peer answers.
-    blocked_at: Option<Millis>,
     is_blocked: bool,
     /// Kept to reuse its memory.
     head: Vec<u8>,
@@ -47,18 +46,13 @@ impl Amqp10Target {
             address: address.into(),
             annotations,
             unconfirmed: BTreeMap::new(),
-            blocked_at: None,
             is_blocked: false,
             head: Vec::new(),
         }
     }
 
     pub fn for_login(peer: Amqp10Remote) -> Amqp10Target {
-        let annotations = ShovelAnnotations {
-            forwarded_by: None,
-            has_timestamp: false,
-        };
-        let mut target = Amqp10Target::new(peer, "", annotations);
+        let mut target = Amqp10Target::new(peer, "", ShovelAnnotations::default());
         target.connection.only_logs_in = true;
         target
     }
@@ -86,10 +80,7 @@ fn answered(
         Amqp10EndEvent::Refused(id, reason) => (id, Some(&**reason)),
         // The error does not say which message has caused it. Sending them one at a time shows that.
         Amqp10EndEvent::Detached(reason) => {
-            return match Vec::from_iter(std::mem::take(unconfirmed).into_values())[..] {
-                [only] => cx.refuse(only, reason),
-                ref several => several.iter().for_each(|number| cx.repeat(*number)),
-            };
+            return cx.refuse_one_of(std::mem::take(unconfirmed).into_values(), reason);
         }
         Amqp10EndEvent::Delivery { .. } => return,
     };
@@ -101,11 +92,6 @@ fn answered(
 }
 
 impl LinkEnd for Amqp10Target {
-    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.dial(cx);
-        Ok(())
-    }
-
     fn state(&self) -> EndState<'_> {
         match (self.connection.link(), self.is_blocked) {
             _ if self.connection.only_logs_in && self.connection.has_session => EndState::Ready,
@@ -115,13 +101,8 @@ impl LinkEnd for Amqp10Target {
         }
     }
 
-    fn opened(&mut self, _: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.opened(cx);
-        Ok(())
-    }
-
-    fn lost(&mut self, _: SessionId, fault: LinkFault, _: &mut EndContext<'_, '_>) -> EndResult {
-        Err(self.connection.fault(fault))
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.connection)
     }
 
     fn received(
@@ -150,39 +131,23 @@ impl LinkEnd for Amqp10Target {
             answered(event, &self.address, &mut self.unconfirmed, cx);
         })?;
         if before != (self.unconfirmed.len(), self.has_credit()) {
-            (self.is_blocked, self.blocked_at) = (false, None);
+            self.is_blocked = false;
+            cx.cancel_timer();
         }
         Ok(bytes.len())
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        self.connection
-            .deadline()
-            .into_iter()
-            .chain(self.blocked_at)
-            .min()
-    }
-
-    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.is_blocked |= self.blocked_at.take_if(|at| *at <= cx.cx.now).is_some();
-        self.connection.tick(cx)
-    }
-
-    fn time_skipped(&mut self, _: u64) {
-        self.connection.excuse_silence();
+    fn tick(&mut self, _: &mut EndContext<'_, '_>) -> EndResult {
+        self.is_blocked = true;
+        Ok(())
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         let is_waiting = !self.unconfirmed.is_empty() || !self.has_credit();
         if is_waiting && self.state() == EndState::Ready {
-            self.blocked_at
-                .get_or_insert(cx.cx.now.plus(BLOCKED_AFTER_MS));
+            cx.start_timer(BLOCKED_AFTER_MS);
         }
         Ok(())
-    }
-
-    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
-        self.connection.stop(cx);
     }
 }
 

@@ -2,13 +2,15 @@
 
 use std::fmt::Display;
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 use openwire::outgoing::{Incoming, OutgoingLogin, OutgoingSession};
 use openwire::{BrokerInfo, OpenwireCommand};
 
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
 use crate::ends::{RemotePeer, lost_at};
+use crate::transport::Transport;
 
 /// A frame may exceed the largest body by this much.
 const FRAME_OVERHEAD_BYTES: u64 = 1 << 20;
@@ -18,6 +20,7 @@ pub(super) struct BrokerConnection {
     pub session: SessionId,
     /// `None` until the socket is connected.
     pub wire: Option<OutgoingSession>,
+    pub client_id: Option<String>,
     /// Precedes each login.
     pub broker_info: Option<BrokerInfo>,
 }
@@ -28,26 +31,9 @@ impl BrokerConnection {
             peer,
             session: SessionId(0),
             wire: None,
+            client_id: None,
             broker_info: None,
         }
-    }
-
-    pub fn dial(&mut self, cx: &mut EndContext<'_, '_>) {
-        self.session = cx.dial(&self.peer.endpoint);
-    }
-
-    pub fn opened(&mut self, client_id: Option<&str>, cx: &mut EndContext<'_, '_>) {
-        let login = OutgoingLogin {
-            connection_id: format!("ID:troika-bridge-{:016x}", (cx.cx.entropy)()),
-            client_id: client_id.map(str::to_owned),
-            user: self.peer.user.clone(),
-            password: self.peer.password.as_ref().map(|it| it.expose().to_owned()),
-            broker_info: self.broker_info.clone(),
-        };
-        let bytes_max = cx.message_bytes_max().saturating_add(FRAME_OVERHEAD_BYTES);
-        let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-        let (now, out) = (cx.cx.now, cx.cx.connections.out(self.session));
-        self.wire = Some(OutgoingSession::open(login, bytes_max, now.0, out));
     }
 
     /// The first frame and its size; `None` if it is incomplete.
@@ -59,13 +45,17 @@ impl BrokerConnection {
         let Some(wire) = &mut self.wire else {
             return Ok(None);
         };
-        let read = wire.read(bytes, cx.cx.now.0, cx.cx.connections.out(self.session));
+        let read = wire.read(
+            bytes,
+            cx.cx.steady_now().0,
+            cx.cx.connections.out(self.session),
+        );
         read.map_err(|error| self.fault(error))
     }
 
-    /// The connection after [`Incoming::LoggedIn`].
+    /// Must not be called before the socket is connected.
     pub fn open(&mut self) -> &mut OutgoingSession {
-        self.wire.as_mut().expect("it has logged in")
+        self.wire.as_mut().expect("it is connected")
     }
 
     pub fn request(
@@ -90,37 +80,54 @@ impl BrokerConnection {
             .map_err(|error| self.fault(error))
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
-        self.wire.as_ref().map(|wire| Millis(wire.deadline_ms()))
+    pub fn fault(&self, reason: impl Display) -> LinkFault {
+        LinkFault::new(format!("{}: {reason}", self.peer.endpoint))
+    }
+}
+
+impl Transport for BrokerConnection {
+    fn dial(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.session = cx.dial(&self.peer.endpoint);
     }
 
-    pub fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        let (now, out) = (cx.cx.now, cx.cx.connections.out(self.session));
-        let ticked = self
-            .wire
-            .as_mut()
-            .map_or(Ok(()), |wire| wire.tick(now.0, out));
+    fn opened(&mut self, _: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let login = OutgoingLogin {
+            connection_id: format!("ID:troika-bridge-{:016x}", (cx.cx.entropy)()),
+            client_id: self.client_id.clone(),
+            user: self.peer.user.clone(),
+            password: self.peer.password.as_ref().map(|it| it.expose().to_owned()),
+            broker_info: self.broker_info.clone(),
+        };
+        let bytes_max = cx.message_bytes_max().saturating_add(FRAME_OVERHEAD_BYTES);
+        let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
+        let (now, out) = (cx.cx.steady_now(), cx.cx.connections.out(self.session));
+        self.wire = Some(OutgoingSession::open(login, bytes_max, now.0, out));
+        Ok(())
+    }
+
+    fn lost(&mut self, _: SessionId, fault: LinkFault, _: &mut EndContext<'_, '_>) -> EndResult {
+        Err(lost_at(&self.peer.endpoint, fault))
+    }
+
+    fn deadline(&self) -> Option<SteadyTime> {
+        self.wire
+            .as_ref()
+            .map(|wire| SteadyTime(wire.deadline_ms()))
+    }
+
+    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let (session, SteadyTime(now)) = (self.session, cx.cx.steady_now());
+        if cx.is_paused() {
+            self.open().excuse_silence(now);
+        }
+        let ticked = self.open().tick(now, cx.cx.connections.out(session));
         ticked.map_err(|error| self.fault(error))
     }
 
-    pub fn time_skipped(&mut self, ms: u64) {
-        if let Some(wire) = &mut self.wire {
-            wire.skip(ms);
-        }
-    }
-
-    pub fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
+    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
         if let Some(wire) = &mut self.wire {
             // Closing the socket has the same effect, except that it counts deliveries.
             let _ = wire.close(cx.cx.connections.out(self.session));
         }
-    }
-
-    pub fn lost(&self, fault: LinkFault) -> LinkFault {
-        lost_at(&self.peer.endpoint, fault)
-    }
-
-    pub fn fault(&self, reason: impl Display) -> LinkFault {
-        LinkFault::new(format!("{}: {reason}", self.peer.endpoint))
     }
 }

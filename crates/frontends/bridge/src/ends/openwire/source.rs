@@ -21,10 +21,11 @@ use openwire::{
 
 use super::JmsDestination;
 use super::connection::BrokerConnection;
-use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
+use crate::end::{EndResult, EndState, LinkEnd, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
 use crate::ends::bookmark::{BookmarkSession, SourceIdentity};
+use crate::transport::Transport;
 
 /// ActiveMQ's own maximum.
 const PREFETCH_MAX: u16 = 32_767;
@@ -55,7 +56,6 @@ pub struct OpenwireSource {
     stored_keys: Vec<DeduplicationKey>,
     consumer: ConsumerId,
     is_consuming: bool,
-    is_paused: bool,
     held: BTreeMap<u64, UnsettledDispatch>,
     pub(super) taken: u64,
     acks: Vec<(UnsettledDispatch, AckType)>,
@@ -85,7 +85,6 @@ impl OpenwireSource {
             stored_keys: Vec::new(),
             consumer: ConsumerId::default(),
             is_consuming: false,
-            is_paused: false,
             held: BTreeMap::new(),
             taken: 0,
             acks: Vec::new(),
@@ -154,8 +153,8 @@ impl OpenwireSource {
     }
 
     /// Whether it consumes, and the broker has answered the acknowledgements of all messages.
-    pub(super) fn is_at_rest(&self) -> bool {
-        self.is_consuming && !self.is_paused && self.held.is_empty() && !self.is_settling()
+    pub(super) fn is_at_rest(&self, cx: &EndContext<'_, '_>) -> bool {
+        self.is_consuming && !cx.is_paused() && self.held.is_empty() && !self.is_settling()
     }
 
     /// Closes the connection of a source that holds no message. It may dial again.
@@ -306,10 +305,7 @@ impl LinkEnd for OpenwireSource {
     }
 
     fn state(&self) -> EndState<'_> {
-        match self.is_consuming {
-            true => EndState::Ready,
-            false => EndState::Starting,
-        }
+        EndState::new(self.is_consuming, None)
     }
 
     fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -319,18 +315,16 @@ impl LinkEnd for OpenwireSource {
             if self.owns_subscription {
                 self.subscription = Some(found.unique_name);
             }
+            if self.connection.client_id.is_none() {
+                self.connection.client_id = self.subscription.clone();
+            }
             self.connection.dial(cx);
         }
         Ok(())
     }
 
-    fn opened(&mut self, _session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.opened(self.subscription.as_deref(), cx);
-        Ok(())
-    }
-
-    fn lost(&mut self, _: SessionId, fault: LinkFault, _: &mut EndContext<'_, '_>) -> EndResult {
-        Err(self.connection.lost(fault))
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.connection)
     }
 
     fn received(
@@ -347,21 +341,6 @@ impl LinkEnd for OpenwireSource {
         Ok(done)
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        self.connection.deadline()
-    }
-
-    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        if self.is_paused {
-            self.connection.open().excuse_silence(cx.cx.now.0);
-        }
-        self.connection.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.connection.time_skipped(ms);
-    }
-
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         if !self.is_consuming {
             return Ok(());
@@ -376,15 +355,7 @@ impl LinkEnd for OpenwireSource {
         if self.held.is_empty() {
             self.buffer = Vec::new();
         }
-        let must_pause = cx.is_overfull();
-        match (
-            std::mem::replace(&mut self.is_paused, must_pause),
-            must_pause,
-        ) {
-            (false, true) => cx.cx.connections.pause_reading(session),
-            (true, false) => cx.cx.connections.resume_reading(session),
-            (false, false) | (true, true) => {}
-        }
+        cx.set_paused(session, cx.is_overfull());
         Ok(())
     }
 
@@ -396,7 +367,6 @@ impl LinkEnd for OpenwireSource {
                 let _ = self.unsubscribe(cx);
             }
         }
-        self.connection.stop(cx);
     }
 }
 

@@ -8,9 +8,10 @@
 
 use broker::command_batch::Command;
 use broker::event::Event;
-use broker::id::{Millis, NamespaceId, SessionId, Token};
+use broker::id::{NamespaceId, SessionId, Token};
 use declarations::activemq::takeover::subscription_changes;
 use declarations::mqtt_queues::MqttQueue;
+use gateway::clock::SteadyTime;
 use openwire::outgoing::Incoming;
 use openwire::{BrokerInfo, ConsumerInfo, JavaString};
 
@@ -18,6 +19,7 @@ use super::mqtt_session::{mqtt_subscription, session_changes};
 use super::source::OpenwireSource;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
+use crate::transport::Transport;
 
 /// A turn ends after this time without a message, or after [`TURN_MS_MAX`].
 const IDLE_MS: u64 = 300;
@@ -40,14 +42,13 @@ enum TurnPhase {
     /// The only subscription of its client keeps the connection.
     Keeping,
     Consuming {
-        check_at: Millis,
-        until: Millis,
+        until: SteadyTime,
         /// The source's count at the last check.
         taken: u64,
     },
     /// The source ignores further messages, which the broker keeps.
     Leaving,
-    Pausing(Millis),
+    Pausing,
 }
 
 pub(crate) struct SubscriptionTakeover {
@@ -73,6 +74,7 @@ impl SubscriptionTakeover {
         name: String,
         queue: (NamespaceId, String),
     ) -> SubscriptionTakeover {
+        source.connection.client_id = Some(client.clone());
         source.connection.broker_info = Some(BrokerInfo {
             network_connection: true,
             network_properties: Some(LIST_PROPERTIES.into()),
@@ -130,13 +132,12 @@ impl SubscriptionTakeover {
             subscription_name: found.subscription_name.take(),
             ..ConsumerInfo::default()
         };
-        self.phase = match self.has_siblings {
-            false => TurnPhase::Keeping,
-            true => TurnPhase::Consuming {
-                check_at: cx.cx.now.plus(IDLE_MS),
-                until: cx.cx.now.plus(TURN_MS_MAX),
-                taken: self.source.taken,
-            },
+        self.phase = if self.has_siblings {
+            cx.start_timer(IDLE_MS);
+            let (until, taken) = (cx.cx.steady_now().plus(TURN_MS_MAX), self.source.taken);
+            TurnPhase::Consuming { until, taken }
+        } else {
+            TurnPhase::Keeping
         };
         self.source.consume_as(info, cx)
     }
@@ -159,17 +160,9 @@ impl SubscriptionTakeover {
     fn pause(&mut self, cx: &mut EndContext<'_, '_>) {
         self.source.hang_up(cx);
         let pause_ms = PAUSE_MS + (cx.cx.entropy)() % (2 * PAUSE_MS);
-        (self.phase, self.list) = (TurnPhase::Pausing(cx.cx.now.plus(pause_ms)), None);
-    }
-
-    fn due(&self) -> Option<Millis> {
-        match self.phase {
-            TurnPhase::Consuming { check_at: at, .. } | TurnPhase::Pausing(at) => Some(at),
-            TurnPhase::Connecting
-            | TurnPhase::Creating(..)
-            | TurnPhase::Keeping
-            | TurnPhase::Leaving => None,
-        }
+        cx.cancel_timer();
+        cx.start_timer(pause_ms);
+        (self.phase, self.list) = (TurnPhase::Pausing, None);
     }
 }
 
@@ -196,9 +189,8 @@ impl LinkEnd for SubscriptionTakeover {
         self.consume_if_created(cx)
     }
 
-    fn opened(&mut self, _: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.source.connection.opened(Some(&self.client), cx);
-        Ok(())
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        self.source.transport()
     }
 
     fn received(
@@ -227,41 +219,26 @@ impl LinkEnd for SubscriptionTakeover {
         }
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        self.source.deadline().into_iter().chain(self.due()).min()
-    }
-
     fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        let now = cx.cx.now;
-        if self.due().is_some_and(|due| due <= now) {
-            if let TurnPhase::Consuming {
-                check_at,
-                until,
-                taken,
-            } = &mut self.phase
-            {
-                let before = std::mem::replace(taken, self.source.taken);
-                // A full window also stops the messages.
-                let is_idle = before == *taken && self.source.is_at_rest();
-                *check_at = now.plus(IDLE_MS);
-                if is_idle || *until <= now {
-                    self.phase = TurnPhase::Leaving;
-                }
+        if let TurnPhase::Consuming { until, taken } = &mut self.phase {
+            let before = std::mem::replace(taken, self.source.taken);
+            // A full window also stops the messages.
+            let is_idle = before == *taken && self.source.is_at_rest(cx);
+            if is_idle || *until <= cx.cx.steady_now() {
+                self.phase = TurnPhase::Leaving;
             } else {
-                self.phase = TurnPhase::Connecting;
-                self.source.connection.dial(cx);
+                cx.start_timer(IDLE_MS);
             }
+        } else if let TurnPhase::Pausing = self.phase {
+            self.phase = TurnPhase::Connecting;
+            self.source.connection.dial(cx);
         }
-        self.source.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.source.time_skipped(ms);
+        Ok(())
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.source.finish(cx)?;
-        if matches!(self.phase, TurnPhase::Leaving) && self.source.is_at_rest() {
+        if matches!(self.phase, TurnPhase::Leaving) && self.source.is_at_rest(cx) {
             self.state = EndState::Ready;
             self.pause(cx);
         }

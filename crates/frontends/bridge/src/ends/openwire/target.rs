@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use broker::id::{Index, MessageRef, Millis, SessionId, ShardId};
+use broker::id::{Index, MessageRef, SessionId, ShardId};
 use broker::record::Record;
 use declarations::activemq::dead_letter::add_dead_letter_properties;
 use formats::convert::portable;
@@ -21,9 +21,10 @@ use sha2::{Digest, Sha256};
 
 use super::JmsDestination;
 use super::connection::BrokerConnection;
-use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
+use crate::end::{EndResult, EndState, LinkEnd, MessageNumber, Target};
 use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
+use crate::transport::Transport;
 
 /// A broker without room withholds its responses. After this time the status says so.
 const BLOCKED_AFTER_MS: u64 = 5_000;
@@ -44,8 +45,6 @@ pub struct OpenwireTarget {
     only_logs_in: bool,
     /// By command id.
     unconfirmed: BTreeMap<i32, MessageNumber>,
-    /// When it counts as blocked, unless a response arrives.
-    blocked_at: Option<Millis>,
     is_blocked: bool,
     records: CanonicalReader,
 }
@@ -61,7 +60,6 @@ impl OpenwireTarget {
             is_ready: false,
             only_logs_in: false,
             unconfirmed: BTreeMap::new(),
-            blocked_at: None,
             is_blocked: false,
             records: CanonicalReader::default(),
         }
@@ -148,20 +146,11 @@ impl LinkEnd for OpenwireTarget {
     }
 
     fn state(&self) -> EndState<'_> {
-        match (self.is_ready, self.is_blocked) {
-            (false, _) => EndState::Starting,
-            (true, false) => EndState::Ready,
-            (true, true) => EndState::Blocked(BLOCKED),
-        }
+        EndState::new(self.is_ready, self.is_blocked.then_some(BLOCKED))
     }
 
-    fn opened(&mut self, _session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.connection.opened(None, cx);
-        Ok(())
-    }
-
-    fn lost(&mut self, _: SessionId, fault: LinkFault, _: &mut EndContext<'_, '_>) -> EndResult {
-        Err(self.connection.lost(fault))
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.connection)
     }
 
     fn received(
@@ -200,40 +189,24 @@ impl LinkEnd for OpenwireTarget {
                         (Some(number), Err(exception)) => cx.refuse(number, &exception.to_string()),
                         (None, _) => continue,
                     }
-                    (self.is_blocked, self.blocked_at) = (false, None);
+                    self.is_blocked = false;
+                    cx.cancel_timer();
                 }
             }
         }
         Ok(done)
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        self.connection
-            .deadline()
-            .into_iter()
-            .chain(self.blocked_at)
-            .min()
-    }
-
-    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.is_blocked |= self.blocked_at.take_if(|at| *at <= cx.cx.now).is_some();
-        self.connection.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.connection.time_skipped(ms);
+    fn tick(&mut self, _: &mut EndContext<'_, '_>) -> EndResult {
+        self.is_blocked = true;
+        Ok(())
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         if !self.unconfirmed.is_empty() && !self.is_blocked {
-            self.blocked_at
-                .get_or_insert(cx.cx.now.plus(BLOCKED_AFTER_MS));
+            cx.start_timer(BLOCKED_AFTER_MS);
         }
         Ok(())
-    }
-
-    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
-        self.connection.stop(cx);
     }
 }
 

@@ -6,11 +6,13 @@
 
 use std::fmt::{self, Display};
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 use gateway::dial::Endpoint;
 use remoting::body::TopicRouteData;
 use remoting::header::Header;
 use remoting::header::directory::RouteInfo;
+use remoting::header::pull::{PullMessage, pull_flag};
 use remoting::header::topic::Topic;
 use remoting::outgoing::{AccessKeys, OutgoingCalls};
 use remoting::{CommandRef, RequestCode, ResponseCode, json};
@@ -18,11 +20,13 @@ use remoting::{CommandRef, RequestCode, ResponseCode, json};
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
 use crate::ends::{RemotePeer, lost_at};
+use crate::transport::Transport;
 
 /// A broker creates a missing topic from this one, if it has it.
 pub(super) const TEMPLATE: &str = "TBW102";
 /// The queues of such a topic, as for a Java producer.
 pub(super) const CREATED_QUEUES: i32 = 4;
+const PULL_WAIT_MS: i64 = 15_000;
 const REFRESH_MS: u64 = 30_000;
 const BROKERS_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 255;
@@ -79,7 +83,7 @@ pub(super) struct TopicBrokers<T> {
     purpose: TopicUse,
     /// A request has whether it asks for the template.
     lookup: Option<RemotingConnection<bool>>,
-    refresh_at: Option<Millis>,
+    refresh_at: Option<SteadyTime>,
     has_route: bool,
     brokers: Vec<TopicMaster<T>>,
 }
@@ -143,13 +147,6 @@ impl<T> TopicBrokers<T> {
         ))
     }
 
-    /// Begins to ask for the route.
-    pub fn look_up(&mut self, cx: &mut EndContext<'_, '_>) {
-        let peer = self.name_server();
-        self.lookup = Some(RemotingConnection::dial(&peer.endpoint, peer, cx));
-        self.refresh_at = None;
-    }
-
     fn is_lookup(&self, session: SessionId) -> bool {
         self.lookup.as_ref().is_some_and(|it| it.session == session)
     }
@@ -173,7 +170,7 @@ impl<T> TopicBrokers<T> {
             accept_standard_json_only: None,
         };
         let request = (RequestCode::GetRouteInfoByTopic, &header, &[][..]);
-        let (now, out) = (cx.cx.now, cx.cx.connections.out(lookup.session));
+        let (now, out) = (cx.cx.steady_now(), cx.cx.connections.out(lookup.session));
         let called = lookup.calls.call(request, is_template, now.0, out);
         called.map_err(|error| self.lookup_fault(error))
     }
@@ -182,7 +179,7 @@ impl<T> TopicBrokers<T> {
         if let Some(lookup) = self.lookup.take() {
             cx.close(lookup.session);
         }
-        self.refresh_at = Some(cx.cx.now.plus(REFRESH_MS));
+        self.refresh_at = Some(cx.cx.steady_now().plus(REFRESH_MS));
     }
 
     fn lookup_failed(&mut self, fault: LinkFault, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -214,9 +211,25 @@ impl<T> TopicBrokers<T> {
             .connection
             .as_mut()
             .expect("it is connected");
-        let (now, out) = (cx.cx.now, cx.cx.connections.out(connection.session));
+        let (now, out) = (
+            cx.cx.steady_now(),
+            cx.cx.connections.out(connection.session),
+        );
         let called = connection.calls.call(request, purpose, now.0, out);
         called.map_err(|error| self.fault(broker, error))
+    }
+
+    /// A pull of any message of the topic. The caller adds the queue, the offset and the number of messages.
+    pub fn pull_header<'h>(&self, group: &'h str, flags: i32) -> PullMessage<'h> {
+        PullMessage {
+            consumer_group: group.into(),
+            topic: self.topic.clone().into(),
+            sys_flag: pull_flag::SUBSCRIPTION | flags,
+            suspend_timeout_millis: PULL_WAIT_MS,
+            subscription: Some("*".into()),
+            expression_type: Some("TAG".into()),
+            ..PullMessage::default()
+        }
     }
 
     /// Asks a connected broker for the statistics of the topic.
@@ -240,37 +253,6 @@ impl<T> TopicBrokers<T> {
             .connection
             .as_ref()
             .is_some_and(|it| it.is_open)
-    }
-
-    pub fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        if self.is_lookup(session) {
-            return self.ask_route(false, cx);
-        }
-        let connections = self
-            .brokers
-            .iter_mut()
-            .filter_map(|it| it.connection.as_mut());
-        connections.for_each(|it| it.is_open |= it.session == session);
-        Ok(())
-    }
-
-    pub fn lost(
-        &mut self,
-        session: SessionId,
-        fault: LinkFault,
-        cx: &mut EndContext<'_, '_>,
-    ) -> EndResult {
-        if self.is_lookup(session) {
-            return self.lookup_failed(lost_at(&self.name_server().endpoint, fault), cx);
-        }
-        let Some(broker) = self.broker_of(session).map(|at| &mut self.brokers[at]) else {
-            return Ok(());
-        };
-        // A broker closes idle connections.
-        match (broker.connection.take()).is_some_and(|it| it.has_answered && it.calls.is_idle()) {
-            true => Ok(()),
-            false => Err(lost_at(&broker.endpoint, fault)),
-        }
     }
 
     /// The first frame and its size; `None` if it is incomplete.
@@ -423,8 +405,48 @@ impl<T> TopicBrokers<T> {
         });
         Ok(self.brokers.len() - 1)
     }
+}
 
-    pub fn deadline(&self) -> Option<Millis> {
+impl<T> Transport for TopicBrokers<T> {
+    /// Begins to ask for the route.
+    fn dial(&mut self, cx: &mut EndContext<'_, '_>) {
+        let peer = self.name_server();
+        self.lookup = Some(RemotingConnection::dial(&peer.endpoint, peer, cx));
+        self.refresh_at = None;
+    }
+
+    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if self.is_lookup(session) {
+            return self.ask_route(false, cx);
+        }
+        let connections = self
+            .brokers
+            .iter_mut()
+            .filter_map(|it| it.connection.as_mut());
+        connections.for_each(|it| it.is_open |= it.session == session);
+        Ok(())
+    }
+
+    fn lost(
+        &mut self,
+        session: SessionId,
+        fault: LinkFault,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult {
+        if self.is_lookup(session) {
+            return self.lookup_failed(lost_at(&self.name_server().endpoint, fault), cx);
+        }
+        let Some(broker) = self.broker_of(session).map(|at| &mut self.brokers[at]) else {
+            return Ok(());
+        };
+        // A broker closes idle connections.
+        match (broker.connection.take()).is_some_and(|it| it.has_answered && it.calls.is_idle()) {
+            true => Ok(()),
+            false => Err(lost_at(&broker.endpoint, fault)),
+        }
+    }
+
+    fn deadline(&self) -> Option<SteadyTime> {
         let brokers = self
             .brokers
             .iter()
@@ -432,13 +454,13 @@ impl<T> TopicBrokers<T> {
         let lookup = self.lookup.as_ref().and_then(|it| it.calls.deadline_ms());
         brokers
             .chain(lookup)
-            .map(Millis)
+            .map(SteadyTime)
             .chain(self.refresh_at)
             .min()
     }
 
-    pub fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        let now = cx.cx.now;
+    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let now = cx.cx.steady_now();
         for (number, broker) in self.brokers.iter().enumerate() {
             let checked =
                 (broker.connection.as_ref()).map_or(Ok(()), |it| it.calls.check_deadline(now.0));
@@ -452,17 +474,8 @@ impl<T> TopicBrokers<T> {
             self.lookup_failed(self.lookup_fault(error), cx)?;
         }
         if self.refresh_at.is_some_and(|at| at <= now) {
-            self.look_up(cx);
+            self.dial(cx);
         }
         Ok(())
-    }
-
-    pub fn time_skipped(&mut self, ms: u64) {
-        let connections = self
-            .brokers
-            .iter_mut()
-            .filter_map(|it| it.connection.as_mut());
-        connections.for_each(|it| it.calls.skip(ms));
-        self.lookup.iter_mut().for_each(|it| it.calls.skip(ms));
     }
 }

@@ -11,6 +11,6 @@ mod source;
 mod target;
 
 pub(crate) use message::with_topic;
-pub use mirror::{MirrorSource, MirrorTarget};
+pub use mirror::MirrorSource;
 pub use source::RocketmqSource;
 pub use target::RocketmqTarget;

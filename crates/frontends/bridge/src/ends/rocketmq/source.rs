@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use broker::event::Event;
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use broker::record::{Envelope, Record};
 use formats::language::StoredLanguage;
 use formats::rocketmq::body::body_range;
@@ -23,10 +23,10 @@ use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
 use crate::ends::bookmark::{BookmarkSession, SourceIdentity};
 use crate::ends::lanes::{LaneRead, Lanes};
+use crate::transport::Transport;
 
 /// Brokers return no more by default.
 const PULL_MESSAGES_MAX: usize = 32;
-const PULL_WAIT_MS: i64 = 15_000;
 /// The delay of the group's offsets.
 const COMMIT_MS: u64 = 1_000;
 
@@ -62,7 +62,6 @@ pub struct RocketmqSource {
     starting: Vec<(u32, QueueRequest)>,
     /// They wait for a connection.
     unsent_pulls: Vec<LaneRead>,
-    commit_at: Option<Millis>,
     is_ready: bool,
 }
 
@@ -83,7 +82,6 @@ impl RocketmqSource {
             counts: BTreeMap::new(),
             starting: Vec::new(),
             unsent_pulls: Vec::new(),
-            commit_at: None,
             is_ready: false,
         }
     }
@@ -128,13 +126,13 @@ impl RocketmqSource {
             return Ok(false);
         }
         let (topic, purpose) = (self.brokers.topic.clone().into(), (read.lane, request));
-        let consumer_group = self.group.as_deref().unwrap_or_default().into();
+        let group = self.group.as_deref().unwrap_or_default();
         let offset = read.offset.cast_signed();
         match request {
             QueueRequest::Offset => {
                 let set_zero_if_not_found = Some(false);
                 let header = QueryConsumerOffset {
-                    consumer_group,
+                    consumer_group: group.into(),
                     topic,
                     queue_id,
                     set_zero_if_not_found,
@@ -149,7 +147,7 @@ impl RocketmqSource {
             QueueRequest::Statistics => self.brokers.ask_statistics(broker, purpose, cx)?,
             QueueRequest::Commit => {
                 let header = UpdateConsumerOffset {
-                    consumer_group,
+                    consumer_group: group.into(),
                     topic,
                     queue_id,
                     commit_offset: offset,
@@ -168,16 +166,10 @@ impl RocketmqSource {
                     0
                 };
                 let header = PullMessage {
-                    consumer_group,
-                    topic,
                     queue_id,
                     queue_offset: offset,
                     max_msg_nums: read.messages_max as i32,
-                    sys_flag: pull_flag::SUBSCRIPTION | waits,
-                    suspend_timeout_millis: PULL_WAIT_MS,
-                    subscription: Some("*".into()),
-                    expression_type: Some("TAG".into()),
-                    ..PullMessage::default()
+                    ..self.brokers.pull_header(group, waits)
                 };
                 self.brokers.call(
                     broker,
@@ -332,32 +324,20 @@ impl LinkEnd for RocketmqSource {
     }
 
     fn state(&self) -> EndState<'_> {
-        match self.is_ready {
-            true => EndState::Ready,
-            false => EndState::Starting,
-        }
+        EndState::new(self.is_ready, None)
     }
 
     fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
         if let Some(found) = self.bookmark.event(event, cx)? {
             self.group.get_or_insert(found.unique_name);
             self.lanes = Lanes::new(found.offsets);
-            self.brokers.look_up(cx);
+            self.brokers.dial(cx);
         }
         Ok(())
     }
 
-    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.brokers.opened(session, cx)
-    }
-
-    fn lost(
-        &mut self,
-        session: SessionId,
-        fault: LinkFault,
-        cx: &mut EndContext<'_, '_>,
-    ) -> EndResult {
-        self.brokers.lost(session, fault, cx)
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.brokers)
     }
 
     fn received(
@@ -378,29 +358,16 @@ impl LinkEnd for RocketmqSource {
         if self.is_ready && !was_ready {
             cx.link.plan.measured(self.lanes.backlog().unwrap_or(0));
             // The last attempt may have ended before its last commit.
-            self.commit_at = Some(cx.cx.now.plus(COMMIT_MS));
+            cx.start_timer(COMMIT_MS);
         }
         Ok(done)
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        self.brokers
-            .deadline()
-            .into_iter()
-            .chain(self.commit_at)
-            .min()
-    }
-
     fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        let now = cx.cx.now;
-        if self.commit_at.take_if(|at| *at <= now).is_some() && !self.commit(cx)? {
-            self.commit_at = Some(now.plus(COMMIT_MS));
+        if !self.commit(cx)? {
+            cx.start_timer(COMMIT_MS);
         }
-        self.brokers.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.brokers.time_skipped(ms);
+        Ok(())
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -450,7 +417,7 @@ impl Source for RocketmqSource {
         cx: &mut EndContext<'_, '_>,
     ) {
         self.lanes.settle(receipt, outcome);
-        self.commit_at.get_or_insert(cx.cx.now.plus(COMMIT_MS));
+        cx.start_timer(COMMIT_MS);
     }
 
     fn advance(&mut self, receipt: SourceReceipt) {

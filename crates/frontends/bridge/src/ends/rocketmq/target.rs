@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use broker::record::Record;
 use remoting::header::send::SendMessageV2;
 use remoting::java::java_string_hash;
@@ -18,6 +18,7 @@ use super::message::ProducedMessage;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
 use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
+use crate::transport::Transport;
 
 const PRODUCER_GROUP: &str = "troika-bridge";
 const BATCH_MESSAGES_MAX: usize = 128;
@@ -49,7 +50,7 @@ pub struct RocketmqTarget {
     /// Counts messages without an order. A batch of them goes to each queue in turn.
     turn: usize,
     is_ready: bool,
-    busy: Option<(Millis, String)>,
+    busy: Option<String>,
 }
 
 impl RocketmqTarget {
@@ -184,7 +185,9 @@ impl RocketmqTarget {
             Some(ResponseCode::SystemBusy | ResponseCode::ServiceNotAvailable)
                 if self.next_route.is_none() =>
             {
-                self.busy = Some((cx.cx.now.plus(BUSY_MS), fault().0));
+                self.busy = Some(fault().0);
+                cx.cancel_timer();
+                cx.start_timer(BUSY_MS);
             }
             _ => return Err(fault()),
         }
@@ -197,32 +200,18 @@ impl RocketmqTarget {
 }
 
 impl LinkEnd for RocketmqTarget {
-    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.brokers.look_up(cx);
-        Ok(())
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.brokers)
     }
 
     fn state(&self) -> EndState<'_> {
-        match (self.is_ready, &self.busy) {
-            (false, _) => EndState::Starting,
-            (true, None) => EndState::Ready,
-            (true, Some((_, reason))) => EndState::Blocked(reason),
-        }
+        EndState::new(self.is_ready, self.busy.as_deref())
     }
 
     fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.brokers.opened(session, cx)?;
         self.connect_all(cx);
         Ok(())
-    }
-
-    fn lost(
-        &mut self,
-        session: SessionId,
-        fault: LinkFault,
-        cx: &mut EndContext<'_, '_>,
-    ) -> EndResult {
-        self.brokers.lost(session, fault, cx)
     }
 
     fn received(
@@ -245,18 +234,9 @@ impl LinkEnd for RocketmqTarget {
         Ok(done)
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        let resume_at = self.busy.as_ref().map(|(at, _)| *at);
-        self.brokers.deadline().into_iter().chain(resume_at).min()
-    }
-
-    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.busy.take_if(|(at, _)| *at <= cx.cx.now);
-        self.brokers.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.brokers.time_skipped(ms);
+    fn tick(&mut self, _: &mut EndContext<'_, '_>) -> EndResult {
+        self.busy = None;
+        Ok(())
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {

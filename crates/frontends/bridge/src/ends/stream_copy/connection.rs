@@ -1,6 +1,6 @@
 //! The dialled connection to the original, with its heartbeats.
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use stream::{OffsetSpec, StreamFrame, StreamLogin, StreamSubscriber, SubscriberEvent};
 
 use super::entries::StreamCopyQueue;
@@ -28,9 +28,7 @@ pub(super) struct CopyConnection {
     subscriber: StreamSubscriber,
     is_connected: bool,
     pub is_subscribed: bool,
-    is_paused: bool,
     silent_ticks: u32,
-    pub next_tick: Option<Millis>,
 }
 
 /// What [`CopyConnection::poll`] has found.
@@ -71,14 +69,13 @@ impl CopyConnection {
             subscriber: StreamSubscriber::connect(&login, &original.name, start),
             is_connected: false,
             is_subscribed: false,
-            is_paused: false,
             silent_ticks: 0,
-            next_tick: None,
         }
     }
 
-    pub fn opened(&mut self, now: Millis) {
-        (self.is_connected, self.next_tick) = (true, Some(now));
+    pub fn opened(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.is_connected = true;
+        cx.start_timer(0);
     }
 
     pub fn receive(&mut self, bytes: &[u8]) {
@@ -99,10 +96,10 @@ impl CopyConnection {
         Ok(CopyInput::Frame)
     }
 
-    pub fn tick(&mut self, now: Millis) -> EndResult {
+    pub fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         let client = &mut self.subscriber.client;
-        self.next_tick = Some(now.plus(u64::from(client.heartbeat_seconds()) * 500));
-        self.silent_ticks += u32::from(!self.is_paused);
+        cx.start_timer(u64::from(client.heartbeat_seconds()) * 500);
+        self.silent_ticks += u32::from(!cx.is_paused());
         if client.is_open() {
             client.send(&StreamFrame::Heartbeat);
         }
@@ -122,15 +119,12 @@ impl CopyConnection {
             }
         }
         let is_full = self.subscriber.waiting_bytes() >= WAITING_BYTES_MAX;
-        match (std::mem::replace(&mut self.is_paused, is_full), is_full) {
-            (false, true) => connections.pause_reading(self.session),
-            (true, false) => connections.resume_reading(self.session),
-            (false, false) | (true, true) => {}
-        }
+        cx.set_paused(self.session, is_full);
         Ok(())
     }
 
     pub fn close(self, cx: &mut EndContext<'_, '_>) {
+        cx.cancel_timer();
         cx.close(self.session);
     }
 }

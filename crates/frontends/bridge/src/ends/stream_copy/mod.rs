@@ -15,7 +15,7 @@ use broker::bookmark::Bookmark;
 use broker::command_batch::Command;
 use broker::deduplication_key::DeduplicationKey;
 use broker::event::{CommandAnswer, Event};
-use broker::id::{Millis, NamespaceId, SessionId, Token};
+use broker::id::{NamespaceId, SessionId, Token};
 use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::streams::{StreamBounds, StreamCommand, StreamTracking};
 use declarations::rabbitmq::super_stream::find_stream;
@@ -220,7 +220,7 @@ impl LinkEnd for StreamCopySource {
     }
 
     fn opened(&mut self, _: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        (self.connection.iter_mut()).for_each(|it| it.opened(cx.cx.now));
+        (self.connection.iter_mut()).for_each(|it| it.opened(cx));
         Ok(())
     }
 
@@ -259,12 +259,8 @@ impl LinkEnd for StreamCopySource {
         Ok(())
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        self.connection.as_ref()?.next_tick
-    }
-
     fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.with_connection(|it| it.tick(cx.cx.now).and_then(|()| it.flush(cx)))
+        self.with_connection(|it| it.tick(cx).and_then(|()| it.flush(cx)))
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {

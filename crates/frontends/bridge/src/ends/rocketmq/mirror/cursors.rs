@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use broker::command_batch::Command;
-use broker::id::{ConsumerGroupId, Millis, Position};
+use broker::id::{ConsumerGroupId, Position};
 use remoting::body::{GroupList, from_slice};
 use remoting::header::Header;
 use remoting::header::offset::{OffsetResponse, QueryConsumerOffset};
@@ -37,8 +37,6 @@ struct UnaskedGroup {
 
 #[derive(Default)]
 pub(super) struct CursorRound {
-    /// When the next round begins; `None` during one.
-    pub due: Option<Millis>,
     unasked: VecDeque<UnaskedGroup>,
     open: usize,
 }
@@ -81,7 +79,7 @@ impl MirrorSource {
             self.cursors.open += 1;
         }
         if self.cursors.open == 0 {
-            self.cursors.due = Some(cx.cx.now.plus(PAUSE_MS));
+            cx.start_timer(PAUSE_MS);
         }
         Ok(())
     }

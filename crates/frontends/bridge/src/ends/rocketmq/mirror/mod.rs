@@ -17,8 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use broker::command_batch::Command;
 use broker::event::Event;
-use broker::id::{BrokerGroup, Millis, NamespaceId, PartitionId, SessionId, Token};
-use broker::record::Record;
+use broker::id::{BrokerGroup, NamespaceId, PartitionId, SessionId, Token};
 use gateway::guard::SessionCommand;
 use remoting::header::Header;
 use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
@@ -27,18 +26,17 @@ use remoting::{CommandRef, RequestCode, ResponseCode};
 use super::brokers::{BrokerQueues, PeerReply, TopicBrokers, TopicUse};
 use super::expired::{end_of_expired, is_stray};
 use crate::end::{
-    EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Source, SourceOutcome, SourceReceipt,
-    Target,
+    EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt, Target,
 };
 use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
+use crate::transport::Transport;
 use cursors::{CursorRequest, CursorRound};
 use queue::{MirroredQueue, PulledRange};
 
 /// Every broker has this group, so a pull creates none.
 const GROUP: &str = "TOOLS_CONSUMER";
 const PULL_MESSAGES_MAX: i32 = 32;
-const PULL_WAIT_MS: i64 = 15_000;
 const QUEUES_MAX: usize = 4096;
 /// The queues with a backlog that are pulled or stored at once.
 const CATCHING_UP_MAX: usize = 16;
@@ -162,16 +160,10 @@ impl MirrorSource {
             false => (queue.next, PULL_MESSAGES_MAX, pull_flag::SUSPEND),
         };
         let header = PullMessage {
-            consumer_group: GROUP.into(),
-            topic: self.brokers.topic.clone().into(),
             queue_id: queue.id(),
             queue_offset: offset.cast_signed(),
             max_msg_nums,
-            sys_flag: pull_flag::SUBSCRIPTION | waits,
-            suspend_timeout_millis: PULL_WAIT_MS,
-            subscription: Some("*".into()),
-            expression_type: Some("TAG".into()),
-            ..PullMessage::default()
+            ..self.brokers.pull_header(GROUP, waits)
         };
         let call = (RequestCode::PullMessage, &header, &[][..]);
         self.brokers.call(queue.broker, call, request, cx)?;
@@ -278,23 +270,19 @@ impl LinkEnd for MirrorSource {
     }
 
     fn state(&self) -> EndState<'_> {
-        match (self.is_ready, self.alarm) {
-            (false, _) => EndState::Starting,
-            (true, Some(reason)) => EndState::Blocked(reason),
-            (true, None) => EndState::Ready,
-        }
+        EndState::new(self.is_ready, self.alarm)
     }
 
     fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
         if matches!(event, Event::Done { token: BARRIER, .. }) {
-            self.brokers.look_up(cx);
+            self.brokers.dial(cx);
             return Ok(());
         }
         self.queue_event(event, cx)
     }
 
-    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
-        self.brokers.opened(session, cx)
+    fn transport(&mut self) -> Option<&mut dyn Transport> {
+        Some(&mut self.brokers)
     }
 
     fn lost(
@@ -327,25 +315,13 @@ impl LinkEnd for MirrorSource {
         if self.is_ready && !was_ready {
             // The count includes the messages of earlier leads.
             cx.counters().forwarded = self.queues.iter().map(|it| it.next - it.first).sum();
-            self.cursors.due = Some(cx.cx.now);
+            cx.start_timer(0);
         }
         Ok(done)
     }
 
-    fn deadline(&self) -> Option<Millis> {
-        let deadlines = [self.brokers.deadline(), self.cursors.due];
-        deadlines.into_iter().flatten().min()
-    }
-
     fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        if self.cursors.due.take_if(|at| *at <= cx.cx.now).is_some() {
-            self.ask_groups(cx)?;
-        }
-        self.brokers.tick(cx)
-    }
-
-    fn time_skipped(&mut self, ms: u64) {
-        self.brokers.time_skipped(ms);
+        self.ask_groups(cx)
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -354,9 +330,7 @@ impl LinkEnd for MirrorSource {
                 self.unprobed.push(number);
             }
         }
-        let alarms = cx.alarms();
-        self.alarm =
-            (alarms.memory.then_some("low on memory")).or(alarms.disk.then_some("low on disk"));
+        self.alarm = cx.alarm();
         match self.is_ready && self.alarm.is_none() && !cx.is_exhausted() {
             true => self.pull_resting(cx),
             false => Ok(()),
@@ -376,28 +350,5 @@ impl Source for MirrorSource {
     fn backlog(&self) -> Option<u64> {
         let behind = self.queues.iter().map(|it| it.end.saturating_sub(it.next));
         self.is_ready.then(|| behind.fold(0, u64::saturating_add))
-    }
-}
-
-/// The other end of a source that stores its messages itself, such as [`MirrorSource`]. It gets no message.
-pub struct MirrorTarget;
-
-impl LinkEnd for MirrorTarget {
-    fn start(&mut self, _: &mut EndContext<'_, '_>) -> EndResult {
-        Ok(())
-    }
-
-    fn state(&self) -> EndState<'_> {
-        EndState::Ready
-    }
-
-    fn finish(&mut self, _: &mut EndContext<'_, '_>) -> EndResult {
-        Ok(())
-    }
-}
-
-impl Target for MirrorTarget {
-    fn send(&mut self, _: MessageNumber, _: &Record<'_>, _: &mut EndContext<'_, '_>) -> EndResult {
-        unreachable!("a mirror puts nothing into the window")
     }
 }
