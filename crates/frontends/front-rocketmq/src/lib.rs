@@ -45,14 +45,19 @@ mod transaction;
 
 use std::collections::BTreeSet;
 
+use crate::coordinator::tables::TABLES;
+use broker::command_batch::Command;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId, Token};
 use broker::map::IdMap;
 use broker::refusal::{Refusal, ResourceKind};
+use broker::shared_table::SharedTable;
+use broker::shared_table::TableReport;
+use broker::topology::Topology;
 use broker::topology::TopologyFact;
-use gateway::clock::Clocks;
+use gateway::clock::{Clocks, SteadyTime};
 use gateway::dial::DialFailure;
-use gateway::frontend::{Alarms, Context, DiskUsage, Frontend, Peer, Protocol};
+use gateway::frontend::{Alarms, Context, DiskUsage, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::guard::SessionCommand;
 use gateway::resume::Interruption;
 use gateway::serving::{ServingNodes, SlaveProgress};
@@ -81,7 +86,7 @@ pub struct RocketmqFrontend {
     connections: IdMap<SessionId, RocketmqConnection>,
     /// `None` without foreign name servers.
     registrar: Option<Registrar>,
-    next_sweep: Millis,
+    next_sweep: SteadyTime,
     has_nodes: bool,
 }
 
@@ -91,7 +96,7 @@ impl RocketmqFrontend {
             registrar: Registrar::new(&settings),
             shared: RocketmqCoordinator::new(settings),
             connections: IdMap::default(),
-            next_sweep: Millis(0),
+            next_sweep: SteadyTime(0),
             has_nodes: false,
         }
     }
@@ -169,6 +174,52 @@ impl RocketmqFrontend {
     }
 }
 
+impl FrontendHooks for RocketmqFrontend {
+    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
+        if let Some(registrar) = &mut self.registrar {
+            registrar.dial_failed(session, &failure, cx);
+        }
+    }
+
+    fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
+        self.shared.groups.set_nodes(nodes, &self.shared.settings);
+        if !std::mem::replace(&mut self.has_nodes, true) {
+            self.shared.warn_of_hidden_queues(cx);
+        }
+    }
+
+    fn slaves_advanced(&mut self, progress: SlaveProgress) {
+        self.shared.slaves = progress;
+    }
+
+    fn take_wanted_leader(&mut self, now: Millis) -> Option<String> {
+        let wanted = self
+            .shared
+            .wanted_leader
+            .take_if(|wanted| wanted.due <= now);
+        wanted.map(|wanted| wanted.name)
+    }
+
+    fn disk_measured(&mut self, disk: DiskUsage) {
+        self.shared.disk = Some(disk);
+    }
+
+    fn interrupt(
+        &mut self,
+        sessions: &BTreeSet<SessionId>,
+        why: Interruption,
+        cx: &mut Context<'_>,
+    ) -> Vec<(SessionId, Vec<u8>)> {
+        match why {
+            Interruption::NextLead => self.resume_with_next_lead(sessions, cx),
+            Interruption::Closing => {
+                self.refuse_polls(sessions, cx);
+                Vec::new()
+            }
+        }
+    }
+}
+
 impl Frontend for RocketmqFrontend {
     fn take_log_lines(&mut self) -> Vec<String> {
         self.shared.take_log_lines()
@@ -205,31 +256,10 @@ impl Frontend for RocketmqFrontend {
         })
     }
 
-    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
-        if let Some(registrar) = &mut self.registrar {
-            registrar.dial_failed(session, &failure, cx);
-        }
-    }
-
-    fn interrupt(
-        &mut self,
-        sessions: &BTreeSet<SessionId>,
-        why: Interruption,
-        cx: &mut Context<'_>,
-    ) -> Vec<(SessionId, Vec<u8>)> {
-        match why {
-            Interruption::NextLead => self.resume_with_next_lead(sessions, cx),
-            Interruption::Closing => {
-                self.refuse_polls(sessions, cx);
-                Vec::new()
-            }
-        }
-    }
-
     fn stopping(&mut self, cx: &mut Context<'_>) {
         self.shared.soft_state.freeze();
         if let Some(registrar) = &mut self.registrar {
-            registrar.stop(cx.now);
+            registrar.stop(cx.steady_now());
         }
     }
 
@@ -359,8 +389,8 @@ impl Frontend for RocketmqFrontend {
         self.shared.traffic.begin(cx.now);
         self.shared.load_tool_state(cx);
         self.shared.load_soft_state(cx);
-        if self.next_sweep <= cx.now {
-            self.next_sweep = cx.now.plus(SWEEP_MS);
+        if self.next_sweep <= cx.steady_now() {
+            self.next_sweep = cx.steady_now().plus(SWEEP_MS);
             self.shared.expire(cx);
             let mut sessions: Vec<_> = self.connections.keys().copied().collect();
             // The order of their effects is visible.
@@ -380,53 +410,17 @@ impl Frontend for RocketmqFrontend {
         self.shared.save_soft_state(cx);
     }
 
-    fn deadline(&self, _: Clocks) -> Option<Millis> {
+    fn deadline(&self, clocks: Clocks) -> Option<Millis> {
         let is_quiet = self.connections.is_empty() && self.shared.is_quiet();
         let sweep = (!is_quiet).then_some(self.next_sweep);
         let assignments = self.shared.registry.routes.deadline();
         let registrar = self.registrar.as_ref().and_then(Registrar::deadline);
         let own = sweep.into_iter().chain(assignments).chain(registrar);
-        own.chain(self.shared.deadline()).min()
-    }
-
-    fn time_skipped(&mut self, ms: u64, _cx: &mut Context<'_>) {
-        for connection in self.connections.values_mut() {
-            connection.input.time_skipped(ms);
-        }
-        self.shared.clients.time_skipped(ms);
-        self.shared.locks.time_skipped(ms);
-        self.shared.registry.brokers.time_skipped(ms);
-        self.shared.calls.time_skipped(ms);
-        if let Some(registrar) = &mut self.registrar {
-            registrar.time_skipped(ms);
-        }
+        clocks.earliest(own.min(), self.shared.deadline(clocks))
     }
 
     fn alarms_changed(&mut self, alarms: Alarms, _cx: &mut Context<'_>) {
         self.shared.alarms = alarms;
-    }
-
-    fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
-        self.shared.groups.set_nodes(nodes, &self.shared.settings);
-        if !std::mem::replace(&mut self.has_nodes, true) {
-            self.shared.warn_of_hidden_queues(cx);
-        }
-    }
-
-    fn slaves_advanced(&mut self, progress: SlaveProgress) {
-        self.shared.slaves = progress;
-    }
-
-    fn take_wanted_leader(&mut self, now: Millis) -> Option<String> {
-        let wanted = self
-            .shared
-            .wanted_leader
-            .take_if(|wanted| wanted.due <= now);
-        wanted.map(|wanted| wanted.name)
-    }
-
-    fn disk_measured(&mut self, disk: DiskUsage) {
-        self.shared.disk = Some(disk);
     }
 
     fn finish(&mut self, cx: &mut Context<'_>) {
@@ -435,6 +429,17 @@ impl Frontend for RocketmqFrontend {
         self.keep_registered(cx);
         self.shared.notify_changed_groups(cx);
         self.shared.save_soft_state(cx);
+    }
+
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        let tables = TABLES.iter();
+        tables
+            .map(|table| table.report((table.usage)(self, topology)))
+            .collect()
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
     }
 }
 

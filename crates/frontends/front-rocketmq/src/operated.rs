@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, ConsumerGroupId, PartitionId, SessionId};
-use broker::shared_table::{SharedTable, TableReport};
-use broker::topology::{ConsumerGroup, Topology};
+use broker::topology::ConsumerGroup;
 use gateway::frontend::{Context, Protocol};
 use gateway::operated::{MovedOffsets, OperatedFrontend, OperatedRocketmq};
 use gateway::report::{
@@ -16,22 +14,10 @@ use remoting::header::offset::ResetClientOffset;
 
 use crate::RocketmqFrontend;
 use crate::connection::RocketmqConnection;
-use crate::coordinator::tables::TABLES;
 
 impl OperatedFrontend for RocketmqFrontend {
     fn as_rocketmq(&mut self) -> Option<&mut dyn OperatedRocketmq> {
         Some(self)
-    }
-
-    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
-        let tables = TABLES.iter();
-        tables
-            .map(|table| table.report((table.usage)(self, topology)))
-            .collect()
-    }
-
-    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
-        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
     }
 
     fn set_retention_hours(&mut self, hours: Option<u64>, cx: &mut Context<'_>) {
@@ -89,7 +75,7 @@ impl OperatedRocketmq for RocketmqFrontend {
         let group = cx.names.group(&moved.group);
         group.is_none_or(|group| {
             self.shared
-                .expect_offsets(group.id, moved, &Arc::default(), cx.now)
+                .expect_offsets(group.id, moved, &Arc::default(), cx.steady_now())
                 .is_ok()
         })
     }

@@ -5,10 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use broker::id::{Millis, SessionId, Token};
+use broker::id::{SessionId, Token};
 use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
 use declarations::rocketmq::error::RocketmqError;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use remoting::header::Header;
 use remoting::{CommandRef, Opaque, RequestCode};
@@ -55,7 +56,7 @@ impl CallPurpose {
 #[derive(Debug, Default)]
 pub struct ClientCalls {
     pending: BTreeMap<(SessionId, Opaque), ClientCall>,
-    deadlines: BTreeSet<(Millis, SessionId, Opaque)>,
+    deadlines: BTreeSet<(SteadyTime, SessionId, Opaque)>,
     shares: UserShares,
 }
 
@@ -68,7 +69,7 @@ pub struct CallOrigin {
 
 #[derive(Debug)]
 struct ClientCall {
-    deadline: Millis,
+    deadline: SteadyTime,
     origin: CallOrigin,
 }
 
@@ -86,7 +87,7 @@ impl ClientCalls {
         Some(call.origin.token)
     }
 
-    fn take_expired(&mut self, now: Millis) -> Option<(SessionId, Token)> {
+    fn take_expired(&mut self, now: SteadyTime) -> Option<(SessionId, Token)> {
         let (deadline, session, opaque) = *self.deadlines.first()?;
         if deadline > now {
             return None;
@@ -104,15 +105,7 @@ impl ClientCalls {
         self.shares.usage(CALLS_MAX)
     }
 
-    pub fn time_skipped(&mut self, ms: u64) {
-        self.deadlines.clear();
-        for ((session, opaque), call) in &mut self.pending {
-            call.deadline = call.deadline.plus(ms);
-            self.deadlines.insert((call.deadline, *session, *opaque));
-        }
-    }
-
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<SteadyTime> {
         self.deadlines.first().map(|(deadline, ..)| *deadline)
     }
 }
@@ -137,7 +130,7 @@ impl RocketmqCoordinator {
         let opaque = self
             .connections
             .send_request(session, code, header, body, cx)?;
-        let deadline = cx.now.plus(ANSWER_MS);
+        let deadline = cx.steady_now().plus(ANSWER_MS);
         self.calls
             .add(session, opaque, ClientCall { deadline, origin });
         Ok(())
@@ -156,7 +149,7 @@ impl RocketmqCoordinator {
     }
 
     pub fn expire_calls(&mut self, cx: &mut Context<'_>) {
-        while let Some((session, token)) = self.calls.take_expired(cx.now) {
+        while let Some((session, token)) = self.calls.take_expired(cx.steady_now()) {
             self.call_finished(session, token, CallOutcome::TimedOut, cx);
         }
     }
@@ -196,7 +189,7 @@ mod tests {
         let (one, two) = (SessionId(1), SessionId(2));
         for (session, opaque, deadline) in [(one, 1, 10), (one, 2, 20), (two, 1, 30), (two, 9, 5)] {
             let call = ClientCall {
-                deadline: Millis(deadline),
+                deadline: SteadyTime(deadline),
                 origin: CallOrigin {
                     token: Token(deadline),
                     user: "ann".into(),
@@ -204,10 +197,10 @@ mod tests {
             };
             calls.add(session, Opaque(opaque), call);
         }
-        assert_eq!(calls.deadline(), Some(Millis(5)));
+        assert_eq!(calls.deadline(), Some(SteadyTime(5)));
         assert_eq!(calls.shares.held_by("ann"), 4);
-        assert_eq!(calls.take_expired(Millis(4)), None);
-        assert_eq!(calls.take_expired(Millis(5)), Some((two, Token(5))));
+        assert_eq!(calls.take_expired(SteadyTime(4)), None);
+        assert_eq!(calls.take_expired(SteadyTime(5)), Some((two, Token(5))));
         assert_eq!(calls.take(two, Opaque(9)), None);
         assert_eq!(calls.take(one, Opaque(2)), Some(Token(20)));
         assert_eq!(calls.take_of(one), Some(Token(10)));

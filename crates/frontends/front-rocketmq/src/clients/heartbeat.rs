@@ -51,7 +51,7 @@ pub fn heartbeat(
         broker: caller.identity.peer().local,
         language: responder.language,
         version: responder.version,
-        last_heartbeat: scope.cx.now,
+        last_heartbeat: scope.cx.steady_now(),
     };
     // A heartbeat without a fingerprint always has the full subscriptions; Apache answers true.
     let mut must_resend = heartbeat.heartbeat_fingerprint == 0;
@@ -230,7 +230,7 @@ pub fn all_producers(
     let info = |client: &RocketmqClient| ProducerInfo {
         client_id: client.id.to_string(),
         language: client.language.name().to_owned(),
-        last_update_timestamp: client.last_heartbeat.0 as i64,
+        last_update_timestamp: scope.cx.clocks.to_broker(client.last_heartbeat).0 as i64,
         remote_ip: client.address.to_string(),
         version: client.version.0,
     };
@@ -272,7 +272,7 @@ pub fn lock_queues(
                 &mq.topic,
                 (caller.broker_group, mq.queue_id),
                 client,
-                scope.cx.now,
+                scope.cx.steady_now(),
             )
         })
         .collect();

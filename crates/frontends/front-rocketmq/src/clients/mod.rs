@@ -11,8 +11,9 @@ mod report;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use gateway::access::User;
+use gateway::clock::SteadyTime;
 use remoting::body::{
     ConsumeFromWhere, ConsumeType, ConsumerData, HeartbeatData, MessageModel, SubscriptionData,
 };
@@ -41,7 +42,7 @@ pub struct RocketmqClient {
     pub broker: SocketAddr,
     pub language: Language,
     pub version: Version,
-    pub last_heartbeat: Millis,
+    pub last_heartbeat: SteadyTime,
 }
 
 /// A client registers with the master and the slaves of every broker group. This leaves out its connections to
@@ -263,18 +264,9 @@ impl RocketmqClients {
     }
 
     /// Removes members without recent heartbeats.
-    pub fn expire(&mut self, now: Millis) {
+    pub fn expire(&mut self, now: SteadyTime) {
         self.retain(|_, client| now.since(client.last_heartbeat) <= EXPIRY_MS);
         self.expire_remembered(now);
-    }
-
-    pub fn time_skipped(&mut self, ms: u64) {
-        (self.remembered.values_mut()).for_each(|group| group.time_skipped(ms));
-        let consumers = self.consumers.values_mut().map(|group| &mut group.members);
-        let groups = self.producers.values_mut().chain(consumers);
-        for client in groups.flat_map(BTreeMap::values_mut) {
-            client.last_heartbeat = client.last_heartbeat.plus(ms);
-        }
     }
 
     fn retain(&mut self, keep: impl Fn(SessionId, &RocketmqClient) -> bool) {
@@ -347,7 +339,7 @@ mod tests {
             broker: "127.0.0.1:10911".parse().unwrap(),
             language: Language::Java,
             version: Version::V5_3_3,
-            last_heartbeat: Millis(at),
+            last_heartbeat: SteadyTime(at),
         }
     }
 
@@ -377,7 +369,7 @@ mod tests {
         assert_eq!(heartbeat(2, 50_000, &["a"], &mut clients), 1);
         assert_eq!(heartbeat(2, 50_000, &["a", "b"], &mut clients), 1);
         assert_eq!(heartbeat(2, 50_000, &["a"], &mut clients), 1);
-        clients.expire(Millis(120_001));
+        clients.expire(SteadyTime(120_001));
         assert_eq!(clients.take_changed().len(), 1);
         clients.remove(SessionId(2));
         assert_eq!(clients.take_changed().len(), 1);

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 use remoting::body::{Connection, ConsumerConnection, SubscriptionData, from_slice, to_vec};
 
 use super::{ConsumerGroupInfo, EXPIRY_MS, RocketmqClients};
@@ -25,7 +26,7 @@ pub struct RememberedGroup {
     ids: BTreeSet<Box<str>>,
     /// Those of them that have not returned.
     absent: BTreeSet<Box<str>>,
-    since: Millis,
+    since: SteadyTime,
     awaited_ms: u64,
 }
 
@@ -38,10 +39,6 @@ impl RememberedGroup {
             wanted.len() == known.len() && wanted.iter().all(|it| known.contains_key(&*it.topic))
         };
         self.ids.contains(id) && wanted.is_none_or(is_same)
-    }
-
-    pub fn time_skipped(&mut self, ms: u64) {
-        self.since = self.since.plus(ms);
     }
 }
 
@@ -81,7 +78,7 @@ impl RocketmqClients {
         }
     }
 
-    pub(super) fn expire_remembered(&mut self, now: Millis) {
+    pub(super) fn expire_remembered(&mut self, now: SteadyTime) {
         self.remembered.retain(|name, group| {
             let age_ms = now.since(group.since);
             if age_ms >= group.awaited_ms {
@@ -131,7 +128,7 @@ impl SoftTable for RocketmqClients {
         Some(SoftRecord { owner, text })
     }
 
-    fn remember(&mut self, name: &str, record: SoftRecord, now: Millis) -> Option<()> {
+    fn remember(&mut self, name: &str, record: SoftRecord, now: SteadyTime) -> Option<()> {
         let stored: ConsumerConnection = from_slice(record.text.as_bytes()).ok()?;
         let mut info = ConsumerGroupInfo {
             consume_type: stored.consume_type,

@@ -1,6 +1,7 @@
 //! Reads the frames of a connection, and closes it if they are unreadable or missing.
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 use gateway::frontend::{CloseMode, Context, UNAUTHENTICATED_UNSENT_BYTES_MAX};
 use remoting::CommandRef;
 use remoting::frame::{RemotingDecoder, RemotingLimits};
@@ -18,13 +19,13 @@ const STRANGER_UNSENT_BYTES_MAX: usize = 4 << 20;
 #[derive(Debug)]
 pub struct RocketmqInput {
     decoder: RemotingDecoder,
-    last_read: Millis,
+    last_read: SteadyTime,
     /// Further input is discarded.
     is_closing: bool,
 }
 
 impl RocketmqInput {
-    pub fn new(now: Millis) -> RocketmqInput {
+    pub fn new(now: SteadyTime) -> RocketmqInput {
         RocketmqInput {
             decoder: RemotingDecoder::default(),
             last_read: now,
@@ -32,7 +33,7 @@ impl RocketmqInput {
         }
     }
 
-    pub fn with_small_frames(now: Millis) -> RocketmqInput {
+    pub fn with_small_frames(now: SteadyTime) -> RocketmqInput {
         let decoder = RemotingDecoder::new(RemotingLimits {
             frame_bytes_max: UNAUTHENTICATED_FRAME_BYTES_MAX,
             header_bytes_max: UNAUTHENTICATED_FRAME_BYTES_MAX,
@@ -44,10 +45,6 @@ impl RocketmqInput {
         }
     }
 
-    pub fn time_skipped(&mut self, ms: u64) {
-        self.last_read = self.last_read.plus(ms);
-    }
-
     /// The next frame at the front of `rest`, with its size. `None` if it is incomplete or must wait, or if the
     /// connection is closing.
     #[inline]
@@ -57,7 +54,7 @@ impl RocketmqInput {
         caller: &RocketmqCaller,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Option<(usize, CommandRef<'f>)> {
-        self.last_read = scope.cx.now;
+        self.last_read = scope.cx.steady_now();
         let (session, is_authenticated) = (caller.session, caller.identity.is_authenticated());
         let unsent = || scope.cx.connections.unsent(session);
         // The rest is offered again when the output is sent.
@@ -89,7 +86,7 @@ impl RocketmqInput {
 
     /// Closes the connection if the client has sent nothing for too long.
     pub fn close_if_idle(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        if cx.now.since(self.last_read) > IDLE_MS && !self.is_closing {
+        if cx.steady_now().since(self.last_read) > IDLE_MS && !self.is_closing {
             let reason = format!("nothing received for {} s", IDLE_MS / 1000);
             self.close(session, &reason, cx);
         }

@@ -176,8 +176,8 @@ impl RocketmqConnection {
         RocketmqConnection {
             caller,
             input: match takes_large_frames {
-                true => RocketmqInput::new(cx.now),
-                false => RocketmqInput::with_small_frames(cx.now),
+                true => RocketmqInput::new(cx.steady_now()),
+                false => RocketmqInput::with_small_frames(cx.steady_now()),
             },
             replay: HeartbeatReplay::default(),
             deferred: DeferredQuota::default(),

@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use broker::id::{ConsumerGroupId, Millis, PartitionId, SessionId, Token};
+use broker::id::{ConsumerGroupId, PartitionId, SessionId, Token};
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::guard::PermittedCommand;
 
@@ -28,24 +29,24 @@ type Reader = (ConsumerGroupId, PartitionId);
 #[derive(Debug)]
 struct BacklogReader {
     lowest_lag: u64,
-    next_pull: Millis,
+    next_pull: SteadyTime,
 }
 
 #[derive(Debug, Default)]
 pub struct CatchUpPace {
-    period_end: Millis,
+    period_end: SteadyTime,
     /// Messages in this period for readers without a backlog.
     recent_messages: u64,
-    dense_until: Millis,
+    dense_until: SteadyTime,
     /// The time until which the pace is used up, times [`MESSAGES_PER_MS`].
     used_until: u64,
     readers: HashMap<Reader, BacklogReader>,
-    delayed: BTreeMap<(Millis, u64), (SessionId, PermittedCommand)>,
+    delayed: BTreeMap<(SteadyTime, u64), (SessionId, PermittedCommand)>,
 }
 
 impl CatchUpPace {
     /// Records a pull that returned `messages` and left `lag` unread.
-    pub fn pulled(&mut self, reader: Reader, messages: u64, lag: u64, now: Millis) {
+    pub fn pulled(&mut self, reader: Reader, messages: u64, lag: u64, now: SteadyTime) {
         if lag < BACKLOG_MIN {
             return self.count_recent(messages, now);
         }
@@ -63,11 +64,11 @@ impl CatchUpPace {
         if gained > 0 {
             let [earliest, latest] = [now, now.plus(DELAY_MS_MAX)].map(|at| at.0 * MESSAGES_PER_MS);
             self.used_until = (self.used_until.max(earliest) + gained).min(latest);
-            reader.next_pull = Millis(self.used_until / MESSAGES_PER_MS);
+            reader.next_pull = SteadyTime(self.used_until / MESSAGES_PER_MS);
         }
     }
 
-    fn count_recent(&mut self, messages: u64, now: Millis) {
+    fn count_recent(&mut self, messages: u64, now: SteadyTime) {
         if now >= self.period_end {
             (self.period_end, self.recent_messages) = (now.plus(PERIOD_MS), 0);
         }
@@ -87,7 +88,9 @@ impl CatchUpPace {
         cx: &mut Context<'_>,
     ) {
         match self.readers.get(&reader) {
-            Some(reader) if reader.next_pull > cx.now && self.delayed.len() < PACED_MAX => {
+            Some(reader)
+                if reader.next_pull > cx.steady_now() && self.delayed.len() < PACED_MAX =>
+            {
                 let turn = (reader.next_pull, token.0);
                 self.delayed.insert(turn, (session, read));
             }
@@ -100,7 +103,7 @@ impl CatchUpPace {
         self.readers = HashMap::new();
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<SteadyTime> {
         self.delayed.keys().next().map(|(due, _)| *due)
     }
 }
@@ -108,7 +111,7 @@ impl CatchUpPace {
 impl RocketmqCoordinator {
     pub fn start_delayed_reads(&mut self, cx: &mut Context<'_>) {
         while let Some(first) = self.catch_up.delayed.first_entry()
-            && first.key().0 <= cx.now
+            && first.key().0 <= cx.steady_now()
         {
             let (session, read) = first.remove();
             if self.connections.is_open(session) {

@@ -6,9 +6,10 @@ mod remembered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::id::{BrokerGroup, Millis};
+use broker::id::BrokerGroup;
 use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
+use gateway::clock::SteadyTime;
 
 use crate::soft_state::UnsavedNames;
 
@@ -48,11 +49,11 @@ struct QueueLock {
     user: Arc<str>,
     /// How much of the user's share it takes.
     weight: usize,
-    renewed: Millis,
+    renewed: SteadyTime,
 }
 
 impl QueueLock {
-    fn is_free(&self, now: Millis) -> bool {
+    fn is_free(&self, now: SteadyTime) -> bool {
         now.since(self.renewed) > EXPIRY_MS
     }
 }
@@ -73,7 +74,7 @@ impl QueueLocks {
         topic: &str,
         queue: (BrokerGroup, i32),
         client: LockClient<'_>,
-        now: Millis,
+        now: SteadyTime,
     ) -> bool {
         let bytes = group.len() + topic.len() + client.id.len();
         if bytes > NAMES_BYTES_MAX {
@@ -141,13 +142,7 @@ impl QueueLocks {
         self.shares.release(user, self.shares.held_by(user));
     }
 
-    pub fn time_skipped(&mut self, ms: u64) {
-        for lock in self.held.values_mut() {
-            lock.renewed = lock.renewed.plus(ms);
-        }
-    }
-
-    pub fn expire(&mut self, now: Millis) {
+    pub fn expire(&mut self, now: SteadyTime) {
         self.held.retain(|key, lock| {
             let is_free = lock.is_free(now);
             if is_free {
@@ -176,16 +171,16 @@ mod tests {
     #[test]
     fn a_lock_has_one_owner_until_released_or_expired() {
         let (mut locks, ann) = (QueueLocks::default(), Arc::from("ann"));
-        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), Millis(0)));
-        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), Millis(10)));
-        assert!(!locks.lock("g", "t", (A, 0), of(&ann, "two"), Millis(60_010)));
-        assert!(locks.lock("h", "t", (A, 0), of(&ann, "two"), Millis(20)));
+        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), SteadyTime(0)));
+        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), SteadyTime(10)));
+        assert!(!locks.lock("g", "t", (A, 0), of(&ann, "two"), SteadyTime(60_010)));
+        assert!(locks.lock("h", "t", (A, 0), of(&ann, "two"), SteadyTime(20)));
         locks.unlock("g", "t", (A, 0), "two");
-        assert!(!locks.lock("g", "t", (A, 0), of(&ann, "two"), Millis(30)));
+        assert!(!locks.lock("g", "t", (A, 0), of(&ann, "two"), SteadyTime(30)));
         locks.unlock("g", "t", (A, 0), "one");
-        assert!(locks.lock("g", "t", (A, 0), of(&ann, "two"), Millis(30)));
-        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), Millis(60_031)));
-        locks.expire(Millis(200_000));
+        assert!(locks.lock("g", "t", (A, 0), of(&ann, "two"), SteadyTime(30)));
+        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), SteadyTime(60_031)));
+        locks.expire(SteadyTime(200_000));
         assert!(locks.is_empty());
     }
 
@@ -193,21 +188,27 @@ mod tests {
     fn locks_have_an_end_and_room_comes_with_the_sweep() {
         let (mut locks, ann) = (QueueLocks::default(), Arc::from("ann"));
         let max = LOCKS_MAX as i32;
-        assert!((0..max).all(|queue| locks.lock("g", "t", (A, queue), of(&ann, "one"), Millis(0))));
-        assert!(!locks.lock("g", "t", (A, max), of(&ann, "two"), Millis(0)));
+        assert!((0..max).all(|queue| locks.lock(
+            "g",
+            "t",
+            (A, queue),
+            of(&ann, "one"),
+            SteadyTime(0)
+        )));
+        assert!(!locks.lock("g", "t", (A, max), of(&ann, "two"), SteadyTime(0)));
         assert!(
-            locks.lock("g", "t", (A, 7), of(&ann, "one"), Millis(0)),
+            locks.lock("g", "t", (A, 7), of(&ann, "one"), SteadyTime(0)),
             "it has it already"
         );
         let bob = Arc::from("bob");
         assert!(
-            locks.lock("h", "t", (A, 0), of(&bob, "three"), Millis(0)),
+            locks.lock("h", "t", (A, 0), of(&bob, "three"), SteadyTime(0)),
             "another user has a share"
         );
         let long = "x".repeat(NAMES_BYTES_MAX);
-        assert!(!locks.lock("h", "t", (A, 1), of(&bob, &long), Millis(0)));
-        assert!(!locks.lock("g", "t", (A, max), of(&ann, "two"), Millis(90_000)));
-        locks.expire(Millis(90_000));
-        assert!(locks.lock("g", "t", (A, max), of(&ann, "two"), Millis(90_000)));
+        assert!(!locks.lock("h", "t", (A, 1), of(&bob, &long), SteadyTime(0)));
+        assert!(!locks.lock("g", "t", (A, max), of(&ann, "two"), SteadyTime(90_000)));
+        locks.expire(SteadyTime(90_000));
+        assert!(locks.lock("g", "t", (A, max), of(&ann, "two"), SteadyTime(90_000)));
     }
 }

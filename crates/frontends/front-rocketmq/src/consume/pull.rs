@@ -206,7 +206,7 @@ impl RocketmqConsumer {
         let (reader, count) = ((pull.group, pull.partition), messages.len() as u64);
         let lag = bounds.next.0.saturating_sub(next.0);
         let pace = &mut scope.shared.catch_up;
-        pace.pulled(reader, count, lag, scope.cx.now);
+        pace.pulled(reader, count, lag, scope.cx.steady_now());
         let (host, own_host) = (caller.host, scope.shared.settings.own_host());
         let mut bytes = 0;
         responder.fields_and_body(Some(remark), &header, scope.cx, |out, records| {
@@ -318,7 +318,7 @@ fn start_pull(
     }
     let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
     let resets = &mut scope.shared.resets;
-    if let Some(moved) = resets.redirect(group.id, partition, offset, scope.cx.now) {
+    if let Some(moved) = resets.redirect(group.id, partition, offset, scope.cx.steady_now()) {
         let header = PullMessageResponse {
             next_begin_offset: moved.0 as i64,
             ..PullMessageResponse::default()

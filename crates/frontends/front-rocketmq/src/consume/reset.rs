@@ -16,6 +16,7 @@ use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::operated::MovedOffsets;
 use remoting::body::{ConsumeType, MessageQueue, ResetOffsetBody, ResetOffsetBodyForC, to_vec};
@@ -47,7 +48,7 @@ pub struct OffsetResets {
 struct MovedOffset {
     offset: Position,
     /// From this time, a pull from another offset is redirected to the new one.
-    redirect_at: Millis,
+    redirect_at: SteadyTime,
 }
 
 impl OffsetResets {
@@ -100,7 +101,7 @@ impl OffsetResets {
         group: ConsumerGroupId,
         queue: PartitionId,
         offset: Position,
-        now: Millis,
+        now: SteadyTime,
     ) -> Option<Position> {
         let (moved, _) = *self.queues.get(&(group, queue))?;
         if moved.offset != offset && now < moved.redirect_at {
@@ -334,7 +335,7 @@ fn move_offsets(
     let user = scope.shared.connections.user(caller.session);
     scope
         .shared
-        .expect_offsets(reset.group, &moved, &user, scope.cx.now)?;
+        .expect_offsets(reset.group, &moved, &user, scope.cx.steady_now())?;
     for command in cursors {
         scope.cx.commands.push(responder.session, command);
     }
@@ -377,7 +378,7 @@ impl RocketmqCoordinator {
         group: ConsumerGroupId,
         moved: &MovedOffsets,
         user: &Arc<str>,
-        now: Millis,
+        now: SteadyTime,
     ) -> Result<(), RocketmqError> {
         if !self
             .resets
@@ -468,7 +469,7 @@ mod tests {
         };
         let moved = MovedOffset {
             offset: Position(offset),
-            redirect_at: Millis(100),
+            redirect_at: SteadyTime(100),
         };
         let mut resets = OffsetResets::default();
         resets.insert((GROUP, queue), moved, &"ann".into());
@@ -487,17 +488,20 @@ mod tests {
     fn a_consumer_that_does_not_restart_is_redirected() {
         let (queue, mut resets) = moved(5);
         assert_eq!(
-            resets.redirect(GROUP, queue, Position(70), Millis(99)),
+            resets.redirect(GROUP, queue, Position(70), SteadyTime(99)),
             None
         );
-        let sent = resets.redirect(GROUP, queue, Position(70), Millis(100));
+        let sent = resets.redirect(GROUP, queue, Position(70), SteadyTime(100));
         assert_eq!(sent, Some(Position(5)));
         assert!(
             resets.queues.is_empty(),
             "only once: it may want to be elsewhere"
         );
         let (queue, mut resets) = moved(5);
-        assert_eq!(resets.redirect(GROUP, queue, Position(5), Millis(0)), None);
+        assert_eq!(
+            resets.redirect(GROUP, queue, Position(5), SteadyTime(0)),
+            None
+        );
         assert!(resets.queues.is_empty());
     }
 }

@@ -18,6 +18,7 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::group::GroupConfigs;
 use declarations::rocketmq::topic;
 use formats::partition::PartitionChooser;
+use gateway::clock::Clocks;
 use gateway::frontend::{Alarms, Context, DiskUsage};
 use gateway::serving::SlaveProgress;
 
@@ -185,9 +186,9 @@ impl RocketmqCoordinator {
 
     /// Removes what clients have not renewed.
     pub fn expire(&mut self, cx: &mut Context<'_>) {
-        self.expire_registry(cx.now);
-        self.clients.expire(cx.now);
-        self.locks.expire(cx.now);
+        self.expire_registry(cx.steady_now());
+        self.clients.expire(cx.steady_now());
+        self.locks.expire(cx.steady_now());
         self.readers
             .keep_open(|session| self.connections.is_open(session));
         self.traffic.expire(cx.now);
@@ -204,14 +205,14 @@ impl RocketmqCoordinator {
     }
 
     /// When delayed pulls, unanswered calls or undecided transactions are due.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self, clocks: Clocks) -> Option<Millis> {
         let deadlines = [
             self.catch_up.deadline(),
             self.calls.deadline(),
-            self.halves.deadline().filter(|_| !self.is_slave()),
             self.soft_state.deadline(),
         ];
-        deadlines.into_iter().flatten().min()
+        let transactions = self.halves.deadline().filter(|_| !self.is_slave());
+        clocks.earliest(deadlines.into_iter().flatten().min(), transactions)
     }
 
     pub fn add_log_line(&mut self, line: String) {

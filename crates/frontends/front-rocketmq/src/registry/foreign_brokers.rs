@@ -4,7 +4,8 @@ mod remembered;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 use remoting::body::{BrokerData, ClusterInfo, DataVersion, QueueData, TopicRouteData};
 
 use crate::broker_groups::MASTER;
@@ -44,7 +45,7 @@ pub struct ForeignMember {
     /// Empty if it has registered only with an earlier lead.
     sessions: Vec<SessionId>,
     timeout_ms: u64,
-    renewed: Millis,
+    renewed: SteadyTime,
 }
 
 /// What a broker has of a topic.
@@ -78,7 +79,7 @@ impl ForeignBrokers {
         &mut self,
         new: BrokerRegistration,
         session: SessionId,
-        now: Millis,
+        now: SteadyTime,
     ) -> Result<Option<String>, String> {
         self.check(&new)?;
         self.sessions.insert(session);
@@ -204,7 +205,7 @@ impl ForeignBrokers {
     }
 
     /// Extends a registration. Returns the version of its topics; `None` if the broker is not registered.
-    pub fn renew(&mut self, name: &str, address: &str, now: Millis) -> Option<&DataVersion> {
+    pub fn renew(&mut self, name: &str, address: &str, now: SteadyTime) -> Option<&DataVersion> {
         let mut members = self.groups.get_mut(name)?.members.values_mut();
         let member = members.find(|it| it.address == address && !it.sessions.is_empty())?;
         member.renewed = now;
@@ -228,15 +229,8 @@ impl ForeignBrokers {
     }
 
     /// Drops the silent brokers, and returns them for the log.
-    pub fn expire(&mut self, now: Millis) -> Vec<String> {
+    pub fn expire(&mut self, now: SteadyTime) -> Vec<String> {
         self.drop_members(|_, member| now.since(member.renewed) > member.timeout_ms)
-    }
-
-    pub fn time_skipped(&mut self, ms: u64) {
-        let groups = self.groups.values_mut();
-        for member in groups.flat_map(|group| group.members.values_mut()) {
-            member.renewed = member.renewed.plus(ms);
-        }
     }
 
     /// The topics stay while a slave does: consumers can read from it.

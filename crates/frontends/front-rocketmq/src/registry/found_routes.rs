@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use broker::id::Millis;
 use declarations::rocketmq::topic;
+use gateway::clock::SteadyTime;
 use remoting::body::QueueData;
 
 use super::foreign_brokers::GROUPS_MAX;
@@ -38,19 +38,25 @@ pub struct FoundRoutes {
 struct FoundRoute {
     /// `None` until a name server has answered.
     queues: Option<Vec<QueueData>>,
-    asked: Millis,
+    asked: SteadyTime,
 }
 
 pub struct WaitingAssignment {
     pub responder: Responder,
     pub frame: Vec<u8>,
     topic: Box<str>,
-    until: Millis,
+    until: SteadyTime,
 }
 
 impl FoundRoutes {
     /// Asks for the route if that is due. Returns whether the request waits for it.
-    pub fn need(&mut self, topic: &str, responder: Responder, frame: &[u8], now: Millis) -> bool {
+    pub fn need(
+        &mut self,
+        topic: &str,
+        responder: Responder,
+        frame: &[u8],
+        now: SteadyTime,
+    ) -> bool {
         let is_new = !self.routes.contains_key(topic);
         if is_new && self.routes.len() >= ROUTES_MAX {
             return false;
@@ -90,7 +96,7 @@ impl FoundRoutes {
     }
 
     /// The requests that need not wait any longer.
-    pub fn take_ready(&mut self, now: Millis) -> Vec<WaitingAssignment> {
+    pub fn take_ready(&mut self, now: SteadyTime) -> Vec<WaitingAssignment> {
         let all = std::mem::take(&mut self.waiting).into_iter();
         let (ready, waiting) = all.partition(|it: &WaitingAssignment| {
             it.until <= now || self.queues_of(&it.topic).is_some()
@@ -99,11 +105,11 @@ impl FoundRoutes {
         ready
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<SteadyTime> {
         self.waiting.first().map(|oldest| oldest.until)
     }
 
-    pub fn expire(&mut self, now: Millis) {
+    pub fn expire(&mut self, now: SteadyTime) {
         let routes = &mut self.routes;
         routes.retain(|_, route| now.since(route.asked) < UNUSED_MS);
     }

@@ -2,14 +2,15 @@
 //! topics.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::DefaultHasher;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, TryRecvError};
 
-use broker::id::{BrokerGroup, Millis, NamespaceId};
+use broker::id::{BrokerGroup, NamespaceId};
 use broker::topology::Topology;
 use declarations::rocketmq::topic;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::serving::ServingNode;
 use remoting::Version;
@@ -33,9 +34,9 @@ const PAUSE_MS_MAX: u64 = 5_000;
 pub(super) struct TablesJob {
     listed: Option<ListedState>,
     /// With the time of its start.
-    running: Option<(Millis, Receiver<BrokerTables>)>,
+    running: Option<(SteadyTime, Receiver<BrokerTables>)>,
     /// No job begins before this time.
-    pause_end: Option<Millis>,
+    pause_end: Option<SteadyTime>,
 }
 
 /// A snapshot of topics, settings and nodes.
@@ -77,7 +78,7 @@ pub(super) struct GroupTopics {
 }
 
 impl TablesJob {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<SteadyTime> {
         self.pause_end
     }
 
@@ -87,7 +88,7 @@ impl TablesJob {
         shared: &RocketmqCoordinator,
         cx: &mut Context<'_>,
     ) -> Option<Arc<BrokerTables>> {
-        self.pause_end.take_if(|end| *end <= cx.now);
+        self.pause_end.take_if(|end| *end <= cx.steady_now());
         if self.running.is_none()
             && self.pause_end.is_none()
             && !self
@@ -96,8 +97,10 @@ impl TablesJob {
                 .is_some_and(|it| it.is_current(shared, cx))
         {
             let (listing, (sender, result)) = (TablesSnapshot::of(shared, cx), mpsc::channel());
-            (self.listed, self.running) =
-                (Some(ListedState::of(shared, cx)), Some((cx.now, result)));
+            (self.listed, self.running) = (
+                Some(ListedState::of(shared, cx)),
+                Some((cx.steady_now(), result)),
+            );
             // Sending fails only if the lead has ended.
             let job = move || drop(sender.send(listing.into_tables()));
             cx.connections.run_job(Box::new(job));
@@ -106,13 +109,13 @@ impl TablesJob {
         let (tables, pause_ms) = match result.try_recv() {
             Ok(tables) => (
                 Some(Arc::new(tables)),
-                (4 * cx.now.since(*start)).min(PAUSE_MS_MAX),
+                (4 * cx.steady_now().since(*start)).min(PAUSE_MS_MAX),
             ),
             Err(TryRecvError::Empty) => return None,
             Err(TryRecvError::Disconnected) => (None, PAUSE_MS_MAX),
         };
         self.listed.take_if(|_| tables.is_none());
-        (self.running, self.pause_end) = (None, Some(cx.now.plus(pause_ms)));
+        (self.running, self.pause_end) = (None, Some(cx.steady_now().plus(pause_ms)));
         tables
     }
 }

@@ -18,7 +18,7 @@ mod round;
 pub(crate) mod route;
 mod session;
 
-use broker::id::Millis;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::report::NameServerFault;
 
@@ -42,7 +42,7 @@ pub(super) struct BrokerRegistry {
     pub routes: FoundRoutes,
     pub faults: Vec<NameServerFault>,
     /// No refused registration is logged before this time.
-    next_refusal_line: Millis,
+    next_refusal_line: SteadyTime,
 }
 
 impl RocketmqSettings {
@@ -54,7 +54,7 @@ impl RocketmqSettings {
 
 impl RocketmqCoordinator {
     /// Drops the brokers and routes that nobody has renewed.
-    pub fn expire_registry(&mut self, now: Millis) {
+    pub fn expire_registry(&mut self, now: SteadyTime) {
         self.registry.routes.expire(now);
         let expired = self.registry.brokers.expire(now);
         self.log_dropped(expired, "its registration has expired");
@@ -81,7 +81,7 @@ impl RocketmqFrontend {
 
     /// Answers the requests 400 whose route has arrived, or is overdue.
     pub(super) fn continue_assignments(&mut self, cx: &mut Context<'_>) {
-        for waiting in self.shared.registry.routes.take_ready(cx.now) {
+        for waiting in self.shared.registry.routes.take_ready(cx.steady_now()) {
             self.with(waiting.responder.session, cx, |connection, scope| {
                 connection.handle_again(waiting.responder, &waiting.frame, Vec::new(), scope);
             });

@@ -7,7 +7,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 use gateway::dial::{Backoff, DialFailure, DialFailureKind, Dialler, Endpoint};
 use gateway::frontend::{CloseMode, Context, Peer, Protocol};
 use gateway::report::{NameServerFault, NameServerListing};
@@ -28,7 +29,7 @@ pub struct Registrar {
     name_servers: Vec<DialledNameServer>,
     tables: TablesJob,
     /// Set when the server stops.
-    stop_by: Option<Millis>,
+    stop_by: Option<SteadyTime>,
 }
 
 struct DialledNameServer {
@@ -37,7 +38,7 @@ struct DialledNameServer {
     endpoint: Endpoint,
     /// The connection that is open or being dialled.
     dialled: Option<SessionId>,
-    dial_due: Millis,
+    dial_due: SteadyTime,
     backoff: Backoff,
     /// The address of the last connection, for the time in which the name cannot be resolved.
     reached_at: Option<IpAddr>,
@@ -119,18 +120,12 @@ impl Registrar {
     }
 
     /// Unregisters the broker, and closes each connection when its name server has confirmed that.
-    pub fn stop(&mut self, now: Millis) {
+    pub fn stop(&mut self, now: SteadyTime) {
         self.stop_by.get_or_insert(now.plus(STOP_WAIT_MS));
     }
 
-    pub fn time_skipped(&mut self, ms: u64) {
-        for it in &mut self.name_servers {
-            it.session.time_skipped(ms);
-        }
-    }
-
     /// When [`Registrar::advance`] has something to do.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<SteadyTime> {
         let of_each = self.name_servers.iter().flat_map(|it| match it.dialled {
             Some(_) => [it.session.deadline(), self.stop_by],
             None => [self.stop_by.is_none().then_some(it.dial_due), None],
@@ -156,9 +151,9 @@ impl Registrar {
             }
             is_changed |= it.log_health(shared, cx);
             match self.stop_by {
-                Some(end) if end <= cx.now || it.session.has_left() => it.close(cx),
-                None if it.dialled.is_none() && it.dial_due <= cx.now => {
-                    it.dial_due = it.backoff.failed(cx.now, 0);
+                Some(end) if end <= cx.steady_now() || it.session.has_left() => it.close(cx),
+                None if it.dialled.is_none() && it.dial_due <= cx.steady_now() => {
+                    it.dial_due = it.backoff.failed(cx.steady_now(), 0);
                     it.dial(&it.endpoint.clone(), cx);
                 }
                 Some(_) | None => {}
@@ -204,7 +199,7 @@ impl DialledNameServer {
                 ..Endpoint::new(Protocol::Rocketmq, host, port.parse().unwrap_or(0))
             },
             dialled: None,
-            dial_due: Millis(0),
+            dial_due: SteadyTime(0),
             backoff: Backoff::up_to(RETRY_MS_MAX / 8, RETRY_MS_MAX),
             reached_at: None,
             session: NameServerSession::default(),

@@ -165,10 +165,10 @@ fn report_refusal(
     scope: &mut RocketmqScope<'_, '_>,
 ) {
     let next_line = &mut scope.shared.registry.next_refusal_line;
-    if scope.cx.now < *next_line {
+    if scope.cx.steady_now() < *next_line {
         return;
     }
-    *next_line = scope.cx.now.plus(REFUSAL_LINE_MS);
+    *next_line = scope.cx.steady_now().plus(REFUSAL_LINE_MS);
     let name = command.ext.get("brokerName").unwrap_or_default();
     let name: String = name.chars().take(NAME_BYTES_MAX).collect();
     let reason = error.remark.to_string();
@@ -191,7 +191,7 @@ fn serve_broker(
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
-    let (brokers, now) = (&mut scope.shared.registry.brokers, scope.cx.now);
+    let (brokers, now) = (&mut scope.shared.registry.brokers, scope.cx.steady_now());
     match code {
         RequestCode::RegisterBroker => {
             let result = register_broker(caller, responder, command, scope);
@@ -250,7 +250,7 @@ fn register_broker(
             new.ha_address
         )
     });
-    let replaced = brokers.register(new, caller.session, scope.cx.now);
+    let replaced = brokers.register(new, caller.session, scope.cx.steady_now());
     let replaced = replaced.map_err(failure)?;
     if let Some(line) = line {
         // Guides look for Apache's words.
@@ -362,7 +362,7 @@ fn awaits_route(
     let routes = &mut scope.shared.registry.routes;
     may_ask
         && check_topic(&body.topic).is_ok()
-        && routes.need(&body.topic, responder, frame, scope.cx.now)
+        && routes.need(&body.topic, responder, frame, scope.cx.steady_now())
 }
 
 fn read_registration(

@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::report::NameServerListing;
 use remoting::body::{TopicRouteData, from_slice, register_checksum};
@@ -63,10 +64,10 @@ struct NameServerLink {
     calls: OutgoingCalls<NameServerCall>,
     round: Option<RegistrationRound>,
     /// Set while a request of the round waits for its answer.
-    answer_due: Option<Millis>,
+    answer_due: Option<SteadyTime>,
     lookups: usize,
-    round_due: Option<Millis>,
-    renewal_due: Millis,
+    round_due: Option<SteadyTime>,
+    renewal_due: SteadyTime,
 }
 
 enum NameServerCall {
@@ -90,7 +91,7 @@ impl NameServerSession {
 
     fn hurry(&mut self) {
         if let Some(link) = &mut self.link {
-            link.round_due = Some(Millis(0));
+            link.round_due = Some(SteadyTime(0));
         }
     }
 
@@ -102,8 +103,8 @@ impl NameServerSession {
             round: None,
             answer_due: None,
             lookups: 0,
-            round_due: Some(Millis(0)),
-            renewal_due: Millis(0),
+            round_due: Some(SteadyTime(0)),
+            renewal_due: SteadyTime(0),
         });
     }
 
@@ -129,14 +130,8 @@ impl NameServerSession {
         !self.is_connected() || (is_idle && matches!(self.health, Withdrawn | Unregistered))
     }
 
-    pub fn time_skipped(&mut self, ms: u64) {
-        if let Some(link) = &mut self.link {
-            link.answer_due = link.answer_due.map(|due| due.plus(ms));
-        }
-    }
-
     /// When [`NameServerSession::advance`] has something to do.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<SteadyTime> {
         let link = self.link.as_ref().filter(|_| self.tables.is_some())?;
         link.answer_due.or(link.round_due)
     }
@@ -151,7 +146,8 @@ impl NameServerSession {
 
     /// Sends the next request if one is due.
     pub fn advance(&mut self, cx: &mut Context<'_>) -> Result<(), String> {
-        let (Some(link), Some(tables), now) = (&mut self.link, &self.tables, cx.now) else {
+        let (Some(link), Some(tables), now) = (&mut self.link, &self.tables, cx.steady_now())
+        else {
             return Ok(());
         };
         if let Some(due) = link.answer_due {
@@ -311,7 +307,7 @@ impl NameServerLink {
         cx: &mut Context<'_>,
     ) -> Result<(), String> {
         let out = cx.connections.out(self.session);
-        let sent = self.calls.call(request, call, cx.now.0, out);
+        let sent = self.calls.call(request, call, cx.steady_now().0, out);
         sent.map_err(|failure| failure.to_string())
     }
 }

@@ -15,8 +15,9 @@ mod writer;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use broker::id::{Millis, SessionId};
+use broker::id::SessionId;
 use broker::node::MACHINE_VERSION_FOURTH;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 
 use crate::connection::Responder;
@@ -71,7 +72,7 @@ pub trait SoftTable {
     fn record(&self, name: &str) -> Option<SoftRecord>;
 
     /// `None` if the record is unreadable, and so must be deleted.
-    fn remember(&mut self, name: &str, record: SoftRecord, now: Millis) -> Option<()>;
+    fn remember(&mut self, name: &str, record: SoftRecord, now: SteadyTime) -> Option<()>;
 }
 
 pub struct SoftState {
@@ -114,7 +115,7 @@ impl SoftState {
         self.locks.waiting()
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<SteadyTime> {
         let others = [&self.groups, &self.brokers].into_iter();
         let writers = others.filter(|_| !self.is_frozen).chain([&self.locks]);
         writers.filter_map(|writer| writer.pause_end).min()

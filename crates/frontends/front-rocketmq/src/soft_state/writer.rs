@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::command_batch::Command;
-use broker::id::{Millis, SessionId, Token};
+use broker::id::{SessionId, Token};
 use broker::topology::TopologyChange;
 use broker::user_shares::UserShares;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::guard::Exception;
 use gateway::resume::SOFT_STATE_PREFIX;
@@ -41,8 +42,8 @@ pub struct RecordWriter {
     waiting: BTreeMap<Box<str>, Vec<WaitingAnswer>>,
     waiting_bytes: usize,
     /// When the records so far would be written at the limited rate.
-    paid_until: Millis,
-    pub pause_end: Option<Millis>,
+    paid_until: SteadyTime,
+    pub pause_end: Option<SteadyTime>,
 }
 
 fn weight(bytes: usize) -> usize {
@@ -59,7 +60,7 @@ impl RecordWriter {
             writing: None,
             waiting: BTreeMap::new(),
             waiting_bytes: 0,
-            paid_until: Millis(0),
+            paid_until: SteadyTime(0),
             pause_end: None,
         }
     }
@@ -71,7 +72,7 @@ impl RecordWriter {
             let (owner, text) = value.split_once(SEPARATOR).unwrap_or_default();
             let (owner, text) = (Arc::from(owner), text.to_owned());
             self.count(name, &owner, value.len());
-            if (table.remember(name, SoftRecord { owner, text }, cx.now)).is_none() {
+            if (table.remember(name, SoftRecord { owner, text }, cx.steady_now())).is_none() {
                 table.unsaved().add(name);
             }
         }
@@ -87,7 +88,7 @@ impl RecordWriter {
     #[inline]
     pub fn save(&mut self, table: &mut impl SoftTable, cx: &mut Context<'_>) {
         while !table.unsaved().names.is_empty() && self.writing.is_none() && may_save(cx) {
-            if self.paid_until > cx.now.plus(BURST_MS) {
+            if self.paid_until > cx.steady_now().plus(BURST_MS) {
                 return self.pause(cx);
             }
             self.pause_end = None;
@@ -101,7 +102,7 @@ impl RecordWriter {
     /// Clients give up a lock after one second, so no answer waits for the end of a pause.
     #[cold]
     fn pause(&mut self, cx: &mut Context<'_>) {
-        self.pause_end = Some(Millis(self.paid_until.0 - BURST_MS));
+        self.pause_end = Some(SteadyTime(self.paid_until.0 - BURST_MS));
         for answers in std::mem::take(&mut self.waiting).into_values() {
             self.answer(answers, cx);
         }
@@ -111,7 +112,8 @@ impl RecordWriter {
     #[cold]
     fn write(&mut self, name: Box<str>, record: Option<SoftRecord>, cx: &mut Context<'_>) {
         let bytes = record.as_ref().map_or(0, |record| record.text.len());
-        self.paid_until = (self.paid_until.max(cx.now)).plus(1 + (bytes / BYTES_PER_MS) as u64);
+        self.paid_until =
+            (self.paid_until.max(cx.steady_now())).plus(1 + (bytes / BYTES_PER_MS) as u64);
         if let Some((owner, weight)) = self.stored.remove(&name) {
             self.shares.release(&owner, weight);
         }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::id::{BrokerGroup, Millis};
+use broker::id::BrokerGroup;
+use gateway::clock::SteadyTime;
 
 use super::{EXPIRY_MS, LockClient, QueueLocks, key};
 use crate::soft_state::{SoftRecord, SoftTable, UnsavedNames};
@@ -39,8 +40,8 @@ impl SoftTable for QueueLocks {
         })
     }
 
-    fn remember(&mut self, group: &str, record: SoftRecord, now: Millis) -> Option<()> {
-        let renewed = Millis(now.0.saturating_sub(EXPIRY_MS - REMEMBERED_MS));
+    fn remember(&mut self, group: &str, record: SoftRecord, now: SteadyTime) -> Option<()> {
+        let renewed = SteadyTime(now.0.saturating_sub(EXPIRY_MS - REMEMBERED_MS));
         for (id, user, topic, queues) in serde_json::from_str::<StoredLocks>(&record.text).ok()? {
             let (id, user) = (id.as_str(), &Arc::from(user));
             for (broker, queue) in queues {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use broker::id::Millis;
+use gateway::clock::SteadyTime;
 use remoting::body::DataVersion;
 
 use super::{ForeignBrokers, ForeignGroup, ForeignMember, ForeignQueues};
@@ -52,7 +52,7 @@ impl SoftTable for ForeignBrokers {
         })
     }
 
-    fn remember(&mut self, name: &str, record: SoftRecord, now: Millis) -> Option<()> {
+    fn remember(&mut self, name: &str, record: SoftRecord, now: SteadyTime) -> Option<()> {
         let stored: StoredBroker = serde_json::from_str(&record.text).ok()?;
         let (cluster, enables_acting_master, members, topics) = stored;
         let member = |(id, address, ha_address, version, timeout_ms): StoredMember| {
