@@ -10,7 +10,7 @@ use gateway::bridges::{LinkStatus, PeerTest};
 use gateway::dial::Endpoint;
 use gateway::frontend::Context;
 
-use crate::end::{EndResult, LinkEnd, LinkFault, Source, Target};
+use crate::end::{EndResult, LinkFault, Source, Target};
 use crate::ends::{
     Amqp10Remote, Amqp10Target, IdleEnd, OpenwireTarget, RemotePeer, RocketmqTarget,
 };

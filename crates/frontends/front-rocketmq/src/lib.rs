@@ -32,6 +32,7 @@ mod clients;
 mod connection;
 mod consume;
 mod coordinator;
+mod lost_access;
 mod operated;
 mod produce;
 mod registry;
@@ -46,21 +47,18 @@ mod transaction;
 use std::collections::BTreeSet;
 
 use crate::coordinator::tables::TABLES;
-use broker::command_batch::Command;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId, Token};
-use broker::map::IdMap;
 use broker::refusal::{Refusal, ResourceKind};
-use broker::shared_table::SharedTable;
-use broker::shared_table::TableReport;
-use broker::topology::Topology;
 use broker::topology::TopologyFact;
 use gateway::clock::{Clocks, SteadyTime};
 use gateway::dial::DialFailure;
-use gateway::frontend::{Alarms, Context, DiskUsage, Frontend, FrontendHooks, Peer, Protocol};
+use gateway::frontend::{Context, DiskUsage, FrontendHooks, Peer, Protocol};
 use gateway::guard::SessionCommand;
+use gateway::operated::FrontendTable;
 use gateway::resume::Interruption;
 use gateway::serving::{ServingNodes, SlaveProgress};
+use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
 
 use connection::{RocketmqConnection, RocketmqScope};
 use coordinator::RocketmqCoordinator;
@@ -72,7 +70,7 @@ use transaction::TRANSACTION_SESSION;
 pub use resume::RemotingTracker;
 pub use settings::{RocketmqSettings, TransactionSettings};
 
-/// Interval between checks for silent clients.
+/// Interval between checks for memberships, locks and registrations that were not renewed.
 const SWEEP_MS: u64 = 10_000;
 
 /// An internal session; its number is never used for a connection.
@@ -83,7 +81,7 @@ const fn own_session(number: u64) -> SessionId {
 /// The front end for all RocketMQ ports.
 pub struct RocketmqFrontend {
     shared: RocketmqCoordinator,
-    connections: IdMap<SessionId, RocketmqConnection>,
+    shell: Shell<RocketmqConnection>,
     /// `None` without foreign name servers.
     registrar: Option<Registrar>,
     next_sweep: SteadyTime,
@@ -95,7 +93,7 @@ impl RocketmqFrontend {
         RocketmqFrontend {
             registrar: Registrar::new(&settings),
             shared: RocketmqCoordinator::new(settings),
-            connections: IdMap::default(),
+            shell: Shell::default(),
             next_sweep: SteadyTime(0),
             has_nodes: false,
         }
@@ -108,12 +106,10 @@ impl RocketmqFrontend {
         cx: &mut Context<'_>,
         work: impl FnOnce(&mut RocketmqConnection, &mut RocketmqScope<'_, '_>) -> T,
     ) -> Option<T> {
-        let connection = self.connections.get_mut(&session)?;
-        let mut scope = RocketmqScope {
-            cx,
-            shared: &mut self.shared,
-        };
-        Some(work(connection, &mut scope))
+        self.shell.with(session, cx, |connection, state, cx| {
+            let (shared, alarms) = (&mut self.shared, state.alarms);
+            work(connection, &mut RocketmqScope { cx, shared, alarms })
+        })
     }
 
     /// Continues the request that waits for this result.
@@ -213,19 +209,34 @@ impl FrontendHooks for RocketmqFrontend {
         match why {
             Interruption::NextLead => self.resume_with_next_lead(sessions, cx),
             Interruption::Closing => {
-                self.refuse_polls(sessions, cx);
+                // A consumer tries again 3 s after an error, but only 33 s after silence.
+                for (responder, kind) in self.take_polls(sessions) {
+                    resume::answer(responder, kind, why, cx);
+                }
                 Vec::new()
             }
         }
     }
 }
 
-impl Frontend for RocketmqFrontend {
-    fn take_log_lines(&mut self) -> Vec<String> {
-        self.shared.take_log_lines()
+impl Service for RocketmqFrontend {
+    /// A pull or a pop is a request, so it is checked even while it waits: see `consume::changes`.
+    const REVOCATION: Revocation = Revocation::KeepsConsumers;
+    const TABLES: &'static [FrontendTable<Self>] = TABLES;
+
+    fn shell(&self) -> &Shell<impl Connection> {
+        &self.shell
     }
 
-    fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
+    fn shell_mut(&mut self) -> &mut Shell<impl Connection> {
+        &mut self.shell
+    }
+
+    fn drain_log(&mut self, lines: &mut Vec<String>) {
+        lines.append(&mut self.shared.log_lines);
+    }
+
+    fn accept(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
         if self
             .registrar
             .as_mut()
@@ -243,37 +254,37 @@ impl Frontend for RocketmqFrontend {
         self.shared
             .connections
             .open(session, connection.caller.host);
-        self.connections.insert(session, connection);
+        self.shell.insert(session, connection);
     }
 
-    fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
-        let consumed = self.with(session, cx, |connection, scope| {
-            connection.receive(bytes, scope)
-        });
-        consumed.unwrap_or_else(|| match &mut self.registrar {
-            Some(it) => it.received(session, bytes, &mut self.shared.registry.routes, cx),
-            None => bytes.len(),
+    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
+        let consumed = self.with(session, cx, |it, scope| it.receive(bytes, scope));
+        consumed.or_else(|| {
+            let routes = &mut self.shared.registry.routes;
+            Some(
+                self.registrar
+                    .as_mut()?
+                    .received(session, bytes, routes, cx),
+            )
         })
     }
 
-    fn stopping(&mut self, cx: &mut Context<'_>) {
+    fn on_stop(&mut self, cx: &mut Context<'_>) {
         self.shared.soft_state.freeze();
         if let Some(registrar) = &mut self.registrar {
             registrar.stop(cx.steady_now());
         }
     }
 
-    fn event(&mut self, event: Event, cx: &mut Context<'_>) {
+    fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>) {
         match event {
-            Event::Done {
-                session, result, ..
-            } if session == SETUP_SESSION => {
+            Event::Done { result, .. } if session == SETUP_SESSION => {
                 self.change_answered(result, cx);
             }
-            Event::Done {
-                session, result, ..
-            } if session == acl::ACL_SESSION => self.shared.acl.answered(result.err(), cx),
-            Event::Done { session, .. } if soft_state::SESSIONS.contains(&session) => {
+            Event::Done { result, .. } if session == acl::ACL_SESSION => {
+                self.shared.acl.answered(result.err(), cx)
+            }
+            Event::Done { .. } if soft_state::SESSIONS.contains(&session) => {
                 self.shared.soft_state.written(session, cx);
             }
             Event::Done { token, result, .. } => self.command_done(token, result, cx),
@@ -343,63 +354,39 @@ impl Frontend for RocketmqFrontend {
         }
     }
 
-    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+    fn on_topology(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
         self.shared.update_tool_state(fact, cx);
         self.shared.consumer_changes.note(fact);
-        match fact {
-            TopologyFact::GroupSet { id, .. } | TopologyFact::GroupRemoved { id } => {
-                self.shared.configs.forget(*id);
+        if let TopologyFact::GroupSet { id, .. } | TopologyFact::GroupRemoved { id } = fact {
+            self.shared.configs.forget(*id);
+        }
+        self.end_access(fact, cx);
+    }
+
+    fn on_signal(&mut self, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>) {
+        let is_closed = matches!(signal, Signal::Closed);
+        self.with(session, cx, |it, scope| it.on_signal(signal, scope));
+        if is_closed {
+            if let Some(registrar) = &mut self.registrar {
+                registrar.closed(session, cx);
             }
-            TopologyFact::AddressSet { .. }
-            | TopologyFact::AddressRemoved { .. }
-            | TopologyFact::QueueSet { .. }
-            | TopologyFact::QueueRemoved { .. }
-            | TopologyFact::Bound { .. }
-            | TopologyFact::Unbound { .. }
-            | TopologyFact::UserSet(_)
-            | TopologyFact::UserRemoved { .. }
-            | TopologyFact::NamespaceSet { .. }
-            | TopologyFact::NamespaceClosed { .. }
-            | TopologyFact::NamespaceRemoved { .. }
-            | TopologyFact::PolicySet(_)
-            | TopologyFact::PolicyRemoved { .. }
-            | TopologyFact::PermissionSet(_)
-            | TopologyFact::PermissionRemoved { .. }
-            | TopologyFact::TopicPermissionSet(_)
-            | TopologyFact::TopicPermissionRemoved { .. }
-            | TopologyFact::SharedSettingsSet(_)
-            | TopologyFact::ComponentParameterSet { .. }
-            | TopologyFact::ComponentParameterRemoved { .. }
-            | TopologyFact::ParameterSet { .. }
-            | TopologyFact::ParameterRemoved { .. } => {}
+            cx.commands
+                .push(session, SessionCommand::End { token: None });
         }
     }
 
-    fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        if self.connections.remove(&session).is_some() {
-            self.shared.close(session, cx);
-        } else if let Some(registrar) = &mut self.registrar {
-            registrar.closed(session, cx);
-        }
-        cx.commands
-            .push(session, SessionCommand::End { token: None });
+    /// Each request has its own signature, so a connection belongs to every user who has made one.
+    fn sessions_of(&self, user: &str) -> Vec<SessionId> {
+        self.shared.connections.used_by(user)
     }
 
-    fn tick(&mut self, cx: &mut Context<'_>) {
+    fn on_tick(&mut self, cx: &mut Context<'_>) {
         self.shared.traffic.begin(cx.now);
         self.shared.load_tool_state(cx);
         self.shared.load_soft_state(cx);
         if self.next_sweep <= cx.steady_now() {
             self.next_sweep = cx.steady_now().plus(SWEEP_MS);
             self.shared.expire(cx);
-            let mut sessions: Vec<_> = self.connections.keys().copied().collect();
-            // The order of their effects is visible.
-            sessions.sort_unstable();
-            for session in sessions {
-                self.with(session, cx, |connection, scope| {
-                    connection.input.close_if_idle(session, scope.cx);
-                });
-            }
         }
         self.continue_assignments(cx);
         self.shared.start_delayed_reads(cx);
@@ -410,8 +397,8 @@ impl Frontend for RocketmqFrontend {
         self.shared.save_soft_state(cx);
     }
 
-    fn deadline(&self, clocks: Clocks) -> Option<Millis> {
-        let is_quiet = self.connections.is_empty() && self.shared.is_quiet();
+    fn next_tick(&self, clocks: Clocks) -> Option<Millis> {
+        let is_quiet = self.shell.iter().len() == 0 && self.shared.is_quiet();
         let sweep = (!is_quiet).then_some(self.next_sweep);
         let assignments = self.shared.registry.routes.deadline();
         let registrar = self.registrar.as_ref().and_then(Registrar::deadline);
@@ -419,27 +406,12 @@ impl Frontend for RocketmqFrontend {
         clocks.earliest(own.min(), self.shared.deadline(clocks))
     }
 
-    fn alarms_changed(&mut self, alarms: Alarms, _cx: &mut Context<'_>) {
-        self.shared.alarms = alarms;
-    }
-
-    fn finish(&mut self, cx: &mut Context<'_>) {
+    fn before_batch_end(&mut self, cx: &mut Context<'_>) {
         self.check_waiting_pops(cx);
         self.continue_surveys(cx);
         self.keep_registered(cx);
         self.shared.notify_changed_groups(cx);
         self.shared.save_soft_state(cx);
-    }
-
-    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
-        let tables = TABLES.iter();
-        tables
-            .map(|table| table.report((table.usage)(self, topology)))
-            .collect()
-    }
-
-    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
-        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
     }
 }
 

@@ -34,9 +34,7 @@ impl OperatedFrontend for RocketmqFrontend {
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
-        self.connections
-            .get(&session)
-            .map(RocketmqConnection::report)
+        self.shell.get(session).map(RocketmqConnection::report)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Who makes the current request of a connection, and at which broker group.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use broker::id::{BrokerGroup, MessageRef, PartitionId, SessionId};
 use declarations::resource::Resource;
@@ -25,8 +26,8 @@ pub(crate) struct RocketmqCaller {
     pub identity: ClientIdentity,
     /// Trust lets the peer register as a broker.
     pub is_trusted_broker: bool,
-    /// The connection is counted in the namespace of the front end.
-    has_entered: bool,
+    /// The user for whom the connection is counted in the namespace of the front end.
+    pub entered_as: Option<Arc<str>>,
 }
 
 impl RocketmqCaller {
@@ -48,7 +49,7 @@ impl RocketmqCaller {
             host: host.unwrap_or(peer.local),
             identity,
             is_trusted_broker: cx.access.admit_broker(&peer).is_ok(),
-            has_entered: false,
+            entered_as: None,
         }
     }
 
@@ -117,6 +118,7 @@ impl RocketmqCaller {
         command: &CommandRef<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
+        let last_signer = self.identity.current().signer;
         let was_known = self.identity.is_authenticated();
         self.identity
             .authenticate(command, scope.cx.access)
@@ -133,8 +135,13 @@ impl RocketmqCaller {
         if !was_known {
             scope.cx.connections.set_authenticated(self.session);
         }
+        if (self.entered_as.is_none() || self.identity.current().signer != last_signer)
+            && let Some(user) = self.identity.user()
+        {
+            scope.shared.connections.add_user(self.session, user.id());
+        }
         // A connection above the limit stays open: its requests succeed when another one is closed.
-        if !self.has_entered
+        if self.entered_as.is_none()
             && let Some(user) = self.identity.user()
         {
             scope
@@ -143,7 +150,7 @@ impl RocketmqCaller {
                 .map_err(entry_error)?;
             scope.shared.connections.set_user(self.session, user.id());
             scope.shared.pending.set_user(self.session, user.id());
-            self.has_entered = true;
+            self.entered_as = Some(Arc::clone(user.id()));
         }
         self.check_admission(scope)
     }

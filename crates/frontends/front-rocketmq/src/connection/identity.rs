@@ -16,7 +16,7 @@ const SIGNERS_MAX: usize = 1024;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RequestIdentity {
     /// The place of its user among the signers of the connection, counted from 1. 0 without a signature.
-    signer: u16,
+    pub(super) signer: u16,
     code: i16,
 }
 
@@ -66,6 +66,16 @@ impl ClientIdentity {
         self.rights.user()
     }
 
+    pub fn user_of(&self, request: RequestIdentity) -> Option<&User> {
+        let signer = usize::from(request.signer).checked_sub(1);
+        signer.map_or(self.anonymous.as_ref(), |at| self.signers.get(at))
+    }
+
+    /// All users that a request of this connection can have had.
+    pub fn users(&self) -> impl Iterator<Item = &User> {
+        self.signers.iter().chain(&self.anonymous)
+    }
+
     pub fn current(&self) -> RequestIdentity {
         self.current
     }
@@ -74,9 +84,7 @@ impl ClientIdentity {
     #[inline]
     pub fn continue_as(&mut self, request: RequestIdentity) {
         if request.signer != self.current.signer {
-            let signer = usize::from(request.signer).checked_sub(1);
-            let user = signer.map_or(self.anonymous.as_ref(), |at| self.signers.get(at));
-            self.rights.set_user(user.cloned());
+            self.rights.set_user(self.user_of(request).cloned());
         }
         self.rights.set_request(request.code.into());
         self.current = request;

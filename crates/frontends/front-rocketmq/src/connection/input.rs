@@ -3,6 +3,7 @@
 use broker::id::SessionId;
 use gateway::clock::SteadyTime;
 use gateway::frontend::{CloseMode, Context, UNAUTHENTICATED_UNSENT_BYTES_MAX};
+use gateway::shell::{Liveness, LivenessCheck};
 use remoting::CommandRef;
 use remoting::frame::{RemotingDecoder, RemotingLimits};
 
@@ -16,19 +17,20 @@ const IDLE_MS: u64 = 120_000;
 /// The limit of unsent bytes for a peer that a name server has admitted without a user.
 const STRANGER_UNSENT_BYTES_MAX: usize = 4 << 20;
 
-#[derive(Debug)]
 pub struct RocketmqInput {
     decoder: RemotingDecoder,
-    last_read: SteadyTime,
+    pub liveness: Liveness,
     /// Further input is discarded.
     is_closing: bool,
 }
 
 impl RocketmqInput {
     pub fn new(now: SteadyTime) -> RocketmqInput {
+        let mut liveness = Liveness::default();
+        liveness.start(now, 0, IDLE_MS);
         RocketmqInput {
             decoder: RemotingDecoder::default(),
-            last_read: now,
+            liveness,
             is_closing: false,
         }
     }
@@ -54,7 +56,7 @@ impl RocketmqInput {
         caller: &RocketmqCaller,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Option<(usize, CommandRef<'f>)> {
-        self.last_read = scope.cx.steady_now();
+        self.liveness.count_input(scope.cx);
         let (session, is_authenticated) = (caller.session, caller.identity.is_authenticated());
         let unsent = || scope.cx.connections.unsent(session);
         // The rest is offered again when the output is sent.
@@ -86,14 +88,15 @@ impl RocketmqInput {
 
     /// Closes the connection if the client has sent nothing for too long.
     pub fn close_if_idle(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        if cx.steady_now().since(self.last_read) > IDLE_MS && !self.is_closing {
+        if self.liveness.check(cx.steady_now(), IDLE_MS) == LivenessCheck::Silent {
             let reason = format!("nothing received for {} s", IDLE_MS / 1000);
             self.close(session, &reason, cx);
         }
     }
 
-    fn close(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+    pub fn close(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
         self.is_closing = true;
+        self.liveness.stop();
         cx.connections.set_end_reason(session, reason);
         cx.connections.close(session, CloseMode::AfterFlush);
     }

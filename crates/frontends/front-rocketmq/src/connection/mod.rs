@@ -18,12 +18,14 @@ use std::sync::Arc;
 
 use broker::command_batch::{Command, KeySearch};
 use broker::counters::ClientCounters;
-use broker::id::{MessageRef, SessionId, Token};
+use broker::id::{MessageRef, NamespaceId, SessionId, Token};
 use broker::topology::ConsumerGroup;
 use declarations::rocketmq::error::RocketmqError;
-use gateway::frontend::{Context, Peer};
+use gateway::clock::SteadyTime;
+use gateway::frontend::{Alarms, Context, Peer};
 use gateway::guard::{Exception, PermitSource, PermittedCommand, Rights};
-use gateway::report::{ConnectionReport, ConnectionState};
+use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport};
+use gateway::shell::{CloseReason, Connection, Signal};
 
 use crate::consume::RocketmqConsumer;
 use crate::coordinator::RocketmqCoordinator;
@@ -49,6 +51,8 @@ pub(crate) const LOOKUPS_MAX: usize = KeySearch::WAITING_MAX / 2;
 pub(crate) struct RocketmqScope<'a, 'c> {
     pub cx: &'a mut Context<'c>,
     pub shared: &'a mut RocketmqCoordinator,
+    /// While an alarm is raised, sends are refused.
+    pub alarms: Alarms,
 }
 
 impl<'c> RocketmqScope<'_, 'c> {
@@ -202,6 +206,24 @@ impl RocketmqConnection {
         }
     }
 
+    pub fn on_signal(&mut self, signal: Signal<'_>, scope: &mut RocketmqScope<'_, '_>) {
+        let session = self.caller.session;
+        match signal {
+            Signal::ShowedLife => self.input.liveness.count_input(scope.cx),
+            Signal::Timer => self.input.close_if_idle(session, scope.cx),
+            // The protocol has no farewell, and the server closes the socket.
+            Signal::Close(CloseReason::Stopping) => {}
+            Signal::Close(reason) => self.input.close(session, &reason.to_string(), scope.cx),
+            Signal::Closed => scope.shared.close(&self.caller, scope.cx),
+            // A connection never waits for a login, a backend or the end of an alarm.
+            Signal::LoginFinished(_)
+            | Signal::RightsDecided
+            | Signal::RightsChanged
+            | Signal::BatchEnd
+            | Signal::Unblocked => {}
+        }
+    }
+
     pub fn report(&self) -> ConnectionReport {
         let state = match self.input.is_closing() {
             true => ConnectionState::Closing,
@@ -219,5 +241,31 @@ impl RocketmqConnection {
             amqp: None,
             container: None,
         }
+    }
+}
+
+impl Connection for RocketmqConnection {
+    fn namespace(&self) -> Option<NamespaceId> {
+        None
+    }
+
+    fn user(&self) -> Option<&Arc<str>> {
+        self.caller.entered_as.as_ref()
+    }
+
+    fn timer(&self) -> Option<SteadyTime> {
+        self.input.liveness.timer
+    }
+
+    fn has_work(&self) -> bool {
+        false
+    }
+
+    fn is_blocked(&self) -> bool {
+        false
+    }
+
+    fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport> {
+        std::iter::empty()
     }
 }

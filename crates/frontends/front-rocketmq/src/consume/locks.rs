@@ -132,6 +132,9 @@ impl QueueLocks {
     }
 
     pub fn unlock_all(&mut self, user: &str) {
+        if self.shares.held_by(user) == 0 {
+            return;
+        }
         self.held.retain(|key, lock| {
             let is_own = *lock.user == *user;
             if is_own {

@@ -12,14 +12,14 @@ pub(crate) mod user_turns;
 use std::sync::Arc;
 
 use broker::command_batch::Destination;
-use broker::id::{MessageRef, Millis, PartitionId, Position, SessionId, Token};
+use broker::id::{MessageRef, Millis, PartitionId, Position, Token};
 use broker::topology::RouteCache;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::group::GroupConfigs;
 use declarations::rocketmq::topic;
 use formats::partition::PartitionChooser;
 use gateway::clock::Clocks;
-use gateway::frontend::{Alarms, Context, DiskUsage};
+use gateway::frontend::{Context, DiskUsage};
 use gateway::serving::SlaveProgress;
 
 use crate::acl::AclChanges;
@@ -29,6 +29,7 @@ use crate::admin::surveys::Surveys;
 use crate::broker_groups::BrokerGroups;
 use crate::clients::RocketmqClients;
 use crate::clients::calls::ClientCalls;
+use crate::connection::RocketmqCaller;
 use crate::consume::catch_up::CatchUpPace;
 use crate::consume::changes::ConsumerChanges;
 use crate::consume::locks::QueueLocks;
@@ -76,11 +77,9 @@ pub(crate) struct RocketmqCoordinator {
     pub soft_state: SoftState,
     pub routing: RocketmqRouting,
     pub buffers: MessageBuffers,
-    /// While an alarm is raised, sends are refused.
-    pub alarms: Alarms,
     pub disk: Option<DiskUsage>,
     pub traffic: GroupTraffic,
-    log_lines: Vec<String>,
+    pub log_lines: Vec<String>,
 }
 
 /// Routing state. Caches are keyed by the topology version, so nothing must be invalidated.
@@ -129,7 +128,6 @@ impl RocketmqCoordinator {
             soft_state: SoftState::default(),
             routing: RocketmqRouting::default(),
             buffers: MessageBuffers::default(),
-            alarms: Alarms::NONE,
             disk: None,
             log_lines: Vec::new(),
         }
@@ -171,8 +169,9 @@ impl RocketmqCoordinator {
     }
 
     /// Removes the state of a closed connection.
-    pub fn close(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.connections.close(session);
+    pub fn close(&mut self, caller: &RocketmqCaller, cx: &mut Context<'_>) {
+        let session = caller.session;
+        self.connections.close(session, caller.identity.users());
         let dropped = self.registry.brokers.close(session);
         self.log_dropped(dropped, "its connection is closed");
         self.clients.remove(session);
@@ -219,10 +218,6 @@ impl RocketmqCoordinator {
         if self.log_lines.len() < LOG_LINES_MAX && self.log_lines.last() != Some(&line) {
             self.log_lines.push(line);
         }
-    }
-
-    pub fn take_log_lines(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.log_lines)
     }
 
     /// Logs and returns the error that an AMQP exchange has the topic's name.

@@ -1,12 +1,14 @@
 //! The open connections as seen by other connections and by the broker's own work: each client's
 //! view of the broker's address, and requests to clients.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use broker::id::{MessageRef, SessionId};
 use broker::map::IdMap;
 use declarations::rocketmq::error::RocketmqError;
+use gateway::access::User;
 use gateway::frontend::Context;
 use remoting::header::Header;
 use remoting::message::OffsetMessageId;
@@ -17,6 +19,7 @@ use crate::settings::RocketmqSettings;
 #[derive(Debug)]
 pub struct OpenConnections {
     connections: IdMap<SessionId, OpenConnection>,
+    users: BTreeSet<(Arc<str>, SessionId)>,
     /// The release that requests of this broker report.
     own_version: Version,
     /// The broker's address for a closed connection.
@@ -37,6 +40,7 @@ impl OpenConnections {
     pub fn new(settings: &RocketmqSettings) -> OpenConnections {
         OpenConnections {
             connections: IdMap::default(),
+            users: BTreeSet::new(),
             own_version: settings.version,
             own_host: settings.own_host(),
         }
@@ -63,23 +67,26 @@ impl OpenConnections {
         connection.map_or_else(Arc::default, |connection| Arc::clone(&connection.user))
     }
 
-    /// The sessions that count for a user, sorted.
-    pub fn of_user(&self, user: &str) -> Vec<SessionId> {
-        let own = self
-            .connections
-            .iter()
-            .filter(|(_, one)| *one.user == *user);
-        let mut sessions = Vec::from_iter(own.map(|(session, _)| *session));
-        sessions.sort_unstable();
-        sessions
+    /// Notes that a user has made a request on a connection.
+    pub fn add_user(&mut self, session: SessionId, user: &Arc<str>) {
+        self.users.insert((Arc::clone(user), session));
+    }
+
+    /// The connections on which a user has made a request, sorted.
+    pub fn used_by(&self, user: &str) -> Vec<SessionId> {
+        let all = (Arc::from(user), SessionId(0))..=(Arc::from(user), SessionId(u64::MAX));
+        self.users.range(all).map(|(_, session)| *session).collect()
     }
 
     pub fn is_open(&self, session: SessionId) -> bool {
         self.connections.contains_key(&session)
     }
 
-    pub fn close(&mut self, session: SessionId) {
+    pub fn close<'u>(&mut self, session: SessionId, users: impl Iterator<Item = &'u User>) {
         self.connections.remove(&session);
+        for user in users {
+            self.users.remove(&(Arc::clone(user.id()), session));
+        }
     }
 
     /// The broker's address as the client of this session sees it.

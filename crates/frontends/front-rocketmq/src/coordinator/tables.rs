@@ -3,7 +3,8 @@
 use broker::command_batch::Command;
 use broker::shared_table::{SharedTable, TableRelease};
 use gateway::frontend::Context;
-use gateway::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
+use gateway::operated::FrontendTable;
+use gateway::shell::{CloseReason, Service};
 
 use crate::RocketmqFrontend;
 use crate::connection::LOOKUPS_MAX;
@@ -17,9 +18,8 @@ type RocketmqFreeing = fn(&mut RocketmqFrontend, &str, &mut Context<'_>) -> Vec<
 const CLOSE_CONNECTIONS: TableRelease<RocketmqFreeing> = TableRelease::Free {
     effect: "closes the user's RocketMQ connections; their waiting requests get no answer",
     free: |frontend, user, cx| {
-        for session in frontend.shared.connections.of_user(user) {
-            frontend.disconnect(session, TABLE_FREED, cx);
-        }
+        let sessions = frontend.shell.of_user(user, |_| true);
+        frontend.close_all(&sessions, CloseReason::TableFreed, cx);
         Vec::new()
     },
 };

@@ -157,7 +157,7 @@ impl RocketmqProducer {
         let added = broker_properties(&settings, &draft.system_properties, &unique);
         let mut native = std::mem::take(&mut scope.shared.buffers.record);
         let encoded = storing::encode(caller, draft, added.as_slice(), scope.cx.now, &mut native);
-        if encoded.is_ok() && !scope.shared.alarms.any() {
+        if encoded.is_ok() && !scope.alarms.any() {
             self.store(
                 &draft.store_target(DeliveryTime::Now),
                 Some(token),

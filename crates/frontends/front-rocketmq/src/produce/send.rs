@@ -70,7 +70,7 @@ impl RocketmqProducer {
         }
         // A retry finishes the consumption of a message, so it is allowed during an alarm.
         if !header.topic.starts_with(topic::RETRY_PREFIX)
-            && let Some(refused) = alarm_error(scope.shared.alarms)
+            && let Some(refused) = alarm_error(scope.alarms)
         {
             return Err(refused.into());
         }

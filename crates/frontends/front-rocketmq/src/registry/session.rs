@@ -306,8 +306,8 @@ impl NameServerLink {
         call: NameServerCall,
         cx: &mut Context<'_>,
     ) -> Result<(), String> {
-        let out = cx.connections.out(self.session);
-        let sent = self.calls.call(request, call, cx.steady_now().0, out);
+        let (now, out) = (cx.steady_now(), cx.connections.out(self.session));
+        let sent = self.calls.call(request, call, now.0, out);
         sent.map_err(|failure| failure.to_string())
     }
 }

@@ -68,7 +68,7 @@ impl HeartbeatReplay {
 
 /// What an interrupted request has asked for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum InterruptedKind {
+pub enum InterruptedKind {
     Pull { offset: i64 },
     Pop,
     Notification,
@@ -132,7 +132,12 @@ fn kind_of(continuation: &RocketmqContinuation) -> InterruptedKind {
     }
 }
 
-fn answer(responder: Responder, kind: InterruptedKind, why: Interruption, cx: &mut Context<'_>) {
+pub fn answer(
+    responder: Responder,
+    kind: InterruptedKind,
+    why: Interruption,
+    cx: &mut Context<'_>,
+) {
     let request = InterruptedRequest {
         kind,
         opaque: responder.opaque,
@@ -145,19 +150,22 @@ fn answer(responder: Responder, kind: InterruptedKind, why: Interruption, cx: &m
 }
 
 impl RocketmqFrontend {
-    /// At a stop. A consumer tries again 3 s after an error, but only 33 s after silence.
-    pub(super) fn refuse_polls(&mut self, sessions: &BTreeSet<SessionId>, cx: &mut Context<'_>) {
-        let pending = self.shared.pending.iter();
-        let polls = pending.filter(|(_, it)| {
+    /// Removes the waiting pulls, pops and notifications of these connections. The caller must answer them.
+    pub(super) fn take_polls(
+        &mut self,
+        sessions: &BTreeSet<SessionId>,
+    ) -> Vec<(Responder, InterruptedKind)> {
+        if sessions.is_empty() {
+            return Vec::new();
+        }
+        let pending = &mut self.shared.pending;
+        let polls = pending.iter().filter(|(_, it)| {
             sessions.contains(&it.responder.session)
                 && kind_of(&it.continuation) != InterruptedKind::Other
         });
-        for token in Vec::from_iter(polls.map(|(token, _)| token)) {
-            if let Some(poll) = self.shared.pending.take(token) {
-                let kind = kind_of(&poll.continuation);
-                answer(poll.responder, kind, Interruption::Closing, cx);
-            }
-        }
+        let tokens = Vec::from_iter(polls.map(|(token, _)| token));
+        let polls = tokens.into_iter().filter_map(|token| pending.take(token));
+        Vec::from_iter(polls.map(|it| (it.responder, kind_of(&it.continuation))))
     }
 
     /// At the end of the lead. Returns the connections that go on, with their replays.
@@ -178,7 +186,7 @@ impl RocketmqFrontend {
         }
         let mut resumed = Vec::new();
         for session in sessions {
-            let Some(connection) = self.connections.get_mut(session) else {
+            let Some(connection) = self.shell.get_mut(*session) else {
                 continue;
             };
             let requests = open.remove(session).unwrap_or_default();

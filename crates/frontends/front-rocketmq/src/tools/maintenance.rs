@@ -138,7 +138,7 @@ pub fn resume_found(
         .properties()
         .values([name::REAL_TOPIC, name::REAL_QUEUE_ID]);
     let permit = caller.rights().permit_topic_send(target, scope.cx)?;
-    if let Some(refused) = alarm_error(scope.shared.alarms) {
+    if let Some(refused) = alarm_error(scope.alarms) {
         return Err(refused.into());
     }
     let TopicLookup::Topic(address, _) = topic::find(names, target) else {

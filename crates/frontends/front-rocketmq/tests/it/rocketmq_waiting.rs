@@ -126,6 +126,21 @@ impl WaitingTest {
         self.consumer.take(&mut self.world)
     }
 
+    /// Whether the consumer gets the lock of the first queue for this client id.
+    fn locks(&mut self, client: &str) -> bool {
+        let queue = r#"{"brokerName":"broker-a","queueId":0,"topic":"T"}"#;
+        let body = format!(r#"{{"clientId":"{client}","consumerGroup":"CG","mqSet":[{queue}]}}"#);
+        let answer =
+            self.consumer
+                .request(&mut self.world, Code::LockBatchMq, &[], body.as_bytes());
+        assert_eq!(answer.code, 0, "{}", answer.remark);
+        answer.text().contains("queueId")
+    }
+
+    fn is_closed(&self) -> bool {
+        self.world.closing(self.consumer.session).is_some()
+    }
+
     fn codes(&mut self) -> Vec<i32> {
         self.answers().iter().map(|answer| answer.code).collect()
     }
@@ -133,9 +148,8 @@ impl WaitingTest {
 
 #[test]
 fn a_request_that_waits_gets_no_message_that_a_new_one_would_not_get() {
-    let changes: [fn(&mut WaitingTest); 7] = [
+    let changes: [fn(&mut WaitingTest); 6] = [
         |test| test.permit("^CG$"),
-        |test| test.set_user(true),
         |test| {
             test.world.change(TopologyChange::DeletePermission {
                 user: "guest".into(),
@@ -214,4 +228,87 @@ fn an_ordered_pop_continues_when_retention_removes_the_message_that_blocks_it() 
     assert_eq!(popped.bodies(), ["1"]);
     let acknowledged = late.request(&mut test.world, Code::AckMessage, &pop_fields(&[]), &[]);
     assert_eq!(acknowledged.code, 208);
+}
+
+#[test]
+fn a_locked_out_user_loses_its_polls_locks_memberships_and_connection() {
+    let changes: [fn(&mut WaitingTest); 2] = [
+        |test| test.set_user(true),
+        |test| {
+            let name = "guest".into();
+            test.world.change(TopologyChange::DeleteUser { name });
+        },
+    ];
+    for change in changes {
+        let mut test = WaitingTest::new();
+        test.consumer
+            .heartbeat(&mut test.world, "old", "CG", &["T"]);
+        assert!(test.locks("old") && !test.locks("new"));
+        test.answers();
+        for code in [Code::PopMessage, Code::Notification, Code::PullMessage] {
+            test.wait(code, &[]);
+        }
+        change(&mut test);
+        assert_eq!(test.codes(), [16; 3]);
+        assert!(test.is_closed());
+
+        test.admin = RocketmqTestClient::new(&mut test.world);
+        test.allow_everything();
+        test.send(0, "m");
+        assert_eq!(test.codes(), [0; 0]);
+        test.world.disconnect(test.consumer.session);
+        let (list, group) = (Code::GetConsumerListByGroup, [("consumerGroup", "CG")]);
+        let members = test.admin.request(&mut test.world, list, &group, &[]);
+        assert_eq!(members.remark, "no consumer for this group, CG");
+        test.consumer = RocketmqTestClient::new(&mut test.world).signing("guest", SIGNING_SECRET);
+        assert!(test.locks("new"));
+        test.wait(Code::PopMessage, &[]);
+        let answers = test.answers();
+        assert_eq!(
+            (answers[0].bodies(), answers[0].records()[0].reconsume_times),
+            (vec!["m"], 0)
+        );
+    }
+}
+
+#[test]
+fn a_connection_ends_with_any_user_who_has_signed_on_it() {
+    let mut test = WaitingTest::new();
+    for name in ["account", "admin"] {
+        let permission = PermissionSpec {
+            read: ".*".into(),
+            ..PermissionSpec::new(name)
+        };
+        test.world
+            .change(TopologyChange::SetUser(UserSpec::created(name)));
+        test.world.change(TopologyChange::SetPermission(permission));
+    }
+    assert!(test.locks("old"));
+    for user in ["account", "guest"] {
+        test.consumer = test.consumer.signing(user, SIGNING_SECRET);
+        test.wait(Code::PullMessage, &[]);
+    }
+    let delete = |name: &str| TopologyChange::DeleteUser { name: name.into() };
+    test.world.change(delete("admin"));
+    assert!(test.codes().is_empty() && !test.is_closed());
+    test.world.change(delete("account"));
+    assert_eq!(test.codes(), [16, 14]);
+    assert!(test.is_closed());
+    test.consumer = RocketmqTestClient::new(&mut test.world);
+    assert!(!test.locks("new"), "the other user keeps its lock");
+}
+
+#[test]
+fn skipped_time_counts_neither_for_a_lock_nor_as_silence() {
+    let mut test = WaitingTest::new();
+    assert!(test.locks("old"));
+    test.world.set_clock_forward(3_600_000);
+    test.world.advance_time(60_000);
+    assert!(!test.locks("new"));
+    test.world.advance_time(1);
+    assert!(test.locks("new"));
+    test.world.advance_time(119_999);
+    assert!(!test.is_closed());
+    test.world.advance_time(1);
+    assert!(test.is_closed());
 }
