@@ -16,7 +16,6 @@ use broker::id::{
 use engine::progress::LogProgress;
 use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
 use gateway::mqtt_report::MqttClientReport;
-use gateway::operated::OperatedFrontend;
 use gateway::report::{
     ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport,
     TrafficReport,
@@ -136,7 +135,7 @@ fn frontend_of<'a>(
     view: &'a mut LoopView<'_>,
     protocol: Protocol,
     namespace: NamespaceId,
-) -> Option<&'a mut dyn OperatedFrontend> {
+) -> Option<&'a mut dyn Frontend> {
     let frontends = &mut view.event_loop.frontends;
     let is_there = frontends.namespace(protocol) == namespace;
     Some(frontends.at(protocol).filter(|_| is_there)?)

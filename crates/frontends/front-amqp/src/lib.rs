@@ -63,17 +63,23 @@ mod window;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::tables::TABLES;
 use amqp::AmqpLimits;
+use broker::command_batch::Command;
 use broker::event::Event;
+use broker::id::NamespaceId;
 use broker::id::{Millis, SessionId, Token};
 use broker::map::IdMap;
+use broker::shared_table::SharedTable;
+use broker::shared_table::TableReport;
+use broker::topology::Topology;
 use broker::topology::TopologyFact;
 use declarations::rabbitmq::federation;
 use declarations::rabbitmq::parameter::CLUSTER_NAME;
 use gateway::access::{Denied, User};
 use gateway::clock::Clocks;
-use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
-use gateway::operated::OperatedFrontend;
+use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, Protocol};
+use gateway::report::ConsumerReport;
 use jms::SharedJms;
 
 use connection::{AmqpConnection, AmqpScope};
@@ -196,6 +202,13 @@ impl AmqpFrontend {
     }
 }
 
+impl FrontendHooks for AmqpFrontend {
+    /// A message that may be returned has a token, too.
+    fn is_confirmed(&self, token: Token) -> bool {
+        token::is_confirmed(token)
+    }
+}
+
 impl Frontend for AmqpFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
         let settings = &self.shared.settings;
@@ -254,11 +267,6 @@ impl Frontend for AmqpFrontend {
             None => slot.connection.login_finished(result, scope),
             Some(stomp) => stomp.login_finished(result, &mut slot.connection, scope),
         });
-    }
-
-    /// A message that may be returned has a token, too.
-    fn is_confirmed(&self, token: Token) -> bool {
-        token::is_confirmed(token)
     }
 
     fn event(&mut self, event: Event, cx: &mut Context<'_>) {
@@ -446,5 +454,46 @@ impl Frontend for AmqpFrontend {
         for session in self.sessions() {
             self.disconnect(session, SHUTDOWN_REASON, cx);
         }
+    }
+
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.with(session, cx, |slot, scope| {
+            slot.connection.disconnect(reason, scope)
+        });
+    }
+
+    fn consumer_reports(
+        &self,
+        session: SessionId,
+        skipped: usize,
+        count_max: usize,
+    ) -> Vec<ConsumerReport> {
+        let Some(slot) = self.connections.get(&session) else {
+            return Vec::new();
+        };
+        let consumers = slot.connection.consumer_reports();
+        consumers.skip(skipped).take(count_max).collect()
+    }
+
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        let tables = TABLES.iter();
+        tables
+            .map(|table| table.report((table.usage)(self, topology)))
+            .collect()
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
+    }
+
+    fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
+        match is_on {
+            true => self.shared.traced.insert(namespace),
+            false => self.shared.traced.remove(&namespace),
+        };
+    }
+
+    fn is_tracing(&self, namespace: NamespaceId) -> bool {
+        self.shared.traced.contains(&namespace)
     }
 }

@@ -1,48 +1,16 @@
 //! What the AMQP front end does for operators.
 
-use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
-use broker::id::{AddressId, NamespaceId, SessionId};
-use broker::shared_table::{SharedTable, TableReport};
-use broker::topology::Topology;
-use gateway::frontend::{Context, Protocol};
+use broker::id::{AddressId, SessionId};
+use gateway::frontend::Protocol;
 use gateway::operated::{OperatedFrontend, OperatedRabbitmq};
-use gateway::report::{ChurnCounters, ConnectionReport, ConsumerReport, TrafficReport};
+use gateway::report::{ChurnCounters, ConnectionReport, TrafficReport};
 
 use crate::AmqpFrontend;
-use crate::tables::TABLES;
 
 impl OperatedFrontend for AmqpFrontend {
     fn as_rabbitmq(&mut self) -> Option<&mut dyn OperatedRabbitmq> {
         Some(self)
-    }
-
-    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
-        let tables = TABLES.iter();
-        tables
-            .map(|table| table.report((table.usage)(self, topology)))
-            .collect()
-    }
-
-    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
-        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
-    }
-
-    fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
-        match is_on {
-            true => self.shared.traced.insert(namespace),
-            false => self.shared.traced.remove(&namespace),
-        };
-    }
-
-    fn is_tracing(&self, namespace: NamespaceId) -> bool {
-        self.shared.traced.contains(&namespace)
-    }
-
-    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        self.with(session, cx, |slot, scope| {
-            slot.connection.disconnect(reason, scope)
-        });
     }
 
     fn counters(&self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
@@ -64,19 +32,6 @@ impl OperatedFrontend for AmqpFrontend {
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
         let slot = self.connections.get(&session)?;
         Some(slot.connection.report())
-    }
-
-    fn consumer_reports(
-        &self,
-        session: SessionId,
-        skipped: usize,
-        count_max: usize,
-    ) -> Vec<ConsumerReport> {
-        let Some(slot) = self.connections.get(&session) else {
-            return Vec::new();
-        };
-        let consumers = slot.connection.consumer_reports();
-        consumers.skip(skipped).take(count_max).collect()
     }
 }
 

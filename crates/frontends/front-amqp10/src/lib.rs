@@ -40,15 +40,22 @@ mod shared;
 use std::collections::BTreeSet;
 
 use amqp10::condition;
+use broker::command_batch::Command;
 use broker::event::Event;
+use broker::id::NamespaceId;
 use broker::id::{Millis, QueueId, SessionId};
 use broker::map::IdMap;
+use broker::shared_table::SharedTable;
+use broker::shared_table::TableReport;
+use broker::topology::Topology;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
 use gateway::clock::Clocks;
 use gateway::expiry::EXPIRED;
-use gateway::frontend::{Alarms, Context, Frontend, Peer};
+use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer};
+use gateway::report::ConsumerReport;
 use jms::SharedJms;
+use operated::TABLES;
 
 use client::Amqp10ClientState;
 use connection::Amqp10Connection;
@@ -155,6 +162,8 @@ impl Amqp10Frontend {
         }
     }
 }
+
+impl FrontendHooks for Amqp10Frontend {}
 
 impl Frontend for Amqp10Frontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
@@ -288,5 +297,48 @@ impl Frontend for Amqp10Frontend {
         self.with_each(cx, |_, scope| {
             scope.client.dismiss("the broker is stopping")
         });
+    }
+
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        // Tests of RabbitMQ's clients look for these words. The log gets the reason alone.
+        cx.connections.set_end_reason(session, reason);
+        let text = format!("Connection forced: \"{reason}\"");
+        let error = Amqp10Error::new(condition::CONNECTION_FORCED, text);
+        self.with(session, cx, |_, scope| scope.client.fail(error));
+    }
+
+    fn consumer_reports(
+        &self,
+        session: SessionId,
+        skipped: usize,
+        count_max: usize,
+    ) -> Vec<ConsumerReport> {
+        let links = self
+            .sessions_of(session)
+            .flat_map(|it| it.outgoing.values());
+        let links = links
+            .filter(|link| link.consumer.is_some())
+            .skip(skipped)
+            .take(count_max);
+        Vec::from_iter(links.map(|link| link.consumer_report()))
+    }
+
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        Vec::from_iter(
+            TABLES
+                .iter()
+                .map(|table| table.report((table.usage)(self, topology))),
+        )
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
+    }
+
+    fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
+        match is_on {
+            true => self.shared.traced.insert(namespace),
+            false => self.shared.traced.remove(&namespace),
+        };
     }
 }

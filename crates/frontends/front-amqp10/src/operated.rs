@@ -1,21 +1,19 @@
 //! What the AMQP 1.0 front end does for operators.
 
-use amqp10::condition;
 use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
-use broker::id::{AddressId, NamespaceId, SessionId};
-use broker::shared_table::{SharedTable, TableRelease, TableReport};
-use broker::topology::{QueueType, Topology};
+use broker::id::{AddressId, SessionId};
+use broker::shared_table::{SharedTable, TableRelease};
+use broker::topology::QueueType;
 use gateway::frontend::{Context, Protocol};
 use gateway::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
-use gateway::report::{AmqpSessionReport, ConnectionReport, ConsumerReport, TrafficReport};
+use gateway::report::{AmqpSessionReport, ConnectionReport, TrafficReport};
 
 use crate::Amqp10Frontend;
 use crate::client::Amqp10ClientState;
-use crate::error::Amqp10Error;
 use crate::session::Amqp10Session;
 
-const TABLES: &[FrontendTable<Amqp10Frontend>] = &[
+pub(crate) const TABLES: &[FrontendTable<Amqp10Frontend>] = &[
     SharedTable {
         name: "amqp10-links",
         unit: "links",
@@ -54,40 +52,13 @@ impl Amqp10Frontend {
         Vec::new()
     }
 
-    fn sessions_of(&self, session: SessionId) -> impl Iterator<Item = &Amqp10Session> {
+    pub(crate) fn sessions_of(&self, session: SessionId) -> impl Iterator<Item = &Amqp10Session> {
         let slot = self.connections.get(&session);
         slot.into_iter().flat_map(|slot| slot.connection.sessions())
     }
 }
 
 impl OperatedFrontend for Amqp10Frontend {
-    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
-        Vec::from_iter(
-            TABLES
-                .iter()
-                .map(|table| table.report((table.usage)(self, topology))),
-        )
-    }
-
-    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
-        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
-    }
-
-    fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
-        match is_on {
-            true => self.shared.traced.insert(namespace),
-            false => self.shared.traced.remove(&namespace),
-        };
-    }
-
-    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        // Tests of RabbitMQ's clients look for these words. The log gets the reason alone.
-        cx.connections.set_end_reason(session, reason);
-        let text = format!("Connection forced: \"{reason}\"");
-        let error = Amqp10Error::new(condition::CONNECTION_FORCED, text);
-        self.with(session, cx, |_, scope| scope.client.fail(error));
-    }
-
     fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
         let shared = &self.shared;
         let mut total = shared.published;
@@ -115,21 +86,5 @@ impl OperatedFrontend for Amqp10Frontend {
             self.sessions_of(session)
                 .map(|it| it.report(&self.shared.settings)),
         )
-    }
-
-    fn consumer_reports(
-        &self,
-        session: SessionId,
-        skipped: usize,
-        count_max: usize,
-    ) -> Vec<ConsumerReport> {
-        let links = self
-            .sessions_of(session)
-            .flat_map(|it| it.outgoing.values());
-        let links = links
-            .filter(|link| link.consumer.is_some())
-            .skip(skipped)
-            .take(count_max);
-        Vec::from_iter(links.map(|link| link.consumer_report()))
     }
 }

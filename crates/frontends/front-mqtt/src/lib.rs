@@ -52,13 +52,18 @@ mod wills;
 use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId};
 use broker::map::IdMap;
+use broker::shared_table::TableReport;
+use broker::topology::Topology;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
 use gateway::clock::Clocks;
 use gateway::expiry::EXPIRED;
-use gateway::frontend::{Alarms, Context, Frontend, Peer};
+use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer};
+use gateway::report::ConsumerReport;
 use jms::SharedJms;
 use mqtt::MqttReason;
+use mqtt::Qos;
+use operated::WAITING_WILLS;
 
 use connection::MqttConnection;
 use fault::MqttFault;
@@ -174,6 +179,8 @@ impl MqttFrontend {
         self.shared.unreviewed.extend(sessions);
     }
 }
+
+impl FrontendHooks for MqttFrontend {}
 
 impl Frontend for MqttFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
@@ -338,5 +345,53 @@ impl Frontend for MqttFrontend {
 
     fn take_log_lines(&mut self) -> Vec<String> {
         std::mem::take(&mut self.shared.log_lines)
+    }
+
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        let fault = MqttFault::new(MqttReason::ADMINISTRATIVE_ACTION, reason.to_owned());
+        self.with(session, cx, |_, _| Err(fault));
+    }
+
+    /// Each consumer has the client id as its name.
+    fn consumer_reports(
+        &self,
+        session: SessionId,
+        skipped: usize,
+        count_max: usize,
+    ) -> Vec<ConsumerReport> {
+        let Some(connection) = self.running(session) else {
+            return Vec::new();
+        };
+        let feeds = connection.feeds.iter().skip(skipped).take(count_max);
+        let reports = feeds.map(|feed| {
+            let share = feed.share.as_ref();
+            let qos = share.map_or(connection.filters.highest_qos(), |share| share.options.qos);
+            ConsumerReport {
+                name: connection.client_id.to_string(),
+                channel: None,
+                queues: vec![feed.queue],
+                acknowledges: qos > Qos::AtMostOnce,
+                exclusive: false,
+                prefetch: connection.terms.window.into(),
+                unsettled: connection.outgoing.unsettled_in(feed.queue),
+                arguments: Box::default(),
+                selector: None,
+                is_network: false,
+                membership: None,
+                counters: feed.counters,
+            }
+        });
+        reports.collect()
+    }
+
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        vec![WAITING_WILLS.report((WAITING_WILLS.usage)(self, topology))]
+    }
+
+    fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
+        match is_on {
+            true => self.shared.traced.insert(namespace),
+            false => self.shared.traced.remove(&namespace),
+        };
     }
 }

@@ -4,20 +4,18 @@ use std::sync::Arc;
 
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, NamespaceId, SessionId};
-use broker::shared_table::{SharedTable, TableRelease, TableReport};
-use broker::topology::{QueueType, Topology};
-use gateway::frontend::{Context, Protocol};
+use broker::shared_table::{SharedTable, TableRelease};
+use broker::topology::QueueType;
+use gateway::frontend::Protocol;
 use gateway::mqtt_report::{MqttClientReport, MqttCounters, OperatedMqtt};
 use gateway::operated::{FrontendTable, OperatedFrontend};
-use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport, TrafficReport};
-use mqtt::{MqttReason, Qos};
+use gateway::report::{ConnectionReport, ConnectionState, TrafficReport};
 
 use crate::MqttFrontend;
 use crate::connection::{MqttConnection, MqttPhase};
-use crate::fault::MqttFault;
 use crate::limits::WILL_BYTES_MAX;
 
-const WAITING_WILLS: FrontendTable<MqttFrontend> = SharedTable {
+pub(crate) const WAITING_WILLS: FrontendTable<MqttFrontend> = SharedTable {
     name: "waiting-wills",
     unit: "bytes",
     usage: |frontend, _| frontend.shared.wills.shares.usage(WILL_BYTES_MAX),
@@ -27,7 +25,7 @@ const WAITING_WILLS: FrontendTable<MqttFrontend> = SharedTable {
 };
 
 impl MqttFrontend {
-    fn running(&self, session: SessionId) -> Option<&MqttConnection> {
+    pub(crate) fn running(&self, session: SessionId) -> Option<&MqttConnection> {
         let connection = self.connections.get(&session)?;
         (connection.phase == MqttPhase::Running).then_some(connection)
     }
@@ -36,22 +34,6 @@ impl MqttFrontend {
 impl OperatedFrontend for MqttFrontend {
     fn as_mqtt(&mut self) -> Option<&mut dyn OperatedMqtt> {
         Some(self)
-    }
-
-    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
-        vec![WAITING_WILLS.report((WAITING_WILLS.usage)(self, topology))]
-    }
-
-    fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
-        match is_on {
-            true => self.shared.traced.insert(namespace),
-            false => self.shared.traced.remove(&namespace),
-        };
-    }
-
-    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        let fault = MqttFault::new(MqttReason::ADMINISTRATIVE_ACTION, reason.to_owned());
-        self.with(session, cx, |_, _| Err(fault));
     }
 
     fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
@@ -90,38 +72,6 @@ impl OperatedFrontend for MqttFrontend {
             amqp: None,
             container: None,
         })
-    }
-
-    /// Each consumer has the client id as its name.
-    fn consumer_reports(
-        &self,
-        session: SessionId,
-        skipped: usize,
-        count_max: usize,
-    ) -> Vec<ConsumerReport> {
-        let Some(connection) = self.running(session) else {
-            return Vec::new();
-        };
-        let feeds = connection.feeds.iter().skip(skipped).take(count_max);
-        let reports = feeds.map(|feed| {
-            let share = feed.share.as_ref();
-            let qos = share.map_or(connection.filters.highest_qos(), |share| share.options.qos);
-            ConsumerReport {
-                name: connection.client_id.to_string(),
-                channel: None,
-                queues: vec![feed.queue],
-                acknowledges: qos > Qos::AtMostOnce,
-                exclusive: false,
-                prefetch: connection.terms.window.into(),
-                unsettled: connection.outgoing.unsettled_in(feed.queue),
-                arguments: Box::default(),
-                selector: None,
-                is_network: false,
-                membership: None,
-                counters: feed.counters,
-            }
-        });
-        reports.collect()
     }
 }
 

@@ -64,14 +64,20 @@ pub use settings::OpenwireSettings;
 
 use std::collections::BTreeSet;
 
+use crate::tables::TABLES;
+use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
+use broker::shared_table::SharedTable;
+use broker::shared_table::TableReport;
+use broker::topology::Topology;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User};
 use gateway::clock::Clocks;
 use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
-use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
-use gateway::operated::OperatedFrontend;
+use gateway::frontend::CloseMode;
+use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, Protocol};
+use gateway::report::ConsumerReport;
 use gateway::serving::ServingNodes;
 use jms::{HOUSEKEEPING_SESSION, SharedJms, is_followed};
 
@@ -170,6 +176,39 @@ impl OpenwireFrontend {
     }
 }
 
+impl FrontendHooks for OpenwireFrontend {
+    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
+        self.shared.networks.note_failure(session, &failure.reason);
+        self.link_ended(session, cx);
+    }
+
+    fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
+        self.shared.networks.multicast_groups()
+    }
+
+    fn peers_discovered(
+        &mut self,
+        group: &MulticastGroup,
+        peers: &[Endpoint],
+        cx: &mut Context<'_>,
+    ) {
+        self.shared.networks.peers_discovered(group, peers, cx);
+    }
+
+    fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
+        self.shared.cluster_clients.set_nodes(nodes);
+        self.update_cluster_clients(cx);
+    }
+
+    fn disk_measured(&mut self, disk: gateway::frontend::DiskUsage) {
+        self.shared.disk = Some(disk);
+    }
+
+    fn memory_measured(&mut self, memory: gateway::frontend::ProcessMemory) {
+        self.shared.memory = memory;
+    }
+}
+
 impl Frontend for OpenwireFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
         let mut wire = ClientWire::new(&peer, self.shared.networks.dialled_peer(session), cx.now);
@@ -197,29 +236,6 @@ impl Frontend for OpenwireFrontend {
         self.with(session, cx, |_, scope| {
             scope.wire.keep_alive.count_input(scope.cx.now)
         });
-    }
-
-    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
-        self.shared.networks.note_failure(session, &failure.reason);
-        self.link_ended(session, cx);
-    }
-
-    fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
-        self.shared.networks.multicast_groups()
-    }
-
-    fn peers_discovered(
-        &mut self,
-        group: &MulticastGroup,
-        peers: &[Endpoint],
-        cx: &mut Context<'_>,
-    ) {
-        self.shared.networks.peers_discovered(group, peers, cx);
-    }
-
-    fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
-        self.shared.cluster_clients.set_nodes(nodes);
-        self.update_cluster_clients(cx);
     }
 
     fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
@@ -392,17 +408,39 @@ impl Frontend for OpenwireFrontend {
         }
     }
 
-    fn disk_measured(&mut self, disk: gateway::frontend::DiskUsage) {
-        self.shared.disk = Some(disk);
-    }
-
-    fn memory_measured(&mut self, memory: gateway::frontend::ProcessMemory) {
-        self.shared.memory = memory;
-    }
-
     fn stopping(&mut self, cx: &mut Context<'_>) {
         for session in self.connections.sessions() {
             self.with(session, cx, |_, scope| scope.shut_down());
         }
+    }
+
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.with(session, cx, |_, scope| scope.explain_close(reason));
+        cx.connections.set_end_reason(session, reason);
+        cx.connections.close(session, CloseMode::AfterFlush);
+    }
+
+    fn consumer_reports(
+        &self,
+        session: SessionId,
+        skipped: usize,
+        count_max: usize,
+    ) -> Vec<ConsumerReport> {
+        let Some(connection) = self.connections.get(session) else {
+            return Vec::new();
+        };
+        let consumers = connection.consumer_reports();
+        consumers.skip(skipped).take(count_max).collect()
+    }
+
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        let tables = TABLES.iter();
+        tables
+            .map(|table| table.report((table.usage)(self, topology)))
+            .collect()
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
     }
 }

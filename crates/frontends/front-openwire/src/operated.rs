@@ -2,37 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, QueueId, SessionId};
-use broker::shared_table::{SharedTable, TableReport};
-use broker::topology::Topology;
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
-use gateway::frontend::{CloseMode, Context, Protocol};
+use gateway::frontend::{Context, Protocol};
 use gateway::operated::{OperatedActivemq, OperatedFrontend};
 use gateway::report::{
-    ActivemqReport, ConnectionReport, ConsumerReport, NetworkDemandReport, TopicReport,
-    TrafficReport,
+    ActivemqReport, ConnectionReport, NetworkDemandReport, TopicReport, TrafficReport,
 };
 use jms::SystemStore;
 
 use crate::OpenwireFrontend;
-use crate::tables::TABLES;
 
 impl OperatedFrontend for OpenwireFrontend {
     fn as_activemq(&mut self) -> Option<&mut dyn OperatedActivemq> {
         Some(self)
-    }
-
-    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
-        let tables = TABLES.iter();
-        tables
-            .map(|table| table.report((table.usage)(self, topology)))
-            .collect()
-    }
-
-    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
-        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
     }
 
     fn counters(&self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
@@ -43,31 +27,12 @@ impl OperatedFrontend for OpenwireFrontend {
         (counters.clients, counters.producers.into())
     }
 
-    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        self.with(session, cx, |_, scope| scope.explain_close(reason));
-        cx.connections.set_end_reason(session, reason);
-        cx.connections.close(session, CloseMode::AfterFlush);
-    }
-
     fn address_counters(&self, address: AddressId) -> AddressCounters {
         self.shared.routing.cache.counters(address)
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
         Some(self.connections.get(session)?.report())
-    }
-
-    fn consumer_reports(
-        &self,
-        session: SessionId,
-        skipped: usize,
-        count_max: usize,
-    ) -> Vec<ConsumerReport> {
-        let Some(connection) = self.connections.get(session) else {
-            return Vec::new();
-        };
-        let consumers = connection.consumer_reports();
-        consumers.skip(skipped).take(count_max).collect()
     }
 
     fn link_reports(&self, last: Option<&LinkId>, count_max: usize) -> Vec<LinkStatus> {

@@ -3,8 +3,8 @@
 use broker::command_batch::Command;
 use broker::shared_table::{SharedTable, TableRelease, TableUsage};
 use broker::topology::Topology;
-use gateway::frontend::Context;
-use gateway::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
+use gateway::frontend::{Context, Frontend};
+use gateway::operated::{FrontendTable, TABLE_FREED};
 use openwire::DestinationKind;
 
 use crate::OpenwireFrontend;

@@ -53,7 +53,8 @@ use broker::map::IdMap;
 use broker::topology::TopologyFact;
 use gateway::access::{Denied, User, locked_out};
 use gateway::clock::Clocks;
-use gateway::frontend::{Alarms, Context, Frontend, Peer, ProcessMemory};
+use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, ProcessMemory};
+use gateway::report::ConsumerReport;
 
 use connection::StreamConnection;
 use input::StreamWait;
@@ -150,6 +151,12 @@ impl StreamFrontend {
     }
 }
 
+impl FrontendHooks for StreamFrontend {
+    fn memory_measured(&mut self, memory: ProcessMemory) {
+        self.shared.room.follow(memory);
+    }
+}
+
 impl Frontend for StreamFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
         let shared = &mut self.shared;
@@ -236,10 +243,6 @@ impl Frontend for StreamFrontend {
         }
     }
 
-    fn memory_measured(&mut self, memory: ProcessMemory) {
-        self.shared.room.follow(memory);
-    }
-
     fn time_skipped(&mut self, ms: u64, _cx: &mut Context<'_>) {
         self.shared.timers.time_skipped(ms);
     }
@@ -267,5 +270,19 @@ impl Frontend for StreamFrontend {
 
     fn take_log_lines(&mut self) -> Vec<String> {
         std::mem::take(&mut self.shared.log_lines)
+    }
+
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.with(session, cx, |it, scope| it.close(reason, scope));
+    }
+
+    fn consumer_reports(
+        &self,
+        session: SessionId,
+        skipped: usize,
+        count_max: usize,
+    ) -> Vec<ConsumerReport> {
+        let reports = self.subscription_reports(session, skipped).take(count_max);
+        reports.map(|it| it.as_consumer()).collect()
     }
 }

@@ -4,11 +4,9 @@ use broker::counters::ClientCounters;
 use broker::id::SessionId;
 use broker::streams::StreamTracking;
 use broker::topology::QueueType;
-use gateway::frontend::{Context, Protocol};
+use gateway::frontend::Protocol;
 use gateway::operated::OperatedFrontend;
-use gateway::report::{
-    AmqpConnectionReport, ConnectionReport, ConnectionState, ConsumerReport, TrafficReport,
-};
+use gateway::report::{AmqpConnectionReport, ConnectionReport, ConnectionState, TrafficReport};
 use gateway::stream_report::{
     OperatedStreams, StreamConsumerReport, StreamCounters, StreamPublisherReport,
 };
@@ -18,7 +16,7 @@ use crate::connection::StreamPhase;
 use crate::input::StreamWait;
 
 impl StreamFrontend {
-    fn subscription_reports(
+    pub(crate) fn subscription_reports(
         &self,
         session: SessionId,
         skipped: usize,
@@ -48,10 +46,6 @@ impl StreamFrontend {
 impl OperatedFrontend for StreamFrontend {
     fn as_streams(&mut self) -> Option<&mut dyn OperatedStreams> {
         Some(self)
-    }
-
-    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        self.with(session, cx, |it, scope| it.close(reason, scope));
     }
 
     fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
@@ -92,16 +86,6 @@ impl OperatedFrontend for StreamFrontend {
             }),
             container: None,
         })
-    }
-
-    fn consumer_reports(
-        &self,
-        session: SessionId,
-        skipped: usize,
-        count_max: usize,
-    ) -> Vec<ConsumerReport> {
-        let reports = self.subscription_reports(session, skipped).take(count_max);
-        reports.map(|it| it.as_consumer()).collect()
     }
 }
 

@@ -10,15 +10,18 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use broker::command_batch::Command;
 use broker::event::Event;
-use broker::id::{Millis, SessionId, Token};
-use broker::topology::TopologyFact;
+use broker::id::{Millis, NamespaceId, SessionId, Token};
+use broker::shared_table::TableReport;
+use broker::topology::{Topology, TopologyFact};
 
 use crate::access::{Denied, User};
 use crate::clock::Clocks;
 use crate::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use crate::expiry::EXPIRED;
 use crate::operated::OperatedFrontend;
+use crate::report::ConsumerReport;
 use crate::resume::Interruption;
 use crate::serving::{ServingNodes, SlaveProgress};
 pub use connections::{
@@ -132,26 +135,9 @@ pub enum TlsIdentity {
     User(Arc<str>),
 }
 
-/// One front end, as the event loop drives it. No method blocks.
-pub trait Frontend: OperatedFrontend {
+/// One front end, as the event loop drives it. A protocol gets this from the [shell](crate::shell). No method blocks.
+pub trait Frontend: OperatedFrontend + FrontendHooks {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>);
-
-    /// The end of a [`Connections::dial`] that has not connected. No `closed` follows.
-    fn dial_failed(&mut self, _session: SessionId, _failure: DialFailure, _cx: &mut Context<'_>) {}
-
-    /// The groups that the server must join for this lead.
-    fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
-        Vec::new()
-    }
-
-    /// All other brokers that announce themselves in a group, whenever they have changed.
-    fn peers_discovered(
-        &mut self,
-        _group: &MulticastGroup,
-        _peers: &[Endpoint],
-        _cx: &mut Context<'_>,
-    ) {
-    }
 
     /// Processes bytes from the front and returns how many. The rest is offered again with more
     /// bytes, or after [`Connections::resume`]. A front end that waits for an answer (a barrier)
@@ -161,11 +147,6 @@ pub trait Frontend: OperatedFrontend {
     /// The client has sent something below its protocol, such as a ping of WebSocket. That counts as input. Each
     /// front end with browser clients and a limit for silence needs this.
     fn showed_life(&mut self, _session: SessionId, _cx: &mut Context<'_>) {}
-
-    /// Whether the sender of the publish with this token waits for a confirm.
-    fn is_confirmed(&self, _token: Token) -> bool {
-        true
-    }
 
     /// An event for a session of this front end.
     fn event(&mut self, event: Event, cx: &mut Context<'_>);
@@ -194,7 +175,7 @@ pub trait Frontend: OperatedFrontend {
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>);
 
     /// The connection is closed, by either side. The front end ends the session with
-    /// [`Command::End`](broker::command_batch::Command::End).
+    /// [`Command::End`].
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>);
 
     /// Called at [`Frontend::deadline`], or earlier.
@@ -213,6 +194,80 @@ pub trait Frontend: OperatedFrontend {
     /// without alarms.
     fn alarms_changed(&mut self, _alarms: Alarms, _cx: &mut Context<'_>) {}
 
+    /// Closes a connection because its node is drained or stops. Its unsettled deliveries must only be released.
+    fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.disconnect(session, reason, cx);
+    }
+
+    /// The server stops: peers are notified if the protocol allows it. Each connection is closed
+    /// once its output is sent, and then gets `closed`.
+    fn stopping(&mut self, _cx: &mut Context<'_>) {}
+
+    /// Lines for the operator's log since the last call.
+    fn take_log_lines(&mut self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The operator closes a connection. The client is notified if the protocol allows it.
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        cx.connections.set_end_reason(session, reason);
+        cx.connections.close(session, CloseMode::AfterFlush);
+    }
+
+    /// At most `count_max` consumers of a connection, after the first `skipped` ones. Their order is
+    /// the same in every call.
+    fn consumer_reports(
+        &self,
+        _session: SessionId,
+        _skipped: usize,
+        _count_max: usize,
+    ) -> Vec<ConsumerReport> {
+        Vec::new()
+    }
+
+    fn table_reports(&self, _topology: &Topology) -> Vec<TableReport> {
+        Vec::new()
+    }
+
+    /// Removes a user's entries from a table, unless it has another owner. The operator's session must give the
+    /// returned commands.
+    fn free_table(&mut self, _table: &str, _user: &str, _cx: &mut Context<'_>) -> Vec<Command> {
+        Vec::new()
+    }
+
+    /// The operator starts or stops to trace the messages of a namespace; off at first.
+    fn set_tracing(&mut self, _namespace: NamespaceId, _is_on: bool) {}
+
+    /// Whether the messages of a namespace are traced.
+    fn is_tracing(&self, _namespace: NamespaceId) -> bool {
+        false
+    }
+}
+
+/// The calls that only some front ends need. They do not pass the [shell](crate::shell).
+pub trait FrontendHooks {
+    /// The end of a [`Connections::dial`] that has not connected. No `closed` follows.
+    fn dial_failed(&mut self, _session: SessionId, _failure: DialFailure, _cx: &mut Context<'_>) {}
+
+    /// The groups that the server must join for this lead.
+    fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
+        Vec::new()
+    }
+
+    /// All other brokers that announce themselves in a group, whenever they have changed.
+    fn peers_discovered(
+        &mut self,
+        _group: &MulticastGroup,
+        _peers: &[Endpoint],
+        _cx: &mut Context<'_>,
+    ) {
+    }
+
+    /// Whether the sender of the publish with this token waits for a confirm.
+    fn is_confirmed(&self, _token: Token) -> bool {
+        true
+    }
+
     /// The nodes through which clients can connect. A server calls this before the first client, and whenever
     /// the list has changed.
     fn nodes_changed(&mut self, _nodes: &ServingNodes, _cx: &mut Context<'_>) {}
@@ -230,15 +285,6 @@ pub trait Frontend: OperatedFrontend {
 
     fn memory_measured(&mut self, _memory: ProcessMemory) {}
 
-    /// Closes a connection because its node is drained or stops. Its unsettled deliveries must only be released.
-    fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        self.disconnect(session, reason, cx);
-    }
-
-    /// The server stops: peers are notified if the protocol allows it. Each connection is closed
-    /// once its output is sent, and then gets `closed`.
-    fn stopping(&mut self, _cx: &mut Context<'_>) {}
-
     /// Answers the requests that wait on these connections, for clients that do not notice a closed one. Returns the
     /// connections that can be [resumed](crate::resume), each with its replay.
     fn interrupt(
@@ -247,11 +293,6 @@ pub trait Frontend: OperatedFrontend {
         _why: Interruption,
         _cx: &mut Context<'_>,
     ) -> Vec<(SessionId, Vec<u8>)> {
-        Vec::new()
-    }
-
-    /// Lines for the operator's log since the last call.
-    fn take_log_lines(&mut self) -> Vec<String> {
         Vec::new()
     }
 }

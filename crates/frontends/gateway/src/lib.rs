@@ -44,5 +44,6 @@ pub mod resume;
 pub mod sasl;
 pub mod sender;
 pub mod serving;
+pub mod shell;
 pub mod stream_report;
 pub mod timers;

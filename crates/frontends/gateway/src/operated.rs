@@ -5,18 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
-use broker::id::{
-    AddressId, ConsumerGroupId, Millis, NamespaceId, PartitionId, Position, QueueId, SessionId,
-};
-use broker::shared_table::{SharedTable, TableReport, TableUsage};
+use broker::id::{AddressId, ConsumerGroupId, PartitionId, Position, QueueId, SessionId};
+use broker::shared_table::{SharedTable, TableUsage};
 use broker::topology::{ConsumerGroup, Topology};
 
 use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome, PeerTest};
-use crate::frontend::{CloseMode, Context, Protocol};
+use crate::frontend::{Context, Protocol};
 use crate::mqtt_report::OperatedMqtt;
 use crate::report::{
-    ActivemqReport, AmqpSessionReport, ChurnCounters, ConnectionReport, ConsumerReport,
-    GroupReport, NameServerFault, NetworkDemandReport, TopicReport, TrafficReport,
+    ActivemqReport, AmqpSessionReport, ChurnCounters, ConnectionReport, GroupReport,
+    NameServerFault, NetworkDemandReport, TopicReport, TrafficReport,
 };
 use crate::stream_report::OperatedStreams;
 
@@ -65,37 +63,13 @@ pub trait OperatedFrontend {
         None
     }
 
-    fn table_reports(&self, _topology: &Topology) -> Vec<TableReport> {
-        Vec::new()
-    }
-
-    /// Removes a user's entries from a table, unless it has another owner. The operator's session must give the
-    /// returned commands.
-    fn free_table(&mut self, _table: &str, _user: &str, _cx: &mut Context<'_>) -> Vec<Command> {
-        Vec::new()
-    }
-
     /// The name of the bridge for which a session works.
     fn bridge_of(&self, _session: SessionId) -> Option<&str> {
         None
     }
 
-    /// The operator starts or stops to trace the messages of a namespace; off at first.
-    fn set_tracing(&mut self, _namespace: NamespaceId, _is_on: bool) {}
-
     /// The configured retention has changed. `None`: no limit.
     fn set_retention_hours(&mut self, _hours: Option<u64>, _cx: &mut Context<'_>) {}
-
-    /// Whether the messages of a namespace are traced.
-    fn is_tracing(&self, _namespace: NamespaceId) -> bool {
-        false
-    }
-
-    /// The operator closes a connection. The client is notified if the protocol allows it.
-    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        cx.connections.set_end_reason(session, reason);
-        cx.connections.close(session, CloseMode::AfterFlush);
-    }
 
     /// The messages of all connections of a protocol since the start, including closed ones.
     fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
@@ -114,17 +88,6 @@ pub trait OperatedFrontend {
 
     /// The sessions of an AMQP 1.0 connection, sorted by channel, with their links sorted by handle.
     fn session_reports(&self, _session: SessionId) -> Vec<AmqpSessionReport> {
-        Vec::new()
-    }
-
-    /// At most `count_max` consumers of a connection, after the first `skipped` ones. Their order is
-    /// the same in every call.
-    fn consumer_reports(
-        &self,
-        _session: SessionId,
-        _skipped: usize,
-        _count_max: usize,
-    ) -> Vec<ConsumerReport> {
         Vec::new()
     }
 
@@ -147,12 +110,12 @@ pub trait OperatedFrontend {
 /// What operators ask of the front end of shovels and federation alone.
 pub trait OperatedBridges {
     /// Starts a link that makes one attempt. No list has it. The caller must end it.
-    fn begin_test(&mut self, test: PeerTest, now: Millis) -> LinkId;
+    fn begin_test(&mut self, test: PeerTest) -> LinkId;
 
     /// `None` while it connects. The error is the reason that a bridge would have.
     fn test_result(&self, test: &LinkId) -> Option<Result<(), String>>;
 
-    fn end_test(&mut self, test: &LinkId, now: Millis);
+    fn end_test(&mut self, test: &LinkId);
 }
 
 /// What operators ask of the AMQP 0-9-1 front end alone.

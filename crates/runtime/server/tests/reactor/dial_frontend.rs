@@ -20,7 +20,7 @@ use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
-use gateway::frontend::{Alarms, CloseMode, Context, Frontend, Peer, Protocol};
+use gateway::frontend::{Alarms, CloseMode, Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
 
 /// It must be the AMQP front end.
@@ -92,6 +92,13 @@ impl DialFrontend {
 
 impl OperatedFrontend for DialFrontend {}
 
+impl FrontendHooks for DialFrontend {
+    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
+        let name = self.names.remove(&session).expect("a dial ends once");
+        self.tell(&format!("FAILED {name} {:?}: {failure}", failure.kind), cx);
+    }
+}
+
 impl Frontend for DialFrontend {
     fn opened(&mut self, session: SessionId, _peer: Peer, cx: &mut Context<'_>) {
         match self.names.get(&session) {
@@ -101,11 +108,6 @@ impl Frontend for DialFrontend {
                 self.client = Some(session);
             }
         }
-    }
-
-    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
-        let name = self.names.remove(&session).expect("a dial ends once");
-        self.tell(&format!("FAILED {name} {:?}: {failure}", failure.kind), cx);
     }
 
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {

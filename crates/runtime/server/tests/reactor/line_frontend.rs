@@ -19,7 +19,6 @@
 //! During an alarm, a session is blocked after its first publish, as in AMQP.
 
 use std::collections::HashMap;
-use std::io::BufRead;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -34,7 +33,7 @@ use broker::topology::{QueueSpec, TopologyChange, TopologyFact};
 use declarations::activemq::object::JmsObject;
 use formats::language::StoredLanguage;
 use gateway::clock::Clocks;
-use gateway::frontend::{Alarms, CloseMode, Context, Frontend, Peer};
+use gateway::frontend::{Alarms, CloseMode, Context, Frontend, FrontendHooks, Peer};
 use gateway::guard::{Rights, SessionCommand};
 use gateway::operated::OperatedFrontend;
 
@@ -282,6 +281,8 @@ fn attach(session: SessionId, token: Token, queue: QueueId, mode: AckMode, cx: &
 }
 
 impl OperatedFrontend for LineFrontend {}
+
+impl FrontendHooks for LineFrontend {}
 
 impl Frontend for LineFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {

@@ -15,7 +15,7 @@ use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::access::Credentials;
 use gateway::clock::Clocks;
-use gateway::frontend::{Context, Frontend, Peer, Protocol};
+use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
 use gateway::report::TrafficReport;
 
@@ -59,6 +59,8 @@ impl OperatedFrontend for PlantedFrontend {
         Default::default()
     }
 }
+
+impl FrontendHooks for PlantedFrontend {}
 
 impl Frontend for PlantedFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {

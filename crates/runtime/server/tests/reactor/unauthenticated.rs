@@ -1,7 +1,7 @@
 //! Limits for unauthenticated peers: their memory, and the number of their connections.
 
 use std::collections::HashSet;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::sync::atomic::Ordering;
 
 use broker::event::Event;
@@ -9,7 +9,8 @@ use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
 use gateway::frontend::{
-    Context, Frontend, Peer, UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX,
+    Context, Frontend, FrontendHooks, Peer, UNAUTHENTICATED_BYTES_MAX,
+    UNAUTHENTICATED_UNSENT_BYTES_MAX,
 };
 use gateway::operated::OperatedFrontend;
 
@@ -41,6 +42,8 @@ fn frontends(probe: &FrontendProbe) -> [Box<dyn Frontend>; 3] {
 }
 
 impl OperatedFrontend for LoginFrontend {}
+
+impl FrontendHooks for LoginFrontend {}
 
 impl Frontend for LoginFrontend {
     fn opened(&mut self, _session: SessionId, _peer: Peer, _cx: &mut Context<'_>) {

@@ -1,0 +1,42 @@
+//! What every protocol must do for its connections, written once.
+//!
+//! ```text
+//! event loop ──▶ Frontend ──▶ Service ─────────▶ Shell::with ──▶ Connection
+//!                (derived)    read, event,          ▲               │ timer, user,
+//!                             signal                └── indexes ◀───┘ unfinished work
+//! ```
+//!
+//! A protocol keeps its connections in a [`Shell`], and implements [`Service`]. That gives it its
+//! [`Frontend`](crate::frontend::Frontend), which it cannot override. The shell decides which connections a timer, an
+//! alarm, a deleted user or a stop concerns, and sends each a [`Signal`]. The protocol decides what the client sees.
+//!
+//! A connection registers nothing. After each call, the shell reads its state through [`Connection`] and updates the
+//! indexes, so they cannot miss a change or outlast the connection.
+//!
+//! # Invariants
+//!
+//! - Connections get a signal in an order that depends on no hash.
+//! - A tick sends at most [`STEPS_PER_TICK_MAX`] signals. The others follow in the next turns.
+//! - Only a stop and the deletion of a virtual host walk all connections.
+//!
+//! # Caveats
+//!
+//! The connections of a deleted user or virtual host are all closed in one turn.
+
+mod input_gate;
+mod liveness;
+mod reactions;
+mod service;
+mod signal;
+mod state;
+mod table;
+
+pub use input_gate::InputGate;
+pub use liveness::{Liveness, LivenessCheck};
+pub use service::{Connection, Revocation, Service};
+pub use signal::{CloseReason, Signal};
+pub use state::ShellState;
+pub use table::Shell;
+
+/// The timers and reviews of permissions that one front end handles in one turn.
+pub const STEPS_PER_TICK_MAX: usize = 1024;

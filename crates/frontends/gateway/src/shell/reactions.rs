@@ -1,0 +1,174 @@
+//! The one [`Frontend`] of all protocols: which connections each call of the event loop concerns.
+
+use broker::command_batch::Command;
+use broker::event::Event;
+use broker::id::{Millis, NamespaceId, SessionId};
+use broker::shared_table::{SharedTable, TableReport};
+use broker::topology::{Topology, TopologyFact};
+
+use super::{CloseReason, Connection, Revocation, STEPS_PER_TICK_MAX, Service, Signal};
+use crate::access::{Denied, User, locked_out};
+use crate::clock::Clocks;
+use crate::frontend::{Alarms, Context, Frontend, Peer};
+use crate::report::ConsumerReport;
+
+impl<S: Service> Frontend for S {
+    fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
+        self.accept(session, peer, cx);
+    }
+
+    fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
+        let consumed = self.read(session, bytes, cx);
+        self.follow_up(cx);
+        consumed.unwrap_or(bytes.len())
+    }
+
+    fn event(&mut self, event: Event, cx: &mut Context<'_>) {
+        if let Some(session) = event.session() {
+            self.on_event(session, event, cx);
+            self.follow_up(cx);
+        }
+    }
+
+    fn showed_life(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        send(self, session, Signal::ShowedLife, cx);
+    }
+
+    fn login_finished(&mut self, id: SessionId, user: Result<User, Denied>, cx: &mut Context<'_>) {
+        send(self, id, Signal::LoginFinished(user), cx);
+    }
+
+    fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        send(self, session, Signal::RightsDecided, cx);
+    }
+
+    fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.close_all(&[session], CloseReason::Expired, cx);
+    }
+
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.close_all(&[session], CloseReason::Operator(reason), cx);
+    }
+
+    fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.close_all(&[session], CloseReason::Dismissed(reason), cx);
+    }
+
+    fn stopping(&mut self, cx: &mut Context<'_>) {
+        self.shell_mut().state.is_stopping = true;
+        self.on_stop(cx);
+        self.close_all(&self.shell().sessions(|_| true), CloseReason::Stopping, cx);
+    }
+
+    fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.shell_mut().socket_closed(session);
+        send(self, session, Signal::Closed, cx);
+    }
+
+    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        self.on_topology(fact, cx);
+        self.follow_up(cx);
+        if let TopologyFact::NamespaceClosed { id } = fact {
+            self.close_all(&self.sessions_in(*id, cx), CloseReason::VhostDeleted, cx);
+        } else if let Some((user, state)) = locked_out(fact) {
+            let reason = CloseReason::LockedOut { user, state };
+            self.close_all(&self.sessions_of(user), reason, cx);
+        } else if S::REVOCATION == Revocation::EndsConsumers
+            && let Some(user) = user_with_changed_rights(fact)
+        {
+            let sessions = self.sessions_of(user);
+            self.shell_mut().indexes.unreviewed.extend(sessions);
+        }
+    }
+
+    fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {
+        let before = std::mem::replace(&mut self.shell_mut().state.alarms, alarms);
+        self.on_alarms(before, cx);
+        if !alarms.any() {
+            for session in std::mem::take(&mut self.shell_mut().indexes.blocked) {
+                send(self, session, Signal::Unblocked, cx);
+            }
+        }
+    }
+
+    fn tick(&mut self, cx: &mut Context<'_>) {
+        self.on_tick(cx);
+        self.follow_up(cx);
+        for _ in 0..STEPS_PER_TICK_MAX {
+            let indexes = &mut self.shell_mut().indexes;
+            if let Some(&(at, session)) = indexes.timers.first()
+                && at <= cx.steady_now()
+            {
+                send(self, session, Signal::Timer, cx);
+            } else if let Some(session) = indexes.unreviewed.pop_first() {
+                send(self, session, Signal::RightsChanged, cx);
+            } else {
+                break;
+            }
+        }
+    }
+
+    fn deadline(&self, clocks: Clocks) -> Option<Millis> {
+        let indexes = &self.shell().indexes;
+        if !indexes.unreviewed.is_empty() {
+            return Some(Millis(0));
+        }
+        let timer = indexes.timers.first().map(|(at, _)| *at);
+        clocks.earliest(timer, self.next_tick(clocks))
+    }
+
+    fn finish(&mut self, cx: &mut Context<'_>) {
+        self.before_batch_end(cx);
+        self.finish_connections(cx);
+        self.after_batch_end(cx);
+    }
+
+    fn take_log_lines(&mut self) -> Vec<String> {
+        let mut lines = std::mem::take(&mut self.shell_mut().state.log_lines);
+        self.drain_log(&mut lines);
+        lines
+    }
+
+    fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
+        let traced = &mut self.shell_mut().state.traced;
+        if is_on {
+            traced.insert(namespace);
+        } else {
+            traced.remove(&namespace);
+        }
+    }
+
+    fn is_tracing(&self, namespace: NamespaceId) -> bool {
+        self.shell().state.traced.contains(&namespace)
+    }
+
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        let tables = S::TABLES.iter();
+        Vec::from_iter(tables.map(|table| table.report((table.usage)(self, topology))))
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(S::TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
+    }
+
+    fn consumer_reports(&self, id: SessionId, skipped: usize, max: usize) -> Vec<ConsumerReport> {
+        let reports = self.shell().get(id).map(Connection::consumer_reports);
+        reports.map_or_else(Vec::new, |all| all.skip(skipped).take(max).collect())
+    }
+}
+
+fn send(service: &mut impl Service, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>) {
+    service.on_signal(session, signal, cx);
+    service.follow_up(cx);
+}
+
+fn user_with_changed_rights(fact: &TopologyFact) -> Option<&str> {
+    match fact {
+        TopologyFact::UserSet(spec) => Some(&spec.name),
+        TopologyFact::PermissionSet(spec) => Some(&spec.user),
+        TopologyFact::TopicPermissionSet(spec) => Some(&spec.user),
+        TopologyFact::PermissionRemoved { user, .. }
+        | TopologyFact::TopicPermissionRemoved { user, .. } => Some(user),
+        _ => None,
+    }
+}

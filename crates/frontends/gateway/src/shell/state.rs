@@ -1,0 +1,39 @@
+//! The part of the shell that a connection may use while it runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use broker::id::NamespaceId;
+
+use crate::clock::SteadyTime;
+use crate::frontend::{Alarms, Context};
+
+/// The log gets one warning about each subject in this time.
+const LOG_PAUSE_MS: u64 = 10_000;
+
+#[derive(Default)]
+pub struct ShellState {
+    pub alarms: Alarms,
+    /// The namespaces whose messages are copied to the firehose.
+    pub traced: BTreeSet<NamespaceId>,
+    pub is_stopping: bool,
+    pub(super) log_lines: Vec<String>,
+    /// For each subject: when the next warning is allowed, and how many were left out.
+    log_pauses: BTreeMap<&'static str, (SteadyTime, u64)>,
+}
+
+impl ShellState {
+    /// Writes to the operator's log, at a limited rate. `subject` completes "warnings about …".
+    pub fn warn(&mut self, subject: &'static str, cx: &Context<'_>, line: impl FnOnce() -> String) {
+        let (next, left_out) = self.log_pauses.entry(subject).or_default();
+        if cx.steady_now() < *next {
+            *left_out += 1;
+            return;
+        }
+        *next = cx.steady_now().plus(LOG_PAUSE_MS);
+        let line = line();
+        self.log_lines.push(match std::mem::take(left_out) {
+            0 => line,
+            count => format!("{line} ({count} warnings about {subject} were left out)"),
+        });
+    }
+}

@@ -1,0 +1,200 @@
+//! The connections of one front end, and the indexes that find those which need a signal.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use broker::id::SessionId;
+use broker::map::IdMap;
+
+use super::{Connection, ShellState};
+use crate::clock::SteadyTime;
+use crate::frontend::Context;
+
+/// A connection stays until its socket is closed and it does not [linger](Connection::lingers).
+pub struct Shell<C> {
+    pub state: ShellState,
+    slots: IdMap<SessionId, Box<Slot<C>>>,
+    pub(super) indexes: Indexes,
+}
+
+struct Slot<C> {
+    connection: C,
+    entries: Entries,
+    is_socket_closed: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Indexes {
+    pub timers: BTreeSet<(SteadyTime, SessionId)>,
+    users: BTreeSet<(Arc<str>, SessionId)>,
+    /// Connections with something to do when the batch ends.
+    pub unfinished: VecDeque<SessionId>,
+    /// Connections that wait for the end of the alarms.
+    pub blocked: BTreeSet<SessionId>,
+    /// Connections whose user's permissions have changed.
+    pub unreviewed: BTreeSet<SessionId>,
+}
+
+/// What the indexes contain about one connection.
+#[derive(Default)]
+struct Entries {
+    timer: Option<SteadyTime>,
+    user: Option<Arc<str>>,
+    is_unfinished: bool,
+}
+
+impl<C> Default for Shell<C> {
+    fn default() -> Shell<C> {
+        Shell {
+            state: ShellState::default(),
+            slots: IdMap::default(),
+            indexes: Indexes::default(),
+        }
+    }
+}
+
+impl<C: Connection> Shell<C> {
+    pub fn insert(&mut self, session: SessionId, connection: C) {
+        let mut slot = Box::new(Slot {
+            connection,
+            entries: Entries::default(),
+            is_socket_closed: false,
+        });
+        self.indexes.update(session, &mut slot, &self.state);
+        self.slots.insert(session, slot);
+    }
+
+    /// Runs `work` on a connection in its namespace, and updates the indexes. `None` if the connection is gone.
+    #[inline]
+    pub fn with<'c, T>(
+        &mut self,
+        session: SessionId,
+        cx: &mut Context<'c>,
+        work: impl FnOnce(&mut C, &mut ShellState, &mut Context<'c>) -> T,
+    ) -> Option<T> {
+        let slot = &mut **self.slots.get_mut(&session)?;
+        let done = work(slot.enter(cx), &mut self.state, cx);
+        if !self.indexes.update(session, slot, &self.state) {
+            self.slots.remove(&session);
+        }
+        Some(done)
+    }
+
+    /// Like [`Shell::with`], but takes the connection out of the shell meanwhile, so that it can use the others.
+    #[inline]
+    pub fn with_others<'c, T>(
+        &mut self,
+        session: SessionId,
+        cx: &mut Context<'c>,
+        work: impl FnOnce(&mut C, &mut Shell<C>, &mut Context<'c>) -> T,
+    ) -> Option<T> {
+        let mut slot = self.slots.remove(&session)?;
+        let done = work(slot.enter(cx), self, cx);
+        if self.indexes.update(session, &mut slot, &self.state) {
+            self.slots.insert(session, slot);
+        }
+        Some(done)
+    }
+
+    pub fn get(&self, session: SessionId) -> Option<&C> {
+        self.slots.get(&session).map(|slot| &slot.connection)
+    }
+
+    /// Only for a change that does not show in [`Connection`]: the indexes are not updated.
+    pub fn get_mut(&mut self, session: SessionId) -> Option<&mut C> {
+        Some(&mut self.slots.get_mut(&session)?.connection)
+    }
+
+    /// All connections, in no particular order.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &C> {
+        self.slots.values().map(|slot| &slot.connection)
+    }
+
+    /// Walks all connections. The result is sorted, because the order of their effects is visible.
+    pub fn sessions(&self, is_wanted: impl Fn(&C) -> bool) -> Vec<SessionId> {
+        let wanted = self.slots.iter().filter(|it| is_wanted(&it.1.connection));
+        let mut sessions = Vec::from_iter(wanted.map(|(session, _)| *session));
+        sessions.sort_unstable();
+        sessions
+    }
+
+    /// The wanted connections of one user, sorted.
+    pub fn of_user(&self, user: &str, is_wanted: impl Fn(&C) -> bool) -> Vec<SessionId> {
+        let all = (Arc::from(user), SessionId(0))..=(Arc::from(user), SessionId(u64::MAX));
+        let sessions = self.indexes.users.range(all).map(|(_, session)| *session);
+        Vec::from_iter(sessions.filter(|it| self.get(*it).is_some_and(&is_wanted)))
+    }
+
+    pub(super) fn socket_closed(&mut self, session: SessionId) {
+        if let Some(slot) = self.slots.get_mut(&session) {
+            slot.is_socket_closed = true;
+        }
+    }
+
+    /// Removes the first entry of the list. `None` if its connection is gone.
+    #[inline]
+    pub(super) fn take_unfinished(&mut self) -> Option<SessionId> {
+        let session = self.indexes.unfinished.pop_front()?;
+        self.slots.get_mut(&session)?.entries.is_unfinished = false;
+        Some(session)
+    }
+}
+
+impl<C: Connection> Slot<C> {
+    #[inline]
+    fn enter(&mut self, cx: &mut Context<'_>) -> &mut C {
+        if let Some(namespace) = self.connection.namespace() {
+            cx.names = cx.topology.scope(namespace);
+        }
+        &mut self.connection
+    }
+}
+
+impl Indexes {
+    /// Returns whether the connection stays.
+    #[inline(always)]
+    fn update(
+        &mut self,
+        id: SessionId,
+        slot: &mut Slot<impl Connection>,
+        state: &ShellState,
+    ) -> bool {
+        let (connection, entries) = (&slot.connection, &mut slot.entries);
+        if slot.is_socket_closed && !connection.lingers() {
+            replace(&mut self.timers, id, &mut entries.timer, None);
+            replace(&mut self.users, id, &mut entries.user, None);
+            self.blocked.remove(&id);
+            return false;
+        }
+        let (timer, user) = (connection.timer(), connection.user());
+        if timer != entries.timer {
+            replace(&mut self.timers, id, &mut entries.timer, timer);
+        }
+        // Addresses are cheaper to compare than texts.
+        if user.map(|it| it.as_ptr()) != entries.user.as_ref().map(|it| it.as_ptr()) {
+            replace(&mut self.users, id, &mut entries.user, user.cloned());
+        }
+        if !entries.is_unfinished && connection.has_work() {
+            entries.is_unfinished = true;
+            self.unfinished.push_back(id);
+        }
+        if state.alarms.any() && connection.is_blocked() {
+            self.blocked.insert(id);
+        }
+        true
+    }
+}
+
+/// Replaces the key under which an index has a connection.
+#[cold]
+fn replace<K: Ord + Clone>(
+    index: &mut BTreeSet<(K, SessionId)>,
+    session: SessionId,
+    entry: &mut Option<K>,
+    key: Option<K>,
+) {
+    if let Some(old) = std::mem::replace(entry, key.clone()) {
+        index.remove(&(old, session));
+    }
+    index.extend(key.map(|key| (key, session)));
+}
