@@ -73,7 +73,7 @@ pub fn text_of<'v>(value: &'v PortableValue<'_>) -> Cow<'v, str> {
         PortableValue::Float(value) => format!("{value:?}"),
         PortableValue::Double(value) => format!("{value:?}"),
         PortableValue::Char(unit) => character(*unit),
-        PortableValue::Bytes(bytes) => json::base64(bytes),
+        PortableValue::Bytes(bytes) => STANDARD.encode(bytes),
         PortableValue::Map(entries) => json::of_map(entries),
         PortableValue::List(items) => json::of_list(items),
         PortableValue::Timestamp(at) => at.0.to_string(),

@@ -9,6 +9,7 @@ use std::fmt::{self, Write};
 
 use formats::openwire::temporary::EXCHANGE;
 use openwire::DestinationKind;
+use percent_encoding::percent_decode_str;
 
 use super::destination::DestinationName;
 use super::error::OpenwireError;
@@ -27,20 +28,10 @@ impl fmt::Display for PercentEscaped<'_> {
 
 /// A `%` without two hexadecimal digits stays as it is.
 pub fn percent_unescaped(text: &str) -> Cow<'_, str> {
-    let Some((plain, rest)) = text.split_once('%') else {
+    if !text.contains('%') {
         return Cow::Borrowed(text);
-    };
-    let mut bytes = plain.as_bytes().to_vec();
-    for part in rest.split('%') {
-        let escape = part.split_at_checked(2);
-        let escape = escape.filter(|(digits, _)| !digits.starts_with('+'));
-        let escape =
-            escape.and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
-        let (byte, rest) = escape.unwrap_or((b'%', part));
-        bytes.push(byte);
-        bytes.extend(rest.bytes());
     }
-    Cow::Owned(String::from_utf8_lossy(&bytes).into_owned())
+    percent_decode_str(text).decode_utf8_lossy()
 }
 
 pub fn no_exchange(name: &str) -> OpenwireError {

@@ -1,6 +1,7 @@
 //! Reserved names and name patterns of the OpenWire front end.
 
 use broker::topology::{DeadLetter, QueueOptions};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// The address that has JMS topics as keys.
 pub const TOPICS: &str = "amq.topic";
@@ -67,16 +68,8 @@ impl SubscriptionQueue {
 /// Escapes all bytes except letters, digits, `-` and `_` as `%` and two hexadecimal digits, so that
 /// the only dot is the one between client and name.
 fn escape(text: &str, out: &mut String) {
-    const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') {
-            out.push(char::from(byte));
-        } else {
-            out.push('%');
-            out.push(char::from(DIGITS[usize::from(byte >> 4)]));
-            out.push(char::from(DIGITS[usize::from(byte & 15)]));
-        }
-    }
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+    out.extend(utf8_percent_encode(text, ESCAPED));
 }
 
 fn unescape(text: &str) -> Option<String> {

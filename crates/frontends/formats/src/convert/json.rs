@@ -3,6 +3,9 @@
 
 use std::borrow::Cow;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
 use super::{PortableValue, character};
 
 pub fn of_map(entries: &[(Cow<'_, str>, PortableValue<'_>)]) -> String {
@@ -54,7 +57,7 @@ fn value(scalar: &PortableValue<'_>, out: &mut String) {
         PortableValue::Float(_) | PortableValue::Double(_) => out.push_str("null"),
         PortableValue::Char(unit) => text(&character(*unit), out),
         PortableValue::Text(value) => text(value, out),
-        PortableValue::Bytes(bytes) => text(&base64(bytes), out),
+        PortableValue::Bytes(bytes) => text(&STANDARD.encode(bytes), out),
         PortableValue::Map(entries) => map(entries, out),
         PortableValue::List(items) => list(items, out),
         PortableValue::Timestamp(at) => out.push_str(&at.0.to_string()),
@@ -77,24 +80,6 @@ fn text(text: &str, out: &mut String) {
         }
     }
     out.push('"');
-}
-
-pub fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let octet = |at: usize| u32::from(chunk.get(at).copied().unwrap_or(0));
-        let bits = octet(0) << 16 | octet(1) << 8 | octet(2);
-        for at in 0..4 {
-            let digit = DIGITS[(bits >> (18 - 6 * at)) as usize & 63];
-            text.push(if at <= chunk.len() {
-                char::from(digit)
-            } else {
-                '='
-            });
-        }
-    }
-    text
 }
 
 #[cfg(test)]

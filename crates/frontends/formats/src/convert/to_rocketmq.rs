@@ -23,6 +23,8 @@
 use std::borrow::Cow;
 use std::net::SocketAddr;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use broker::id::MessageRef;
 use broker::record::Envelope;
 use remoting::message::properties::{self, name};
@@ -217,7 +219,7 @@ pub(super) fn scalar_text<'s>(scalar: &'s PortableValue<'_>) -> Cow<'s, str> {
         PortableValue::Double(value) => java_double(*value).into(),
         PortableValue::Char(unit) => character(*unit).into(),
         PortableValue::Text(text) => Cow::Borrowed(text),
-        PortableValue::Bytes(bytes) => json::base64(bytes).into(),
+        PortableValue::Bytes(bytes) => STANDARD.encode(bytes).into(),
         PortableValue::Map(members) => json::of_map(members).into(),
         PortableValue::List(items) => json::of_list(items).into(),
         PortableValue::Timestamp(at) => at.0.to_string().into(),
