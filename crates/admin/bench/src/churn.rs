@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use super::ChurnCycle;
 use super::options::BenchOptions;
-use super::payload::Nanos;
-use super::phase::{WorkerContext, WorkerJob};
+use super::phase::WorkerJob;
 use super::send_pacer::SendPacer;
-use super::worker::{BenchInterval, BenchStage};
+use super::worker::BenchStage;
 
 /// The longest sleep between cycles, so that a loop soon notices the end of the run.
 const SLEEP_MAX: Duration = Duration::from_millis(10);
@@ -19,15 +18,9 @@ const SLEEP_MAX: Duration = Duration::from_millis(10);
 /// Loop `number`, which repeats `cycle`.
 pub fn job<'a>(options: &BenchOptions, number: usize, mut cycle: ChurnCycle) -> WorkerJob<'a> {
     let mut source = SendPacer::new(options, number..number + 1, 0);
-    Box::new(move |post: WorkerContext<'_>| {
-        let WorkerContext {
-            status: board,
-            clock,
-            start,
-            new_tally: fresh,
-            reports,
-        } = post;
-        let mut tally = fresh();
+    Box::new(move |phase| {
+        let (board, clock) = (phase.status, phase.clock);
+        let mut tally = (phase.new_tally)();
         let mut second = 0;
         let mut is_lost = false;
         loop {
@@ -64,23 +57,11 @@ pub fn job<'a>(options: &BenchOptions, number: usize, mut cycle: ChurnCycle) -> 
             }
             let now = clock.now();
             board.add_counts(before, tally.counts, now);
-            while second < (now.since(start) / Nanos::SECOND) as usize {
-                let tally = std::mem::replace(&mut tally, fresh());
-                // Fails only if the receiving thread has panicked.
-                let _ = reports.send(BenchInterval {
-                    second,
-                    is_whole: true,
-                    is_measured: true,
-                    tally,
-                });
+            while second < phase.second(now) {
+                phase.report(&mut tally, second, true, true);
                 second += 1;
             }
         }
-        let _ = reports.send(BenchInterval {
-            second,
-            is_whole: false,
-            is_measured: true,
-            tally,
-        });
+        phase.report(&mut tally, second, false, true);
     })
 }

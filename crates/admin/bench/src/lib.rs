@@ -62,10 +62,11 @@ use terminal::say::complain;
 
 use options::{BenchMode, BenchProtocol, Churn, connections_of_thread};
 use payload::{BenchClock, RunId};
-use phase::{PhaseGoal, PhasePlan, PhaseResult, WorkerContext, WorkerJob};
+use phase::{PhaseGoal, PhasePlan, PhaseResult, WorkerJob};
 use report::Report;
+use socket::Endpoint;
 use tally::Tally;
-use worker::{BenchConnection, BenchWorker};
+use worker::BenchConnection;
 
 pub use options::BenchOptions;
 
@@ -103,26 +104,22 @@ struct Bench {
 /// Runs the load and prints the results.
 pub fn bench(options: BenchOptions) -> Result<(), String> {
     options.check()?;
-    let target = options.target()?;
-    let run = run_id();
-    let wire: Box<dyn BenchProtocolClient> = match options.protocol {
-        BenchProtocol::Amqp => Box::new(amqp::BenchAmqp::new(options.clone(), target, run)?),
-        BenchProtocol::Amqp10 => Box::new(amqp10::BenchAmqp10::new(options.clone(), target, run)?),
-        BenchProtocol::Mqtt => Box::new(mqtt::BenchMqtt::new(options.clone(), target, run)?),
-        BenchProtocol::OpenWire => {
-            Box::new(openwire::BenchOpenwire::new(options.clone(), target, run))
-        }
-        BenchProtocol::Stomp => Box::new(stomp::BenchStomp::new(options.clone(), target, run)),
-        BenchProtocol::Stream => Box::new(stream::BenchStream::new(options.clone(), target, run)?),
-        BenchProtocol::RocketMq => {
-            Box::new(rocketmq::BenchRocketmq::new(options.clone(), target, run))
-        }
+    let endpoint = Endpoint::of(&options)?;
+    let (target, run, own) = (endpoint.address, run_id(), options.clone());
+    let client: Box<dyn BenchProtocolClient> = match options.protocol {
+        BenchProtocol::Amqp => Box::new(amqp::BenchAmqp::new(own, endpoint, run)),
+        BenchProtocol::Amqp10 => Box::new(amqp10::BenchAmqp10::new(own, endpoint, run)),
+        BenchProtocol::Mqtt => Box::new(mqtt::BenchMqtt::new(own, endpoint, run)?),
+        BenchProtocol::OpenWire => Box::new(openwire::BenchOpenwire::new(own, target, run)),
+        BenchProtocol::Stomp => Box::new(stomp::BenchStomp::new(own, target, run)),
+        BenchProtocol::Stream => Box::new(stream::BenchStream::new(own, endpoint, run)),
+        BenchProtocol::RocketMq => Box::new(rocketmq::BenchRocketmq::new(own, target, run)),
     };
     let mut bench = Bench {
         options,
         clock: BenchClock::start(),
         run,
-        client: wire,
+        client,
     };
     let outcomes = bench.outcomes();
     if let Err(error) = bench.client.finish() {
@@ -211,21 +208,7 @@ impl Bench {
             }
         }
         let pause = Duration::from_micros(self.options.pause.into());
-        let job = |connections: Vec<BenchConnection>| -> WorkerJob<'_> {
-            Box::new(move |post: WorkerContext<'_>| {
-                let worker = BenchWorker {
-                    connections,
-                    status: post.status,
-                    clock: post.clock,
-                    start: post.start,
-                    pause,
-                    tally: (post.new_tally)(),
-                    new_tally: post.new_tally,
-                    reports: post.reports,
-                };
-                worker.run();
-            })
-        };
+        let job = |connections| worker::job(connections, pause);
         let jobs = groups.into_iter().map(job).collect();
         let deliveries = match (producers, consumers) {
             (0, _) | (_, 0) => 0,

@@ -49,9 +49,28 @@ pub struct PhasePlan<'a> {
 pub struct WorkerContext<'a> {
     pub status: &'a BenchStatus,
     pub clock: BenchClock,
-    pub start: Nanos,
+    /// The start of the phase; seconds count from here.
+    start: Nanos,
+    /// Creates the tally of the next interval.
     pub new_tally: &'a (dyn Fn() -> Tally + Sync),
-    pub reports: Sender<BenchInterval>,
+    reports: Sender<BenchInterval>,
+}
+
+impl WorkerContext<'_> {
+    pub fn second(&self, now: Nanos) -> usize {
+        (now.since(self.start) / Nanos::SECOND) as usize
+    }
+
+    /// Reports an interval, and replaces its tally with a new one.
+    pub fn report(&self, tally: &mut Tally, second: usize, is_whole: bool, is_measured: bool) {
+        // Fails only if the receiving thread has panicked.
+        let _ = self.reports.send(BenchInterval {
+            second,
+            is_whole,
+            is_measured,
+            tally: std::mem::replace(tally, (self.new_tally)()),
+        });
+    }
 }
 
 /// The main function of a worker thread.
@@ -132,7 +151,7 @@ pub struct PhaseSnapshot {
 
 /// Runs the jobs until the goal is reached.
 pub fn run(plan: &PhasePlan<'_>, jobs: Vec<WorkerJob<'_>>) -> PhaseResult {
-    let status = BenchStatus::new();
+    let status = BenchStatus::default();
     let start = plan.clock.now();
     if plan.warmup.is_zero() {
         status.set_stage(BenchStage::Measure);

@@ -6,6 +6,7 @@
 
 use super::options::{BenchOptions, portion};
 use super::payload::Nanos;
+use super::tally::Tally;
 
 /// When messages are due.
 #[derive(Clone, Debug)]
@@ -187,6 +188,14 @@ impl SendPacer {
             }
         };
         Some(DueSend { ticket, due })
+    }
+
+    /// Counts sent messages. If no answers are requested, they count as confirmed, too.
+    pub fn count_sent(&self, count: u64, tally: &mut Tally) {
+        tally.counts.sent += count;
+        if !self.is_answered() {
+            tally.counts.confirmed += count;
+        }
     }
 
     /// Handles the answer to `ticket`; returns the due time unless it was answered before.

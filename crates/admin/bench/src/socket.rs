@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use mio::net::TcpStream;
 
+use crate::options::BenchOptions;
 use crate::tls::{BenchTls, BenchTrust};
 
 /// How long a broker may take to accept or answer during setup. RabbitMQ takes seconds for its
@@ -17,6 +18,31 @@ const CLOSE_WAIT: Duration = Duration::from_secs(2);
 const READ_BYTES: usize = 256 << 10;
 /// The largest accepted frame.
 const INPUT_BYTES_MAX: usize = 64 << 20;
+
+/// A broker's address, with the certificates to trust if the run uses TLS.
+#[derive(Clone)]
+pub struct Endpoint {
+    pub address: SocketAddr,
+    trust: Option<BenchTrust>,
+}
+
+impl Endpoint {
+    pub fn of(options: &BenchOptions) -> Result<Endpoint, String> {
+        let address = options.target()?;
+        let load = |ca| BenchTrust::load(ca, &options.host);
+        let trust = options.tls_ca.as_deref().map(load).transpose()?;
+        Ok(Endpoint { address, trust })
+    }
+
+    pub fn connect(&self) -> Result<SetupSocket, String> {
+        let mut socket = SetupSocket::connect(self.address)?;
+        if let Some(trust) = &self.trust {
+            let tls = trust.handshake(&mut socket.stream);
+            socket.tls = tls.map_err(|e| format!("the TLS handshake failed: {e}"))?;
+        }
+        Ok(socket)
+    }
+}
 
 /// A connection during setup.
 #[derive(Debug)]
@@ -43,12 +69,6 @@ impl SetupSocket {
             input: Vec::new(),
             out: Vec::new(),
         })
-    }
-
-    pub fn begin_tls(&mut self, trust: &BenchTrust) -> Result<(), String> {
-        let tls = trust.handshake(&mut self.stream);
-        self.tls = tls.map_err(|e| format!("the TLS handshake failed: {e}"))?;
-        Ok(())
     }
 
     /// Sends `out` and reads until `read` finds the answer to `what`. `read` gets the input that it

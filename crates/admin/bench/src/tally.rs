@@ -63,11 +63,6 @@ impl Tally {
         self.confirm.record_many(due, now, count);
     }
 
-    /// Counts a send without an answer.
-    pub fn unanswered(&mut self) {
-        self.counts.confirmed += 1;
-    }
-
     /// Counts a send that the broker refused.
     pub fn refused(&mut self, why: impl FnOnce() -> String) {
         self.counts.refused += 1;

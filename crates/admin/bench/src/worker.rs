@@ -4,15 +4,15 @@
 //! calls depends on the turns, not on the messages.
 
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
-use std::sync::mpsc::Sender;
 use std::thread;
 use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token};
 
 use super::pacer::{BenchPacer, BenchTurn};
-use super::payload::{BenchClock, Nanos};
-use super::socket::{BenchSocket, ReadBuffer};
+use super::payload::Nanos;
+use super::phase::{WorkerContext, WorkerJob};
+use super::socket::{BenchSocket, ReadBuffer, SetupSocket};
 use super::tally::{BenchCounts, Tally};
 
 /// A connection with more unsent bytes gets no more messages.
@@ -28,27 +28,28 @@ const HEARTBEAT_NANOS: u64 = 10 * Nanos::SECOND;
 /// The kernel's default slack of 50 µs would make a sleep of 100 µs take 150 µs.
 const TIMER_SLACK_NANOS: u64 = 1_000;
 
-/// The protocol side of a connection.
+/// What a worker lends to a session for one call.
+pub struct Context<'a> {
+    pub now: Nanos,
+    pub tally: &'a mut Tally,
+    /// The output buffer of the session's socket.
+    pub out: &'a mut Vec<u8>,
+}
+
+/// The protocol side of a connection. The defaults are those of a consumer, which sends no messages.
 pub trait BenchSession: Send {
-    /// Handles input and writes answers to `out`; returns the number of consumed bytes.
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String>;
+    /// Handles input and writes answers; returns the number of consumed bytes.
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String>;
 
     /// Sends the next message if it is due; returns whether it did.
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String>;
+    fn send_next(&mut self, _cx: Context<'_>) -> Result<bool, String> {
+        Ok(false)
+    }
 
     /// When the next message may be sent; `None` if that depends on the broker, or never.
-    fn due(&mut self, now: Nanos) -> Option<Nanos>;
+    fn due(&mut self, _now: Nanos) -> Option<Nanos> {
+        None
+    }
 
     /// The most messages in flight; `usize::MAX` if there is no limit.
     fn in_flight_max(&self) -> usize;
@@ -61,8 +62,21 @@ pub trait BenchSession: Send {
 
 /// A socket and its protocol session.
 pub struct BenchConnection {
-    pub socket: BenchSocket,
-    pub session: Box<dyn BenchSession>,
+    socket: BenchSocket,
+    session: Box<dyn BenchSession>,
+}
+
+impl BenchConnection {
+    /// Ends the setup: from here on, the socket does not block.
+    pub fn new(socket: SetupSocket, session: Box<dyn BenchSession>) -> Result<Self, String> {
+        let socket = BenchSocket::new(socket)?;
+        Ok(BenchConnection { socket, session })
+    }
+
+    fn send_next(&mut self, now: Nanos, tally: &mut Tally) -> Result<bool, String> {
+        let out = &mut self.socket.out;
+        self.session.send_next(Context { now, tally, out })
+    }
 }
 
 /// The stage of a phase. The phase sets it, workers follow.
@@ -88,8 +102,9 @@ impl BenchStage {
 
 /// State shared between workers and phase. The counts are totals of all workers, late by less than
 /// a turn.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct BenchStatus {
+    /// A [`BenchStage`]. The default is the first one.
     stage: AtomicU8,
     pub sent: AtomicU64,
     pub confirmed: AtomicU64,
@@ -102,18 +117,6 @@ pub struct BenchStatus {
 }
 
 impl BenchStatus {
-    pub fn new() -> BenchStatus {
-        BenchStatus {
-            stage: AtomicU8::new(BenchStage::Warmup as u8),
-            sent: AtomicU64::new(0),
-            confirmed: AtomicU64::new(0),
-            refused: AtomicU64::new(0),
-            received: AtomicU64::new(0),
-            lost: AtomicU64::new(0),
-            last: AtomicU64::new(0),
-        }
-    }
-
     pub fn stage(&self) -> BenchStage {
         BenchStage::ALL[usize::from(self.stage.load(Ordering::Acquire))]
     }
@@ -150,29 +153,37 @@ pub struct BenchInterval {
     pub tally: Tally,
 }
 
-pub struct BenchWorker<'a> {
-    pub connections: Vec<BenchConnection>,
-    pub status: &'a BenchStatus,
-    pub clock: BenchClock,
-    /// The start of the phase; seconds count from here.
-    pub start: Nanos,
-    pub pause: Duration,
-    pub tally: Tally,
-    /// Creates the tally of the next interval.
-    pub new_tally: &'a (dyn Fn() -> Tally + Sync),
-    pub reports: Sender<BenchInterval>,
+/// The job of a thread that serves these connections, with this pause between its turns.
+pub fn job<'a>(connections: Vec<BenchConnection>, pause: Duration) -> WorkerJob<'a> {
+    Box::new(move |phase| {
+        let tally = (phase.new_tally)();
+        let worker = BenchWorker {
+            phase,
+            connections,
+            pause,
+            tally,
+        };
+        worker.run();
+    })
+}
+
+struct BenchWorker<'a> {
+    phase: WorkerContext<'a>,
+    connections: Vec<BenchConnection>,
+    pause: Duration,
+    tally: Tally,
 }
 
 impl BenchWorker<'_> {
     /// Works until the phase is closed.
-    pub fn run(mut self) {
+    fn run(mut self) {
         if let Err(error) = self.work() {
             self.tally.failed(|| error);
-            self.status.lost.fetch_add(1, Ordering::Relaxed);
+            self.phase.status.lost.fetch_add(1, Ordering::Relaxed);
         }
         // Even a worker that ended early reports its last counts.
-        let second = (self.clock.now().since(self.start) / Nanos::SECOND) as usize;
-        let is_measured = self.status.stage() != BenchStage::Warmup;
+        let second = self.phase.second(self.phase.clock.now());
+        let is_measured = self.phase.status.stage() != BenchStage::Warmup;
         self.report(second, false, is_measured);
         let BenchWorker { connections, .. } = self;
         for mut connection in connections {
@@ -196,11 +207,11 @@ impl BenchWorker<'_> {
         let in_flight = self.connections.iter().map(|s| s.session.in_flight_max());
         let pace = BenchPacer::new(self.pause, in_flight.fold(0, usize::saturating_add));
         let mut scratch = ReadBuffer::new();
-        let (mut stage, mut second) = (self.status.stage(), 0);
-        let mut beat_at = self.clock.now().plus(HEARTBEAT_NANOS);
+        let (mut stage, mut second) = (self.phase.status.stage(), 0);
+        let mut beat_at = self.phase.clock.now().plus(HEARTBEAT_NANOS);
         loop {
-            let start = self.clock.now();
-            let stage_now = self.status.stage();
+            let start = self.phase.clock.now();
+            let stage_now = self.phase.status.stage();
             if stage_now != stage {
                 self.report(second, false, stage != BenchStage::Warmup);
                 stage = stage_now;
@@ -223,11 +234,10 @@ impl BenchWorker<'_> {
             self.wait(&mut poll, &mut events, next_due)?;
             let read_bytes = self.receive(&mut scratch)?;
             self.flush()?;
-            let now = self.clock.now();
+            let now = self.phase.clock.now();
             let after = self.tally.counts;
-            self.status.add_counts(before, after, now);
-            let elapsed_seconds = (now.since(self.start) / Nanos::SECOND) as usize;
-            while second < elapsed_seconds {
+            self.phase.status.add_counts(before, after, now);
+            while second < self.phase.second(now) {
                 self.report(second, true, stage != BenchStage::Warmup);
                 second += 1;
             }
@@ -245,11 +255,7 @@ impl BenchWorker<'_> {
         let mut next_due = None;
         for connection in &mut self.connections {
             let mut has_room = true;
-            while has_room
-                && connection
-                    .session
-                    .send_next(now, &mut self.tally, &mut connection.socket.out)?
-            {
+            while has_room && connection.send_next(now, &mut self.tally)? {
                 has_room = connection.socket.unsent() < WAITING_BYTES_MAX;
             }
             // Without space in the output buffer, wait for the socket instead.
@@ -278,7 +284,7 @@ impl BenchWorker<'_> {
             connection.socket.readable
                 || (connection.socket.unsent() > 0 && connection.socket.writable)
         });
-        let left = next_due.map(|due| due.since(self.clock.now()));
+        let left = next_due.map(|due| due.since(self.phase.clock.now()));
         let wait = match left {
             _ if can_go_on => Duration::ZERO,
             None => WAIT_MAX,
@@ -317,26 +323,17 @@ impl BenchWorker<'_> {
             .iter_mut()
             .filter(|connection| connection.socket.readable)
         {
-            let BenchConnection {
-                socket: link,
-                session: conversation,
-            } = connection;
-            let (tally, clock) = (&mut self.tally, self.clock);
-            read_bytes += link.read(scratch, |input, out| {
-                conversation.receive(input, clock.now(), tally, out)
+            read_bytes += connection.socket.read(scratch, |input, out| {
+                let (now, tally) = (self.phase.clock.now(), &mut self.tally);
+                connection
+                    .session
+                    .receive(input, Context { now, tally, out })
             })?;
         }
         Ok(read_bytes)
     }
 
     fn report(&mut self, second: usize, is_whole: bool, is_measured: bool) {
-        let tally = std::mem::replace(&mut self.tally, (self.new_tally)());
-        // Fails only if the receiving thread has panicked.
-        let _ = self.reports.send(BenchInterval {
-            second,
-            is_whole,
-            is_measured,
-            tally,
-        });
+        (self.phase).report(&mut self.tally, second, is_whole, is_measured);
     }
 }

@@ -5,9 +5,7 @@ use ::amqp::{AmqpEvent, Content, DeliveryTag, Method, encode};
 
 use super::CHANNEL;
 use super::setup::{check_other, encode_close};
-use crate::payload::Nanos;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 /// A channel with one consumer.
 pub struct BenchAmqpConsumer {
@@ -20,15 +18,9 @@ pub struct BenchAmqpConsumer {
 }
 
 impl BenchSession for BenchAmqpConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let (ack_every, unacked, last) = (self.ack_every, &mut self.unacked, &mut self.last);
-        let consumed = self.client.read(input, out, |event, out| {
+        let consumed = self.client.read(input, cx.out, |event, out| {
             let AmqpEvent::Content(Content {
                 method:
                     Method::BasicDeliver {
@@ -42,7 +34,7 @@ impl BenchSession for BenchAmqpConsumer {
             else {
                 return check_other(event);
             };
-            tally.delivered(body, *redelivered, now);
+            cx.tally.delivered(body, *redelivered, cx.now);
             if ack_every == 1 {
                 encode::ack_one(out, CHANNEL, *delivery_tag);
             } else if ack_every > 1 {
@@ -55,18 +47,10 @@ impl BenchSession for BenchAmqpConsumer {
             Ok(())
         })?;
         if *unacked > 0 {
-            encode::ack_up_to(out, CHANNEL, *last);
+            encode::ack_up_to(cx.out, CHANNEL, *last);
             *unacked = 0;
         }
         Ok(consumed)
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     fn in_flight_max(&self) -> usize {

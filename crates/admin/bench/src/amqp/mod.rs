@@ -8,7 +8,6 @@ mod publishing;
 mod setup;
 mod workload;
 
-use std::net::SocketAddr;
 use std::ops::Range;
 
 use ::amqp::{ChannelNumber, DeliveryTag, Method, TableRef, encode};
@@ -20,8 +19,7 @@ pub use self::workload::AmqpWorkload;
 use super::options::{BenchMode, BenchOptions, Churn};
 use super::payload::RunId;
 use super::send_pacer::SendPacer;
-use super::socket::{BenchSocket, SetupSocket};
-use super::tls::BenchTrust;
+use super::socket::{Endpoint, SetupSocket};
 use super::worker::BenchConnection;
 use super::{BenchProtocolClient, ChurnCycle};
 
@@ -31,38 +29,29 @@ const CHANNEL: ChannelNumber = ChannelNumber(1);
 #[derive(Clone)]
 pub struct BenchAmqp {
     options: BenchOptions,
-    target: SocketAddr,
-    trust: Option<BenchTrust>,
+    target: Endpoint,
     run: RunId,
     /// Whether a queue had messages before the run.
     has_backlog: bool,
 }
 
 impl BenchAmqp {
-    pub fn new(options: BenchOptions, target: SocketAddr, run: RunId) -> Result<BenchAmqp, String> {
-        let load = |ca| BenchTrust::load(ca, &options.host);
-        Ok(BenchAmqp {
-            trust: options.tls_ca.as_deref().map(load).transpose()?,
+    pub fn new(options: BenchOptions, target: Endpoint, run: RunId) -> BenchAmqp {
+        BenchAmqp {
             options,
             target,
             run,
             has_backlog: false,
-        })
+        }
     }
 
     pub fn connect(&self) -> Result<SetupSocket, String> {
-        let mut socket = SetupSocket::connect(self.target)?;
-        if let Some(trust) = &self.trust {
-            socket.begin_tls(trust)?;
-        }
-        Ok(socket)
+        self.target.connect()
     }
 
     fn open(&self) -> Result<BenchAmqpSetup, String> {
         let mut opened = BenchAmqpSetup::log_in(&self.options, self.connect()?)?;
-        opened.call(&Method::ChannelOpen, |method| {
-            matches!(method, Method::ChannelOpenOk).then_some(())
-        })?;
+        opened.request(&Method::ChannelOpen, Method::ChannelOpenOk)?;
         Ok(opened)
     }
 
@@ -118,9 +107,10 @@ impl BenchProtocolClient for BenchAmqp {
             let mut opened = self.open()?;
             let source = SendPacer::new(&self.options, number..number + 1, 1);
             if source.is_answered() {
-                opened.call(&Method::ConfirmSelect { nowait: false }, |method| {
-                    matches!(method, Method::ConfirmSelectOk).then_some(())
-                })?;
+                opened.request(
+                    &Method::ConfirmSelect { nowait: false },
+                    Method::ConfirmSelectOk,
+                )?;
             }
             let frame_max = opened.client.tuning().frame_max;
             let publish =
@@ -133,10 +123,7 @@ impl BenchProtocolClient for BenchAmqp {
                 run: self.run,
                 pacer: source,
             };
-            Ok(BenchConnection {
-                socket: BenchSocket::new(opened.socket)?,
-                session: Box::new(producer),
-            })
+            BenchConnection::new(opened.socket, Box::new(producer))
         };
         numbers.map(producer).collect()
     }
@@ -149,9 +136,7 @@ impl BenchProtocolClient for BenchAmqp {
             prefetch_count,
             global: false,
         };
-        opened.call(&qos, |method| {
-            matches!(method, Method::BasicQosOk).then_some(())
-        })?;
+        opened.request(&qos, Method::BasicQosOk)?;
         let queues = self.options.queue_names(number, self.options.consumers);
         let arguments = self.options.amqp.consumer_arguments();
         // RabbitMQ takes seconds to add thousands of consumers, so sending starts after the answer
@@ -194,10 +179,7 @@ impl BenchProtocolClient for BenchAmqp {
             last: DeliveryTag(0),
             in_flight,
         };
-        Ok(BenchConnection {
-            socket: BenchSocket::new(opened.socket)?,
-            session: Box::new(consumer),
-        })
+        BenchConnection::new(opened.socket, Box::new(consumer))
     }
 
     fn clear(&mut self) -> Result<(), String> {

@@ -9,8 +9,7 @@ use crate::options::BenchOptions;
 use crate::payload;
 use crate::payload::{Nanos, RunId, STAMP_BYTES};
 use crate::send_pacer::SendPacer;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 const DELIVERY_MODE_TRANSIENT: u8 = 1;
 const DELIVERY_MODE_PERSISTENT: u8 = 2;
@@ -107,15 +106,9 @@ pub struct BenchAmqpProducer {
 }
 
 impl BenchSession for BenchAmqpProducer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let source = &mut self.pacer;
-        self.client.read(input, out, |event, _| {
+        self.client.read(input, cx.out, |event, _| {
             let (tag, multiple, is_taken) = match event {
                 AmqpEvent::Method {
                     method:
@@ -138,9 +131,9 @@ impl BenchSession for BenchAmqpProducer {
             };
             let mut landed = |due: Nanos| {
                 if is_taken {
-                    tally.confirmed(due, now);
+                    cx.tally.confirmed(due, cx.now);
                 } else {
-                    tally.refused(|| format!("basic.nack of publish {tag}"));
+                    cx.tally.refused(|| format!("basic.nack of publish {tag}"));
                 }
             };
             if multiple {
@@ -152,28 +145,20 @@ impl BenchSession for BenchAmqpProducer {
         })
     }
 
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String> {
-        let Some(departure) = self.pacer.next_send(now) else {
+    fn send_next(&mut self, cx: Context<'_>) -> Result<bool, String> {
+        let Some(departure) = self.pacer.next_send(cx.now) else {
             return Ok(false);
         };
         let publish = &self.publishes[self.next_publish];
-        publish.append(self.run, departure.due, out);
+        publish.append(self.run, departure.due, cx.out);
         self.sent += 1;
         if (publish.sampled).is_some_and(|every| self.sent.is_multiple_of(every)) {
             // An odd factor spreads the numbers over all bits.
             let number = u128::from(departure.due.0) << 64 | u128::from(self.sent);
-            publish.sample(number.wrapping_mul(0x9e37_79b9_7f4a_7c15), out);
+            publish.sample(number.wrapping_mul(0x9e37_79b9_7f4a_7c15), cx.out);
         }
         self.next_publish = (self.next_publish + 1) % self.publishes.len();
-        tally.counts.sent += 1;
-        if !self.pacer.is_answered() {
-            tally.unanswered();
-        }
+        self.pacer.count_sent(1, cx.tally);
         Ok(true)
     }
 

@@ -63,6 +63,11 @@ impl BenchAmqpSetup {
         self.wait_for(method.name(), pick)
     }
 
+    /// Sends a method on the channel and waits for an answer that has no fields.
+    pub fn request(&mut self, method: &Method<'_>, answer: Method<'_>) -> Result<(), String> {
+        self.call(method, |found| (*found == answer).then_some(()))
+    }
+
     /// Sends the output buffer and waits for a method that `pick` accepts.
     fn wait_for<T>(
         &mut self,
@@ -113,15 +118,11 @@ impl BenchAmqpSetup {
 
     /// Declares a fanout exchange.
     pub fn declare_fanout(&mut self, name: &str) -> Result<(), String> {
-        self.call(&exchange(name, "fanout"), |method| {
-            matches!(method, Method::ExchangeDeclareOk).then_some(())
-        })
+        self.request(&exchange(name, "fanout"), Method::ExchangeDeclareOk)
     }
 
     pub fn bind(&mut self, exchange: &str, queue: &str) -> Result<(), String> {
-        self.call(&bind(queue, exchange, ""), |method| {
-            matches!(method, Method::QueueBindOk).then_some(())
-        })
+        self.request(&bind(queue, exchange, ""), Method::QueueBindOk)
     }
 
     pub fn delete_exchange(&mut self, exchange: &str) -> Result<(), String> {
@@ -130,9 +131,7 @@ impl BenchAmqpSetup {
             if_unused: false,
             nowait: false,
         };
-        self.call(&delete, |method| {
-            matches!(method, Method::ExchangeDeleteOk).then_some(())
-        })
+        self.request(&delete, Method::ExchangeDeleteOk)
     }
 
     pub fn declare_and_delete(&mut self, name: &str) -> Result<(), String> {

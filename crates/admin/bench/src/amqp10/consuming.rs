@@ -5,9 +5,7 @@ use ::amqp10::{DeliveryState, HEARTBEAT, Message};
 
 use super::check_other;
 use crate::options::BenchOptions;
-use crate::payload::Nanos;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 pub struct BenchAmqp10Consumer {
     client: Amqp10Client,
@@ -55,15 +53,9 @@ impl BenchAmqp10Consumer {
 }
 
 impl BenchSession for BenchAmqp10Consumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let mut pending: Option<PendingDisposition> = None;
-        self.client.receive(input, out, |client, event, out| {
+        self.client.receive(input, cx.out, |client, event, out| {
             let Amqp10ClientEvent::Delivery {
                 link,
                 delivery_id,
@@ -76,7 +68,8 @@ impl BenchSession for BenchAmqp10Consumer {
             };
             let message = Message::scan(payload).map_err(|error| error.to_string())?;
             let body = message.body.single_data().unwrap_or_default();
-            tally.delivered(body, message.header.delivery_count > 0, now);
+            cx.tally
+                .delivered(body, message.header.delivery_count > 0, cx.now);
             let is_complete = |it: &mut PendingDisposition| {
                 it.count >= self.ack_every || it.first.wrapping_add(it.count) != delivery_id
             };
@@ -98,16 +91,8 @@ impl BenchSession for BenchAmqp10Consumer {
             }
             Ok(())
         })?;
-        pending.map_or(Ok(()), |rest| rest.accept(&mut self.client, out))?;
+        pending.map_or(Ok(()), |rest| rest.accept(&mut self.client, cx.out))?;
         Ok(input.len())
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     fn in_flight_max(&self) -> usize {

@@ -6,7 +6,6 @@
 mod consuming;
 mod producing;
 
-use std::net::SocketAddr;
 use std::ops::Range;
 
 use ::amqp10::client::{
@@ -20,7 +19,7 @@ use super::amqp::BenchAmqp;
 use super::options::{BenchOptions, Churn};
 use super::payload::RunId;
 use super::send_pacer::SendPacer;
-use super::socket::{BenchSocket, SetupSocket};
+use super::socket::{Endpoint, SetupSocket};
 use super::worker::BenchConnection;
 use super::{BenchProtocolClient, ChurnCycle};
 
@@ -54,17 +53,13 @@ impl BenchAmqp10Setup {
 }
 
 impl BenchAmqp10 {
-    pub fn new(
-        options: BenchOptions,
-        target: SocketAddr,
-        run: RunId,
-    ) -> Result<BenchAmqp10, String> {
-        Ok(BenchAmqp10 {
-            amqp: BenchAmqp::new(options.clone(), target, run)?,
+    pub fn new(options: BenchOptions, target: Endpoint, run: RunId) -> BenchAmqp10 {
+        BenchAmqp10 {
+            amqp: BenchAmqp::new(options.clone(), target, run),
             options,
             run,
             has_rabbitmq_dialect: false,
-        })
+        }
     }
 
     /// `name` is unique in the run: ActiveMQ refuses a second connection of a container.
@@ -179,10 +174,7 @@ impl BenchProtocolClient for BenchAmqp10 {
             let (opened, links) = self.attach((Role::Sender, number), mode, &queues)?;
             let producer =
                 BenchAmqp10Producer::new(opened.client, links, pacer, &self.options, self.run);
-            Ok(BenchConnection {
-                socket: BenchSocket::new(opened.socket)?,
-                session: Box::new(producer),
-            })
+            BenchConnection::new(opened.socket, Box::new(producer))
         };
         numbers.map(producer).collect()
     }
@@ -204,10 +196,7 @@ impl BenchProtocolClient for BenchAmqp10 {
             &self.options,
             &mut opened.socket.out,
         )?;
-        Ok(BenchConnection {
-            socket: BenchSocket::new(opened.socket)?,
-            session: Box::new(consumer),
-        })
+        BenchConnection::new(opened.socket, Box::new(consumer))
     }
 
     fn clear(&mut self) -> Result<(), String> {

@@ -7,8 +7,7 @@ use super::{check_other, described};
 use crate::options::BenchOptions;
 use crate::payload::{self, Nanos, RunId};
 use crate::send_pacer::SendPacer;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 pub struct BenchAmqp10Producer {
     client: Amqp10Client,
@@ -60,14 +59,8 @@ impl BenchAmqp10Producer {
 }
 
 impl BenchSession for BenchAmqp10Producer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
-        self.client.receive(input, out, |_, event, _| {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
+        self.client.receive(input, cx.out, |_, event, _| {
             let Amqp10ClientEvent::Settled {
                 delivery_id, state, ..
             } = event
@@ -81,27 +74,23 @@ impl BenchSession for BenchAmqp10Producer {
                 state.and_then(|state| state.outcome()),
             ) {
                 (None, _) => {}
-                (Some(due), Some(Outcome::Accepted)) => tally.confirmed(due, now),
+                (Some(due), Some(Outcome::Accepted)) => cx.tally.confirmed(due, cx.now),
                 (Some(_), Some(Outcome::Rejected(it))) => {
-                    tally.refused(|| format!("rejected: {}", described(it.error)));
+                    cx.tally
+                        .refused(|| format!("rejected: {}", described(it.error)));
                 }
-                (Some(_), other) => tally.refused(|| format!("the outcome is {other:?}")),
+                (Some(_), other) => cx.tally.refused(|| format!("the outcome is {other:?}")),
             }
             Ok(())
         })?;
         Ok(input.len())
     }
 
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String> {
+    fn send_next(&mut self, cx: Context<'_>) -> Result<bool, String> {
         let Some(link) = self.next_link() else {
             return Ok(false);
         };
-        let Some(send) = self.pacer.next_send(now) else {
+        let Some(send) = self.pacer.next_send(cx.now) else {
             return Ok(false);
         };
         payload::stamp(&mut self.message[self.body_at..], self.run, send.due);
@@ -109,12 +98,9 @@ impl BenchSession for BenchAmqp10Producer {
             settled: !self.pacer.is_answered(),
             txn_id: None,
         };
-        self.client.send(link, &[&self.message], how, out)?;
+        self.client.send(link, &[&self.message], how, cx.out)?;
         self.sent += 1;
-        tally.counts.sent += 1;
-        if how.settled {
-            tally.unanswered();
-        }
+        self.pacer.count_sent(1, cx.tally);
         Ok(true)
     }
 

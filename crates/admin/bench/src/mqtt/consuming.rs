@@ -6,9 +6,7 @@ use ::mqtt::{MqttClient, MqttPacket, Qos};
 
 use super::connection::{is_granted, next_packet, write_disconnect};
 use crate::backlog::ConsumerBacklog;
-use crate::payload::Nanos;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 pub struct BenchMqttConsumer {
     pub client: MqttClient,
@@ -26,13 +24,7 @@ fn producer_of(topic: &str) -> Option<usize> {
 }
 
 impl BenchSession for BenchMqttConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let mut consumed = 0;
         while let Some((packet, length)) = next_packet(&self.client, &input[consumed..])? {
             consumed += length;
@@ -41,28 +33,20 @@ impl BenchSession for BenchMqttConsumer {
                 self.client.handle(&packet);
                 continue;
             };
-            let before = tally.counts.received;
+            let before = cx.tally.counts.received;
             if !self.client.is_repeated(&publish) {
-                tally.delivered(publish.payload, publish.dup, now);
+                cx.tally.delivered(publish.payload, publish.dup, cx.now);
             }
             self.client.acknowledge(publish.qos, publish.id);
             if let Some(backlog) = &self.backlog
-                && tally.counts.received > before
+                && cx.tally.counts.received > before
                 && let Some(producer) = producer_of(publish.topic)
             {
                 backlog.count(producer, self.copy, 1);
             }
         }
-        out.append(self.client.output());
+        cx.out.append(self.client.output());
         Ok(consumed)
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     /// With a backlog, the producers limit what is in flight.

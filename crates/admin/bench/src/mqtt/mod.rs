@@ -9,7 +9,6 @@ mod consuming;
 mod producing;
 pub mod workload;
 
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -22,8 +21,7 @@ use self::producing::BenchMqttProducer;
 use super::backlog::ConsumerBacklog;
 use super::options::{BenchMode, BenchOptions, Churn};
 use super::payload::RunId;
-use super::socket::{BenchSocket, SetupSocket};
-use super::tls::BenchTrust;
+use super::socket::Endpoint;
 use super::worker::BenchConnection;
 use super::{BenchProtocolClient, ChurnCycle};
 
@@ -39,8 +37,7 @@ pub struct BenchMqtt {
 #[derive(Clone)]
 struct MqttDialer {
     options: BenchOptions,
-    target: SocketAddr,
-    trust: Option<BenchTrust>,
+    target: Endpoint,
     run: RunId,
 }
 
@@ -58,10 +55,7 @@ impl MqttDialer {
 
     fn open(&self, client_id: &str, life: MqttSessionLife) -> Result<MqttSetup, String> {
         let options = &self.options;
-        let mut socket = SetupSocket::connect(self.target)?;
-        if let Some(trust) = &self.trust {
-            socket.begin_tls(trust)?;
-        }
+        let socket = self.target.connect()?;
         let user = match &*options.vhost {
             "/" => options.user().to_owned(),
             vhost => format!("{vhost}:{}", options.user()),
@@ -106,7 +100,7 @@ impl MqttDialer {
 
 impl BenchMqtt {
     /// Adds the ballast.
-    pub fn new(options: BenchOptions, target: SocketAddr, run: RunId) -> Result<BenchMqtt, String> {
+    pub fn new(options: BenchOptions, target: Endpoint, run: RunId) -> Result<BenchMqtt, String> {
         // If this fails, the connection that exceeds the limit reports it.
         let maximum = getrlimit(Resource::Nofile).maximum;
         let _ = setrlimit(
@@ -116,10 +110,6 @@ impl BenchMqtt {
                 maximum,
             },
         );
-        let trust = options
-            .tls_ca
-            .as_ref()
-            .map(|ca| BenchTrust::load(ca, &options.host));
         let (producers, copies, limit) = (
             options.producers,
             workload::copies(&options),
@@ -134,7 +124,6 @@ impl BenchMqtt {
         let dialer = MqttDialer {
             options,
             target,
-            trust: trust.transpose()?,
             run,
         };
         Ok(BenchMqtt {
@@ -175,16 +164,9 @@ impl BenchProtocolClient for BenchMqtt {
         let producer = |number: usize| {
             let MqttSetup { socket, client } =
                 dialer.open(&dialer.client_id('p', number), MqttSessionLife::Clean)?;
-            Ok(BenchConnection {
-                session: Box::new(BenchMqttProducer::new(
-                    client,
-                    options,
-                    number,
-                    dialer.run,
-                    self.backlog.clone(),
-                )),
-                socket: BenchSocket::new(socket)?,
-            })
+            let session =
+                BenchMqttProducer::new(client, options, number, dialer.run, self.backlog.clone());
+            BenchConnection::new(socket, Box::new(session))
         };
         numbers.map(producer).collect()
     }
@@ -206,20 +188,18 @@ impl BenchProtocolClient for BenchMqtt {
             mut client,
         } = setup;
         socket.out.append(client.output());
-        Ok(BenchConnection {
-            session: Box::new(BenchMqttConsumer {
-                client,
-                qos,
-                copy: if options.mqtt.shared {
-                    0
-                } else {
-                    number / options.queues
-                },
-                backlog: self.backlog.clone(),
-                prefetch: options.prefetch(),
-            }),
-            socket: BenchSocket::new(socket)?,
-        })
+        let session = BenchMqttConsumer {
+            client,
+            qos,
+            copy: if options.mqtt.shared {
+                0
+            } else {
+                number / options.queues
+            },
+            backlog: self.backlog.clone(),
+            prefetch: options.prefetch(),
+        };
+        BenchConnection::new(socket, Box::new(session))
     }
 
     /// A clean session replaces a persistent one.

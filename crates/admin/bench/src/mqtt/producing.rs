@@ -11,8 +11,7 @@ use crate::backlog::{BACKLOG_POLL_NANOS, ConsumerBacklog};
 use crate::options::BenchOptions;
 use crate::payload::{self, Nanos, RunId};
 use crate::send_pacer::SendPacer;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 /// Packet identifiers count from 1, and tickets from 0.
 const IDS: u64 = u16::MAX as u64;
@@ -91,13 +90,7 @@ impl BenchMqttProducer {
 }
 
 impl BenchSession for BenchMqttProducer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let mut consumed = 0;
         while let Some((packet, length)) = next_packet(&self.client, &input[consumed..])? {
             consumed += length;
@@ -112,24 +105,19 @@ impl BenchSession for BenchMqttProducer {
                 .and_then(|ticket| self.pacer.confirm(ticket));
             let due = due.ok_or_else(|| format!("a {} for no message", packet.name()))?;
             match last.reason.is_error() {
-                true => tally.refused(|| explained(last.reason, last.properties)),
-                false => tally.confirmed(due, now),
+                true => cx.tally.refused(|| explained(last.reason, last.properties)),
+                false => cx.tally.confirmed(due, cx.now),
             }
         }
-        out.append(self.client.output());
+        cx.out.append(self.client.output());
         Ok(consumed)
     }
 
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String> {
+    fn send_next(&mut self, cx: Context<'_>) -> Result<bool, String> {
         if !self.backlog_has_room() || !self.client.has_room() {
             return Ok(false);
         }
-        let Some(send) = self.pacer.next_send(now) else {
+        let Some(send) = self.pacer.next_send(cx.now) else {
             return Ok(false);
         };
         payload::stamp(&mut self.body, self.run, send.due);
@@ -138,17 +126,14 @@ impl BenchSession for BenchMqttProducer {
             let _ = write!(self.topic, "{}", self.sent % self.topics);
         }
         // The client writes straight into the socket's buffer.
-        swap(self.client.output(), out);
+        swap(self.client.output(), cx.out);
         self.client.publish(MqttPublish {
             qos: self.qos,
             ..MqttPublish::new(&self.topic, &self.body)
         });
-        swap(self.client.output(), out);
+        swap(self.client.output(), cx.out);
         self.sent += 1;
-        tally.counts.sent += 1;
-        if !self.pacer.is_answered() {
-            tally.unanswered();
-        }
+        self.pacer.count_sent(1, cx.tally);
         Ok(true)
     }
 

@@ -6,9 +6,7 @@ use ::openwire::{
 };
 
 use super::setup::{check_other, encode_close, encode_heartbeat};
-use crate::payload::Nanos;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 /// Deliveries that are acknowledged together: consecutive ones of one consumer.
 pub struct PendingAcks {
@@ -44,15 +42,9 @@ pub struct BenchOpenwireConsumer {
 }
 
 impl BenchSession for BenchOpenwireConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let (ack_every, pending) = (self.ack_every, &mut self.pending);
-        let consumed = self.client.read(input, out, |command, sender, out| {
+        let consumed = self.client.read(input, cx.out, |command, sender, out| {
             let OpenwireCommand::MessageDispatch(dispatch) = command else {
                 return check_other(&command);
             };
@@ -61,7 +53,8 @@ impl BenchSession for BenchOpenwireConsumer {
                 return Ok(());
             };
             let body = message.content.as_deref().unwrap_or_default();
-            tally.delivered(body, dispatch.redelivery_counter > 0, now);
+            cx.tally
+                .delivered(body, dispatch.redelivery_counter > 0, cx.now);
             if let Some(other) = pending.take_if(|p| p.consumer_id != dispatch.consumer_id) {
                 other.acknowledge(sender, out);
             }
@@ -88,17 +81,9 @@ impl BenchSession for BenchOpenwireConsumer {
             Ok(())
         })?;
         if let Some(rest) = self.pending.take() {
-            rest.acknowledge(&mut self.client.sender, out);
+            rest.acknowledge(&mut self.client.sender, cx.out);
         }
         Ok(consumed)
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     fn in_flight_max(&self) -> usize {

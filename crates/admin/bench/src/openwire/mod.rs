@@ -28,7 +28,6 @@ use self::xa::{BenchBranches, BenchXaConsumer, BenchXaProducer};
 use super::options::{BenchOptions, Churn, SCHEDULED_DELAY};
 use super::payload::{self, RunId};
 use super::send_pacer::SendPacer;
-use super::socket::BenchSocket;
 use super::worker::{BenchConnection, BenchSession};
 use super::{BenchProtocolClient, ChurnCycle};
 
@@ -114,10 +113,7 @@ impl BenchProtocolClient for BenchOpenwire {
                     pacer,
                 }),
             };
-            Ok(BenchConnection {
-                session,
-                socket: BenchSocket::new(opened.socket)?,
-            })
+            BenchConnection::new(opened.socket, session)
         };
         numbers.map(producer).collect()
     }
@@ -150,10 +146,7 @@ impl BenchProtocolClient for BenchOpenwire {
                 in_flight: usize::from(prefetch) * queues.len(),
             }),
         };
-        Ok(BenchConnection {
-            session,
-            socket: BenchSocket::new(opened.socket)?,
-        })
+        BenchConnection::new(opened.socket, session)
     }
 
     fn clear(&mut self) -> Result<(), String> {

@@ -9,8 +9,7 @@ use ::openwire::{BaseCommand, Destination, Message, OpenwireCommand, Transaction
 use super::setup::{check_other, encode_close, encode_heartbeat, exception_message};
 use crate::payload::{Nanos, RunId};
 use crate::send_pacer::SendPacer;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 use crate::{payload, wall_millis};
 
 /// Read the wall clock once per this many sends; the benchmark does not use JMSTimestamp.
@@ -70,26 +69,21 @@ pub struct BenchOpenwireProducer {
 }
 
 impl BenchSession for BenchOpenwireProducer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let source = &mut self.pacer;
         self.client
-            .read(input, out, |command, _, _| match &command {
+            .read(input, cx.out, |command, _, _| match &command {
                 OpenwireCommand::Response(response) => {
                     if let Some(due) = source.confirm(ticket(response.correlation_id)) {
-                        tally.confirmed(due, now);
+                        cx.tally.confirmed(due, cx.now);
                     }
                     Ok(())
                 }
                 OpenwireCommand::ExceptionResponse(refused) => {
                     match source.confirm(ticket(refused.correlation_id)) {
                         Some(_) => {
-                            tally.refused(|| exception_message(refused.exception.as_deref()));
+                            cx.tally
+                                .refused(|| exception_message(refused.exception.as_deref()));
                             Ok(())
                         }
                         None => check_other(&command),
@@ -99,13 +93,8 @@ impl BenchSession for BenchOpenwireProducer {
             })
     }
 
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String> {
-        let Some(departure) = self.pacer.next_send(now) else {
+    fn send_next(&mut self, cx: Context<'_>) -> Result<bool, String> {
+        let Some(departure) = self.pacer.next_send(cx.now) else {
             return Ok(false);
         };
         let base = BaseCommand {
@@ -113,11 +102,8 @@ impl BenchSession for BenchOpenwireProducer {
             response_required: self.pacer.is_answered(),
         };
         let message = self.message.next(base, None, departure.due);
-        self.client.sender.encode(message, out);
-        tally.counts.sent += 1;
-        if !self.pacer.is_answered() {
-            tally.unanswered();
-        }
+        self.client.sender.encode(message, cx.out);
+        self.pacer.count_sent(1, cx.tally);
         Ok(true)
     }
 

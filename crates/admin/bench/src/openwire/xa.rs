@@ -15,8 +15,7 @@ use super::producing::MessageTemplate;
 use super::setup::{check_other, encode_close, encode_heartbeat};
 use crate::payload::{Nanos, STAMP_BYTES};
 use crate::send_pacer::{DueSend, SendPacer};
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 /// "TROI".
 const FORMAT_ID: i32 = 0x5452_4f49;
@@ -132,40 +131,29 @@ pub struct BenchXaProducer {
 }
 
 impl BenchSession for BenchXaProducer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
-        self.client.read(input, out, |command, sender, out| {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
+        self.client.read(input, cx.out, |command, sender, out| {
             if self.branches.advance(&command, sender, out)?
                 && let Some(due) = self.pacer.confirm(self.ticket)
             {
-                tally.confirmed(due, now);
+                cx.tally.confirmed(due, cx.now);
             }
             Ok(())
         })
     }
 
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String> {
-        let Some(DueSend { ticket, due }) = self.pacer.next_send(now) else {
+    fn send_next(&mut self, cx: Context<'_>) -> Result<bool, String> {
+        let Some(DueSend { ticket, due }) = self.pacer.next_send(cx.now) else {
             return Ok(false);
         };
         self.ticket = ticket;
         let sender = &mut self.client.sender;
-        self.branches.start(sender, out, |id, sender, out| {
+        self.branches.start(sender, cx.out, |id, sender, out| {
             sender.last_command += 1;
             let base = BaseCommand::one_way(sender.last_command);
             sender.encode(self.message.next(base, Some(id), due), out);
         });
-        tally.counts.sent += 1;
+        cx.tally.counts.sent += 1;
         Ok(true)
     }
 
@@ -201,14 +189,8 @@ pub struct PrefetchedDelivery {
 }
 
 impl BenchSession for BenchXaConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
-        self.client.read(input, out, |command, sender, out| {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
+        self.client.read(input, cx.out, |command, sender, out| {
             if let OpenwireCommand::MessageDispatch(dispatch) = command {
                 self.prefetched.extend(dispatch.message.map(|message| {
                     let body = message.content.as_deref().unwrap_or_default();
@@ -229,7 +211,7 @@ impl BenchSession for BenchXaConsumer {
             } else if self.branches.advance(&command, sender, out)?
                 && let Some(done) = self.prefetched.pop_front()
             {
-                tally.delivered(&done.stamp, done.is_redelivered, now);
+                cx.tally.delivered(&done.stamp, done.is_redelivered, cx.now);
             }
             if self.branches.open.is_none()
                 && let Some(next) = self.prefetched.front_mut()
@@ -242,14 +224,6 @@ impl BenchSession for BenchXaConsumer {
             }
             Ok(())
         })
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     /// The broker waits for every step, however many messages are prefetched.

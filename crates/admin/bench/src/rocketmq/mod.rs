@@ -36,7 +36,6 @@ use self::setup::{BenchRocketmqSetup, EmptyHeader};
 use super::options::{BenchMode, BenchOptions, Churn, resolve, share};
 use super::payload::RunId;
 use super::send_pacer::SendPacer;
-use super::socket::BenchSocket;
 use super::worker::BenchConnection;
 use super::{BenchProtocolClient, ChurnCycle};
 
@@ -256,10 +255,10 @@ impl BenchProtocolClient for BenchRocketmq {
             source,
             self.options.batch,
         );
-        Ok(vec![BenchConnection {
-            socket: BenchSocket::new(talk.into_socket())?,
-            session: Box::new(sender),
-        }])
+        Ok(vec![BenchConnection::new(
+            talk.into_socket(),
+            Box::new(sender),
+        )?])
     }
 
     fn consumer(&self, number: usize) -> Result<BenchConnection, String> {
@@ -276,10 +275,7 @@ impl BenchProtocolClient for BenchRocketmq {
             let mut popper = BenchPopConsumer::new(broker_name.clone(), topics, batch);
             let mut dialogue = talk.into_socket();
             popper.poll(&mut dialogue.out)?;
-            return Ok(BenchConnection {
-                socket: BenchSocket::new(dialogue)?,
-                session: Box::new(popper),
-            });
+            return BenchConnection::new(dialogue, Box::new(popper));
         }
         talk.heartbeat_as_consumer(&id, &topics)?;
         let puller = BenchRocketmqConsumer::new(
@@ -290,10 +286,7 @@ impl BenchProtocolClient for BenchRocketmq {
         );
         let mut dialogue = talk.into_socket();
         puller.begin(&mut dialogue.out)?;
-        Ok(BenchConnection {
-            socket: BenchSocket::new(dialogue)?,
-            session: Box::new(puller),
-        })
+        BenchConnection::new(dialogue, Box::new(puller))
     }
 
     fn clear(&mut self) -> Result<(), String> {

@@ -15,7 +15,7 @@ use super::setup::{FIRST_MESSAGE_OPAQUE, VERSION, append, decode_all, refusal};
 use crate::payload::{Nanos, STAMP_BYTES};
 use crate::tally::Tally;
 use crate::wall_millis;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 /// The default of Apache's push consumer.
 pub const INVISIBLE_SECONDS: u64 = 60;
@@ -175,36 +175,22 @@ fn refused(command: &CommandRef<'_>) -> String {
 }
 
 impl BenchSession for BenchPopConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let consumed = decode_all(input, |command| {
             if let Some(stamp) = self.unanswered.remove(&command.opaque.0) {
-                stamp.count(now, tally);
+                stamp.count(cx.now, cx.tally);
                 if command.response_code() != Some(ResponseCode::Success) {
-                    tally.failed(|| refused(command));
+                    cx.tally.failed(|| refused(command));
                 }
                 return Ok(());
             }
             match usize::try_from(command.opaque.0 - 1) {
-                Ok(topic) if topic < self.topics.len() => self.handle_batch(topic, command, out),
+                Ok(topic) if topic < self.topics.len() => self.handle_batch(topic, command, cx.out),
                 Ok(_) | Err(_) => Ok(()),
             }
         })?;
-        self.poll(out)?;
+        self.poll(cx.out)?;
         Ok(consumed)
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     fn in_flight_max(&self) -> usize {

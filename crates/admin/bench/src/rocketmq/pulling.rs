@@ -12,7 +12,7 @@ use super::CONSUMERS;
 use super::setup::{VERSION, append, consumer_heartbeat, decode_all, refusal};
 use crate::payload::Nanos;
 use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 /// How long a broker holds a pull without messages; the default of Apache's client.
 const SUSPEND_MILLIS: i64 = 15_000;
@@ -104,13 +104,7 @@ impl BenchRocketmqConsumer {
 }
 
 impl BenchSession for BenchRocketmqConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         decode_all(input, |command| {
             let place = usize::try_from(command.opaque.0 - 1);
             let Some(place) = place.ok().filter(|place| *place < self.queues.len()) else {
@@ -118,17 +112,9 @@ impl BenchSession for BenchRocketmqConsumer {
             };
             let offset = self.queues[place].offset;
             self.queues[place].offset =
-                BenchRocketmqConsumer::handle_pull(command, offset, now, tally)?;
-            self.pull(place, out)
+                BenchRocketmqConsumer::handle_pull(command, offset, cx.now, cx.tally)?;
+            self.pull(place, cx.out)
         })
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     fn in_flight_max(&self) -> usize {

@@ -13,8 +13,7 @@ use super::setup::{VERSION, append, decode_all, producer_heartbeat, refusal};
 use super::{PRODUCERS, TEMPLATE};
 use crate::payload::{Nanos, RunId};
 use crate::send_pacer::{DueSend, SendPacer};
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 use crate::{payload, wall_millis};
 
 /// The properties that Apache's client sets for every message: a unique id, and that the answer
@@ -106,36 +105,25 @@ impl BenchRocketmqProducer {
 }
 
 impl BenchSession for BenchRocketmqProducer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        _out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         decode_all(input, |command| {
             let first = u64::try_from(command.opaque.0).unwrap_or(0);
             let length = self.batch_lengths.remove(&first).unwrap_or(1);
             // The opaques of heartbeats are not tickets.
             for due in (first..first + length).filter_map(|ticket| self.pacer.confirm(ticket)) {
                 if command.code == ResponseCode::Success.to_wire() {
-                    tally.confirmed(due, now);
+                    cx.tally.confirmed(due, cx.now);
                 } else {
                     let remark = command.remark.as_deref().unwrap_or_default();
-                    tally.refused(|| refusal(command.code, remark));
+                    cx.tally.refused(|| refusal(command.code, remark));
                 }
             }
             Ok(())
         })
     }
 
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String> {
-        let Some(departure) = self.pacer.next_send(now) else {
+    fn send_next(&mut self, cx: Context<'_>) -> Result<bool, String> {
+        let Some(departure) = self.pacer.next_send(cx.now) else {
             return Ok(false);
         };
         if self.born_millis == 0 || departure.ticket.is_multiple_of(CLOCK_EVERY) {
@@ -145,7 +133,7 @@ impl BenchSession for BenchRocketmqProducer {
         let (code, length, body) = match self.batch_max {
             None => (RequestCode::SendMessageV2, 1, &self.body),
             Some(batch_max) => {
-                let length = self.fill_batch(batch_max, now)?;
+                let length = self.fill_batch(batch_max, cx.now)?;
                 if self.pacer.is_answered() {
                     self.batch_lengths.insert(departure.ticket, length);
                 }
@@ -174,12 +162,9 @@ impl BenchSession for BenchRocketmqProducer {
             batch: Some(self.batch_max.is_some()),
             ..SendMessageV2::default()
         };
-        append(prefix, &header, body, out)?;
+        append(prefix, &header, body, cx.out)?;
         self.next_target = (self.next_target + 1) % self.targets.len();
-        tally.counts.sent += length;
-        if !self.pacer.is_answered() {
-            (0..length).for_each(|_| tally.unanswered());
-        }
+        self.pacer.count_sent(length, cx.tally);
         Ok(true)
     }
 

@@ -3,9 +3,7 @@
 use ::stomp::{StompCommand, StompDecoder, StompWriter};
 
 use super::{VERSION, check_other, encode_close, read_frames};
-use crate::payload::Nanos;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 pub struct BenchStompConsumer {
     decoder: StompDecoder,
@@ -45,42 +43,32 @@ impl BenchStompConsumer {
 }
 
 impl BenchSession for BenchStompConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let pending = &mut self.pending;
         let consumed = read_frames(&mut self.decoder, input, |frame| {
             if frame.command != StompCommand::Message {
                 return check_other(frame);
             }
-            tally.delivered(frame.body, frame.header("redelivered") == Some("true"), now);
+            cx.tally.delivered(
+                frame.body,
+                frame.header("redelivered") == Some("true"),
+                cx.now,
+            );
             let subscription = frame.header("subscription").unwrap_or_default();
             if pending.subscription != subscription {
-                pending.acknowledge(out);
+                pending.acknowledge(cx.out);
                 subscription.clone_into(&mut pending.subscription);
             }
             let id = frame.header("ack").ok_or("a MESSAGE has no header ack")?;
             id.clone_into(&mut pending.id);
             pending.count += 1;
             if pending.count >= self.ack_every {
-                pending.acknowledge(out);
+                pending.acknowledge(cx.out);
             }
             Ok(())
         })?;
-        pending.acknowledge(out);
+        pending.acknowledge(cx.out);
         Ok(consumed)
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     fn in_flight_max(&self) -> usize {

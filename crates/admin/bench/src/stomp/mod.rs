@@ -16,7 +16,7 @@ use self::producing::BenchStompProducer;
 use super::options::{BenchOptions, Churn};
 use super::payload::{self, RunId};
 use super::send_pacer::SendPacer;
-use super::socket::{BenchSocket, SetupSocket};
+use super::socket::SetupSocket;
 use super::worker::BenchConnection;
 use super::{BenchProtocolClient, ChurnCycle};
 
@@ -77,18 +77,16 @@ impl BenchProtocolClient for BenchStomp {
     fn producers(&self, numbers: Range<usize>) -> Result<Vec<BenchConnection>, String> {
         let producer = |number: usize| {
             let (socket, decoder) = self.open()?;
-            Ok(BenchConnection {
-                session: Box::new(BenchStompProducer {
-                    decoder,
-                    destinations: self.destinations(number, self.options.producers),
-                    is_persistent: !self.options.transient,
-                    delay_ms: self.options.delay,
-                    body: payload::body(self.options.size),
-                    run: self.run,
-                    pacer: SendPacer::new(&self.options, number..number + 1, 0),
-                }),
-                socket: BenchSocket::new(socket)?,
-            })
+            let session = BenchStompProducer {
+                decoder,
+                destinations: self.destinations(number, self.options.producers),
+                is_persistent: !self.options.transient,
+                delay_ms: self.options.delay,
+                body: payload::body(self.options.size),
+                run: self.run,
+                pacer: SendPacer::new(&self.options, number..number + 1, 0),
+            };
+            BenchConnection::new(socket, Box::new(session))
         };
         numbers.map(producer).collect()
     }
@@ -112,10 +110,10 @@ impl BenchProtocolClient for BenchStomp {
             subscribe.body(b"");
         }
         let in_flight = usize::from(prefetch) * destinations.len();
-        Ok(BenchConnection {
-            session: Box::new(BenchStompConsumer::new(decoder, ack_every, in_flight)),
-            socket: BenchSocket::new(socket)?,
-        })
+        BenchConnection::new(
+            socket,
+            Box::new(BenchStompConsumer::new(decoder, ack_every, in_flight)),
+        )
     }
 
     /// STOMP cannot remove a queue.

@@ -1,18 +1,14 @@
 //! A connection during setup, and the frames that end a run.
 
-use std::net::SocketAddr;
-
 use ::stream::{StreamClient, StreamCode, StreamFrame, StreamLogin, StreamRequest};
 
 use crate::options::BenchOptions;
-use crate::socket::SetupSocket;
-use crate::tls::BenchTrust;
+use crate::socket::{Endpoint, SetupSocket};
 
 #[derive(Clone)]
 pub struct StreamDialer {
     pub options: BenchOptions,
-    pub target: SocketAddr,
-    pub trust: Option<BenchTrust>,
+    pub target: Endpoint,
 }
 
 pub struct StreamSetup {
@@ -22,10 +18,7 @@ pub struct StreamSetup {
 
 impl StreamDialer {
     pub fn open(&self) -> Result<StreamSetup, String> {
-        let mut socket = SetupSocket::connect(self.target)?;
-        if let Some(trust) = &self.trust {
-            socket.begin_tls(trust)?;
-        }
+        let socket = self.target.connect()?;
         let client = StreamClient::connect(&StreamLogin {
             user: self.options.user(),
             password: self.options.password(),

@@ -10,7 +10,7 @@ use super::checking::StreamChecker;
 use super::connection::{next_frame, write_close};
 use crate::payload::Nanos;
 use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 pub struct BenchStreamConsumer {
     checker: StreamChecker,
@@ -52,17 +52,11 @@ fn check_body(
 }
 
 impl BenchSession for BenchStreamConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let (mut rest, mut credit) = (input, 0u16);
         loop {
             if let Some(chunk) = &mut self.chunk {
-                let each = |body| check_body(body, &mut self.checker, now, tally);
+                let each = |body| check_body(body, &mut self.checker, cx.now, cx.tally);
                 if !chunk
                     .read(&mut rest, each)
                     .map_err(|error| error.to_string())?
@@ -88,23 +82,15 @@ impl BenchSession for BenchStreamConsumer {
                 break;
             }
         }
-        self.checker.count_series(now, tally);
+        self.checker.count_series(cx.now, cx.tally);
         if credit > 0 {
             StreamFrame::Credit {
                 subscription: ID,
                 credit,
             }
-            .encode(out);
+            .encode(cx.out);
         }
         Ok(input.len() - rest.len())
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     /// Credit counts chunks. Without producers, a pause would only slow the reading down.

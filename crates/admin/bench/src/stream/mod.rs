@@ -11,7 +11,6 @@ mod message;
 mod producing;
 pub mod workload;
 
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -24,8 +23,7 @@ use self::producing::BenchStreamProducer;
 use super::backlog::ConsumerBacklog;
 use super::options::{BenchMode, BenchOptions, Churn};
 use super::payload::RunId;
-use super::socket::BenchSocket;
-use super::tls::BenchTrust;
+use super::socket::Endpoint;
 use super::worker::BenchConnection;
 use super::{BenchProtocolClient, ChurnCycle};
 
@@ -41,24 +39,15 @@ pub struct BenchStream {
 }
 
 impl BenchStream {
-    pub fn new(
-        options: BenchOptions,
-        target: SocketAddr,
-        run: RunId,
-    ) -> Result<BenchStream, String> {
-        let trust = (options.tls_ca.as_ref()).map(|ca| BenchTrust::load(ca, &options.host));
+    pub fn new(options: BenchOptions, target: Endpoint, run: RunId) -> BenchStream {
         let (producers, copies) = (options.producers, workload::copies(&options));
         let is_flow = options.mode() == BenchMode::Flow && producers > 0 && copies > 0;
         let limit = BACKLOG_WINDOWS * options.window as u64;
-        Ok(BenchStream {
+        BenchStream {
             backlog: is_flow.then(|| Arc::new(ConsumerBacklog::new(producers, copies, limit))),
-            dialer: StreamDialer {
-                options,
-                target,
-                trust: trust.transpose()?,
-            },
+            dialer: StreamDialer { options, target },
             run,
-        })
+        }
     }
 
     fn stream_of(&self, client: usize) -> String {
@@ -126,10 +115,7 @@ impl BenchProtocolClient for BenchStream {
                 frame_bytes_max,
                 self.backlog.clone(),
             )?;
-            Ok(BenchConnection {
-                session: Box::new(producer),
-                socket: BenchSocket::new(setup.socket)?,
-            })
+            BenchConnection::new(setup.socket, Box::new(producer))
         };
         numbers.map(producer).collect()
     }
@@ -152,10 +138,7 @@ impl BenchProtocolClient for BenchStream {
             .clone()
             .map(|backlog| (backlog, number / options.queues));
         let checker = StreamChecker::new(self.run, options.size, backlog);
-        Ok(BenchConnection {
-            session: Box::new(BenchStreamConsumer::new(checker)),
-            socket: BenchSocket::new(setup.socket)?,
-        })
+        BenchConnection::new(setup.socket, Box::new(BenchStreamConsumer::new(checker)))
     }
 
     fn clear(&mut self) -> Result<(), String> {

@@ -14,8 +14,7 @@ use crate::backlog::{BACKLOG_POLL_NANOS, ConsumerBacklog};
 use crate::options::BenchOptions;
 use crate::payload::{Nanos, RunId};
 use crate::send_pacer::SendPacer;
-use crate::tally::Tally;
-use crate::worker::BenchSession;
+use crate::worker::{BenchSession, Context};
 
 /// The bytes of a frame before its entries, and the most that an entry adds to its messages with their sizes.
 const FRAME_HEAD_BYTES: usize = 13;
@@ -140,34 +139,28 @@ impl BenchStreamProducer {
 }
 
 impl BenchSession for BenchStreamProducer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        _: &mut Vec<u8>,
-    ) -> Result<usize, String> {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
         let mut consumed = 0;
         while let Some((frame, size)) = next_frame(&input[consumed..])? {
             consumed += size;
             match frame {
                 StreamFrame::PublishConfirm { ids, .. } => {
                     // The messages of a turn have one due time, and are counted together.
-                    let (mut last, mut count) = (now, 0);
+                    let (mut last, mut count) = (cx.now, 0);
                     for id in ids {
                         self.answer(id, |due| {
                             if due != last {
-                                tally.confirmed_many(last, now, count);
+                                cx.tally.confirmed_many(last, cx.now, count);
                                 (last, count) = (due, 0);
                             }
                             count += 1;
                         })?;
                     }
-                    tally.confirmed_many(last, now, count);
+                    cx.tally.confirmed_many(last, cx.now, count);
                 }
                 StreamFrame::PublishError { errors, .. } => {
                     for (id, code) in errors {
-                        self.answer(id, |_| tally.refused(|| code.to_string()))?;
+                        self.answer(id, |_| cx.tally.refused(|| code.to_string()))?;
                     }
                 }
                 _ => {}
@@ -176,25 +169,20 @@ impl BenchSession for BenchStreamProducer {
         Ok(consumed)
     }
 
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String> {
+    fn send_next(&mut self, cx: Context<'_>) -> Result<bool, String> {
         let (before, allowance) = (self.sent, self.allowance());
-        if before >= allowance || self.pacer.due(now).is_none_or(|due| due > now) {
+        if before >= allowance || self.pacer.due(cx.now).is_none_or(|due| due > cx.now) {
             return Ok(false);
         }
-        let mut writer = StreamPublishWriter::begin(out, ID, false);
+        let mut writer = StreamPublishWriter::begin(cx.out, ID, false);
         for _ in 0..self.entries_max {
-            let Some(entry) = self.next_entry(now, allowance) else {
+            let Some(entry) = self.next_entry(cx.now, allowance) else {
                 break;
             };
-            writer.push(out, &entry);
+            writer.push(cx.out, &entry);
         }
-        writer.finish(out);
-        tally.counts.sent += self.sent - before;
+        writer.finish(cx.out);
+        cx.tally.counts.sent += self.sent - before;
         Ok(true)
     }
 

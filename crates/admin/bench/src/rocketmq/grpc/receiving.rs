@@ -7,12 +7,9 @@ use super::http2::{BenchHttp2, messages};
 use super::protobuf::{BenchProto, bytes, number, proto};
 use super::{HEARTBEAT, check, code, connect, resource, seconds};
 use crate::options::BenchOptions;
-use crate::payload::Nanos;
 use crate::rocketmq::CONSUMERS;
 use crate::rocketmq::popping::{ANY_QUEUE, INVISIBLE_SECONDS, POLL_SECONDS, PoppedStamp};
-use crate::socket::BenchSocket;
-use crate::tally::Tally;
-use crate::worker::{BenchConnection, BenchSession};
+use crate::worker::{BenchConnection, BenchSession, Context};
 
 const RECEIVE: &str = "/apache.rocketmq.v2.MessagingService/ReceiveMessage";
 const ACK: &str = "/apache.rocketmq.v2.MessagingService/AckMessage";
@@ -86,10 +83,7 @@ pub fn consumer(
         ack_every: options.ack_every as usize,
     };
     session.start_calls(&mut socket.out);
-    Ok(BenchConnection {
-        socket: BenchSocket::new(socket)?,
-        session: Box::new(session),
-    })
+    BenchConnection::new(socket, Box::new(session))
 }
 
 impl BenchGrpcConsumer {
@@ -139,14 +133,8 @@ fn acknowledge(mut request: BenchProto, received: &[&[u8]]) -> (BenchProto, Vec<
 }
 
 impl BenchSession for BenchGrpcConsumer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
-        let consumed = self.http.receive(input, out, |call, body| {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
+        let consumed = self.http.receive(input, cx.out, |call, body| {
             match call {
                 BenchGrpcCall::Receive(topic) => {
                     let batch = received(body)?;
@@ -157,25 +145,19 @@ impl BenchSession for BenchGrpcConsumer {
                 }
                 BenchGrpcCall::Ack(stamps) => {
                     self.unacknowledged -= stamps.len();
-                    stamps.iter().for_each(|stamp| stamp.count(now, tally));
+                    stamps
+                        .iter()
+                        .for_each(|stamp| stamp.count(cx.now, cx.tally));
                     if let Err(why) = check(messages(body).next()) {
-                        tally.failed(|| why);
+                        cx.tally.failed(|| why);
                     }
                 }
                 BenchGrpcCall::Other => {}
             }
             Ok(())
         })?;
-        self.start_calls(out);
+        self.start_calls(cx.out);
         Ok(consumed)
-    }
-
-    fn send_next(&mut self, _: Nanos, _: &mut Tally, _: &mut Vec<u8>) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    fn due(&mut self, _: Nanos) -> Option<Nanos> {
-        None
     }
 
     fn in_flight_max(&self) -> usize {

@@ -8,9 +8,7 @@ use super::protobuf::proto;
 use super::{HEARTBEAT, check, connect, resource, seconds};
 use crate::payload::{Nanos, RunId};
 use crate::send_pacer::SendPacer;
-use crate::socket::BenchSocket;
-use crate::tally::Tally;
-use crate::worker::{BenchConnection, BenchSession};
+use crate::worker::{BenchConnection, BenchSession, Context};
 use crate::{payload, wall_millis};
 
 const SEND: &str = "/apache.rocketmq.v2.MessagingService/SendMessage";
@@ -72,41 +70,27 @@ pub fn producer(
         run,
         pacer,
     };
-    Ok(BenchConnection {
-        socket: BenchSocket::new(socket)?,
-        session: Box::new(session),
-    })
+    BenchConnection::new(socket, Box::new(session))
 }
 
 impl BenchSession for BenchGrpcProducer {
-    fn receive(
-        &mut self,
-        input: &[u8],
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<usize, String> {
-        self.http.receive(input, out, |ticket, body| {
+    fn receive(&mut self, input: &[u8], cx: Context<'_>) -> Result<usize, String> {
+        self.http.receive(input, cx.out, |ticket, body| {
             if let Some(due) = ticket.and_then(|ticket| self.pacer.confirm(ticket)) {
                 match check(messages(body).next()) {
-                    Ok(()) => tally.confirmed(due, now),
-                    Err(why) => tally.refused(|| why),
+                    Ok(()) => cx.tally.confirmed(due, cx.now),
+                    Err(why) => cx.tally.refused(|| why),
                 }
             }
             Ok(())
         })
     }
 
-    fn send_next(
-        &mut self,
-        now: Nanos,
-        tally: &mut Tally,
-        out: &mut Vec<u8>,
-    ) -> Result<bool, String> {
+    fn send_next(&mut self, cx: Context<'_>) -> Result<bool, String> {
         if !self.http.has_room() {
             return Ok(false);
         }
-        let Some(send) = self.pacer.next_send(now) else {
+        let Some(send) = self.pacer.next_send(cx.now) else {
             return Ok(false);
         };
         self.id.truncate(ID_BYTES - NUMBER_DIGITS);
@@ -114,9 +98,9 @@ impl BenchSession for BenchGrpcProducer {
         payload::stamp(&mut self.body, self.run, send.due);
         let head = &self.heads[self.next_head];
         let parts = [head, &self.id, &self.body_key, &self.body].map(Vec::as_slice);
-        self.http.call(SEND, Some(send.ticket), &parts, out);
+        self.http.call(SEND, Some(send.ticket), &parts, cx.out);
         self.next_head = (self.next_head + 1) % self.heads.len();
-        tally.counts.sent += 1;
+        cx.tally.counts.sent += 1;
         Ok(true)
     }
 
