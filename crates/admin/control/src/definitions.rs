@@ -53,10 +53,7 @@ pub(super) fn preview(
     if let Some(vhost) = vhost {
         scope(&topology, vhost)?;
     }
-    let definitions = Definitions::new(document, vhost).map_err(ControlError::Invalid)?;
-    let definitions = definitions
-        .with_rocketmq(rocketmq_place(handle)?)
-        .with_password_rule(handle.ask(TakePasswordRule)?);
+    let definitions = read(handle, document, vhost)?;
     let (changes, report) = preview::preview(&topology, &definitions);
     changes
         .into_iter()
@@ -77,10 +74,7 @@ pub(super) fn import(
     if let Some(vhost) = vhost {
         scope(&handle.ask(TakeTopology)?, vhost)?;
     }
-    let definitions = Definitions::new(document, vhost).map_err(ControlError::Invalid)?;
-    let definitions = definitions
-        .with_rocketmq(rocketmq_place(handle)?)
-        .with_password_rule(handle.ask(TakePasswordRule)?);
+    let definitions = read(handle, document, vhost)?;
     let _alone = handle.lock_rewriting();
     let report = definitions.import(&mut handle)?;
     report.log("a control request");
@@ -93,13 +87,18 @@ pub(super) fn import(
     Ok(to_json(&report.totals()))
 }
 
-fn rocketmq_place(handle: &ControlHandle) -> Result<RocketmqPlace, ControlError> {
+/// Reads a document by the settings of this server.
+fn read<'d>(
+    handle: &ControlHandle,
+    document: &'d Value,
+    vhost: Option<&'d str>,
+) -> Result<Definitions<'d>, ControlError> {
+    let definitions = Definitions::new(document, vhost).map_err(ControlError::Invalid)?;
     let namespace = handle.ask(FindNamespace(Protocol::Rocketmq))?;
-    Ok(RocketmqPlace {
-        vhost: handle
-            .ask(TakeTopology)?
-            .namespace_name(namespace)
-            .to_owned(),
+    let topology = handle.ask(TakeTopology)?;
+    let definitions = definitions.with_rocketmq(RocketmqPlace {
+        vhost: topology.namespace_name(namespace).to_owned(),
         broker_groups: handle.ask(CountBrokerGroups)?.max(1),
-    })
+    });
+    Ok(definitions.with_password_rule(handle.ask(TakePasswordRule)?))
 }

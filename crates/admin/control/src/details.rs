@@ -23,6 +23,7 @@ use super::rows;
 use super::subscribers;
 use crate::error::ControlError;
 use crate::flows::{self, BrokerNames};
+use crate::page::Page;
 use crate::sessions::{self, ReportSessions};
 
 /// `name` is the id for a connection.
@@ -171,12 +172,14 @@ impl NamedObject<'_> {
             request.name = Some(self.name.to_owned());
         }
         let mut rows = Vec::new();
-        lists::list(self.handle, &request, &mut |row| {
+        let emit = &mut |row| {
             let row = Row::from_json(row).expect("a row of this list");
             if is_part(&row) {
                 rows.push(row);
             }
-        })?;
+        };
+        let request = &request;
+        lists::list(self.handle, Page { request, emit })?;
         Ok(rows)
     }
 }

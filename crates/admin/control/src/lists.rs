@@ -17,7 +17,7 @@ use gateway::report::{ConsumerReport, GroupMemberReport, GroupReport, TopicRepor
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 use server::net::connection_table::ConnectionSlot;
 
-use super::page::{EmitRow, emit_page};
+use super::page::Page;
 use super::queries::{
     ConnectionDetails, ConsumerCursor, CountAddresses, FindConsuming, FindNamespace,
     ReportConnection, ReportConnections, ReportConsumers, ReportConsumersOf, ReportCursors,
@@ -51,76 +51,62 @@ pub(super) fn scopes<'t>(
 }
 
 /// Emits the rows of the page and returns the number of rows on all pages.
-pub(super) fn list(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
-    match request.what {
-        ListedObjects::Queues => queues(handle, request, emit),
-        ListedObjects::Exchanges => exchanges(handle, request, emit),
-        ListedObjects::Bindings => bindings(handle, request, emit),
-        ListedObjects::Topics => topics(handle, request, emit),
-        ListedObjects::Groups => groups(handle, request, emit),
+pub(super) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
+    match page.request.what {
+        ListedObjects::Queues => queues(handle, page),
+        ListedObjects::Exchanges => exchanges(handle, page),
+        ListedObjects::Bindings => bindings(handle, page),
+        ListedObjects::Topics => topics(handle, page),
+        ListedObjects::Groups => groups(handle, page),
         ListedObjects::Connections => {
             let topology = handle.ask(TakeTopology)?;
-            let mut connections = connections(handle, request, &topology)?;
-            connections.retain(|connection| request.matches(&rows::names(connection)));
+            let mut connections = connections(handle, page.request, &topology)?;
+            connections.retain(|connection| page.matches(&rows::names(connection)));
             let own = handle.cluster_status()?.map(|cluster| cluster.name);
-            emit_page(request, &connections, emit, |slice| {
-                let rows = slice
-                    .iter()
-                    .map(|one| rows::connection(one, &topology, own.as_deref()));
-                Ok(rows.collect())
+            page.emit(&connections, |one| {
+                rows::connection(one, &topology, own.as_deref())
             })
         }
         ListedObjects::Channels => {
             let topology = handle.ask(TakeTopology)?;
-            let connections = connections(handle, request, &topology)?;
+            let connections = connections(handle, page.request, &topology)?;
             let channels = connections
                 .iter()
-                .filter(|connection| request.matches(&rows::names(connection)))
+                .filter(|connection| page.matches(&rows::names(connection)))
                 .flat_map(|one| one.report.channels.iter().map(move |c| (one, c)));
             let channels: Vec<_> = channels.collect();
-            emit_page(request, &channels, emit, |slice| {
-                let rows = slice.iter().map(|(one, c)| rows::channel(one, c));
-                Ok(rows.collect())
-            })
+            page.emit(&channels, |(one, c)| rows::channel(one, c))
         }
-        ListedObjects::Consumers => consumers(handle, request, emit),
-        ListedObjects::Vhosts => vhosts(handle, request, emit),
+        ListedObjects::Consumers => consumers(handle, page),
+        ListedObjects::Vhosts => vhosts(handle, page),
         ListedObjects::Policies | ListedObjects::OperatorPolicies => {
-            rabbitmq::lists::list(handle, request, emit)
+            rabbitmq::lists::list(handle, page)
         }
-        ListedObjects::Users => access_lists::users(handle, request, emit),
-        ListedObjects::Permissions => access_lists::permissions(handle, request, emit),
-        ListedObjects::TopicPermissions => access_lists::topic_permissions(handle, request, emit),
-        ListedObjects::Parameters => parameters::list(handle, request, emit),
-        ListedObjects::Bridges => crate::bridges::status::list(handle, request, emit),
-        ListedObjects::Transactions => transactions::list(handle, request, emit),
+        ListedObjects::Users => access_lists::users(handle, page),
+        ListedObjects::Permissions => access_lists::permissions(handle, page),
+        ListedObjects::TopicPermissions => access_lists::topic_permissions(handle, page),
+        ListedObjects::Parameters => parameters::list(handle, page),
+        ListedObjects::Bridges => crate::bridges::status::list(handle, page),
+        ListedObjects::Transactions => transactions::list(handle, page),
         ListedObjects::Tables => unreachable!("the service lists them"),
-        ListedObjects::MqttSessions => sessions::list(handle, request, emit),
-        ListedObjects::MqttSubscriptions => sessions::list_subscriptions(handle, request, emit),
-        ListedObjects::RetainedMessages => retained::list(handle, request, emit),
-        ListedObjects::StreamPublishers => streams::clients::list_publishers(handle, request, emit),
-        ListedObjects::StreamConsumers => streams::clients::list_consumers(handle, request, emit),
-        ListedObjects::StreamGroups => streams::clients::list_groups(handle, request, emit),
-        ListedObjects::Settings => settings::list(handle, request, emit),
-        ListedObjects::Certificates => settings::list_certificates(handle, request, emit),
+        ListedObjects::MqttSessions => sessions::list(handle, page),
+        ListedObjects::MqttSubscriptions => sessions::list_subscriptions(handle, page),
+        ListedObjects::RetainedMessages => retained::list(handle, page),
+        ListedObjects::StreamPublishers => streams::clients::list_publishers(handle, page),
+        ListedObjects::StreamConsumers => streams::clients::list_consumers(handle, page),
+        ListedObjects::StreamGroups => streams::clients::list_groups(handle, page),
+        ListedObjects::Settings => settings::list(handle, page),
+        ListedObjects::Certificates => settings::list_certificates(handle, page),
     }
 }
 
-fn queues(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+fn queues(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let queues = requested_scope(request, &topology)?.queues();
+    let queues = requested_scope(page.request, &topology)?.queues();
     let queues: Vec<_> = queues
-        .filter(|queue| request.matches(&[&queue.spec.name]))
+        .filter(|queue| page.matches(&[&queue.spec.name]))
         .collect();
-    emit_page(request, &queues, emit, |slice| {
+    page.emit_slices(&queues, |slice| {
         let ids = slice.iter().map(|queue| queue.id).collect();
         let reports = handle.ask(ReportQueues(ids))?;
         let rows = slice.iter().zip(reports);
@@ -131,18 +117,14 @@ fn queues(
 }
 
 /// Addresses without partitions.
-fn exchanges(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+fn exchanges(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let scope = requested_scope(request, &topology)?;
+    let scope = requested_scope(page.request, &topology)?;
     let addresses = scope
         .addresses()
-        .filter(|address| is_exchange(address) && request.matches(&[&address.spec.name]));
+        .filter(|address| is_exchange(address) && page.matches(&[&address.spec.name]));
     let addresses: Vec<_> = addresses.collect();
-    emit_page(request, &addresses, emit, |slice| {
+    page.emit_slices(&addresses, |slice| {
         let ids = slice.iter().map(|address| address.id).collect();
         let counters = handle.ask(CountAddresses(ids))?;
         let rows = slice.iter().zip(counters);
@@ -152,24 +134,15 @@ fn exchanges(
     })
 }
 
-fn bindings(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+fn bindings(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let bindings = requested_scope(request, &topology)?.bindings();
+    let bindings = requested_scope(page.request, &topology)?.bindings();
     let bindings = bindings.filter(|binding| {
         let (source, _, target) = rows::ends(&topology, binding);
-        request.matches(&[source, target, &binding.spec.key])
+        page.matches(&[source, target, &binding.spec.key])
     });
     let bindings: Vec<_> = bindings.collect();
-    emit_page(request, &bindings, emit, |slice| {
-        let rows = slice
-            .iter()
-            .map(|binding| rows::binding(&topology, binding));
-        Ok(rows.collect())
-    })
+    page.emit(&bindings, |binding| rows::binding(&topology, binding))
 }
 
 enum ListedTopic<'t> {
@@ -177,21 +150,17 @@ enum ListedTopic<'t> {
     Jms(TopicReport),
 }
 
-fn topics(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+fn topics(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let scope = requested_scope(request, &topology)?;
+    let scope = requested_scope(page.request, &topology)?;
     let addresses = scope
         .addresses()
-        .filter(|address| is_topic(address) && request.matches(&[&address.spec.name]));
+        .filter(|address| is_topic(address) && page.matches(&[&address.spec.name]));
     let mut topics: Vec<_> = addresses.map(ListedTopic::Rocketmq).collect();
     let mut jms = jms_topics(handle, scope.namespace())?;
-    jms.retain(|topic| request.matches(&[&topic.name]));
+    jms.retain(|topic| page.matches(&[&topic.name]));
     topics.extend(jms.into_iter().map(ListedTopic::Jms));
-    emit_page(request, &topics, emit, |slice| {
+    page.emit_slices(&topics, |slice| {
         let ids = slice.iter().flat_map(|topic| match topic {
             ListedTopic::Rocketmq(address) => partitions(address),
             ListedTopic::Jms(_) => Vec::new(),
@@ -252,17 +221,13 @@ pub(super) fn stored_groups<'t>(
 }
 
 /// Groups that have a cursor, a configuration or connected members.
-fn groups(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+fn groups(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let mut lags: BTreeMap<ConsumerGroupId, u64> = BTreeMap::new();
     for cursor in cursors(handle)? {
         *lags.entry(cursor.group).or_default() += cursor.lag;
     }
-    let scope = requested_scope(request, &topology)?;
+    let scope = requested_scope(page.request, &topology)?;
     let connected = connected_groups(handle, scope.namespace())?;
     let mut groups: BTreeMap<&str, (Option<u64>, Option<&GroupReport>)> = BTreeMap::new();
     for group in stored_groups(scope) {
@@ -271,16 +236,11 @@ fn groups(
     for group in &connected {
         groups.entry(&group.name).or_default().1 = Some(group);
     }
-    groups.retain(|name, _| request.matches(&[name]));
+    groups.retain(|name, _| page.matches(&[name]));
     let groups: Vec<_> = groups.into_iter().collect();
-    emit_page(request, &groups, emit, |slice| {
-        let rows = slice.iter();
-        Ok(rows
-            .map(|(name, (lag, group))| {
-                let retries = scope.group(name).map(|stored| group_retries(&stored.spec));
-                rows::group(name, *lag, retries, *group)
-            })
-            .collect())
+    page.emit(&groups, |(name, (lag, group))| {
+        let retries = scope.group(name).map(|stored| group_retries(&stored.spec));
+        rows::group(name, *lag, retries, *group)
     })
 }
 
@@ -345,13 +305,9 @@ enum ListedConsumer<'a> {
     ),
 }
 
-fn consumers(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+fn consumers(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let connections = connections(handle, request, &topology)?;
+    let connections = connections(handle, page.request, &topology)?;
     let attached = attached_consumers(handle)?;
     // The members of other virtual hosts are left out with their connections.
     let rocketmq = handle.ask(FindNamespace(Protocol::Rocketmq))?;
@@ -371,39 +327,28 @@ fn consumers(
         ListedConsumer::Attached(connection, consumer) => {
             let mut names = rows::queue_names(consumer, &topology);
             names.extend([&*consumer.name, &connection.client]);
-            request.matches(&names)
+            page.matches(&names)
         }
-        ListedConsumer::Member(_, member, group) => {
-            request.matches(&[&member.client_id, &group.name])
-        }
+        ListedConsumer::Member(_, member, group) => page.matches(&[&member.client_id, &group.name]),
     };
     let consumers: Vec<_> = attached.chain(members).filter(is_wanted).collect();
-    emit_page(request, &consumers, emit, |slice| {
-        let row = |consumer: &&ListedConsumer<'_>| match consumer {
-            ListedConsumer::Attached(connection, consumer) => {
-                rows::consumer(connection, consumer, &topology)
-            }
-            ListedConsumer::Member(connection, member, group) => {
-                rows::member(connection, member, group)
-            }
-        };
-        Ok(slice.iter().map(row).collect())
+    page.emit(&consumers, |consumer| match consumer {
+        ListedConsumer::Attached(connection, consumer) => {
+            rows::consumer(connection, consumer, &topology)
+        }
+        ListedConsumer::Member(connection, member, group) => {
+            rows::member(connection, member, group)
+        }
     })
 }
 
-fn vhosts(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+fn vhosts(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let namespaces = topology.namespaces();
     let namespaces: Vec<_> = namespaces
-        .filter(|namespace| request.matches(&[&namespace.spec.name]))
+        .filter(|namespace| page.matches(&[&namespace.spec.name]))
         .collect();
-    emit_page(request, &namespaces, emit, |slice| {
-        Ok(slice.iter().map(|one| rows::vhost(one)).collect())
-    })
+    page.emit(&namespaces, |one| rows::vhost(one))
 }
 
 pub fn attached_consumers(

@@ -12,18 +12,47 @@ use crate::error::ControlError;
 /// Receives the rows.
 pub(crate) type EmitRow<'a> = &'a mut dyn FnMut(Value);
 
-/// Emits the page of a list. `rows` makes the rows of a slice, in order; `None` for an object that
-/// no longer exists.
-pub(crate) fn emit_page<T, Row: Serialize>(
-    request: &ListRequest,
-    objects: &[T],
-    emit: EmitRow<'_>,
-    mut rows: impl FnMut(&[&T]) -> Result<Vec<Row>, ControlError>,
-) -> Result<usize, ControlError> {
-    emit_indexed(request, objects.len(), emit, &mut |indexes| {
-        let slice: Vec<&T> = indexes.iter().map(|index| &objects[*index]).collect();
-        Ok(rows(&slice)?.iter().map(to_json).collect())
-    })
+/// The page that a request asks for, and the receiver of its rows. Emitting it returns the number of
+/// rows on all pages.
+pub(crate) struct Page<'a> {
+    pub request: &'a ListRequest,
+    pub emit: EmitRow<'a>,
+}
+
+impl Page<'_> {
+    /// Whether an object with these names belongs to the list.
+    pub fn matches(&self, names: &[&str]) -> bool {
+        self.request.matches(names)
+    }
+
+    /// Emits the page of a list whose rows are all made already.
+    pub fn emit_rows(self, rows: &[impl Serialize]) -> Result<usize, ControlError> {
+        self.emit(rows, |row| row)
+    }
+
+    /// Emits the page of a list. `row` makes the row of an object.
+    pub fn emit<'t, T, Row: Serialize>(
+        self,
+        objects: &'t [T],
+        row: impl Fn(&'t T) -> Row,
+    ) -> Result<usize, ControlError> {
+        self.emit_slices(objects, |slice| {
+            Ok(slice.iter().copied().map(&row).collect())
+        })
+    }
+
+    /// Emits the page of a list whose rows need a query. `rows` makes the rows of a slice, in order;
+    /// `None` for an object that no longer exists.
+    pub fn emit_slices<'t, T, Row: Serialize>(
+        self,
+        objects: &'t [T],
+        mut rows: impl FnMut(&[&'t T]) -> Result<Vec<Row>, ControlError>,
+    ) -> Result<usize, ControlError> {
+        emit_indexed(self, objects.len(), &mut |indexes| {
+            let slice: Vec<&T> = indexes.iter().map(|index| &objects[*index]).collect();
+            Ok(rows(&slice)?.iter().map(to_json).collect())
+        })
+    }
 }
 
 /// Makes the rows of the objects with these indexes.
@@ -31,11 +60,11 @@ type IndexedRows<'a> = &'a mut dyn FnMut(&[usize]) -> Result<Vec<Value>, Control
 
 /// Not generic, so that all lists share its code.
 fn emit_indexed(
-    request: &ListRequest,
+    page: Page<'_>,
     total: usize,
-    emit: EmitRow<'_>,
     rows: IndexedRows<'_>,
 ) -> Result<usize, ControlError> {
+    let Page { request, emit } = page;
     let mut order: Vec<usize> = (0..total).collect();
     if let Some(sort) = &request.sort {
         let (field, is_descending) = match sort.strip_prefix('-') {
@@ -122,8 +151,8 @@ mod tests {
     fn page(request: &ListRequest) -> (Result<usize, ControlError>, Vec<u64>, usize) {
         let numbers: Vec<u64> = (0..2000).collect();
         let (mut found, mut made) = (Vec::new(), 0);
-        let mut emit = |row: Value| found.push(row["number"].as_u64().unwrap());
-        let total = emit_page(request, &numbers, &mut emit, |slice| {
+        let emit = &mut |row: Value| found.push(row["number"].as_u64().unwrap());
+        let total = Page { request, emit }.emit_slices(&numbers, |slice| {
             assert!(slice.len() <= SLICE_MAX);
             made += slice.len();
             let row = |number: &&u64| match **number {

@@ -2,7 +2,6 @@
 
 use api::missing::ObjectKind;
 use api::rabbitmq::RabbitParameter;
-use api::request::ListRequest;
 use broker::event::CommandAnswer;
 use broker::id::NamespaceId;
 use broker::topology::{Topology, TopologyAnswer, TopologyChange};
@@ -10,7 +9,7 @@ use serde_json::Value;
 use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::changes::change_in;
-use super::page::{EmitRow, emit_page};
+use super::page::Page;
 use crate::error::ControlError;
 use crate::rabbitmq::parameters::{self, DefaultParameters};
 
@@ -39,33 +38,22 @@ pub(super) fn delete(
     }
 }
 
-pub(crate) fn list(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+pub(crate) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    emit_rows(request, parameters::rows(&topology).collect(), emit)
+    emit_rows(parameters::rows(&topology).collect(), page)
 }
 
 /// As RabbitMQ's tools list them.
 pub(super) fn list_with_defaults(
     handle: &ControlHandle,
     defaults: &DefaultParameters,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    emit_rows(request, defaults.with_stored(handle, &topology)?, emit)
+    emit_rows(defaults.with_stored(handle, &topology)?, page)
 }
 
-fn emit_rows(
-    request: &ListRequest,
-    mut rows: Vec<RabbitParameter>,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
-    rows.retain(|row| request.matches(&[&row.name]));
-    emit_page(request, &rows, emit, |slice| {
-        Ok(slice.iter().copied().cloned().collect())
-    })
+fn emit_rows(mut rows: Vec<RabbitParameter>, page: Page<'_>) -> Result<usize, ControlError> {
+    rows.retain(|row| page.matches(&[&row.name]));
+    page.emit_rows(&rows)
 }

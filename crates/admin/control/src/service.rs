@@ -32,7 +32,7 @@ use server::parts::ServiceContext;
 use super::diagnosis::group_progress::GroupProgress;
 use super::diagnosis::pauses::SettlementPauses;
 use super::messages::{dead_letters, explain, follow, hashes, history, scheduled, show, timelines};
-use super::page::EmitRow;
+use super::page::{EmitRow, Page};
 use super::rabbitmq::parameters::DefaultParameters;
 use super::{
     backups, cluster, definitions, details, diagnosis, disk, lists, operations, policies, rights,
@@ -276,15 +276,14 @@ impl ControlState {
             ControlRequest::Cluster(command) => cluster::answer(self, command),
             ControlRequest::List(request) => {
                 let (handle, defaults) = (&self.handle, &self.default_parameters);
+                let page = Page { request, emit };
                 let total = match (request.fields, request.what) {
-                    (FieldNames::Troika, ListedObjects::Tables) => {
-                        tables::list(self, request, emit)
-                    }
-                    (FieldNames::Troika, _) => lists::list(handle, request, emit),
+                    (FieldNames::Troika, ListedObjects::Tables) => tables::list(self, page),
+                    (FieldNames::Troika, _) => lists::list(handle, page),
                     (FieldNames::Rabbitmq, ListedObjects::Parameters) => {
-                        super::parameters::list_with_defaults(handle, defaults, request, emit)
+                        super::parameters::list_with_defaults(handle, defaults, page)
                     }
-                    (FieldNames::Rabbitmq, _) => rabbitmq::lists::list(handle, request, emit),
+                    (FieldNames::Rabbitmq, _) => rabbitmq::lists::list(handle, page),
                 }?;
                 Ok(to_json(&ListTotal { total }))
             }

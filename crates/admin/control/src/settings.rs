@@ -1,7 +1,6 @@
 //! The settings in use, and the server's certificates.
 
 use api::answer::{SettingRow, SettingSource};
-use api::request::ListRequest;
 use config::activemq::ActivemqConfig;
 use config::{ConfigOrigin, EffectiveSetting, ListenerName, ServerConfig};
 use serde_json::json;
@@ -11,7 +10,7 @@ use server::nodes::shared_settings::SharedValues;
 use server::setup::users;
 use server::system::alarm::AlarmLimits;
 
-use super::page::{EmitRow, emit_page};
+use super::page::Page;
 use crate::error::ControlError;
 
 struct TakeSettings;
@@ -25,16 +24,10 @@ impl LoopQuery for TakeSettings {
     }
 }
 
-pub(super) fn list(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+pub(super) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let mut rows = rows(handle)?;
-    rows.retain(|row| request.matches(&[&row.key]));
-    emit_page(request, &rows, emit, |slice| {
-        Ok(slice.iter().map(|row| (*row).clone()).collect())
-    })
+    rows.retain(|row| page.matches(&[&row.key]));
+    page.emit_rows(&rows)
 }
 
 /// A row for each key, with what the server has chosen for those that are not set. A node of a cluster shows
@@ -114,13 +107,10 @@ fn row(setting: EffectiveSetting) -> SettingRow {
 /// The certificates of the server and of authorities.
 pub(super) fn list_certificates(
     handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
     let (config, _) = handle.ask(TakeSettings)?;
     let mut rows = certificates::rows(&config.tls);
-    rows.retain(|row| request.matches(&[row.subject.as_deref().unwrap_or_default()]));
-    emit_page(request, &rows, emit, |slice| {
-        Ok(slice.iter().map(|row| (*row).clone()).collect())
-    })
+    rows.retain(|row| page.matches(&[row.subject.as_deref().unwrap_or_default()]));
+    page.emit_rows(&rows)
 }

@@ -2,7 +2,6 @@
 
 use api::answer::TransactionRow;
 use api::missing::ObjectKind;
-use api::request::ListRequest;
 use broker::command_batch::{BranchCommand, BranchDecider};
 use broker::event::{BranchReport, CommandAnswer, Event};
 use broker::id::Token;
@@ -13,19 +12,15 @@ use engine::clock::since_1970;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
-use super::page::{EmitRow, emit_page};
+use super::page::Page;
 use crate::error::ControlError;
 
 /// The queues that a row names.
 const SHOWN_QUEUES_MAX: usize = 16;
 
 /// The oldest is the first.
-pub(crate) fn list(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
-    if request.vhost.is_some() {
+pub(crate) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
+    if page.request.vhost.is_some() {
         let text = "transactions belong to no virtual host";
         return Err(ControlError::Invalid(text.to_owned()));
     }
@@ -33,12 +28,10 @@ pub(crate) fn list(
     let CommandAnswer::Branches(mut branches) = answer else {
         unreachable!("{answer:?} is no list of branches");
     };
-    branches.retain(|branch| request.matches(&[&branch.name]));
+    branches.retain(|branch| page.matches(&[&branch.name]));
     branches.sort_by_key(|branch| branch.time);
     let topology = handle.ask(TakeTopology)?;
-    emit_page(request, &branches, emit, |slice| {
-        Ok(slice.iter().map(|branch| row(branch, &topology)).collect())
-    })
+    page.emit(&branches, |branch| row(branch, &topology))
 }
 
 pub(crate) fn decide(

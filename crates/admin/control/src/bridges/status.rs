@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::bridge::{BridgeKind, BridgeRow, BridgeState, IntakeCounts, LinkEndReport, LinkRow};
-use api::request::ListRequest;
 use broker::bookmark::BookmarkOwner;
 use broker::id::Durability;
 use broker::node::IntakeReport;
@@ -16,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::{faults, secrets};
 use crate::error::ControlError;
 use crate::lists::scope;
-use crate::page::{EmitRow, emit_page};
+use crate::page::Page;
 
 /// One query takes at most this many links from each front end.
 const LINKS_PER_QUERY: usize = 128;
@@ -111,20 +110,14 @@ pub fn each_link<'t>(
 }
 
 /// Without a virtual host in the request, those of all.
-pub(crate) fn list(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+pub(crate) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let mut rows = match &request.vhost {
+    let mut rows = match &page.request.vhost {
         Some(vhost) => rows(handle, &topology, vec![scope(&topology, vhost)?])?,
         None => all_rows(handle, &topology)?,
     };
-    rows.retain(|row| request.matches(&[&row.name]));
-    emit_page(request, &rows, emit, |slice| {
-        Ok(slice.iter().copied().cloned().collect())
-    })
+    rows.retain(|row| page.matches(&[&row.name]));
+    page.emit_rows(&rows)
 }
 
 pub(crate) fn all_rows(

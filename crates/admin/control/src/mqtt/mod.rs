@@ -11,7 +11,6 @@ use std::ops::Range;
 use api::answer::ChangeOutcome;
 use api::json::to_json;
 use api::mqtt::{DeletedMqttObject, MqttConnectionFields, MqttDeletion, MqttQuery};
-use api::request::ListRequest;
 use broker::retained::RetainedKind;
 use broker::topology::TopologyScope;
 use formats::mqtt::topics::TopicMapping;
@@ -21,31 +20,32 @@ use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 
 use crate::error::ControlError;
-use crate::page::EmitRow;
+use crate::page::Page;
 use crate::{frontends, lists};
 
 /// The rows with these indexes in the natural order of a list, and the length of the whole list.
 pub type PageOfMqtt<Row> =
     fn(&ControlHandle, TopologyScope<'_>, Range<usize>) -> Result<(Vec<Row>, usize), LoopEnded>;
 
-/// `None` if the request sorts or filters, which needs all rows.
-fn emit_plain_page<Row: Serialize>(
+/// Reads only the `range` of the page, unless the request sorts or filters, which needs `all` rows.
+fn emit_page<Row: Serialize>(
     handle: &ControlHandle,
-    scope: TopologyScope<'_>,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-    page: PageOfMqtt<Row>,
-) -> Result<Option<usize>, LoopEnded> {
+    page: Page<'_>,
+    range: PageOfMqtt<Row>,
+    all: fn(&ControlHandle, TopologyScope<'_>) -> Result<Vec<Row>, LoopEnded>,
+    matches: fn(&Page<'_>, &Row) -> bool,
+) -> Result<usize, ControlError> {
+    let (request, topology) = (page.request, handle.ask(TakeTopology)?);
+    let scope = lists::requested_scope(request, &topology)?;
     let (None, None, Some(limit)) = (&request.sort, &request.name, request.limit) else {
-        return Ok(None);
+        let mut rows = all(handle, scope)?;
+        rows.retain(|row| matches(&page, row));
+        return page.emit_rows(&rows);
     };
-    let (rows, total) = page(
-        handle,
-        scope,
-        request.offset..request.offset.saturating_add(limit),
-    )?;
-    rows.iter().map(to_json).for_each(emit);
-    Ok(Some(total))
+    let end = request.offset.saturating_add(limit);
+    let (rows, total) = range(handle, scope, request.offset..end)?;
+    rows.iter().map(to_json).for_each(page.emit);
+    Ok(total)
 }
 
 /// The settings by which topics become keys.

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use api::answer::MessageRow;
 use api::missing::ObjectKind;
 use api::mqtt::RetainedRow;
-use api::request::ListRequest;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, Token};
 use broker::record::Record;
@@ -19,15 +18,14 @@ use declarations::activemq::object::JmsObject;
 use declarations::resource::Resource;
 use gateway::guard::AuthorizationEntry;
 use server::mailbox::session::ControlSession;
-use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
+use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 
-use super::{MqttTopics, TakeMqttTopics, check_topic, emit_plain_page};
+use super::{MqttTopics, TakeMqttTopics, check_topic, emit_page};
 use crate::author::AuthorRights;
 use crate::error::ControlError;
-use crate::lists;
 use crate::messages::browse::open_reader;
 use crate::messages::show;
-use crate::page::{EmitRow, emit_page};
+use crate::page::Page;
 use crate::queries::{ReportActivemq, SLICE_MAX};
 
 /// The retained messages of a virtual host, with the rights of the user who asks.
@@ -131,20 +129,9 @@ pub fn page(
     Ok((rows.collect(), total))
 }
 
-pub(crate) fn list(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
-    let topology = handle.ask(TakeTopology)?;
-    let scope = lists::requested_scope(request, &topology)?;
-    if let Some(total) = emit_plain_page(handle, scope, request, emit, page)? {
-        return Ok(total);
-    }
-    let mut found = rows(handle, scope)?;
-    found.retain(|it| request.matches(&[&it.topic]));
-    emit_page(request, &found, emit, |slice| {
-        Ok(slice.iter().map(|row| (*row).clone()).collect())
+pub(crate) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
+    emit_page(handle, page, self::page, rows, |page, row| {
+        page.matches(&[&row.topic])
     })
 }
 

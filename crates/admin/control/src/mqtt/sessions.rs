@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use api::missing::ObjectKind;
 use api::mqtt::{MqttSessionRow, MqttSubscriptionRow, ShownMqttSession};
-use api::request::ListRequest;
 use broker::command_batch::DeleteCondition;
 use broker::id::{Durability, NamespaceId};
 use broker::topology::{
@@ -17,10 +16,10 @@ use declarations::resource::Resource;
 use gateway::mqtt_report::MqttClientReport;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 
-use super::{TakeMqttTopics, emit_plain_page};
+use super::{TakeMqttTopics, emit_page};
 use crate::author::AuthorRights;
 use crate::error::ControlError;
-use crate::page::{EmitRow, emit_page};
+use crate::page::Page;
 use crate::queries::{ReportQueues, SLICE_MAX};
 use crate::{changes, frontends, lists};
 
@@ -185,32 +184,24 @@ pub fn subscription_page(
     Ok((found, total))
 }
 
-pub(crate) fn list(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+pub(crate) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let sessions = all(lists::requested_scope(request, &topology)?);
-    let sessions = Vec::from_iter(sessions.filter(|it| request.matches(&[it.client_id])));
-    emit_page(request, &sessions, emit, |slice| Ok(rows(handle, slice)?))
+    let sessions = all(lists::requested_scope(page.request, &topology)?);
+    let sessions = Vec::from_iter(sessions.filter(|it| page.matches(&[it.client_id])));
+    page.emit_slices(&sessions, |slice| Ok(rows(handle, slice)?))
 }
 
 pub(crate) fn list_subscriptions(
     handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
-    let topology = handle.ask(TakeTopology)?;
-    let scope = lists::requested_scope(request, &topology)?;
-    if let Some(total) = emit_plain_page(handle, scope, request, emit, subscription_page)? {
-        return Ok(total);
-    }
-    let mut found = subscriptions(handle, scope)?;
-    found.retain(|it| request.matches(&[&it.client_id, &it.filter]));
-    emit_page(request, &found, emit, |slice| {
-        Ok(slice.iter().map(|row| (*row).clone()).collect())
-    })
+    emit_page(
+        handle,
+        page,
+        subscription_page,
+        subscriptions,
+        |page, row| page.matches(&[&row.client_id, &row.filter]),
+    )
 }
 
 pub(super) fn show(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::rabbitmq::{RabbitQueue, RabbitVhost};
-use api::request::{ListRequest, ListedObjects};
+use api::request::ListedObjects;
 use broker::id::QueueId;
 use broker::topology::{Binding, Namespace, PolicyLayer, Queue, Topology};
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
@@ -13,67 +13,55 @@ use super::{clients, objects};
 use crate::error::ControlError;
 use crate::kinds::is_exchange;
 use crate::lists::{attached_consumers, connections, requested_scope};
-use crate::page::{EmitRow, emit_page};
+use crate::page::Page;
 use crate::queries::{CountAddresses, FindTraced, MEASURED_MAX, MeasureQueues, ReportQueues};
 use crate::rows::ends;
 use crate::{access_lists, parameters};
 
 /// Emits the rows of the page and returns the number of rows on all pages.
-pub fn list(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+pub(crate) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let node = handle.node();
-    match request.what {
-        ListedObjects::Queues => queues(handle, request, &topology, emit),
-        ListedObjects::Exchanges => exchanges(handle, request, &topology, emit),
-        ListedObjects::Bindings => bindings(request, &topology, emit),
+    match page.request.what {
+        ListedObjects::Queues => queues(handle, &topology, page),
+        ListedObjects::Exchanges => exchanges(handle, &topology, page),
+        ListedObjects::Bindings => bindings(&topology, page),
         ListedObjects::Connections => {
-            let mut connections = connections(handle, request, &topology)?;
-            connections.retain(|one| request.matches(&[&one.user, &one.client]));
-            emit_page(request, &connections, emit, |slice| {
-                let rows = slice
-                    .iter()
-                    .map(|one| clients::connection(one, &topology, node));
-                Ok(rows.collect())
+            let mut connections = connections(handle, page.request, &topology)?;
+            connections.retain(|one| page.matches(&[&one.user, &one.client]));
+            page.emit(&connections, |one| {
+                clients::connection(one, &topology, node)
             })
         }
         ListedObjects::Channels => {
-            let connections = connections(handle, request, &topology)?;
+            let connections = connections(handle, page.request, &topology)?;
             let channels = connections
                 .iter()
-                .filter(|one| request.matches(&[&one.user, &one.client]))
+                .filter(|one| page.matches(&[&one.user, &one.client]))
                 .flat_map(|one| one.report.channels.iter().map(move |c| (one, c)));
             let channels: Vec<_> = channels.collect();
-            emit_page(request, &channels, emit, |slice| {
-                let rows = slice.iter();
-                let rows =
-                    rows.map(|(one, channel)| clients::channel(one, channel, &topology, node));
-                Ok(rows.collect())
+            page.emit(&channels, |(one, channel)| {
+                clients::channel(one, channel, &topology, node)
             })
         }
-        ListedObjects::Consumers => consumers(handle, request, &topology, emit),
+        ListedObjects::Consumers => consumers(handle, &topology, page),
         ListedObjects::Vhosts => {
             let vhosts = topology.namespaces();
             let vhosts: Vec<_> = vhosts
-                .filter(|vhost| request.matches(&[&vhost.spec.name]))
+                .filter(|vhost| page.matches(&[&vhost.spec.name]))
                 .collect();
-            emit_page(request, &vhosts, emit, |slice| {
+            page.emit_slices(&vhosts, |slice| {
                 let vhosts: Vec<&Namespace> = slice.iter().map(|vhost| **vhost).collect();
                 Ok(vhost_rows(handle, &vhosts)?)
             })
         }
-        ListedObjects::Policies => policies(request, PolicyLayer::User, &topology, emit),
-        ListedObjects::OperatorPolicies => {
-            policies(request, PolicyLayer::Operator, &topology, emit)
-        }
+        ListedObjects::Policies => policies(PolicyLayer::User, &topology, page),
+        ListedObjects::OperatorPolicies => policies(PolicyLayer::Operator, &topology, page),
         // Their fields have RabbitMQ's names everywhere.
-        ListedObjects::Users => access_lists::users(handle, request, emit),
-        ListedObjects::Permissions => access_lists::permissions(handle, request, emit),
-        ListedObjects::TopicPermissions => access_lists::topic_permissions(handle, request, emit),
-        ListedObjects::Parameters => parameters::list(handle, request, emit),
+        ListedObjects::Users => access_lists::users(handle, page),
+        ListedObjects::Permissions => access_lists::permissions(handle, page),
+        ListedObjects::TopicPermissions => access_lists::topic_permissions(handle, page),
+        ListedObjects::Parameters => parameters::list(handle, page),
         ListedObjects::Topics
         | ListedObjects::Groups
         | ListedObjects::Bridges
@@ -95,15 +83,14 @@ pub fn list(
 
 fn queues(
     handle: &ControlHandle,
-    request: &ListRequest,
     topology: &Topology,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
-    let queues = requested_scope(request, topology)?.queues();
+    let queues = requested_scope(page.request, topology)?.queues();
     let queues: Vec<_> = queues
-        .filter(|queue| request.matches(&[&queue.spec.name]))
+        .filter(|queue| page.matches(&[&queue.spec.name]))
         .collect();
-    emit_page(request, &queues, emit, |slice| {
+    page.emit_slices(&queues, |slice| {
         let queues: Vec<&Queue> = slice.iter().map(|queue| &****queue).collect();
         Ok(queue_rows(handle, &queues, topology)?)
     })
@@ -155,15 +142,14 @@ pub fn vhost_rows(
 /// Addresses without partitions.
 fn exchanges(
     handle: &ControlHandle,
-    request: &ListRequest,
     topology: &Topology,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
-    let exchanges = requested_scope(request, topology)?
+    let exchanges = requested_scope(page.request, topology)?
         .addresses()
-        .filter(|address| is_exchange(address) && request.matches(&[&address.spec.name]));
+        .filter(|address| is_exchange(address) && page.matches(&[&address.spec.name]));
     let exchanges: Vec<_> = exchanges.collect();
-    emit_page(request, &exchanges, emit, |slice| {
+    page.emit_slices(&exchanges, |slice| {
         let ids = slice.iter().map(|address| address.id).collect();
         let rows = slice.iter().zip(handle.ask(CountAddresses(ids))?);
         Ok(rows
@@ -178,42 +164,34 @@ enum ListedBinding<'t> {
     Declared(&'t Binding),
 }
 
-fn bindings(
-    request: &ListRequest,
-    topology: &Topology,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
-    let scope = requested_scope(request, topology)?;
+fn bindings(topology: &Topology, page: Page<'_>) -> Result<usize, ControlError> {
+    let scope = requested_scope(page.request, topology)?;
     let vhost = topology.namespace_name(scope.namespace());
     let queues = scope.queues();
     let default = queues
-        .filter(|queue| request.matches(&[&queue.spec.name]))
+        .filter(|queue| page.matches(&[&queue.spec.name]))
         .map(|queue| ListedBinding::Default(queue));
     let declared = scope.bindings().filter(|binding| {
         let (from, _, to) = ends(topology, binding);
-        request.matches(&[from, to, &binding.spec.key])
+        page.matches(&[from, to, &binding.spec.key])
     });
     let declared = declared.map(|binding| ListedBinding::Declared(binding));
     let bindings: Vec<_> = default.chain(declared).collect();
-    emit_page(request, &bindings, emit, |slice| {
-        let row = |binding: &&ListedBinding<'_>| match binding {
-            ListedBinding::Default(queue) => objects::default_binding(queue, vhost),
-            ListedBinding::Declared(binding) => {
-                objects::binding(binding, ends(topology, binding), vhost)
-            }
-        };
-        Ok(slice.iter().map(row).collect())
+    page.emit(&bindings, |binding| match binding {
+        ListedBinding::Default(queue) => objects::default_binding(queue, vhost),
+        ListedBinding::Declared(binding) => {
+            objects::binding(binding, ends(topology, binding), vhost)
+        }
     })
 }
 
 /// Without the members of RocketMQ's groups, which have no queues.
 fn consumers(
     handle: &ControlHandle,
-    request: &ListRequest,
     topology: &Topology,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
-    let connections = connections(handle, request, topology)?;
+    let connections = connections(handle, page.request, topology)?;
     let attached = attached_consumers(handle)?;
     let by_session: BTreeMap<_, _> = connections.iter().map(|one| (one.session, one)).collect();
     let mut consumers = Vec::new();
@@ -223,33 +201,22 @@ fn consumers(
         };
         let queues = consumer.queues.iter();
         let queues = queues.filter_map(|id| topology.queue_by_id(*id));
-        let wanted = queues.filter(|queue| request.matches(&[&queue.spec.name, &consumer.name]));
+        let wanted = queues.filter(|queue| page.matches(&[&queue.spec.name, &consumer.name]));
         consumers.extend(wanted.map(|queue| (connection, consumer, queue)));
     }
-    emit_page(request, &consumers, emit, |slice| {
-        let rows = slice.iter();
-        Ok(rows
-            .map(|(one, consumer, queue)| {
-                clients::consumer(one, consumer, queue, topology, handle.node())
-            })
-            .collect())
+    page.emit(&consumers, |(one, consumer, queue)| {
+        clients::consumer(one, consumer, queue, topology, handle.node())
     })
 }
 
 fn policies(
-    request: &ListRequest,
     layer: PolicyLayer,
     topology: &Topology,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
-    let policies = requested_scope(request, topology)?
+    let policies = requested_scope(page.request, topology)?
         .policies()
-        .filter(|policy| policy.spec.layer == layer && request.matches(&[&policy.spec.name]));
+        .filter(|policy| policy.spec.layer == layer && page.matches(&[&policy.spec.name]));
     let policies: Vec<_> = policies.collect();
-    emit_page(request, &policies, emit, |slice| {
-        let rows = slice.iter();
-        Ok(rows
-            .map(|policy| objects::policy(&policy.spec, topology))
-            .collect())
-    })
+    page.emit(&policies, |policy| objects::policy(&policy.spec, topology))
 }

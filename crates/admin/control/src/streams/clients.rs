@@ -1,6 +1,5 @@
 //! The publishers, consumers and groups of the stream protocol.
 
-use api::request::ListRequest;
 use api::streams::{StreamConsumerRow, StreamGroupRow, StreamPublisherRow};
 use broker::id::{NamespaceId, QueueId, SessionId};
 use broker::topology::{Topology, TopologyScope};
@@ -12,7 +11,7 @@ use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopolog
 use server::net::connection_table::ConnectionSlot;
 
 use crate::error::ControlError;
-use crate::page::{EmitRow, emit_page};
+use crate::page::Page;
 use crate::queries::{ConnectionDetails, SLICE_MAX, SLOTS_MAX, connection_at};
 use crate::rabbitmq::clients::{activity_status, stream_client};
 use crate::{frontends, lists};
@@ -240,36 +239,31 @@ fn groups(scope: TopologyScope<'_>, consumers: &[StreamConsumerRow]) -> Vec<Stre
 }
 
 /// Emits the rows that `select` takes from the clients of the requested virtual host.
-fn list<Row: Clone + Serialize>(
+fn list<Row: Serialize>(
     handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
     select: fn(TopologyScope<'_>, StreamClientRows) -> Vec<Row>,
     names: fn(&Row) -> [&str; 2],
 ) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let scope = lists::requested_scope(request, &topology)?;
+    let scope = lists::requested_scope(page.request, &topology)?;
     let found = find(
         handle,
         &topology,
         StreamClientFilter::Vhost(scope.namespace()),
     )?;
     let mut rows = select(scope, found);
-    rows.retain(|row| request.matches(&names(row)));
-    emit_page(request, &rows, emit, |slice| {
-        Ok(slice.iter().copied().cloned().collect())
-    })
+    rows.retain(|row| page.matches(&names(row)));
+    page.emit_rows(&rows)
 }
 
 pub(crate) fn list_publishers(
     handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
     list(
         handle,
-        request,
-        emit,
+        page,
         |_, it| it.publishers,
         |it| [&it.place.stream, &it.place.client],
     )
@@ -277,27 +271,20 @@ pub(crate) fn list_publishers(
 
 pub(crate) fn list_consumers(
     handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
+    page: Page<'_>,
 ) -> Result<usize, ControlError> {
     list(
         handle,
-        request,
-        emit,
+        page,
         |_, it| it.consumers,
         |it| [&it.place.stream, &it.place.client],
     )
 }
 
-pub(crate) fn list_groups(
-    handle: &ControlHandle,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
+pub(crate) fn list_groups(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     list(
         handle,
-        request,
-        emit,
+        page,
         |scope, it| groups(scope, &it.consumers),
         |it| [&it.stream, &it.reference],
     )

@@ -8,7 +8,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use api::answer::{FreedTable, SharedTableRow, TableHolderRow};
 use api::missing::ObjectKind;
-use api::request::ListRequest;
 use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::Token;
@@ -19,7 +18,7 @@ use server::mailbox::session::ControlSession;
 use server::mailbox::{LoopEnded, LoopQuery, LoopView, TakeTopology};
 
 use crate::error::ControlError;
-use crate::page::{EmitRow, emit_page};
+use crate::page::Page;
 use crate::service::ControlState;
 
 /// The holders that a row names.
@@ -103,20 +102,14 @@ pub(crate) fn reports(state: &ControlState) -> Result<Vec<TableReport>, LoopEnde
     Ok(reports)
 }
 
-pub(crate) fn list(
-    state: &ControlState,
-    request: &ListRequest,
-    emit: EmitRow<'_>,
-) -> Result<usize, ControlError> {
-    if request.vhost.is_some() {
+pub(crate) fn list(state: &ControlState, page: Page<'_>) -> Result<usize, ControlError> {
+    if page.request.vhost.is_some() {
         let text = "tables belong to no virtual host";
         return Err(ControlError::Invalid(text.to_owned()));
     }
     let mut reports = reports(state)?;
-    reports.retain(|report| request.matches(&[report.name]));
-    emit_page(request, &reports, emit, |slice| {
-        Ok(slice.iter().map(|report| row(report)).collect())
-    })
+    reports.retain(|report| page.matches(&[report.name]));
+    page.emit(&reports, row)
 }
 
 pub(crate) fn word_for(kind: HolderKind) -> &'static str {
