@@ -122,7 +122,7 @@ fn rows(
     Ok(rows)
 }
 
-fn find(request: &ApiRequest) -> Result<&Arc<Queue>, ApiError> {
+pub(super) fn find(request: &ApiRequest) -> Result<&Arc<Queue>, ApiError> {
     let found = request
         .scope()
         .and_then(|scope| scope.queue(request.path("queue")));

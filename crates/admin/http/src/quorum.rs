@@ -2,20 +2,14 @@
 
 use api::node::rabbitmq_name;
 use api::rabbitmq::{HealthCheck, RabbitReplica};
-use broker::topology::{Queue, QueueType};
+use broker::topology::QueueType;
 use serde_json::{Value, json};
 use server::mailbox::NodeRole;
 
 use super::members::check_node;
+use super::queues::find;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
-
-fn find(request: &ApiRequest) -> Result<&Queue, ApiError> {
-    let found = request
-        .scope()
-        .and_then(|scope| scope.queue(request.path("queue")));
-    Ok(found.ok_or_else(ApiError::no_object)?)
-}
 
 pub(super) fn status(request: &ApiRequest) -> ApiResult<Vec<RabbitReplica>> {
     let reason = match find(request)?.spec.queue_type {

@@ -10,7 +10,7 @@ use declarations::resource::Resource;
 use super::body::JsonBody;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
-use super::troika::{limits, require, selection};
+use super::troika::{found_reply, limits, require, selection};
 
 /// The virtual host and the queue in the path.
 fn readable(request: &ApiRequest) -> Result<(String, String), ApiError> {
@@ -36,11 +36,7 @@ pub(super) fn peek(request: &ApiRequest) -> ApiResult<FoundMessages> {
         limit,
         body_bytes_max,
     }))?;
-    Ok(ApiReply::json(&FoundMessages {
-        messages: found.rows,
-        examined: found.result.examined.unwrap_or(0),
-        complete: found.result.complete,
-    }))
+    Ok(found_reply(found))
 }
 
 fn replay_request(

@@ -6,7 +6,7 @@
 
 use api::answer::{
     ChangeOutcome, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages, MessageRow,
-    TransferOutcome,
+    SearchExtent, TransferOutcome,
 };
 use api::bodies::TransferFields;
 use api::cluster::{ClusterCommand, ClusterStatus};
@@ -15,7 +15,7 @@ use api::message_request::{
     ExplainRequest, FindRequest, MessageSelection, PeekRequest, ScheduledRequest,
     ScheduledSelection, SelectedMessages, TopicRange,
 };
-use api::question::{self, NoRow, Question};
+use api::question::{self, NoRow, Question, TypedAnswer};
 use api::request::{ChangeRequest, ControlRequest, ERROR_KINDS};
 use api::schema::{AnswerLines, RowList};
 use api::{field, fields};
@@ -108,11 +108,7 @@ pub(super) fn find(request: &ApiRequest) -> ApiResult<FoundMessages> {
         limit,
         body_bytes_max,
     }))?;
-    Ok(ApiReply::json(&FoundMessages {
-        messages: found.rows,
-        examined: found.result.examined.unwrap_or(0),
-        complete: found.result.complete,
-    }))
+    Ok(found_reply(found))
 }
 
 pub(super) fn scheduled(request: &ApiRequest) -> ApiResult<FoundMessages> {
@@ -128,11 +124,15 @@ pub(super) fn scheduled(request: &ApiRequest) -> ApiResult<FoundMessages> {
         limit,
         body_bytes_max,
     }))?;
-    Ok(ApiReply::json(&FoundMessages {
+    Ok(found_reply(found))
+}
+
+pub(super) fn found_reply(found: TypedAnswer<MessageRow, SearchExtent>) -> ApiReply<FoundMessages> {
+    ApiReply::json(&FoundMessages {
         messages: found.rows,
         examined: found.result.examined.unwrap_or(0),
         complete: found.result.complete,
-    }))
+    })
 }
 
 pub(super) fn cancel_scheduled(

@@ -3,7 +3,7 @@
 use api::cluster::{ClusterRole, ClusterStatus, DigestState, MemberRow};
 use api::pair::PairCondition;
 
-use super::text::MetricKind::{Counter, Gauge};
+use super::text::MetricKind::Gauge;
 use super::text::{MetricsText, ScrapeResult};
 
 const PREFIX: &str = "troika_cluster_";
@@ -22,150 +22,118 @@ pub(super) fn write(status: &ClusterStatus, out: &mut MetricsText<'_>) -> Scrape
     let is_disputed = digests.any(|digest| digest == DigestState::Disputed);
     let is_pair = |state| f64::from(status.pair.as_ref().is_some_and(|it| it.state == state));
     let seconds = |microseconds: u64| microseconds as f64 / MICROSECONDS;
-    for (name, kind, help, value) in [
-        (
-            "is_leader",
-            Gauge,
-            "1 while this node leads, else 0",
-            f64::from(status.role == ClusterRole::Leader),
-        ),
-        (
-            "has_leader",
-            Gauge,
-            "1 while this node knows a leader, else 0",
-            f64::from(status.leader.is_some()),
-        ),
-        (
-            "spare_voters",
-            Gauge,
-            "Voters that can fail while the others go on; -1 without a majority",
-            spare,
-        ),
-        (
-            "relies_on_witness",
-            Gauge,
-            "1 while the witness stands in for a member with data, so that confirms have one copy less, else 0",
-            f64::from(status.relies_on_witness),
-        ),
-        (
-            "pair_is_alone",
-            Gauge,
-            "1 while this node of a pair confirms without the other, else 0",
-            is_pair(PairCondition::Alone),
-        ),
-        (
-            "pair_is_waiting",
-            Gauge,
-            "1 while this node of a pair waits for the other or for an operator, else 0",
-            is_pair(PairCondition::Waiting),
-        ),
-        (
-            "alarms",
-            Gauge,
-            "Alarms that `troika cluster status` shows",
-            status.alarms.len() as f64,
-        ),
-        ("term", Gauge, "Term of this node", status.term as f64),
-        (
-            "commit_index",
-            Gauge,
-            "Index of the newest entry that a majority has synced",
-            status.commit_index as f64,
-        ),
-        (
-            "applied_index",
-            Gauge,
-            "Index of the newest entry that this node has applied",
-            status.applied_index as f64,
-        ),
-        (
-            "elections_total",
-            Counter,
-            "Elections in which this node was a candidate",
-            counters.elections as f64,
-        ),
-        (
-            "leader_changes_total",
-            Counter,
-            "Leaders that this node has seen",
-            counters.leader_changes as f64,
-        ),
-        (
-            "machine_version",
-            Gauge,
-            "Machine version in effect",
-            status.machine_version.into(),
-        ),
-        (
-            "digests_total",
-            Counter,
-            "Digests that this node has compared with another member's",
-            counters.digests as f64,
-        ),
-        (
-            "digest_mismatches_total",
-            Counter,
-            "Those at which the members were not all equal",
-            counters.digest_mismatches as f64,
-        ),
-        (
-            "digest_disputed",
-            Gauge,
-            "1 while members differ and no majority says which is right, else 0",
-            is_disputed.into(),
-        ),
-        (
-            "damage_reports_total",
-            Counter,
-            "Times that this node has learned of damage to the log of a member",
-            counters.damage_reports as f64,
-        ),
-        (
-            "measured_commits_total",
-            Counter,
-            "Commits whose time was measured",
-            counters.commits as f64,
-        ),
-        (
-            "measured_commit_seconds_total",
-            Counter,
-            "Sum of their times",
-            seconds(counters.commit_us),
-        ),
-        (
-            "longest_turn_seconds",
-            Gauge,
-            "Longest turn of the event loop",
-            seconds(counters.longest_turn_us),
-        ),
-        (
-            "copy_sent_bytes_total",
-            Counter,
-            "Bytes of files sent to new members",
-            counters.copy_sent_bytes as f64,
-        ),
-        (
-            "copy_received_bytes_total",
-            Counter,
-            "Bytes of files received to join",
-            counters.copy_received_bytes as f64,
-        ),
-        (
-            "relayed_connections",
-            Gauge,
-            "Clients that this node passes to the leader",
-            counters.relayed_connections as f64,
-        ),
-        (
-            "relayed_bytes_total",
-            Counter,
-            "Bytes passed between clients and the leader",
-            counters.relayed_bytes as f64,
-        ),
-    ] {
-        out.begin((PREFIX, name), kind, help);
-        out.sample(&[], value)?;
-    }
+    out.gauge(
+        (PREFIX, "is_leader"),
+        "1 while this node leads, else 0",
+        f64::from(status.role == ClusterRole::Leader),
+    )?;
+    out.gauge(
+        (PREFIX, "has_leader"),
+        "1 while this node knows a leader, else 0",
+        f64::from(status.leader.is_some()),
+    )?;
+    out.gauge(
+        (PREFIX, "spare_voters"),
+        "Voters that can fail while the others go on; -1 without a majority",
+        spare,
+    )?;
+    out.gauge((PREFIX, "relies_on_witness"), "1 while the witness stands in for a member with data, so that confirms have one copy less, else 0", f64::from(status.relies_on_witness))?;
+    out.gauge(
+        (PREFIX, "pair_is_alone"),
+        "1 while this node of a pair confirms without the other, else 0",
+        is_pair(PairCondition::Alone),
+    )?;
+    out.gauge(
+        (PREFIX, "pair_is_waiting"),
+        "1 while this node of a pair waits for the other or for an operator, else 0",
+        is_pair(PairCondition::Waiting),
+    )?;
+    out.gauge(
+        (PREFIX, "alarms"),
+        "Alarms that `troika cluster status` shows",
+        status.alarms.len() as f64,
+    )?;
+    out.gauge((PREFIX, "term"), "Term of this node", status.term as f64)?;
+    out.gauge(
+        (PREFIX, "commit_index"),
+        "Index of the newest entry that a majority has synced",
+        status.commit_index as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "applied_index"),
+        "Index of the newest entry that this node has applied",
+        status.applied_index as f64,
+    )?;
+    out.counter(
+        (PREFIX, "elections_total"),
+        "Elections in which this node was a candidate",
+        counters.elections as f64,
+    )?;
+    out.counter(
+        (PREFIX, "leader_changes_total"),
+        "Leaders that this node has seen",
+        counters.leader_changes as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "machine_version"),
+        "Machine version in effect",
+        status.machine_version.into(),
+    )?;
+    out.counter(
+        (PREFIX, "digests_total"),
+        "Digests that this node has compared with another member's",
+        counters.digests as f64,
+    )?;
+    out.counter(
+        (PREFIX, "digest_mismatches_total"),
+        "Those at which the members were not all equal",
+        counters.digest_mismatches as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "digest_disputed"),
+        "1 while members differ and no majority says which is right, else 0",
+        is_disputed.into(),
+    )?;
+    out.counter(
+        (PREFIX, "damage_reports_total"),
+        "Times that this node has learned of damage to the log of a member",
+        counters.damage_reports as f64,
+    )?;
+    out.counter(
+        (PREFIX, "measured_commits_total"),
+        "Commits whose time was measured",
+        counters.commits as f64,
+    )?;
+    out.counter(
+        (PREFIX, "measured_commit_seconds_total"),
+        "Sum of their times",
+        seconds(counters.commit_us),
+    )?;
+    out.gauge(
+        (PREFIX, "longest_turn_seconds"),
+        "Longest turn of the event loop",
+        seconds(counters.longest_turn_us),
+    )?;
+    out.counter(
+        (PREFIX, "copy_sent_bytes_total"),
+        "Bytes of files sent to new members",
+        counters.copy_sent_bytes as f64,
+    )?;
+    out.counter(
+        (PREFIX, "copy_received_bytes_total"),
+        "Bytes of files received to join",
+        counters.copy_received_bytes as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "relayed_connections"),
+        "Clients that this node passes to the leader",
+        counters.relayed_connections as f64,
+    )?;
+    out.counter(
+        (PREFIX, "relayed_bytes_total"),
+        "Bytes passed between clients and the leader",
+        counters.relayed_bytes as f64,
+    )?;
     write_members(&status.members, out)
 }
 

@@ -17,32 +17,26 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
     for (part, bytes) in disk.parts() {
         out.sample(&[("part", part)], bytes as f64)?;
     }
-    for (name, help, value) in [
-        (
-            "disk_warning_free_bytes",
-            "Free disk space below which the disk is nearly full",
-            disk.warning_free_bytes,
-        ),
-        (
-            "compaction_debt_bytes",
-            "Garbage that is due for compaction",
-            disk.debt_bytes,
-        ),
-        (
-            "compaction_debt_limit_bytes",
-            "Limit of the debt; publishers are slowed as it comes near",
-            disk.debt_bytes_max,
-        ),
-        (
-            "compaction_slows_publishers",
-            "1 while publishers are slowed to the speed of compaction, else 0",
-            disk.slows_publishers.into(),
-        ),
-    ] {
-        out.begin((PREFIX, name), Gauge, help);
-        out.sample(&[], value as f64)?;
-    }
-    Ok(())
+    out.gauge(
+        (PREFIX, "disk_warning_free_bytes"),
+        "Free disk space below which the disk is nearly full",
+        disk.warning_free_bytes as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "compaction_debt_bytes"),
+        "Garbage that is due for compaction",
+        disk.debt_bytes as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "compaction_debt_limit_bytes"),
+        "Limit of the debt; publishers are slowed as it comes near",
+        disk.debt_bytes_max as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "compaction_slows_publishers"),
+        "1 while publishers are slowed to the speed of compaction, else 0",
+        disk.slows_publishers.into(),
+    )
 }
 
 /// It has names, so it is not among the totals.

@@ -11,6 +11,7 @@ use broker::topology::Address;
 use control::queries::{ConnectionDetails, CountGone};
 use control::rabbitmq::pid;
 use declarations::rabbitmq::exchange_kind::exchange_type;
+use declarations::rabbitmq::queue_type::module_name;
 use gateway::frontend::Protocol;
 use server::net::connection_table::TransferredBytes;
 
@@ -25,7 +26,7 @@ use super::reading::{ConnectionTotals, Scrape};
 use super::selection::MetricSelection;
 use super::streams;
 use super::text::{MetricKind, MetricsText, ScrapeAborted, ScrapeResult};
-use super::totals::{queue_type_label, write_health, write_identity, write_totals};
+use super::totals::{write_health, write_identity, write_totals};
 
 pub(super) const PREFIX: &str = "rabbitmq_";
 const DETAILED: &str = "rabbitmq_detailed_";
@@ -205,8 +206,7 @@ pub(super) fn memory_breakdown(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -
             WHOLE_PROCESS => ("Resident memory of the server", used),
             _ => ("Always 0: the server's memory is not divided", 0),
         };
-        out.begin((PREFIX, name), MetricKind::Gauge, help);
-        out.sample(&[], bytes as f64)?;
+        out.gauge((PREFIX, name), help, bytes as f64)?;
     }
     write_identity("memory-breakdown", scrape, out)
 }
@@ -391,7 +391,7 @@ fn write_queue_info(
         let labels = [
             ("vhost", vhost),
             ("queue", &*queue.spec.name),
-            ("queue_type", queue_type_label(queue.spec.queue_type)),
+            ("queue_type", module_name(queue.spec.queue_type)),
             ("membership", scrape.node.identity().role.name()),
         ];
         out.sample(&labels, 1.0)?;

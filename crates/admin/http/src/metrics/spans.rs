@@ -25,13 +25,19 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
         return Ok(());
     };
     let help = "Spans that the collector has accepted";
-    out.begin((PREFIX, "spans_exported_total"), Counter, help);
-    out.sample(&[], counts.exported as f64)?;
+    out.counter(
+        (PREFIX, "spans_exported_total"),
+        help,
+        counts.exported as f64,
+    )?;
     let help = "Spans that found the queue full, or that the collector has refused or not answered";
     out.begin((PREFIX, "spans_dropped_total"), Counter, help);
     out.sample(&[("reason", "queue_full")], counts.overflowed as f64)?;
     out.sample(&[("reason", "collector")], counts.failed as f64)?;
     let help = "Sampled messages without spans, because their connection had used up its share";
-    out.begin((PREFIX, "traced_messages_skipped_total"), Counter, help);
-    out.sample(&[], counts.not_admitted as f64)
+    out.counter(
+        (PREFIX, "traced_messages_skipped_total"),
+        help,
+        counts.not_admitted as f64,
+    )
 }

@@ -38,21 +38,16 @@ const ERRORS: [&str; 17] = [
 
 pub(super) fn write_totals(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     let counters = scrape.node.control.handle.ask(CountStreamClients)?;
-    for (name, help, value) in [
-        (
-            "publishers",
-            "Declared publishers of the stream protocol",
-            counters.publishers,
-        ),
-        (
-            "consumers",
-            "Subscriptions of the stream protocol",
-            counters.consumers,
-        ),
-    ] {
-        out.begin(("troika_stream_", name), Gauge, help);
-        out.sample(&[], value as f64)?;
-    }
+    out.gauge(
+        ("troika_stream_", "publishers"),
+        "Declared publishers of the stream protocol",
+        counters.publishers as f64,
+    )?;
+    out.gauge(
+        ("troika_stream_", "consumers"),
+        "Subscriptions of the stream protocol",
+        counters.consumers as f64,
+    )?;
     for (error, count) in ERRORS.into_iter().zip(&counters.errors[2..]) {
         let name = format!("stream_error_{error}_total");
         out.begin(
@@ -70,8 +65,7 @@ pub(super) fn write_highest_lag(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) 
     each_lag(&scrape.node.control.handle, &mut |_, lag| {
         highest = lag.max(highest)
     })?;
-    out.begin((PREFIX, LAG), Gauge, LAG_HELP);
-    out.sample(&[], highest as f64)
+    out.gauge((PREFIX, LAG), LAG_HELP, highest as f64)
 }
 
 /// A sample for each stream that has such a consumer.

@@ -65,6 +65,18 @@ impl<'a> MetricsText<'a> {
         ));
     }
 
+    /// Writes a gauge that has one sample, without labels.
+    pub fn gauge(&mut self, name: (&str, &str), help: &str, value: f64) -> ScrapeResult {
+        self.begin(name, MetricKind::Gauge, help);
+        self.sample(&[], value)
+    }
+
+    /// Writes a counter that has one sample, without labels.
+    pub fn counter(&mut self, name: (&str, &str), help: &str, value: f64) -> ScrapeResult {
+        self.begin(name, MetricKind::Counter, help);
+        self.sample(&[], value)
+    }
+
     /// A value that is not a number is unknown, and left out.
     pub fn sample(&mut self, labels: Labels<'_>, value: f64) -> ScrapeResult {
         self.part("", labels, value)

@@ -10,6 +10,7 @@ use broker::exhaustion::MatcherKind;
 use broker::topology::QueueType;
 use control::queries::{CountDeadLetters, CountDrops};
 use control::rabbitmq::parameters;
+use declarations::rabbitmq::queue_type::module_name;
 
 use super::catalog::{DELIVERIES, PROTOCOLS};
 use super::family::{Labelled, write_each};
@@ -31,27 +32,26 @@ pub(super) fn write_totals(
     scrape: &Scrape<'_>,
     out: &mut MetricsText<'_>,
 ) -> ScrapeResult {
-    for (name, help, value) in [
-        (
-            "connections",
-            "Open connections of all protocols",
-            totals.connections(),
-        ),
-        ("channels", "Open AMQP channels", totals.channels),
-        (
-            "consumers",
-            "Attached consumers of all protocols",
-            totals.consumers(),
-        ),
-        (
-            "queues",
-            "Queues in all virtual hosts",
-            scrape.topology.queue_count(),
-        ),
-    ] {
-        out.begin((PREFIX, name), MetricKind::Gauge, help);
-        out.sample(&[], value as f64)?;
-    }
+    out.gauge(
+        (PREFIX, "connections"),
+        "Open connections of all protocols",
+        totals.connections() as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "channels"),
+        "Open AMQP channels",
+        totals.channels as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "consumers"),
+        "Attached consumers of all protocols",
+        totals.consumers() as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "queues"),
+        "Queues in all virtual hosts",
+        scrape.topology.queue_count() as f64,
+    )?;
     write_protocols(&totals.protocols, out)?;
     let help = "Sizes of the messages that clients have sent";
     out.begin((PREFIX, "message_size_bytes"), MetricKind::Histogram, help);
@@ -90,11 +90,13 @@ pub(super) fn write_health(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Sc
     }
     let panics = scrape.node.control.handle.ask(control::TakePanics)?;
     let help = "Panics of front ends on this node, each of which has ended a lead";
-    out.begin((OWN, "frontend_panics_total"), MetricKind::Counter, help);
-    out.sample(&[], panics.count as f64)?;
+    out.counter((OWN, "frontend_panics_total"), help, panics.count as f64)?;
     let help = "1 while the panic of a front end on any node is an alarm, else 0";
-    out.begin((OWN, "frontend_panic_alarm"), MetricKind::Gauge, help);
-    out.sample(&[], f64::from(!panics.alarms.is_empty()))?;
+    out.gauge(
+        (OWN, "frontend_panic_alarm"),
+        help,
+        f64::from(!panics.alarms.is_empty()),
+    )?;
     let help = "Other nodes that do not answer";
     let name = (PREFIX, "unreachable_cluster_peers_count");
     out.begin(name, MetricKind::Gauge, help);
@@ -115,7 +117,7 @@ fn write_dead_letters(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeR
         quorum,
         kept,
     } = scrape.node.control.handle.ask(CountDeadLetters)?;
-    let [of_classic, of_quorum] = [QueueType::Classic, QueueType::Quorum].map(queue_type_label);
+    let [of_classic, of_quorum] = [QueueType::Classic, QueueType::Quorum].map(module_name);
     let sources = [
         (of_classic, "at_most_once", &classic),
         (of_quorum, "at_most_once", &quorum),
@@ -179,59 +181,45 @@ fn write_drops(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
         out.sample(&[("matcher", kind.name())], count as f64)?;
     }
     let help = "Delayed messages that are due and wait for room in a full queue";
-    out.begin((OWN, "delayed_messages_waiting"), MetricKind::Gauge, help);
-    out.sample(&[], waiting as f64)
+    out.gauge((OWN, "delayed_messages_waiting"), help, waiting as f64)
 }
 
 /// The log has the figures of a Raft log, without elections.
 fn write_log(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     let log = &scrape.log;
     let help = "1 while this node knows of damage to its log that is not healed, else 0";
-    out.begin((OWN, "log_damaged"), MetricKind::Gauge, help);
-    out.sample(&[], f64::from(log.is_damaged))?;
+    out.gauge((OWN, "log_damaged"), help, f64::from(log.is_damaged))?;
     let sync_time = log
         .sync_time
         .as_ref()
         .map_or(f64::NAN, Duration::as_secs_f64);
-    for (name, kind, help, value) in [
-        (
-            "raft_term",
-            MetricKind::Counter,
-            "Term in which the log is written",
-            log.term as f64,
-        ),
-        (
-            "raft_last_written_index",
-            MetricKind::Counter,
-            "Index of the newest entry that was written to the log",
-            log.written.0 as f64,
-        ),
-        (
-            "raft_commit_index",
-            MetricKind::Counter,
-            "Index of the newest entry that is durable",
-            scrape
-                .cluster
-                .as_ref()
-                .map_or(log.synced.0, |cluster| cluster.commit_index) as f64,
-        ),
-        (
-            "raft_snapshot_index",
-            MetricKind::Counter,
-            "Index of the newest entry that a checkpoint covers",
-            log.checkpointed.0 as f64,
-        ),
-        (
-            "raft_commit_latency_seconds",
-            MetricKind::Gauge,
-            "Time that a sync of the log takes",
-            sync_time,
-        ),
-    ] {
-        out.begin((PREFIX, name), kind, help);
-        out.sample(&[], value)?;
-    }
-    Ok(())
+    out.counter(
+        (PREFIX, "raft_term"),
+        "Term in which the log is written",
+        log.term as f64,
+    )?;
+    out.counter(
+        (PREFIX, "raft_last_written_index"),
+        "Index of the newest entry that was written to the log",
+        log.written.0 as f64,
+    )?;
+    let cluster = scrape.cluster.as_ref();
+    let committed = cluster.map_or(log.synced.0, |cluster| cluster.commit_index);
+    out.counter(
+        (PREFIX, "raft_commit_index"),
+        "Index of the newest entry that is durable",
+        committed as f64,
+    )?;
+    out.counter(
+        (PREFIX, "raft_snapshot_index"),
+        "Index of the newest entry that a checkpoint covers",
+        log.checkpointed.0 as f64,
+    )?;
+    out.gauge(
+        (PREFIX, "raft_commit_latency_seconds"),
+        "Time that a sync of the log takes",
+        sync_time,
+    )
 }
 
 fn write_protocols(protocols: &[ProtocolReading], out: &mut MetricsText<'_>) -> ScrapeResult {
@@ -245,20 +233,12 @@ fn write_protocols(protocols: &[ProtocolReading], out: &mut MetricsText<'_>) -> 
         for (queue_type, counters) in &reading.traffic.deliveries {
             deliveries.push(Labelled {
                 within: Some(("protocol", protocol)),
-                ..Labelled::new("queue_type", queue_type_label(*queue_type), counters)
+                ..Labelled::new("queue_type", module_name(*queue_type), counters)
             });
         }
     }
     write_each(GLOBAL, PROTOCOLS.iter(), &readings, out)?;
     write_each(GLOBAL, DELIVERIES.iter(), &deliveries, out)
-}
-
-pub(super) fn queue_type_label(queue_type: QueueType) -> &'static str {
-    match queue_type {
-        QueueType::Classic => "rabbit_classic_queue",
-        QueueType::Quorum => "rabbit_quorum_queue",
-        QueueType::Stream => "rabbit_stream_queue",
-    }
 }
 
 /// Each class of a histogram includes all smaller ones.
