@@ -12,7 +12,7 @@ use api::request::{ChangeRequest, ControlRequest, ListRequest, ListedObjects};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::failure::{AskError, CtlError, ExitStatus};
+use super::failure::{AskError, CtlError, ExitStatus, UsageError};
 use super::options::Options;
 use super::output::{Answer, Format, warn};
 use super::remote::RemoteNode;
@@ -34,6 +34,15 @@ impl Call {
     /// The argument at this place. The command has at least so many.
     pub fn argument(&self, place: usize) -> &str {
         self.options.arguments.get(place).map_or("", String::as_str)
+    }
+
+    /// Checks the number of arguments.
+    pub fn check_count(&self, least: usize, most: usize) -> Result<(), UsageError> {
+        match self.options.arguments.len() {
+            count if count < least => Err("not enough arguments.".to_owned().into()),
+            count if count > most => Err("too many arguments.".to_owned().into()),
+            _ => Ok(()),
+        }
     }
 
     /// Reads an argument that is JSON.

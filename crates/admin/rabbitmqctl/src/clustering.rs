@@ -31,14 +31,14 @@ pub(super) static VERBS: [CtlVerb; 9] = [
     verb("stop_app", "", |call| {
         ask_own(call, &AffiliationCommand::Stop.question()).map(|_| Answer::Done)
     })
-    .banner(|call| format!("Stopping rabbit application on node {} ...", call.node())),
-    verb("start_app", "", start).banner(|call| format!("Starting node {} ...", call.node())),
+    .banner("Stopping rabbit application on node {node} ..."),
+    verb("start_app", "", start).banner("Starting node {node} ..."),
     verb("reset", "", |call| reset(call, AffiliationCommand::Reset))
-        .banner(|call| format!("Resetting node {} ...", call.node())),
+        .banner("Resetting node {node} ..."),
     verb("force_reset", "", |call| {
         reset(call, AffiliationCommand::ForceReset)
     })
-    .banner(|call| format!("Forcefully resetting node {} ...", call.node())),
+    .banner("Forcefully resetting node {node} ..."),
     verb(
         "join_cluster",
         "[--disc|--ram] <existing_cluster_member>",
@@ -51,19 +51,19 @@ pub(super) static VERBS: [CtlVerb; 9] = [
     .checked(
         |call| match call.options.is_set("disc") && call.options.is_set("ram") {
             true => Err(UsageError::bad_argument(NODE_TYPES)),
-            false => one_argument(call),
+            false => call.check_count(1, 1),
         },
     )
-    .banner(|call| format!("Clustering node {} with {}", call.node(), call.argument(0))),
+    .banner("Clustering node {node} with {0}"),
     verb("change_cluster_node_type", "<disc | ram>", change_type)
         .checked(|call| {
-            one_argument(call)?;
+            call.check_count(1, 1)?;
             match call.argument(0) {
                 "disc" | "disk" | "ram" => Ok(()),
                 _ => Err(UsageError::bad_argument(NODE_TYPES)),
             }
         })
-        .banner(|call| format!("Turning {} into a {} node", call.node(), call.argument(0))),
+        .banner("Turning {node} into a {0} node"),
     verb(
         "forget_cluster_node",
         "[--offline] <existing_cluster_member_node>",
@@ -71,36 +71,16 @@ pub(super) static VERBS: [CtlVerb; 9] = [
     )
     .switches(&[switch("offline", SwitchKind::Flag)])
     .arguments(1, 1)
-    .banner(|call| format!("Removing node {} from the cluster", call.argument(0))),
+    .banner("Removing node {0} from the cluster"),
     verb("sync_queue", "[--vhost <vhost>] <queue>", sync_queue)
         .arguments(1, 1)
-        .banner(|call| {
-            format!(
-                "Synchronising queue '{}' in vhost '{}' ...",
-                call.argument(0),
-                call.vhost()
-            )
-        }),
+        .banner("Synchronising queue '{0}' in vhost '{vhost}' ..."),
     verb("cancel_sync_queue", "[--vhost <vhost>] <queue>", |call| {
         require_queue(call).map(|()| Answer::value(call, "not_syncing"))
     })
     .arguments(1, 1)
-    .banner(|call| {
-        format!(
-            "Stopping synchronising queue '{}' in vhost '{}' ...",
-            call.argument(0),
-            call.vhost()
-        )
-    }),
+    .banner("Stopping synchronising queue '{0}' in vhost '{vhost}' ..."),
 ];
-
-fn one_argument(call: &Call) -> Result<(), UsageError> {
-    match call.options.arguments.len() {
-        0 => Err("not enough arguments.".to_owned().into()),
-        1 => Ok(()),
-        _ => Err("too many arguments.".to_owned().into()),
-    }
-}
 
 fn refused(text: &str) -> CtlError {
     CtlError::new(ExitStatus::Unavailable, text)

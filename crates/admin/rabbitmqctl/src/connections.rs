@@ -22,10 +22,7 @@ pub(super) static VERBS: [CtlVerb; 3] = [
         },
     )
     .arguments(2, 2)
-    .banner(|call| {
-        let (pid, reason) = (call.argument(0), call.argument(1));
-        format!("Closing connection {pid}, reason: {reason}...")
-    }),
+    .banner("Closing connection {0}, reason: {1}..."),
     verb(
         "close_all_connections",
         "[--vhost <vhost> --limit <limit>] [-n <node> --global] [--per-connection-delay <delay>] \
@@ -41,7 +38,7 @@ pub(super) static VERBS: [CtlVerb; 3] = [
         switch("per_connection_delay", SwitchKind::Number),
         switch("limit", SwitchKind::Number),
     ])
-    .banner(|call| {
+    .banner_from(|call| {
         let (reason, vhost) = (call.argument(0), call.vhost());
         match (call.options.is_set("global"), call.options.number("limit")) {
             (true, _) => format!(
@@ -62,10 +59,7 @@ pub(super) static VERBS: [CtlVerb; 3] = [
         |call| close_all(call, None, Some(call.argument(0)), call.argument(1)),
     )
     .arguments(2, 2)
-    .banner(|call| {
-        let (user, reason) = (call.argument(0), call.argument(1));
-        format!("Closing connections of user {user}, reason: {reason}...")
-    }),
+    .banner("Closing connections of user {0}, reason: {1}..."),
 ];
 
 /// Returns whether there was such a connection. As in RabbitMQ, an unknown one is no error.

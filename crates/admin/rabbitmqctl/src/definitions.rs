@@ -22,7 +22,7 @@ pub(super) static VERBS: [CtlVerb; 2] = [
     )
     .arguments(1, 1)
     .switches(&[switch("format", SwitchKind::Text)])
-    .banner(|call| match call.argument(0) {
+    .banner_from(|call| match call.argument(0) {
         "-" => String::new(),
         path => format!("Exporting definitions in JSON to a file at \"{path}\" ..."),
     }),
@@ -36,7 +36,7 @@ pub(super) static VERBS: [CtlVerb; 2] = [
         switch("format", SwitchKind::Text),
         switch("skip_if_unchanged", SwitchKind::Flag),
     ])
-    .banner(|call| match call.options.arguments.first() {
+    .banner_from(|call| match call.options.arguments.first() {
         None => "Importing definitions in JSON from standard input ...".to_owned(),
         Some(path) => format!("Importing definitions in JSON from a file at \"{path}\" ..."),
     }),

@@ -16,10 +16,13 @@ use super::status::{alarm_lines, others_alarm_lines};
 use super::verbs::{CtlVerb, verb};
 use super::verdict::{CtlVerdict, OK};
 
+const INITIALIZING: &str =
+    "Checking if metadata store on node {node} has finished initializing ...";
+
 /// A check that holds for every server that answers.
 pub(super) const fn of_running(
     name: &'static str,
-    banner: fn(&Call) -> String,
+    banner: &'static str,
     run: fn(&Call) -> Result<Answer, CtlError>,
 ) -> CtlVerb {
     verb(name, "[--timeout <timeout>]", run).banner(banner)
@@ -28,22 +31,17 @@ pub(super) const fn of_running(
 pub(super) static VERBS: [CtlVerb; 14] = [
     of_running(
         "check_running",
-        |call| {
-            format!(
-                "Checking if RabbitMQ is running on node {} ...",
-                call.node()
-            )
-        },
+        "Checking if RabbitMQ is running on node {node} ...",
         is_running,
     ),
     of_running(
         "is_running",
-        |call| format!("Asking node {} for its status ...", call.node()),
+        "Asking node {node} for its status ...",
         is_running,
     ),
     of_running(
         "is_booting",
-        |call| format!("Asking node {} for its boot status ...", call.node()),
+        "Asking node {node} for its boot status ...",
         |call| {
             passed(
                 call,
@@ -52,17 +50,11 @@ pub(super) static VERBS: [CtlVerb; 14] = [
             )
         },
     ),
-    of_running(
-        "check_local_alarms",
-        |call| retired(call, "the alarms"),
-        local_alarms,
-    ),
+    verb("check_local_alarms", "[--timeout <timeout>]", local_alarms)
+        .banner_from(|call| retired(call, "the alarms")),
     of_running(
         "check_alarms",
-        |call| {
-            let node = call.node();
-            format!("Asking node {node} to report any local resource alarms ...")
-        },
+        "Asking node {node} to report any local resource alarms ...",
         |call| {
             let status = call.status()?;
             let lines = [alarm_lines(call, &status), others_alarm_lines(&status)].concat();
@@ -74,20 +66,12 @@ pub(super) static VERBS: [CtlVerb; 14] = [
     ),
     of_running(
         "alarms",
-        |call| {
-            let node = call.node();
-            format!("Asking node {node} to report any known resource alarms ...")
-        },
+        "Asking node {node} to report any known resource alarms ...",
         list_alarms,
     ),
     of_running(
         "check_virtual_hosts",
-        |call| {
-            format!(
-                "Checking if all vhosts are running on node {} ...",
-                call.node()
-            )
-        },
+        "Checking if all vhosts are running on node {node} ...",
         |call| {
             passed_unless(
                 call,
@@ -98,13 +82,8 @@ pub(super) static VERBS: [CtlVerb; 14] = [
     ),
     of_running(
         "check_port_connectivity",
-        |call| {
-            let node = call.node();
-            format!(
-                "Testing TCP connections to all active listeners on node {node} using hostname \
-                 resolution ..."
-            )
-        },
+        "Testing TCP connections to all active listeners on node {node} using hostname \
+         resolution ...",
         check_connectivity,
     ),
     verb(
@@ -113,26 +92,17 @@ pub(super) static VERBS: [CtlVerb; 14] = [
         |call| check_listener(call, "port", |listener| listener.port.to_string()),
     )
     .arguments(1, 1)
-    .banner(|call| {
-        let (node, port) = (call.node(), call.argument(0));
-        format!("Asking node {node} if there's an active listener on port {port} ...")
-    }),
+    .banner("Asking node {node} if there's an active listener on port {0} ..."),
     verb(
         "check_protocol_listener",
         "<protocol> [--timeout <timeout>]",
         |call| check_listener(call, "protocol", |listener| listener.protocol.to_owned()),
     )
     .arguments(1, 1)
-    .banner(|call| {
-        let (node, protocol) = (call.node(), call.argument(0));
-        format!("Asking node {node} if there's an active listener for protocol {protocol} ...")
-    }),
+    .banner("Asking node {node} if there's an active listener for protocol {0} ..."),
     of_running(
         "listeners",
-        |call| {
-            let node = call.node();
-            format!("Asking node {node} to report its protocol listeners ...")
-        },
+        "Asking node {node} to report its protocol listeners ...",
         |call| {
             let status = call.status()?;
             let object = CtlListeners {
@@ -146,7 +116,7 @@ pub(super) static VERBS: [CtlVerb; 14] = [
     ),
     of_running(
         "server_version",
-        |call| format!("Asking node {} for its RabbitMQ version...", call.node()),
+        "Asking node {node} for its RabbitMQ version...",
         |call| {
             let version = call.status()?.rabbitmq_version;
             Ok(Answer::report(
@@ -157,7 +127,7 @@ pub(super) static VERBS: [CtlVerb; 14] = [
     ),
     of_running(
         "check_if_metadata_store_is_initialized",
-        initializing,
+        INITIALIZING,
         |call| {
             passed_unless(
                 call,
@@ -168,7 +138,7 @@ pub(super) static VERBS: [CtlVerb; 14] = [
     ),
     of_running(
         "check_if_metadata_store_is_initialized_with_data",
-        initializing,
+        INITIALIZING,
         |call| {
             passed_unless(
                 call,
@@ -210,11 +180,6 @@ struct CtlNoAlarms<'a> {
     result: &'static str,
     node: &'a str,
     alarms: NoItems,
-}
-
-fn initializing(call: &Call) -> String {
-    let node = call.node();
-    format!("Checking if metadata store on node {node} has finished initializing ...")
 }
 
 fn failed(text: String) -> CtlError {

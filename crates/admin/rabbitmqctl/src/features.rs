@@ -36,7 +36,7 @@ pub(super) static VERBS: [CtlVerb; 4] = [
         },
     )
     .checked(|call| check_known(call, &FLAG_COLUMNS))
-    .banner(|_| "Listing feature flags ...".to_owned()),
+    .banner("Listing feature flags ..."),
     verb(
         "enable_feature_flag",
         "[--opt-in] <all | feature_flag>",
@@ -44,7 +44,7 @@ pub(super) static VERBS: [CtlVerb; 4] = [
     )
     .arguments(1, 1)
     .switches(&[switch("opt_in", SwitchKind::Flag)])
-    .banner(|call| match call.argument(0) {
+    .banner_from(|call| match call.argument(0) {
         "all" => "Enabling all feature flags ...".to_owned(),
         name => format!("Enabling feature flag \"{name}\" ..."),
     }),
@@ -65,7 +65,7 @@ pub(super) static VERBS: [CtlVerb; 4] = [
     .checked(|call| check_known(call, &DEPRECATED_COLUMNS))
     .switches(&[switch("used", SwitchKind::Flag)])
     .formatted(Format::PrettyTable)
-    .banner(|call| match call.options.is_set("used") {
+    .banner_from(|call| match call.options.is_set("used") {
         true => "Listing deprecated features in use ...".to_owned(),
         false => "Listing deprecated features ...".to_owned(),
     }),
@@ -74,7 +74,7 @@ pub(super) static VERBS: [CtlVerb; 4] = [
         "[--timeout <timeout>]",
         check_deprecated,
     )
-    .banner(|_| "Checking if any deprecated features are used ...".to_owned()),
+    .banner("Checking if any deprecated features are used ..."),
 ];
 
 #[derive(Serialize)]

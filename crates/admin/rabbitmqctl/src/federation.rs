@@ -31,7 +31,7 @@ const COLUMNS: [(&str, &str); 13] = [
 pub(super) static VERBS: [CtlVerb; 2] = [
     verb("federation_status", "[--only-down]", status)
         .switches(&[switch("only_down", SwitchKind::Flag)])
-        .banner(|call| {
+        .banner_from(|call| {
             let which = match call.options.is_set("only_down") {
                 true => " which are down",
                 false => "",
@@ -40,10 +40,7 @@ pub(super) static VERBS: [CtlVerb; 2] = [
         }),
     verb("restart_federation_link", "<link_id>", restart)
         .arguments(1, 1)
-        .banner(|call| {
-            let (id, node) = (call.argument(0), call.node());
-            format!("Restarting federation link {id} on node {node}")
-        }),
+        .banner("Restarting federation link {0} on node {node}"),
 ];
 
 fn links(call: &Call) -> Result<Vec<RabbitFederationLink>, CtlError> {

@@ -18,6 +18,7 @@
 // These macros panic if the stream is closed: see `terminal`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
+mod banner;
 mod call;
 mod cluster_checks;
 mod clustering;
@@ -170,7 +171,7 @@ fn execute(tool: RabbitmqTool, words: &[String], stopped: StoppedTakeOver) -> Re
         say!("{}", usage::of_verb(tool, verb));
         return Ok(());
     }
-    let banner = (verb.banner)(&call);
+    let banner = verb.banner.text(&call);
     if !call.is_quiet() && !banner.is_empty() {
         say!("{banner}");
     }
@@ -187,7 +188,7 @@ fn parse(
     take_over_stopped: StoppedTakeOver,
 ) -> Result<Call, UsageError> {
     let (mut options, invalid) = Options::parse(words, verb.switches);
-    if !invalid.is_empty() && !verb.is_refused {
+    if !invalid.is_empty() && verb.refusal.is_none() {
         let invalid = invalid.join("\n");
         return Err(format!("Invalid options for this command:\n{invalid}").into());
     }

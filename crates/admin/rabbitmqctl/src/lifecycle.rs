@@ -21,7 +21,7 @@ pub(super) static VERBS: [CtlVerb; 5] = [
     verb("stop", "[--idempotent] [<pidfile>]", stop)
         .arguments(0, 1)
         .switches(&[switch("idempotent", SwitchKind::Flag)])
-        .banner(|call| format!("Stopping and halting node {} ...", call.node())),
+        .banner("Stopping and halting node {node} ..."),
     verb("shutdown", "[--wait] [--timeout <timeout>]", shutdown)
         .switches(&[switch("wait", SwitchKind::Flag)]),
     verb("wait", "[<pidfile>] [--pid|-P <pid>]", wait)
@@ -30,17 +30,11 @@ pub(super) static VERBS: [CtlVerb; 5] = [
     verb("suspend_listeners", "[--timeout <timeout>]", |call| {
         call.set(ChangeRequest::SuspendListeners)
     })
-    .banner(|call| {
-        let node = call.node();
-        format!("Closing the ports of node {node} to new clients ...")
-    }),
+    .banner("Closing the ports of node {node} to new clients ..."),
     verb("resume_listeners", "[--timeout <timeout>]", |call| {
         call.set(ChangeRequest::ResumeListeners)
     })
-    .banner(|call| {
-        let node = call.node();
-        format!("Opening the ports of node {node} to new clients ...")
-    }),
+    .banner("Opening the ports of node {node} to new clients ..."),
 ];
 
 /// Has the server begin an orderly stop.

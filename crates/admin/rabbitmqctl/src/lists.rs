@@ -12,65 +12,51 @@ use super::options::{SwitchKind, switch};
 use super::output::Answer;
 use super::verbs::{CtlVerb, verb};
 
+/// A command whose arguments are the columns of one of the [`LISTS`].
+pub(super) const fn listing(name: &'static str, usage: &'static str) -> CtlVerb {
+    verb(name, usage, list).checked(check_columns)
+}
+
 pub(super) static VERBS: [CtlVerb; 8] = [
-    verb(
+    listing(
         "list_queues",
         "[--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...] \
          [--timeout <timeout>]",
-        list,
     )
     .switches(&[
         switch("online", SwitchKind::Flag),
         switch("offline", SwitchKind::Flag),
         switch("local", SwitchKind::Flag),
     ])
-    .checked(check_columns)
-    .banner(|call| {
+    .banner_from(|call| {
         let seconds = call.options.number("timeout").unwrap_or(60);
         let vhost = call.vhost();
         format!("Timeout: {seconds}.0 seconds ...\nListing queues for vhost {vhost} ...")
     }),
-    verb(
+    listing(
         "list_exchanges",
         "[--vhost <vhost>] [--no-table-headers] [<column> ...]",
-        list,
     )
-    .checked(check_columns)
-    .banner(|call| format!("Listing exchanges for vhost {} ...", call.vhost())),
-    verb(
+    .banner("Listing exchanges for vhost {vhost} ..."),
+    listing(
         "list_bindings",
         "[--vhost <vhost>] [--no-table-headers] [<column> ...]",
-        list,
     )
-    .checked(check_columns)
-    .banner(|call| format!("Listing bindings for vhost {}...", call.vhost())),
-    verb(
-        "list_connections",
-        "[--no-table-headers] [<column> ...]",
-        list,
-    )
-    .checked(check_columns)
-    .banner(|_| "Listing connections ...".to_owned()),
-    verb(
+    .banner("Listing bindings for vhost {vhost}..."),
+    listing("list_connections", "[--no-table-headers] [<column> ...]")
+        .banner("Listing connections ..."),
+    listing(
         "list_mqtt_connections",
         "[--no-table-headers] [<column> ...]",
-        list,
     )
-    .checked(check_columns)
-    .banner(|_| "Listing MQTT connections ...".to_owned()),
-    verb("list_channels", "[--no-table-headers] [<column> ...]", list)
-        .checked(check_columns)
-        .banner(|_| "Listing channels ...".to_owned()),
-    verb(
+    .banner("Listing MQTT connections ..."),
+    listing("list_channels", "[--no-table-headers] [<column> ...]").banner("Listing channels ..."),
+    listing(
         "list_consumers",
         "[--vhost <vhost>] [--no-table-headers] [<column> ...]",
-        list,
     )
-    .checked(check_columns)
-    .banner(|call| format!("Listing consumers in vhost {} ...", call.vhost())),
-    verb("list_vhosts", "[--no-table-headers] [<column> ...]", list)
-        .checked(check_columns)
-        .banner(|_| "Listing vhosts ...".to_owned()),
+    .banner("Listing consumers in vhost {vhost} ..."),
+    listing("list_vhosts", "[--no-table-headers] [<column> ...]").banner("Listing vhosts ..."),
 ];
 
 fn list_of(call: &Call) -> &'static List {
@@ -85,7 +71,7 @@ fn given_columns(call: &Call) -> impl Iterator<Item = &str> {
     names.filter(|name| !name.is_empty())
 }
 
-pub(super) fn check_columns(call: &Call) -> Result<(), UsageError> {
+fn check_columns(call: &Call) -> Result<(), UsageError> {
     check_known(call, &list_of(call).columns().collect::<Vec<_>>())
 }
 
@@ -103,7 +89,7 @@ pub(super) fn check_known(call: &Call, columns: &[&str]) -> Result<(), UsageErro
     }
 }
 
-pub(super) fn list(call: &Call) -> Result<Answer, CtlError> {
+fn list(call: &Call) -> Result<Answer, CtlError> {
     let list = list_of(call);
     let vhost = match list.scope {
         ListScope::Vhost | ListScope::StreamObjects => Some(call.vhost()),

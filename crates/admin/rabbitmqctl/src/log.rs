@@ -36,7 +36,7 @@ pub(super) static CHANGES: [CtlVerb; 2] = [
         })
     })
     .arguments(1, 1)
-    .banner(|call| match troika_level(call.argument(0)) {
+    .banner_from(|call| match troika_level(call.argument(0)) {
         Some(_) => format!("Setting log level to \"{}\" ...", call.argument(0)),
         None => String::new(),
     }),
@@ -58,16 +58,16 @@ pub(super) static VERBS: [CtlVerb; 3] = [
         Ok(Answer::report(LOCATION, &object))
     })
     .switches(&[switch("all", SwitchKind::Flag).or('a')])
-    .banner(|call| format!("Log file location(s) on node {} ...", call.node())),
+    .banner("Log file location(s) on node {node} ..."),
     verb("log_tail", "[--number|-N <number>]", tail)
         .switches(&[switch("number", SwitchKind::Number).or('N')])
-        .banner(|call| {
+        .banner_from(|call| {
             let (count, node) = (tail_lines(call), call.node());
             format!("Last {count} log lines on node {node} ...")
         }),
     verb("log_tail_stream", "[--duration|-d <seconds>]", stream)
         .switches(&[switch("duration", SwitchKind::Number).or('d')])
-        .banner(|call| {
+        .banner_from(|call| {
             let node = call.node();
             match call.options.number("duration") {
                 Some(seconds) => {

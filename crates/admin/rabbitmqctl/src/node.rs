@@ -18,7 +18,7 @@ pub(super) static VERBS: [CtlVerb; 5] = [
         call.status()?;
         Ok(Answer::Text("Ping succeeded".to_owned()))
     })
-    .banner(|call| {
+    .banner_from(|call| {
         let timeout = call.options.number("timeout").unwrap_or(60) * 1000;
         format!(
             "Asking whether {} answers, for at most {timeout} ms ...",
@@ -33,9 +33,9 @@ pub(super) static VERBS: [CtlVerb; 5] = [
     verb("status", "[--unit <unit>] [--timeout <timeout>]", status)
         .switches(&[switch("unit", SwitchKind::Text)])
         .checked(|call| unit(call).map(drop))
-        .banner(|call| format!("Status of node {} ...", call.node())),
+        .banner("Status of node {node} ..."),
     verb("cluster_status", "[--timeout <timeout>]", cluster_status)
-        .banner(|call| format!("Cluster status of node {} ...", call.node())),
+        .banner("Cluster status of node {node} ..."),
 ];
 
 /// How often the server is asked.

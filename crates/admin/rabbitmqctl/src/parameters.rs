@@ -26,7 +26,7 @@ pub(super) static VERBS: [CtlVerb; 7] = [
         set,
     )
     .arguments(3, 3)
-    .banner(|call| {
+    .banner_from(|call| {
         let [component, name, value] = [0, 1, 2].map(|place| call.argument(place));
         let (value, vhost) = (without_passwords(value), call.vhost());
         format!(
@@ -40,43 +40,27 @@ pub(super) static VERBS: [CtlVerb; 7] = [
         clear,
     )
     .arguments(2, 2)
-    .banner(|call| {
-        let ([component, name], vhost) = ([0, 1].map(|place| call.argument(place)), call.vhost());
-        format!(
-            "Clearing runtime parameter \"{name}\" for component \"{component}\" on vhost \
-             \"{vhost}\" ..."
-        )
-    }),
+    .banner(
+        "Clearing runtime parameter \"{1}\" for component \"{0}\" on vhost \
+         \"{vhost}\" ...",
+    ),
     verb(
         "list_parameters",
         "[--vhost <vhost>] [--no-table-headers]",
         list,
     )
-    .banner(|call| {
-        format!(
-            "Listing runtime parameters for vhost \"{}\" ...",
-            call.vhost()
-        )
-    }),
+    .banner("Listing runtime parameters for vhost \"{vhost}\" ..."),
     verb("set_global_parameter", "<name> <value>", |call| {
         set_global(call, call.argument(0), call.json_argument(1)?)
     })
     .arguments(2, 2)
-    .banner(|call| {
-        let [name, value] = [0, 1].map(|place| call.argument(place));
-        format!("Setting global runtime parameter \"{name}\" to \"{value}\" ...")
-    }),
+    .banner("Setting global runtime parameter \"{0}\" to \"{1}\" ..."),
     verb("clear_global_parameter", "<name>", |call| {
         let name = call.argument(0).to_owned();
         call.change(ChangeRequest::DeleteParameter { name }, &missing)
     })
     .arguments(1, 1)
-    .banner(|call| {
-        format!(
-            "Clearing global runtime parameter \"{}\" ...",
-            call.argument(0)
-        )
-    }),
+    .banner("Clearing global runtime parameter \"{0}\" ..."),
     verb("list_global_parameters", "[--no-table-headers]", |call| {
         let rows = call.all::<RabbitParameter>()?.into_iter();
         let rows = rows.map(|row| vec![Cell::of(&row.name), Cell::json_text(&row.value)]);
@@ -86,12 +70,12 @@ pub(super) static VERBS: [CtlVerb; 7] = [
             rows.collect(),
         ))
     })
-    .banner(|_| "Listing global runtime parameters ...".to_owned()),
+    .banner("Listing global runtime parameters ..."),
     verb("set_cluster_name", "<name>", |call| {
         set_global(call, CLUSTER_NAME, call.argument(0).into())
     })
     .arguments(1, 1)
-    .banner(|call| format!("Setting cluster name to {} ...", call.argument(0))),
+    .banner("Setting cluster name to {0} ..."),
 ];
 
 fn missing() -> CtlError {

@@ -31,11 +31,7 @@ pub(super) static VERBS: [CtlVerb; 1] = [verb(
 .arguments(2, 2)
 .checked(|call| position(call).map(drop))
 .formatted(Format::PrettyTable)
-.banner(|call| {
-    let (queue, position) = (call.argument(0), call.argument(1));
-    let node = call.node();
-    format!("Peeking at quorum queue {queue} at position {position} on node {node} ...")
-})];
+.banner("Peeking at quorum queue {0} at position {1} on node {node} ...")];
 
 #[derive(Serialize)]
 struct CtlPeeked {

@@ -4,6 +4,7 @@ use api::question::ListedRow;
 use api::rabbitmq::{RabbitPermission, RabbitTopicPermission, RabbitVhost};
 use api::request::{ChangeRequest, PermissionChange, TopicPermissionChange};
 
+use super::banner::fill;
 use super::call::Call;
 use super::failure::{AskError, CtlError, ExitStatus};
 use super::output::{Answer, Cell};
@@ -16,55 +17,45 @@ pub(super) static VERBS: [CtlVerb; 9] = [
         set,
     )
     .arguments(4, 4)
-    .banner(|call| format!("Setting permissions {}", of_user_in_vhost(call))),
+    .banner("Setting permissions for user \"{0}\" in vhost \"{vhost}\" ..."),
     verb(
         "set_permissions_globally",
         "<username> <conf> <write> <read>",
         set_globally,
     )
     .arguments(4, 4)
-    .banner(|call| {
-        let user = call.argument(0);
-        format!("Setting permissions for user \"{user}\" in all virtual hosts ...")
-    }),
+    .banner("Setting permissions for user \"{0}\" in all virtual hosts ..."),
     verb("clear_permissions", "[--vhost <vhost>] <username>", clear)
         .arguments(1, 1)
-        .banner(|call| format!("Clearing permissions {}", of_user_in_vhost(call))),
+        .banner("Clearing permissions for user \"{0}\" in vhost \"{vhost}\" ..."),
     verb(
         "list_permissions",
         "[--vhost <vhost>] [--no-table-headers] [--timeout <timeout>]",
         list_of_vhost::<RabbitPermission>,
     )
-    .banner(|call| format!("Listing permissions for vhost \"{}\" ...", call.vhost())),
+    .banner("Listing permissions for vhost \"{vhost}\" ..."),
     verb(
         "list_user_permissions",
         "[--no-table-headers] <username> [--timeout <timeout>]",
         list_of_user::<RabbitPermission>,
     )
     .arguments(1, 1)
-    .banner(|call| format!("Listing permissions for user \"{}\" ...", call.argument(0))),
+    .banner("Listing permissions for user \"{0}\" ..."),
     verb(
         "set_topic_permissions",
         "[--vhost <vhost>] <username> <exchange> <write> <read>",
         set_topic,
     )
     .arguments(4, 4)
-    .banner(|call| {
-        let [user, exchange] = [0, 1].map(|place| call.argument(place));
-        let vhost = call.vhost();
-        format!(
-            "Setting topic permissions on \"{exchange}\" for user \"{user}\" in vhost \"{vhost}\" \
-             ..."
-        )
-    }),
+    .banner("Setting topic permissions on \"{1}\" for user \"{0}\" in vhost \"{vhost}\" ..."),
     verb(
         "clear_topic_permissions",
         "[--vhost <vhost>] <username> [<exchange>]",
         clear_topic,
     )
     .arguments(1, 2)
-    .banner(|call| {
-        let user_in_vhost = of_user_in_vhost(call);
+    .banner_from(|call| {
+        let user_in_vhost = fill("for user \"{0}\" in vhost \"{vhost}\" ...", call);
         match exchange(call) {
             Some(exchange) => {
                 format!("Clearing topic permissions on \"{exchange}\" {user_in_vhost}")
@@ -77,10 +68,7 @@ pub(super) static VERBS: [CtlVerb; 9] = [
         "[--vhost <vhost>] [--no-table-headers] [--timeout <timeout>]",
         list_of_vhost::<RabbitTopicPermission>,
     )
-    .banner(|call| {
-        let vhost = call.vhost();
-        format!("Listing topic permissions for vhost \"{vhost}\" ...")
-    }),
+    .banner("Listing topic permissions for vhost \"{vhost}\" ..."),
     verb(
         "list_user_topic_permissions",
         "[--no-table-headers] <username> [--timeout <timeout>]",
@@ -88,10 +76,7 @@ pub(super) static VERBS: [CtlVerb; 9] = [
     )
     .without_header()
     .arguments(1, 1)
-    .banner(|call| {
-        let user = call.argument(0);
-        format!("Listing topic permissions for user \"{user}\" ...")
-    }),
+    .banner("Listing topic permissions for user \"{0}\" ..."),
 ];
 
 /// A permission of either kind.
@@ -129,11 +114,6 @@ impl ListedPermission for RabbitTopicPermission {
             &self.read,
         ]
     }
-}
-
-fn of_user_in_vhost(call: &Call) -> String {
-    let (user, vhost) = (call.argument(0), call.vhost());
-    format!("for user \"{user}\" in vhost \"{vhost}\" ...")
 }
 
 fn exchange(call: &Call) -> Option<&str> {

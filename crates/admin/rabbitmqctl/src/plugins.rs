@@ -67,6 +67,8 @@ const BUILT_IN: [&str; 33] = [
     "rabbitmq_web_stomp",
 ];
 
+const NO_FILES: &str = "plugins are built in: they have no files";
+
 pub(super) static VERBS: [CtlVerb; 6] = [
     verb(
         "list",
@@ -80,7 +82,7 @@ pub(super) static VERBS: [CtlVerb; 6] = [
         switch("enabled", SwitchKind::Flag).or('E'),
         switch("implicitly_enabled", SwitchKind::Flag).or('e'),
     ])
-    .banner(|call| {
+    .banner_from(|call| {
         let pattern = call.options.arguments.first();
         let pattern = pattern.map_or(".*", String::as_str);
         format!("Listing plugins with pattern \"{pattern}\" ...")
@@ -95,7 +97,7 @@ pub(super) static VERBS: [CtlVerb; 6] = [
         switch("offline", SwitchKind::Flag),
         switch("online", SwitchKind::Flag),
     ])
-    .banner(|call| {
+    .banner_from(|call| {
         let node = call.node();
         format!(
             "Asking node {node} if {} enabled...",
@@ -109,7 +111,7 @@ pub(super) static VERBS: [CtlVerb; 6] = [
     )
     .checked(check_chosen)
     .switches(&SWITCHES)
-    .banner(|call| {
+    .banner_from(|call| {
         format!(
             "Enabling plugins on node {}:\n{}",
             call.node(),
@@ -123,7 +125,7 @@ pub(super) static VERBS: [CtlVerb; 6] = [
     )
     .checked(check_chosen)
     .switches(&SWITCHES)
-    .banner(|call| {
+    .banner_from(|call| {
         format!(
             "Disabling plugins on node {}:\n{}",
             call.node(),
@@ -134,10 +136,9 @@ pub(super) static VERBS: [CtlVerb; 6] = [
         .arguments(0, usize::MAX)
         .switches(&SWITCHES),
     verb("directories", "[--offline] [--online]", |_| {
-        let text = "plugins are built in: they have no files";
-        Err(CtlError::new(ExitStatus::Unavailable, text))
+        Err(CtlError::new(ExitStatus::Unavailable, NO_FILES))
     })
-    .refused(),
+    .refused(NO_FILES),
 ];
 
 fn check_chosen(call: &Call) -> Result<(), UsageError> {

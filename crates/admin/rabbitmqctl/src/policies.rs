@@ -21,38 +21,29 @@ pub(super) static VERBS: [CtlVerb; 6] = [
     verb("set_policy", SET_USAGE, set)
         .arguments(3, 3)
         .switches(&SWITCHES)
-        .banner(|call| format!("Setting policy {}", described(call))),
+        .banner_from(|call| format!("Setting policy {}", described(call))),
     verb("clear_policy", "[--vhost <vhost>] <name>", clear)
         .arguments(1, 1)
-        .banner(|call| {
-            let (name, vhost) = (call.argument(0), call.vhost());
-            format!("Clearing policy \"{name}\" on vhost \"{vhost}\" ...")
-        }),
+        .banner("Clearing policy \"{0}\" on vhost \"{vhost}\" ..."),
     verb(
         "list_policies",
         "[--vhost <vhost>] [--no-table-headers]",
         |call| list(call, ListedObjects::Policies),
     )
-    .banner(|call| format!("Listing policies for vhost \"{}\" ...", call.vhost())),
+    .banner("Listing policies for vhost \"{vhost}\" ..."),
     verb("set_operator_policy", SET_USAGE, set)
         .arguments(3, 3)
         .switches(&SWITCHES)
-        .banner(|call| format!("Setting operator policy override {}", described(call))),
+        .banner_from(|call| format!("Setting operator policy override {}", described(call))),
     verb("clear_operator_policy", "[--vhost <vhost>] <name>", clear)
         .arguments(1, 1)
-        .banner(|call| {
-            let (name, vhost) = (call.argument(0), call.vhost());
-            format!("Clearing operator policy \"{name}\" on vhost \"{vhost}\" ...")
-        }),
+        .banner("Clearing operator policy \"{0}\" on vhost \"{vhost}\" ..."),
     verb(
         "list_operator_policies",
         "[--vhost <vhost>] [--no-table-headers]",
         |call| list(call, ListedObjects::OperatorPolicies),
     )
-    .banner(|call| {
-        let vhost = call.vhost();
-        format!("Listing operator policy overrides for vhost \"{vhost}\" ...")
-    }),
+    .banner("Listing operator policy overrides for vhost \"{vhost}\" ..."),
 ];
 
 /// The same commands exist for policies and for operator policies.

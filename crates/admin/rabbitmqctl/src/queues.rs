@@ -21,7 +21,7 @@ pub(super) static VERBS: [CtlVerb; 2] = [
         switch("if_unused", SwitchKind::Flag).or('u'),
         switch("force", SwitchKind::Flag),
     ])
-    .banner(|call| {
+    .banner_from(|call| {
         let condition = |name, text| call.options.is_set(name).then_some(text);
         let conditions = [
             condition("if_empty", "if queue is empty "),
@@ -37,10 +37,7 @@ pub(super) static VERBS: [CtlVerb; 2] = [
     }),
     verb("purge_queue", "<queue>", purge)
         .arguments(1, 1)
-        .banner(|call| {
-            let (queue, vhost) = (call.argument(0), call.vhost());
-            format!("Purging queue '{queue}' in vhost '{vhost}' ...")
-        }),
+        .banner("Purging queue '{0}' in vhost '{vhost}' ..."),
 ];
 
 fn delete(call: &Call) -> Result<Answer, CtlError> {

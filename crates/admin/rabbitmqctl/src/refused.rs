@@ -5,114 +5,90 @@ use super::failure::{CtlError, ExitStatus};
 use super::output::Answer;
 use super::verbs::{CtlVerb, verb};
 
-const fn refused(
-    name: &'static str,
-    usage: &'static str,
-    run: fn(&Call) -> Result<Answer, CtlError>,
-) -> CtlVerb {
-    verb(name, usage, run).refused()
+/// The error is the command's name, followed by the `reason`.
+const fn refused(name: &'static str, usage: &'static str, reason: &'static str) -> CtlVerb {
+    verb(name, usage, refuse).refused(reason)
 }
 
-const fn of_clusters(name: &'static str, usage: &'static str) -> CtlVerb {
-    refused(name, usage, |call| {
-        refuse(
-            call,
-            "is for clusters of RabbitMQ; those of Troika are managed with `troika cluster`",
-        )
-    })
-}
-
-const fn of_erlang(name: &'static str, usage: &'static str) -> CtlVerb {
-    refused(name, usage, |call| {
-        refuse(call, "is about Erlang, and Troika is a native program")
-    })
-}
-
-const fn of_encryption(name: &'static str, usage: &'static str) -> CtlVerb {
-    refused(name, usage, |call| {
-        refuse(
-            call,
-            "is for encrypted settings, and Troika has none; passwords can be given as hashes",
-        )
-    })
-}
-
-const fn of_attempts(name: &'static str) -> CtlVerb {
-    refused(name, "", |call| {
-        refuse(
-            call,
-            "is not needed: the log has refused logins and their addresses",
-        )
-    })
-}
+const CLUSTERS: &str =
+    "is for clusters of RabbitMQ; those of Troika are managed with `troika cluster`";
+const ERLANG: &str = "is about Erlang, and Troika is a native program";
+const ENCRYPTION: &str =
+    "is for encrypted settings, and Troika has none; passwords can be given as hashes";
+const ATTEMPTS: &str = "is not needed: the log has refused logins and their addresses";
 
 pub(super) static VERBS: [CtlVerb; 10] = [
-    of_clusters("force_standalone_khepri_boot", ""),
-    of_clusters("update_cluster_nodes", "<seed_node>"),
-    of_erlang("exec", "<expression> [--offline]"),
-    of_encryption("decode", "value passphrase"),
-    of_encryption("decrypt_conf_value", "value passphrase"),
-    of_encryption("encode", "value passphrase"),
-    of_encryption("encrypt_conf_value", "value passphrase"),
-    refused("reset_stats_db", "[--all]", |call| {
-        refuse(call, "is a request to the HTTP API: DELETE /api/reset")
-    }),
-    refused("activate_free_disk_space_monitoring", "", |call| {
-        refuse(
-            call,
-            "has no effect, because Troika always looks: see set_disk_free_limit",
-        )
-    }),
-    refused("deactivate_free_disk_space_monitoring", "", |call| {
-        refuse(call, "is not needed: set_disk_free_limit 0 ends the alarm")
-    }),
+    refused("force_standalone_khepri_boot", "", CLUSTERS),
+    refused("update_cluster_nodes", "<seed_node>", CLUSTERS),
+    refused("exec", "<expression> [--offline]", ERLANG),
+    refused("decode", "value passphrase", ENCRYPTION),
+    refused("decrypt_conf_value", "value passphrase", ENCRYPTION),
+    refused("encode", "value passphrase", ENCRYPTION),
+    refused("encrypt_conf_value", "value passphrase", ENCRYPTION),
+    refused(
+        "reset_stats_db",
+        "[--all]",
+        "is a request to the HTTP API: DELETE /api/reset",
+    ),
+    refused(
+        "activate_free_disk_space_monitoring",
+        "",
+        "has no effect, because Troika always looks: see set_disk_free_limit",
+    ),
+    refused(
+        "deactivate_free_disk_space_monitoring",
+        "",
+        "is not needed: set_disk_free_limit 0 ends the alarm",
+    ),
 ];
 
 /// Those of `rabbitmq-diagnostics`.
 pub(super) static DIAGNOSTICS: [CtlVerb; 17] = [
-    of_clusters("discover_peers", ""),
-    of_erlang("command_line_arguments", ""),
-    of_erlang("erlang_cookie_hash", ""),
-    of_erlang("erlang_cookie_sources", ""),
-    of_erlang("maybe_stuck", ""),
-    of_erlang("observer", "[--interval <seconds>]"),
-    of_erlang("remote_shell", ""),
-    of_erlang("resolver_info", ""),
-    of_erlang("runtime_thread_stats", "[--sample-interval <interval>]"),
-    refused("list_network_interfaces", "", |call| {
-        refuse(
-            call,
-            "is a question for the operating system: see `ip address`",
-        )
-    }),
-    refused("consistent_hash_exchange_ring_state", "", |call| {
-        refuse(
-            call,
-            "is answered by `list_bindings`: the shares of queues follow from their weights",
-        )
-    }),
-    refused("message_size_stats", "", |call| {
-        refuse(
-            call,
-            "is a question for the metrics: see rabbitmq_message_size_bytes",
-        )
-    }),
+    refused("discover_peers", "", CLUSTERS),
+    refused("command_line_arguments", "", ERLANG),
+    refused("erlang_cookie_hash", "", ERLANG),
+    refused("erlang_cookie_sources", "", ERLANG),
+    refused("maybe_stuck", "", ERLANG),
+    refused("observer", "[--interval <seconds>]", ERLANG),
+    refused("remote_shell", "", ERLANG),
+    refused("resolver_info", "", ERLANG),
+    refused(
+        "runtime_thread_stats",
+        "[--sample-interval <interval>]",
+        ERLANG,
+    ),
+    refused(
+        "list_network_interfaces",
+        "",
+        "is a question for the operating system: see `ip address`",
+    ),
+    refused(
+        "consistent_hash_exchange_ring_state",
+        "",
+        "is answered by `list_bindings`: the shares of queues follow from their weights",
+    ),
+    refused(
+        "message_size_stats",
+        "",
+        "is a question for the metrics: see rabbitmq_message_size_bytes",
+    ),
     refused(
         "list_policies_that_match",
         "[--object-type <type>] <name>",
-        |call| refuse(call, "is answered by `list_queues name policy`"),
+        "is answered by `list_queues name policy`",
     ),
-    of_attempts("disable_auth_attempt_source_tracking"),
-    of_attempts("enable_auth_attempt_source_tracking"),
-    of_attempts("reset_node_auth_attempt_metrics"),
+    refused("disable_auth_attempt_source_tracking", "", ATTEMPTS),
+    refused("enable_auth_attempt_source_tracking", "", ATTEMPTS),
+    refused("reset_node_auth_attempt_metrics", "", ATTEMPTS),
     refused(
         "consume_event_stream",
         "[--duration|-d <seconds>] [--pattern <pattern>]",
-        |call| refuse(call, "is a question for the audit log: see log.audit_file"),
+        "is a question for the audit log: see log.audit_file",
     ),
 ];
 
-fn refuse(call: &Call, reason: &str) -> Result<Answer, CtlError> {
-    let text = format!("{} {reason}", call.verb.name);
+fn refuse(call: &Call) -> Result<Answer, CtlError> {
+    let CtlVerb { name, refusal, .. } = call.verb;
+    let text = format!("{name} {}", refusal.expect("the verb is refused"));
     Err(CtlError::new(ExitStatus::Unavailable, &text))
 }

@@ -17,6 +17,8 @@ use super::options::{Switch, SwitchKind, switch};
 use super::output::{Answer, Cell, Format};
 use super::verbs::{CtlVerb, verb};
 
+const REMOVING: &str = "Removing a replica of queue {0} on node {1}...";
+
 const EVERYWHERE: &str = "every queue is on every member of the cluster";
 const MEMBERSHIP: Switch = switch("membership", SwitchKind::Text);
 const PATTERNS: [Switch; 4] = [
@@ -34,14 +36,11 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
     )
     .switches(&[MEMBERSHIP])
     .checked(|call| {
-        count(call, 2)?;
+        call.check_count(2, 2)?;
         check_membership(call)?;
         check_member(call, 1)
     })
-    .banner(|call| {
-        let (queue, node) = (call.argument(0), call.argument(1));
-        format!("Adding a member for queue {queue} on node {node}...")
-    }),
+    .banner("Adding a member for queue {0} on node {1}..."),
     verb(
         "delete_member",
         "[--vhost <vhost>] <queue> <node>",
@@ -56,7 +55,7 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
         },
     )
     .arguments(2, 2)
-    .banner(removing),
+    .banner(REMOVING),
     verb(
         "grow",
         "<node> <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--membership \
@@ -65,13 +64,7 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
     )
     .switches(&PATTERNS)
     .checked(|call| check_growth(call).and_then(|()| check_member(call, 0)))
-    .banner(|call| {
-        format!(
-            "Growing {} queues on {}...",
-            call.argument(1),
-            call.argument(0)
-        )
-    }),
+    .banner("Growing {1} queues on {0}..."),
     verb(
         "grow_to_count",
         "<node_count> <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] \
@@ -88,14 +81,11 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
             _ => Ok(()),
         }
     })
-    .banner(|call| {
-        let (nodes, strategy) = (call.argument(0), call.argument(1));
-        format!("Growing {strategy} quorum queues on {nodes} nodes...")
-    }),
+    .banner("Growing {1} quorum queues on {0} nodes..."),
     verb("shrink", "<node> [--errors-only]", shrink)
         .switches(&[switch("errors_only", SwitchKind::Flag)])
         .arguments(1, 1)
-        .banner(|call| format!("Shrinking queues on {}...", call.argument(0))),
+        .banner("Shrinking queues on {0}..."),
     verb(
         "rebalance",
         "< all | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]",
@@ -111,7 +101,7 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
     )
     .switches(&PATTERNS)
     .arguments(1, 1)
-    .banner(|call| match call.argument(0) {
+    .banner_from(|call| match call.argument(0) {
         kind @ ("all" | "quorum" | "stream") => {
             format!("Re-balancing leaders of {kind} queues...")
         }
@@ -127,10 +117,7 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
         },
     )
     .arguments(2, 2)
-    .banner(|call| {
-        let (queue, node) = (call.argument(0), call.argument(1));
-        format!("Transferring leadership of quorum queue {queue} to node {node}...")
-    }),
+    .banner("Transferring leadership of quorum queue {0} to node {1}..."),
     verb(
         "force_checkpoint",
         "[--vhost-pattern <pattern>] [--queue-pattern <pattern>]",
@@ -152,10 +139,7 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
         }
     })
     .arguments(2, 2)
-    .banner(|call| {
-        let (stream, node) = (call.argument(0), call.argument(1));
-        format!("Adding a replica for stream {stream} on node {node}...")
-    }),
+    .banner("Adding a replica for stream {0} on node {1}..."),
     verb(
         "delete_replica",
         "[--vhost <vhost>] <queue> <node>",
@@ -168,7 +152,7 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
         },
     )
     .arguments(2, 2)
-    .banner(removing),
+    .banner(REMOVING),
     verb(
         "restart_stream",
         "[--vhost <vhost>] <stream> [--preferred-leader-node <node>]",
@@ -183,7 +167,7 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
     )
     .switches(&[switch("preferred_leader_node", SwitchKind::Text)])
     .arguments(1, 1)
-    .banner(|call| format!("Restarting stream {}...", call.argument(0))),
+    .banner("Restarting stream {0}..."),
     verb(
         "transfer_leadership",
         "[--vhost <vhost>] <stream> <node>",
@@ -196,10 +180,7 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
         },
     )
     .arguments(2, 2)
-    .banner(|call| {
-        let (stream, node) = (call.argument(0), call.argument(1));
-        format!("Transferring leadership of stream {stream} to node {node}...")
-    }),
+    .banner("Transferring leadership of stream {0} to node {1}..."),
     verb(
         "grow",
         "<node> <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] \
@@ -208,13 +189,7 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
     )
     .switches(&PATTERNS)
     .checked(|call| check_growth(call).and_then(|()| check_member(call, 0)))
-    .banner(|call| {
-        format!(
-            "Growing {} streams on {}...",
-            call.argument(1),
-            call.argument(0)
-        )
-    }),
+    .banner("Growing {1} streams on {0}..."),
     verb("shrink", "<node> [--errors-only]", |call| {
         // Other nodes have no streams.
         match is_member(call, call.argument(0)) {
@@ -224,17 +199,14 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
     })
     .switches(&[switch("errors_only", SwitchKind::Flag)])
     .arguments(1, 1)
-    .banner(|call| format!("Shrinking streams on {}...", call.argument(0))),
+    .banner("Shrinking streams on {0}..."),
 ];
 
 /// Also commands of `rabbitmq-diagnostics`.
 pub(super) static CHECKS: [CtlVerb; 8] = [
     of_running(
         "check_if_new_quorum_queue_replicas_have_finished_initial_sync",
-        |call| {
-            let node = call.node();
-            format!("Checking if node {node} runs promotable replicas of any queues ...")
-        },
+        "Checking if node {node} runs promotable replicas of any queues ...",
         |call| {
             passed_unless(
                 call,
@@ -245,10 +217,7 @@ pub(super) static CHECKS: [CtlVerb; 8] = [
     ),
     of_running(
         "check_if_node_is_quorum_critical",
-        |call| {
-            let node = call.node();
-            format!("Checking if node {node} is critical for quorum of any queues/streams ...")
-        },
+        "Checking if node {node} is critical for quorum of any queues/streams ...",
         quorum_critical,
     ),
     verb("quorum_status", "[--vhost <vhost>] <queue>", |call| {
@@ -257,13 +226,7 @@ pub(super) static CHECKS: [CtlVerb; 8] = [
     })
     .arguments(1, 1)
     .formatted(Format::PrettyTable)
-    .banner(|call| {
-        format!(
-            "Status of queue {} on node {} ...",
-            call.argument(0),
-            call.node()
-        )
-    }),
+    .banner("Status of queue {0} on node {node} ..."),
     verb(
         "reclaim_quorum_memory",
         "[--vhost <vhost>] <quorum queue>",
@@ -280,39 +243,34 @@ pub(super) static CHECKS: [CtlVerb; 8] = [
         },
     )
     .arguments(1, 1)
-    .banner(|call| {
-        format!(
-            "Looking for memory that queue {} can free ...",
-            call.argument(0)
-        )
-    }),
+    .banner("Looking for memory that queue {0} can free ..."),
     verb("check_if_node_is_mirror_sync_critical", "", |call| {
         passed_unless(call, only_copy, "ok")
     })
-    .banner(|call| retired(call, "the mirrors")),
+    .banner_from(|call| retired(call, "the mirrors")),
     verb(
         "check_if_cluster_has_classic_queue_mirroring_policy",
         "",
         no_mirroring,
     )
-    .banner(|_| "Checking if cluster has any classic queue mirroring policy ...".to_owned()),
+    .banner("Checking if cluster has any classic queue mirroring policy ..."),
     verb("list_policies_with_classic_queue_mirroring", "", |call| {
         list_mirroring(call, ListedObjects::Policies)
     })
-    .banner(|_| "Listing policies with classic queue mirroring ...".to_owned()),
+    .banner("Listing policies with classic queue mirroring ..."),
     verb(
         "list_operator_policies_with_classic_queue_mirroring",
         "",
         |call| list_mirroring(call, ListedObjects::OperatorPolicies),
     )
-    .banner(|_| "Listing operator policies with classic queue mirroring ...".to_owned()),
+    .banner("Listing operator policies with classic queue mirroring ..."),
 ];
 
 /// Commands of `rabbitmq-diagnostics` only.
 pub(super) static DIAGNOSTICS: [CtlVerb; 2] = [
     verb("metadata_store_status", "", quorum_status)
         .formatted(Format::PrettyTable)
-        .banner(|call| format!("Status of metadata store on node {} ...", call.node())),
+        .banner("Status of metadata store on node {node} ..."),
     verb(
         "check_for_quorum_queues_without_an_elected_leader",
         "[--vhost <vhost>] [--across-all-vhosts] <pattern>",
@@ -323,18 +281,13 @@ pub(super) static DIAGNOSTICS: [CtlVerb; 2] = [
     )
     .switches(&[switch("across_all_vhosts", SwitchKind::Flag)])
     .arguments(1, 1)
-    .banner(|call| {
-        let (pattern, vhost) = (call.argument(0), call.vhost());
-        format!(
-            "Checking leader replicas of quorum queues matching '{pattern}' in vhost {vhost} ..."
-        )
-    }),
+    .banner("Checking leader replicas of quorum queues matching '{0}' in vhost {vhost} ..."),
 ];
 
 /// Streams have no coordinator here. The node does its work.
 pub(super) static COORDINATOR: [CtlVerb; 1] = [verb("coordinator_status", "", quorum_status)
     .formatted(Format::PrettyTable)
-    .banner(|_| "Status of stream coordinator ...".to_owned())];
+    .banner("Status of stream coordinator ...")];
 
 /// Commands of all tools that know streams.
 pub(super) static STATUS: [CtlVerb; 1] = [verb(
@@ -351,13 +304,7 @@ pub(super) static STATUS: [CtlVerb; 1] = [verb(
 .switches(&[switch("tracking", SwitchKind::Flag)])
 .arguments(1, 1)
 .formatted(Format::PrettyTable)
-.banner(|call| {
-    format!(
-        "Status of stream {} on node {} ...",
-        call.argument(0),
-        call.node()
-    )
-})];
+.banner("Status of stream {0} on node {node} ...")];
 
 /// A column and its value; `None` if one node has none.
 type StatusField = (&'static str, Option<fn(&Call) -> Value>);
@@ -485,11 +432,6 @@ fn missing() -> CtlError {
     CtlError::plain(ExitStatus::Data, text)
 }
 
-fn removing(call: &Call) -> String {
-    let (queue, node) = (call.argument(0), call.argument(1));
-    format!("Removing a replica of queue {queue} on node {node}...")
-}
-
 /// The node that leads all queues.
 fn leader(call: &Call) -> String {
     let leader = call.status().ok().and_then(|status| status.cluster?.leader);
@@ -526,16 +468,8 @@ fn shrink(call: &Call) -> Result<Answer, CtlError> {
     })
 }
 
-fn count(call: &Call, wanted: usize) -> Result<(), UsageError> {
-    match call.options.arguments.len() {
-        count if count < wanted => Err("not enough arguments.".to_owned().into()),
-        count if count > wanted => Err("too many arguments.".to_owned().into()),
-        _ => Ok(()),
-    }
-}
-
 fn check_growth(call: &Call) -> Result<(), UsageError> {
-    count(call, 2)?;
+    call.check_count(2, 2)?;
     match call.argument(1) {
         "all" | "even" => check_membership(call),
         other => Err(quoted(&format!("strategy '{other}' is not recognised."))),

@@ -13,10 +13,8 @@ use super::verbs::{CtlVerb, verb};
 use super::{RabbitmqTool, execute};
 
 pub(super) static VERBS: [CtlVerb; 2] = [
-    verb("environment", "", environment)
-        .banner(|call| format!("Application environment of node {} ...", call.node())),
-    verb("report", "", report)
-        .banner(|call| format!("Reporting server status of node {} ...", call.node())),
+    verb("environment", "", environment).banner("Application environment of node {node} ..."),
+    verb("report", "", report).banner("Reporting server status of node {node} ..."),
 ];
 
 /// The commands whose output is in a report: once, and for each virtual host.

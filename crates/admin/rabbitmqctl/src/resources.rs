@@ -14,7 +14,7 @@ pub(super) static VERBS: [CtlVerb; 2] = [
         |call| set_limit(call, AlarmResource::Memory, memory_limit(call)),
     )
     .checked(|call| memory_limit(call).map(drop))
-    .banner(|call| {
+    .banner_from(|call| {
         let (node, limit) = (call.node(), call.argument(0));
         match limit {
             "absolute" => {
@@ -30,7 +30,7 @@ pub(super) static VERBS: [CtlVerb; 2] = [
         |call| set_limit(call, AlarmResource::Disk, disk_limit(call)),
     )
     .checked(|call| disk_limit(call).map(drop))
-    .banner(|call| {
+    .banner_from(|call| {
         let (node, limit) = (call.node(), call.argument(0));
         match limit {
             "mem_relative" => {

@@ -27,10 +27,7 @@ pub(super) static VERBS: [CtlVerb; 8] = [
         switch("details", SwitchKind::Flag),
         switch("offline", SwitchKind::Flag),
     ])
-    .banner(|call| {
-        let node = call.node();
-        format!("Asking node {node} for its Erlang/OTP version...")
-    }),
+    .banner("Asking node {node} for its Erlang/OTP version..."),
     verb("tls_versions", "", |call| {
         call.status()?;
         let versions = TLS_VERSIONS;
@@ -39,7 +36,7 @@ pub(super) static VERBS: [CtlVerb; 8] = [
             &CtlTlsVersions { versions },
         ))
     })
-    .banner(|_| "Listing all TLS versions supported by the runtime...".to_owned()),
+    .banner("Listing all TLS versions supported by the runtime..."),
     verb("cipher_suites", "[--format <openssl>] [--all]", |call| {
         call.status()?;
         let suites = cipher_suites();
@@ -50,7 +47,7 @@ pub(super) static VERBS: [CtlVerb; 8] = [
         switch("all", SwitchKind::Flag),
     ])
     .checked(check_format)
-    .banner(|_| "Listing available cipher suites in OpenSSL format".to_owned()),
+    .banner("Listing available cipher suites in OpenSSL format"),
     verb(
         "check_certificate_expiration",
         "[--within <period>] [--unit <unit>]",
@@ -61,10 +58,7 @@ pub(super) static VERBS: [CtlVerb; 8] = [
         switch("unit", SwitchKind::Text),
     ])
     .checked(|call| period(call).map(drop))
-    .banner(|call| {
-        let node = call.node();
-        format!("Checking certificate expiration for all certificates on node {node} ...")
-    }),
+    .banner("Checking certificate expiration for all certificates on node {node} ..."),
     verb("certificates", "", |call| {
         let certificate = call.status()?.certificate;
         let text = certificate.as_ref().map(expiry);
@@ -73,7 +67,7 @@ pub(super) static VERBS: [CtlVerb; 8] = [
             &certificate,
         ))
     })
-    .banner(|call| format!("Certificates of node {} ...", call.node())),
+    .banner("Certificates of node {node} ..."),
     verb(
         "resolve_hostname",
         "<hostname> [--address-family <ipv4 | ipv6>]",
@@ -84,18 +78,16 @@ pub(super) static VERBS: [CtlVerb; 8] = [
         switch("offline", SwitchKind::Flag),
     ])
     .checked(check_hostname)
-    .banner(|call| {
+    .banner_from(|call| {
         let (node, name, family) = (call.node(), call.argument(0), family(call));
         format!("Asking node {node} to resolve hostname {name} to {family} addresses...")
     }),
-    verb("os_env", "", environment).banner(|call| {
-        let node = call.node();
-        format!("Listing RabbitMQ-specific environment variables defined on node {node}...")
-    }),
+    verb("os_env", "", environment)
+        .banner("Listing RabbitMQ-specific environment variables defined on node {node}..."),
     verb("memory_breakdown", "[--unit <unit>]", memory)
         .switches(&[switch("unit", SwitchKind::Text)])
         .checked(|call| unit(call).map(drop))
-        .banner(|call| format!("Reporting memory breakdown on node {}...", call.node())),
+        .banner("Reporting memory breakdown on node {node}..."),
 ];
 
 #[derive(Serialize)]

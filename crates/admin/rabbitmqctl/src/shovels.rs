@@ -40,14 +40,10 @@ const COLUMNS: [(&str, &str); 24] = [
 ];
 
 pub(super) static VERBS: [CtlVerb; 3] = [
-    verb("shovel_status", "", status)
-        .banner(|call| format!("Shovel status on node {}", call.node())),
+    verb("shovel_status", "", status).banner("Shovel status on node {node}"),
     verb("restart_shovel", "[--vhost <vhost>] <name>", restart)
         .arguments(1, 1)
-        .banner(|call| {
-            let (name, vhost, node) = (call.argument(0), call.vhost(), call.node());
-            format!("Restarting dynamic Shovel {name} in virtual host {vhost} on node {node}")
-        }),
+        .banner("Restarting dynamic Shovel {0} in virtual host {vhost} on node {node}"),
     verb(
         "delete_shovel",
         "[--vhost <vhost>] [--force] <name>",
@@ -55,10 +51,7 @@ pub(super) static VERBS: [CtlVerb; 3] = [
     )
     .arguments(1, 1)
     .switches(&[switch("force", SwitchKind::Flag)])
-    .banner(|call| {
-        let (name, vhost) = (call.argument(0), call.vhost());
-        format!("Deleting shovel {name} in vhost {vhost}")
-    }),
+    .banner("Deleting shovel {0} in vhost {vhost}"),
 ];
 
 fn status(call: &Call) -> Result<Answer, CtlError> {

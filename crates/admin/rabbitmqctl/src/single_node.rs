@@ -17,7 +17,7 @@ use super::verdict::OK;
 const DEPRECATED: &str = "RabbitMQ has retired this command; it does nothing.";
 
 /// The answer of every node that runs.
-const fn of_running(name: &'static str, banner: fn(&Call) -> String) -> CtlVerb {
+const fn of_running(name: &'static str, banner: &'static str) -> CtlVerb {
     verb(name, "[--timeout <timeout>]", |call| {
         call.status()?;
         Ok(Answer::Done)
@@ -26,22 +26,20 @@ const fn of_running(name: &'static str, banner: fn(&Call) -> String) -> CtlVerb 
 }
 
 pub(super) static VERBS: [CtlVerb; 14] = [
-    of_running("force_gc", |call| {
-        let node = call.node();
-        format!("Node {node} has no garbage to collect.")
-    }),
-    of_running("reconcile_vhosts", |_| {
-        "The virtual hosts of a single node always agree.".to_owned()
-    }),
+    of_running("force_gc", "Node {node} has no garbage to collect."),
+    of_running(
+        "reconcile_vhosts",
+        "The virtual hosts of a single node always agree.",
+    ),
     verb("node_health_check", "[--timeout <timeout>]", |call| {
         require(call, ClusterStatus::outage).map(|()| Answer::Done)
     })
-    .banner(|call| retired(call, "the health")),
+    .banner_from(|call| retired(call, "the health")),
     verb("rename_cluster_node", "<oldnode1> <newnode1>", |_| {
         Ok(Answer::Done)
     })
     .arguments(2, usize::MAX)
-    .banner(|_| DEPRECATED.to_owned()),
+    .banner(DEPRECATED),
     verb("list_unresponsive_queues", "[<column> ...]", |call| {
         call.status()?;
         let columns = vec!["name"];
@@ -51,12 +49,12 @@ pub(super) static VERBS: [CtlVerb; 14] = [
         })
     })
     .checked(|call| check_known(call, &["name"]))
-    .banner(|call| format!("Listing unresponsive queues for vhost {} ...", call.vhost())),
+    .banner("Listing unresponsive queues for vhost {vhost} ..."),
     verb("list_channel_interceptors", "", |call| {
         call.status()?;
         Ok(Answer::rows_or_blank(call, &["name"], Vec::new()))
     })
-    .banner(|_| "Listing channel interceptors ...".to_owned()),
+    .banner("Listing channel interceptors ..."),
     verb("has_reached_target_cluster_size", "", |call| {
         require(call, incomplete)?;
         let node = call.node();
@@ -64,17 +62,14 @@ pub(super) static VERBS: [CtlVerb; 14] = [
             "Target cluster size has been reached on node {node}"
         )))
     })
-    .banner(|call| {
-        let node = call.node();
-        format!("Checking if target cluster size has been reached on node {node} ...")
-    }),
-    of_running("remove_classic_queue_mirroring_from_policies", |_| {
-        "No policy mirrors a queue, so none changes.".to_owned()
-    }),
-    verb("list_ciphers", "", |_| Ok(no_algorithms()))
-        .banner(|_| "Listing supported ciphers ...".to_owned()),
+    .banner("Checking if target cluster size has been reached on node {node} ..."),
+    of_running(
+        "remove_classic_queue_mirroring_from_policies",
+        "No policy mirrors a queue, so none changes.",
+    ),
+    verb("list_ciphers", "", |_| Ok(no_algorithms())).banner("Listing supported ciphers ..."),
     verb("list_hashes", "", |_| Ok(no_algorithms()))
-        .banner(|_| "Listing supported hash algorithms ...".to_owned()),
+        .banner("Listing supported hash algorithms ..."),
     verb("list_node_auth_attempt_stats", "[--by-source]", |call| {
         call.status()?;
         let node = call.node();
@@ -87,10 +82,7 @@ pub(super) static VERBS: [CtlVerb; 14] = [
         Ok(Answer::report(&text, &object))
     })
     .switches(&[switch("by_source", SwitchKind::Flag)])
-    .banner(|call| {
-        let node = call.node();
-        format!("Listing authentication\n attempts for node \"{node}\" ...")
-    }),
+    .banner("Listing authentication\n attempts for node \"{node}\" ..."),
     verb(
         "set_channel_interceptor_priorities",
         "<interceptor> <priority> [<interceptor> <priority> ...] [--timeout <timeout>]",
@@ -106,23 +98,21 @@ pub(super) static VERBS: [CtlVerb; 14] = [
         },
     )
     .checked(check_priorities)
-    .banner(|call| {
+    .banner_from(|call| {
         let pairs = call.options.arguments.chunks(2);
         let pairs: Vec<_> = pairs.map(|pair| pair.join("=")).collect();
         let pairs = pairs.join(", ");
         format!("Setting channel interceptor priorities to [{pairs}] ...")
     }),
-    verb("restart_vhost", "[--vhost <vhost>]", restart_vhost).banner(|call| {
-        let (vhost, node) = (call.vhost(), call.node());
-        format!("Trying to restart vhost '{vhost}' on node '{node}' ...")
-    }),
+    verb("restart_vhost", "[--vhost <vhost>]", restart_vhost)
+        .banner("Trying to restart vhost '{vhost}' on node '{node}' ..."),
     verb(
         "await_online_nodes",
         "<count> [--timeout <timeout>]",
         await_nodes,
     )
     .checked(|call| count(call).map(drop))
-    .banner(|call| {
+    .banner_from(|call| {
         let (count, node) = (call.argument(0), call.node());
         let seconds = call.options.number("timeout").unwrap_or(AWAIT_S);
         format!("Waiting up to {seconds} s until the cluster of {node} has {count} nodes ...")
@@ -142,10 +132,8 @@ fn no_algorithms() -> Answer {
 }
 
 fn check_priorities(call: &Call) -> Result<(), UsageError> {
+    call.check_count(1, usize::MAX)?;
     let arguments = &call.options.arguments;
-    if arguments.is_empty() {
-        return Err("not enough arguments.".to_owned().into());
-    }
     if !arguments.len().is_multiple_of(2) {
         let text = "Interceptors and priorities must be provided as <interceptor> <priority> pairs";
         return Err(UsageError::bad_argument(text));
@@ -175,15 +163,12 @@ fn restart_vhost(call: &Call) -> Result<Answer, CtlError> {
 }
 
 fn count(call: &Call) -> Result<u64, UsageError> {
-    match call.options.arguments.len() {
-        0 => Err("not enough arguments.".to_owned().into()),
-        1 => match call.argument(0).parse() {
-            Ok(count @ 1..) => Ok(count),
-            _ => Err(UsageError::bad_argument(
-                "Argument must be a positive integer",
-            )),
-        },
-        _ => Err("too many arguments.".to_owned().into()),
+    call.check_count(1, 1)?;
+    match call.argument(0).parse() {
+        Ok(count @ 1..) => Ok(count),
+        _ => Err(UsageError::bad_argument(
+            "Argument must be a positive integer",
+        )),
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::call::Call;
 use super::failure::{AskError, CtlError, ExitStatus, UsageError};
-use super::lists::{check_columns, check_known, chosen_columns, list};
+use super::lists::{self, check_known, chosen_columns};
 use super::options::SwitchKind::{Flag, Text};
 use super::options::{Switch, switch};
 use super::output::{Answer, Cell, Format};
@@ -19,33 +19,34 @@ const STREAM: Switch = switch("stream", Text);
 const REFERENCE: Switch = switch("reference", Text);
 const MEMBER_COLUMNS: [&str; 3] = ["subscription_id", "connection_name", "state"];
 
-const fn listing(name: &'static str, usage: &'static str, banner: fn(&Call) -> String) -> CtlVerb {
-    verb(name, usage, list)
+const fn listing(name: &'static str, usage: &'static str, banner: &'static str) -> CtlVerb {
+    lists::listing(name, usage)
         .switches(&[VERBOSE])
-        .checked(check_columns)
         .formatted(Format::PrettyTable)
         .banner(banner)
 }
 
 /// Also commands of `rabbitmqctl`.
 pub(super) static SHARED: [CtlVerb; 6] = [
-    listing("list_stream_connections", "[<column> ...]", |_| {
-        "Listing stream connections ...".into()
-    }),
+    listing(
+        "list_stream_connections",
+        "[<column> ...]",
+        "Listing stream connections ...",
+    ),
     listing(
         "list_stream_publishers",
         "[--vhost <vhost>] [<column> ...]",
-        |_| "Listing stream publishers ...".into(),
+        "Listing stream publishers ...",
     ),
     listing(
         "list_stream_consumers",
         "[--vhost <vhost>] [<column> ...]",
-        |_| "Listing stream consumers ...".into(),
+        "Listing stream consumers ...",
     ),
     listing(
         "list_stream_consumer_groups",
         "[--vhost <vhost>] [<column> ...]",
-        |_| "Listing stream consumer groups ...".into(),
+        "Listing stream consumer groups ...",
     ),
     verb(
         "list_stream_group_consumers",
@@ -55,7 +56,7 @@ pub(super) static SHARED: [CtlVerb; 6] = [
     .switches(&[VERBOSE, STREAM, REFERENCE])
     .checked(|call| check_names(call).and_then(|()| check_known(call, &MEMBER_COLUMNS)))
     .formatted(Format::PrettyTable)
-    .banner(|_| "Listing group consumers ...".into()),
+    .banner("Listing group consumers ..."),
     // A group has an active member, or a handover that ends by itself.
     verb(
         "activate_stream_consumer",
@@ -64,7 +65,7 @@ pub(super) static SHARED: [CtlVerb; 6] = [
     )
     .switches(&[STREAM, REFERENCE])
     .checked(check_only_names)
-    .banner(|_| "Activating a consumer in the group ...".into()),
+    .banner("Activating a consumer in the group ..."),
 ];
 
 pub(super) static TRACKING: [CtlVerb; 2] = [
@@ -79,7 +80,7 @@ pub(super) static TRACKING: [CtlVerb; 2] = [
         switch("writer", Flag),
     ])
     .checked(|call| {
-        check_one_argument(call)?;
+        call.check_count(1, 1)?;
         match ["all", "offset", "writer"]
             .into_iter()
             .filter(|it| call.options.has(it))
@@ -92,12 +93,7 @@ pub(super) static TRACKING: [CtlVerb; 2] = [
         }
     })
     .formatted(Format::PrettyTable)
-    .banner(|call| {
-        format!(
-            "Listing tracking information for stream {} ...",
-            call.argument(0)
-        )
-    }),
+    .banner("Listing tracking information for stream {0} ..."),
     verb(
         "reset_offset",
         "--stream <stream> --reference <reference> [--vhost <vhost>]",
@@ -105,16 +101,8 @@ pub(super) static TRACKING: [CtlVerb; 2] = [
     )
     .switches(&[STREAM, REFERENCE])
     .checked(check_only_names)
-    .banner(|_| "Resetting stored offset ...".into()),
+    .banner("Resetting stored offset ..."),
 ];
-
-pub(super) fn check_one_argument(call: &Call) -> Result<(), UsageError> {
-    match call.options.arguments.len() {
-        0 => Err("not enough arguments.".to_owned().into()),
-        1 => Ok(()),
-        _ => Err("too many arguments.".to_owned().into()),
-    }
-}
 
 fn check_names(call: &Call) -> Result<(), UsageError> {
     match call.options.has("stream") && call.options.has("reference") {

@@ -11,7 +11,6 @@ use super::options::SwitchKind::{Number, Text};
 use super::options::switch;
 use super::output::Answer;
 use super::resources::bytes;
-use super::streams::check_one_argument;
 use super::verbs::{CtlVerb, verb};
 
 const PARTITIONS: i64 = 3;
@@ -37,13 +36,16 @@ pub(super) static VERBS: [CtlVerb; 2] = [
         switch("leader_locator", Text),
         switch("initial_cluster_size", Number),
     ])
-    .checked(|call| check_one_argument(call).and_then(|()| addition(call).map(drop)))
-    .banner(|_| "Adding a super stream...".into()),
+    .checked(|call| {
+        call.check_count(1, 1)
+            .and_then(|()| addition(call).map(drop))
+    })
+    .banner("Adding a super stream..."),
     verb("delete_super_stream", "<name> [--vhost <vhost>]", |call| {
         run(call, StreamAction::DeleteSuperStream, "deleted")
     })
     .arguments(1, 1)
-    .banner(|_| "Deleting a super stream...".into()),
+    .banner("Deleting a super stream..."),
 ];
 
 fn run(call: &Call, action: StreamAction, done: &str) -> Result<Answer, CtlError> {

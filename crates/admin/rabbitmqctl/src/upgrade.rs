@@ -15,28 +15,23 @@ const ALONE: &str =
 const AWAIT_S: i64 = 120;
 
 pub(super) static VERBS: [CtlVerb; 5] = [
-    verb("drain", "", drain).banner(|call| {
-        let node = call.node();
-        format!("Closing the ports and connections of node {node} for maintenance ...")
-    }),
+    verb("drain", "", drain)
+        .banner("Closing the ports and connections of node {node} for maintenance ..."),
     verb("revive", "", |call| {
         call.set(ChangeRequest::ResumeListeners)
     })
-    .banner(|call| {
-        let node = call.node();
-        format!("Ending the maintenance of node {node}: clients can connect again ...")
-    }),
+    .banner("Ending the maintenance of node {node}: clients can connect again ..."),
     verb("post_upgrade", "[--timeout <timeout>]", |call| {
         call.status()?;
         Ok(Answer::Done)
     })
-    .banner(|_| "Executing post upgrade tasks...".to_owned()),
+    .banner("Executing post upgrade tasks..."),
     verb(
         "await_online_quorum_plus_one",
         "[--timeout <timeout>]",
         await_spare_voter,
     )
-    .banner(|call| {
+    .banner_from(|call| {
         let seconds = call.options.number("timeout").unwrap_or(AWAIT_S);
         format!("Waiting up to {seconds} s until every queue can spare a node ...")
     }),

@@ -23,10 +23,10 @@ pub(super) static VERBS: [CtlVerb; 11] = [
     )
     .checked(check_new_user)
     .switches(&[switch("pre_hashed_password", SwitchKind::Flag)])
-    .banner(|call| format!("Adding user \"{}\" ...", call.argument(0))),
+    .banner("Adding user \"{0}\" ..."),
     verb("delete_user", "<username>", delete)
         .arguments(1, 1)
-        .banner(|call| format!("Deleting user \"{}\" ...", call.argument(0))),
+        .banner("Deleting user \"{0}\" ..."),
     verb(
         "change_password",
         "<username> <password>",
@@ -36,42 +36,39 @@ pub(super) static VERBS: [CtlVerb; 11] = [
         },
     )
     .arguments(1, 2)
-    .banner(|call| format!("Changing password for user \"{}\" ...", call.argument(0))),
+    .banner("Changing password for user \"{0}\" ..."),
     verb("clear_password", "<username>", clear_password)
         .arguments(1, 1)
-        .banner(|call| format!("Clearing password for user \"{}\" ...", call.argument(0))),
+        .banner("Clearing password for user \"{0}\" ..."),
     verb("authenticate_user", "<username> <password>", authenticate)
         .arguments(1, 2)
-        .banner(|call| format!("Authenticating user \"{}\" ...", call.argument(0))),
+        .banner("Authenticating user \"{0}\" ..."),
     verb("set_user_tags", "<username> <tag> [...]", |call| {
         let tags = Some(tags(call).to_vec());
         change(call, UserChange { tags, ..user(call) })
     })
     .arguments(1, usize::MAX)
-    .banner(|call| {
+    .banner_from(|call| {
         let (user, tags) = (call.argument(0), tags(call).join(", "));
         format!("Setting tags for user \"{user}\" to [{tags}] ...")
     }),
     verb("hash_password", "<cleartext_password>", hash_password)
         .arguments(0, 1)
-        .banner(|call| match call.options.arguments.first() {
+        .banner_from(|call| match call.options.arguments.first() {
             Some(_) => "Will hash the password".to_owned(),
             None => String::new(),
         }),
-    verb("list_users", "[--no-table-headers]", list).banner(|_| "Listing users ...".to_owned()),
+    verb("list_users", "[--no-table-headers]", list).banner("Listing users ..."),
     verb("set_user_limits", "<username> <definition>", set_limits)
         .arguments(2, 2)
-        .banner(|call| {
-            let [user, limits] = [0, 1].map(|place| call.argument(place));
-            format!("Setting user limits to \"{limits}\" for user \"{user}\" ...")
-        }),
+        .banner("Setting user limits to \"{1}\" for user \"{0}\" ..."),
     verb(
         "clear_user_limits",
         "<username> <limit_type> | all",
         clear_limits,
     )
     .arguments(2, 2)
-    .banner(|call| match [0, 1].map(|place| call.argument(place)) {
+    .banner_from(|call| match [0, 1].map(|place| call.argument(place)) {
         [user, "all"] => format!("Clearing all limits for user \"{user}\" ..."),
         [user, limit] => format!("Clearing \"{limit}\" limit for user \"{user}\" ..."),
     }),
@@ -84,7 +81,7 @@ pub(super) static VERBS: [CtlVerb; 11] = [
         switch("user", SwitchKind::Text),
         switch("global", SwitchKind::Flag),
     ])
-    .banner(|call| match call.options.is_set("global") {
+    .banner_from(|call| match call.options.is_set("global") {
         true => "Listing limits for all users ...".to_owned(),
         false => format!("Listing limits for user \"{}\" ...", limited_user(call)),
     }),
@@ -100,13 +97,10 @@ struct CtlAddedUser<'a> {
 }
 
 fn check_new_user(call: &Call) -> Result<(), UsageError> {
-    match call.options.arguments.len() {
-        0 => Err("not enough arguments.".to_owned().into()),
-        1 | 2 if call.argument(0).is_empty() => {
-            Err(UsageError::bad_argument("user cannot be an empty string"))
-        }
-        1 | 2 => Ok(()),
-        _ => Err("too many arguments.".to_owned().into()),
+    call.check_count(1, 2)?;
+    match call.argument(0) {
+        "" => Err(UsageError::bad_argument("user cannot be an empty string")),
+        _ => Ok(()),
     }
 }
 

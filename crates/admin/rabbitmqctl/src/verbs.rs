@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use super::banner::Banner;
 use super::call::Call;
 use super::failure::{CtlError, UsageError};
 use super::options::Switch;
@@ -20,15 +21,15 @@ pub(super) struct CtlVerb {
     /// How many arguments it takes; `None` if [`CtlVerb::check`] decides.
     arguments: Option<RangeInclusive<usize>>,
     pub switches: &'static [Switch],
-    /// The command is refused whatever its options are, so they are not checked.
-    pub is_refused: bool,
+    /// Why the command is refused whatever its options are. They are not checked then.
+    pub refusal: Option<&'static str>,
     check: fn(&Call) -> Result<(), UsageError>,
     /// Unless the caller decides.
     pub format: Format,
     /// Whether a table has a header, unless the caller decides.
     pub has_header: bool,
     /// Says what is being done, for people.
-    pub banner: fn(&Call) -> String,
+    pub banner: Banner,
     pub run: fn(&Call) -> Result<Answer, CtlError>,
 }
 
@@ -106,11 +107,11 @@ pub(super) const fn verb(
         usage,
         arguments: Some(0..=0),
         switches: &[],
-        is_refused: false,
+        refusal: None,
         check: |_| Ok(()),
         format: Format::Table,
         has_header: true,
-        banner: |_| String::new(),
+        banner: Banner::Template(""),
         run,
     }
 }
@@ -133,8 +134,8 @@ impl CtlVerb {
         self
     }
 
-    pub const fn refused(mut self) -> CtlVerb {
-        self.is_refused = true;
+    pub const fn refused(mut self, reason: &'static str) -> CtlVerb {
+        self.refusal = Some(reason);
         self.arguments(0, usize::MAX)
     }
 
@@ -148,8 +149,13 @@ impl CtlVerb {
         self
     }
 
-    pub const fn banner(mut self, banner: fn(&Call) -> String) -> CtlVerb {
-        self.banner = banner;
+    pub const fn banner(mut self, template: &'static str) -> CtlVerb {
+        self.banner = Banner::Template(template);
+        self
+    }
+
+    pub const fn banner_from(mut self, text: fn(&Call) -> String) -> CtlVerb {
+        self.banner = Banner::Computed(text);
         self
     }
 
@@ -180,12 +186,10 @@ impl CtlVerb {
 
     /// Returns what is wrong with the arguments.
     pub fn check(&self, call: &Call) -> Result<(), UsageError> {
-        let count = call.options.arguments.len();
-        match &self.arguments {
-            Some(taken) if count < *taken.start() => Err("not enough arguments.".to_owned().into()),
-            Some(taken) if count > *taken.end() => Err("too many arguments.".to_owned().into()),
-            Some(_) | None => (self.check)(call),
+        if let Some(taken) = &self.arguments {
+            call.check_count(*taken.start(), *taken.end())?;
         }
+        (self.check)(call)
     }
 }
 
@@ -197,7 +201,7 @@ mod tests {
     #[test]
     fn each_option_in_a_usage_is_known() {
         let verbs = RabbitmqTool::ALL.into_iter().flat_map(CtlVerb::all);
-        for verb in verbs.filter(|verb| !verb.is_refused) {
+        for verb in verbs.filter(|verb| verb.refusal.is_none()) {
             let words = verb.usage.split([' ', '[', ']', '|', '=']);
             for option in words.filter(|word| word.starts_with("--") && word.len() > 2) {
                 let words = [option, "1"].map(str::to_owned);

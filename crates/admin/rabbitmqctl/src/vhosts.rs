@@ -25,9 +25,9 @@ pub(super) static VERBS: [CtlVerb; 11] = [
          --default-queue-type <quorum|classic|stream>]",
         add,
     )
-    .checked(check_new)
+    .checked(|call| call.check_count(1, 1).and_then(|()| check_queue_type(call)))
     .switches(&METADATA)
-    .banner(|call| format!("Adding vhost \"{}\" ...", call.argument(0))),
+    .banner("Adding vhost \"{0}\" ..."),
     verb("set_vhost_tags", "<vhost> <tag> [...]", |call| {
         let change = VhostChange {
             name: call.argument(0).to_owned(),
@@ -43,13 +43,13 @@ pub(super) static VERBS: [CtlVerb; 11] = [
         })
     })
     .arguments(1, usize::MAX)
-    .banner(|call| {
+    .banner_from(|call| {
         let (vhost, tags) = (call.argument(0), tags(call).join(", "));
         format!("Setting tags for virtual host \"{vhost}\" to [{tags}] ...")
     }),
     verb("delete_vhost", "<vhost>", delete)
         .arguments(1, 1)
-        .banner(|call| format!("Deleting vhost \"{}\" ...", call.argument(0))),
+        .banner("Deleting vhost \"{0}\" ..."),
     verb(
         "update_vhost_metadata",
         "<vhost> [--description=<description>] [--tags=\"<tag1>,<tag2>,<...>\"] \
@@ -58,25 +58,17 @@ pub(super) static VERBS: [CtlVerb; 11] = [
     )
     .checked(check_metadata)
     .switches(&METADATA)
-    .banner(|call| format!("Updating metadata of vhost \"{}\" ...", call.argument(0))),
+    .banner("Updating metadata of vhost \"{0}\" ..."),
     verb("enable_vhost_deletion_protection", "<vhost>", |call| {
         protect(call, true)
     })
     .arguments(1, 1)
-    .banner(|call| {
-        let vhost = call.argument(0);
-        format!("Protecting virtual host \"{vhost}\" from removal by updating its metadata...")
-    }),
+    .banner("Protecting virtual host \"{0}\" from removal by updating its metadata..."),
     verb("disable_vhost_deletion_protection", "<vhost>", |call| {
         protect(call, false)
     })
     .arguments(1, 1)
-    .banner(|call| {
-        let vhost = call.argument(0);
-        format!(
-            "Removing deletion protection from virtual host \"{vhost}\" by updating its metadata..."
-        )
-    }),
+    .banner("Removing deletion protection from virtual host \"{0}\" by updating its metadata..."),
     verb(
         "set_vhost_limits",
         "[--vhost <vhost>] <definition>",
@@ -86,28 +78,25 @@ pub(super) static VERBS: [CtlVerb; 11] = [
         },
     )
     .arguments(1, 1)
-    .banner(|call| {
-        let (limits, vhost) = (call.argument(0), call.vhost());
-        format!("Setting vhost limits to \"{limits}\" for vhost \"{vhost}\" ...")
-    }),
+    .banner("Setting vhost limits to \"{0}\" for vhost \"{vhost}\" ..."),
     verb("clear_vhost_limits", "[--vhost <vhost>]", |call| {
         set_limits(call, Map::new())
     })
-    .banner(|call| format!("Clearing vhost \"{}\" limits ...", call.vhost())),
+    .banner("Clearing vhost \"{vhost}\" limits ..."),
     verb(
         "list_vhost_limits",
         "[--vhost <vhost>] [--global] [--no-table-headers]",
         list_limits,
     )
     .switches(&[switch("global", SwitchKind::Flag)])
-    .banner(|call| match call.options.is_set("global") {
+    .banner_from(|call| match call.options.is_set("global") {
         true => "Listing limits for all vhosts ...".to_owned(),
         false => format!("Listing limits for vhost \"{}\" ...", call.vhost()),
     }),
     verb("trace_on", "[--vhost <vhost>]", |call| trace(call, true))
-        .banner(|call| format!("Starting tracing for vhost \"{}\" ...", call.vhost())),
+        .banner("Starting tracing for vhost \"{vhost}\" ..."),
     verb("trace_off", "[--vhost <vhost>]", |call| trace(call, false))
-        .banner(|call| format!("Stopping tracing for vhost \"{}\" ...", call.vhost())),
+        .banner("Stopping tracing for vhost \"{vhost}\" ..."),
 ];
 
 fn tags(call: &Call) -> &[String] {
@@ -137,14 +126,6 @@ fn check_queue_type(call: &Call) -> Result<(), UsageError> {
         Some(name) => Err(UsageError::bad_argument(&format!(
             "Default queue type must be one of: quorum, stream, classic. Provided: {name}"
         ))),
-    }
-}
-
-fn check_new(call: &Call) -> Result<(), UsageError> {
-    match call.options.arguments.len() {
-        0 => Err("not enough arguments.".to_owned().into()),
-        1 => check_queue_type(call),
-        _ => Err("too many arguments.".to_owned().into()),
     }
 }
 
