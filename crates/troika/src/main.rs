@@ -31,6 +31,7 @@ use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use cli::OnServer;
 use cli::failure::CommandFailure;
 use rabbitmqctl::RabbitmqTool;
 use terminal::say::complain;
@@ -73,43 +74,43 @@ enum Verb {
     Log(cli::LogOptions),
     Report(cli::ReportOptions),
     #[command(subcommand)]
-    DeadLetters(cli::DeadLettersVerb),
+    DeadLetters(OnServer<cli::DeadLettersVerb>),
     #[command(subcommand)]
-    Scheduled(cli::ScheduledVerb),
+    Scheduled(OnServer<cli::ScheduledVerb>),
     #[command(subcommand)]
-    Queue(cli::QueueVerb),
+    Queue(OnServer<cli::QueueVerb>),
     #[command(subcommand)]
-    Exchange(cli::ExchangeVerb),
+    Exchange(OnServer<cli::ExchangeVerb>),
     #[command(subcommand)]
-    Binding(cli::BindingVerb),
+    Binding(OnServer<cli::BindingVerb>),
     #[command(subcommand)]
-    Topic(cli::TopicVerb),
+    Topic(OnServer<cli::TopicVerb>),
     #[command(subcommand)]
-    Group(cli::GroupVerb),
+    Group(OnServer<cli::GroupVerb>),
     #[command(subcommand)]
-    Connection(cli::ConnectionVerb),
+    Connection(OnServer<cli::ConnectionVerb>),
     #[command(subcommand)]
-    Mqtt(cli::MqttVerb),
+    Mqtt(OnServer<cli::MqttVerb>),
     #[command(subcommand)]
-    Stream(cli::StreamVerb),
+    Stream(OnServer<cli::StreamVerb>),
     #[command(subcommand)]
-    Bridge(cli::BridgeVerb),
+    Bridge(OnServer<cli::BridgeVerb>),
     #[command(subcommand)]
-    Transaction(cli::TransactionVerb),
+    Transaction(OnServer<cli::TransactionVerb>),
     #[command(subcommand)]
-    Table(cli::TableVerb),
+    Table(OnServer<cli::TableVerb>),
     #[command(subcommand)]
-    User(cli::UserVerb),
+    User(OnServer<cli::UserVerb>),
     #[command(subcommand)]
-    Permission(cli::PermissionVerb),
+    Permission(OnServer<cli::PermissionVerb>),
     #[command(subcommand)]
-    Vhost(cli::VhostVerb),
+    Vhost(OnServer<cli::VhostVerb>),
     #[command(subcommand)]
-    Policy(cli::PolicyVerb),
+    Policy(OnServer<cli::PolicyVerb>),
     #[command(subcommand)]
-    Parameter(cli::ParameterVerb),
+    Parameter(OnServer<cli::ParameterVerb>),
     #[command(subcommand)]
-    Definitions(cli::DefinitionsVerb),
+    Definitions(OnServer<cli::DefinitionsVerb>),
     #[command(subcommand)]
     Migrate(cli::MigrateVerb),
     #[command(subcommand)]
@@ -226,23 +227,23 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Status(options)) => cli::status(&options)?,
         Some(Verb::Disk(options)) => cli::disk(&options)?,
         Some(Verb::List(options)) => cli::list(&options)?,
-        Some(Verb::Queue(verb)) => cli::change_queue(verb)?,
-        Some(Verb::Connection(verb)) => cli::change_connection(verb)?,
-        Some(Verb::Vhost(verb)) => cli::change_vhost(verb)?,
-        Some(Verb::Policy(verb)) => cli::change_policy(verb)?,
-        Some(Verb::Mqtt(verb)) => cli::mqtt(verb)?,
-        Some(Verb::Stream(verb)) => cli::change_stream(verb)?,
-        Some(Verb::Bridge(verb)) => cli::change_bridge(verb)?,
-        Some(Verb::Transaction(verb)) => cli::change_transaction(verb)?,
-        Some(Verb::Table(verb)) => cli::change_table(verb)?,
-        Some(Verb::Parameter(verb)) => cli::change_parameter(verb)?,
-        Some(Verb::Definitions(verb)) => cli::definitions(verb)?,
+        Some(Verb::Queue(verb)) => verb.run(cli::change_queue)?,
+        Some(Verb::Connection(verb)) => verb.run(cli::change_connection)?,
+        Some(Verb::Vhost(verb)) => verb.run(cli::change_vhost)?,
+        Some(Verb::Policy(verb)) => verb.run(cli::change_policy)?,
+        Some(Verb::Mqtt(verb)) => verb.run(cli::mqtt)?,
+        Some(Verb::Stream(verb)) => verb.run(cli::change_stream)?,
+        Some(Verb::Bridge(verb)) => verb.run(cli::change_bridge)?,
+        Some(Verb::Transaction(verb)) => verb.run(cli::change_transaction)?,
+        Some(Verb::Table(verb)) => verb.run(cli::change_table)?,
+        Some(Verb::Parameter(verb)) => verb.run(cli::change_parameter)?,
+        Some(Verb::Definitions(verb)) => verb.run(cli::definitions)?,
         Some(Verb::Migrate(verb)) => cli::migrate(verb)?,
-        Some(Verb::User(verb)) => cli::change_user(verb)?,
-        Some(Verb::Permission(verb)) => cli::change_permission(verb)?,
-        Some(Verb::Exchange(verb)) => cli::change_exchange(verb)?,
-        Some(Verb::Topic(verb)) => cli::change_topic(verb)?,
-        Some(Verb::Binding(verb)) => cli::change_binding(verb)?,
+        Some(Verb::User(verb)) => verb.run(cli::change_user)?,
+        Some(Verb::Permission(verb)) => verb.run(cli::change_permission)?,
+        Some(Verb::Exchange(verb)) => verb.run(cli::change_exchange)?,
+        Some(Verb::Topic(verb)) => verb.run(cli::change_topic)?,
+        Some(Verb::Binding(verb)) => verb.run(cli::change_binding)?,
         Some(Verb::Explain(options)) => cli::explain(options)?,
         Some(Verb::Send(options)) => cli::send(options)?,
         Some(Verb::Snippet(options)) => cli::snippet(&options)?,
@@ -250,9 +251,9 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Changes(options)) => cli::changes(&options)?,
         Some(Verb::Log(options)) => cli::log(&options)?,
         Some(Verb::Report(options)) => cli::report(&options)?,
-        Some(Verb::Scheduled(verb)) => cli::scheduled(verb)?,
-        Some(Verb::DeadLetters(verb)) => cli::dead_letters(verb)?,
-        Some(Verb::Group(verb)) => cli::change_group(verb)?,
+        Some(Verb::Scheduled(verb)) => verb.run(cli::scheduled)?,
+        Some(Verb::DeadLetters(verb)) => verb.run(cli::dead_letters)?,
+        Some(Verb::Group(verb)) => verb.run(cli::change_group)?,
         Some(Verb::Cluster(task)) => cluster::run(task)?,
         Some(Verb::Import(options)) => import::import(&options)?,
         Some(Verb::Backup(options)) => backup::back_up(options)?,

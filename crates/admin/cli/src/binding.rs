@@ -39,15 +39,13 @@ pub struct BindingFields {
     arguments: Vec<(String, Value)>,
     #[command(flatten)]
     place: VhostOption,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
-pub fn change_binding(verb: BindingVerb) -> Result<(), CommandFailure> {
+pub fn change_binding(verb: BindingVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     let (fields, change): (_, fn(BindingChange) -> ChangeRequest) = match verb {
         BindingVerb::Add(fields) => (fields, ChangeRequest::Bind),
         BindingVerb::Delete(fields) => (fields, ChangeRequest::Unbind),
-        BindingVerb::List(filter) => return list_objects("bindings", &filter),
+        BindingVerb::List(filter) => return list_objects("bindings", &filter, server),
     };
     let binding = BindingChange {
         vhost: fields.place.vhost,
@@ -57,5 +55,5 @@ pub fn change_binding(verb: BindingVerb) -> Result<(), CommandFailure> {
         key: fields.key,
         arguments: fields.arguments.into_iter().collect(),
     };
-    fields.server.change(change(binding))
+    server.change(change(binding))
 }

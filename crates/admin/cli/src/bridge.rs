@@ -60,8 +60,6 @@ pub struct BridgeArguments {
     /// The virtual host
     #[arg(long, value_name = "NAME", default_value = "/")]
     vhost: String,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
 fn kinds() -> impl TypedValueParser<Value = BridgeKind> {
@@ -72,30 +70,19 @@ fn kinds() -> impl TypedValueParser<Value = BridgeKind> {
         .map(|name| BridgeKind::from_name(&name).expect("clap accepts only these"))
 }
 
-pub fn change_bridge(verb: BridgeVerb) -> Result<(), CommandFailure> {
+pub fn change_bridge(verb: BridgeVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     let (bridge, action) = match verb {
-        BridgeVerb::List(filter) => return list_objects("bridges", &filter),
-        BridgeVerb::Show(bridge) => return show(&bridge),
+        BridgeVerb::List(filter) => return list_objects("bridges", &filter, server),
+        BridgeVerb::Show(bridge) => return show(&bridge, server),
         BridgeVerb::Add { bridge, definition } => (bridge, BridgeAction::Set(read(definition)?)),
         BridgeVerb::Pause(bridge) => (bridge, BridgeAction::Pause),
         BridgeVerb::Resume(bridge) => (bridge, BridgeAction::Resume),
         BridgeVerb::Restart(bridge) => (bridge, BridgeAction::Restart(None)),
         BridgeVerb::Skip(bridge) => (bridge, BridgeAction::Skip),
-        BridgeVerb::Delete {
-            bridge,
-            force: false,
-        } => (bridge, BridgeAction::Delete),
-        BridgeVerb::Delete {
-            bridge,
-            force: true,
-        } => (bridge, BridgeAction::ForceDelete),
+        BridgeVerb::Delete { bridge, force } if force => (bridge, BridgeAction::ForceDelete),
+        BridgeVerb::Delete { bridge, .. } => (bridge, BridgeAction::Delete),
     };
-    let BridgeArguments {
-        name,
-        kind,
-        vhost,
-        server,
-    } = bridge;
+    let BridgeArguments { name, kind, vhost } = bridge;
     server.change(ChangeRequest::Bridge(BridgeChange {
         vhost,
         kind,
@@ -114,13 +101,13 @@ fn read(definition: String) -> Result<ParameterValue, String> {
     value.map_err(|error| format!("the definition is no JSON: {error}"))
 }
 
-fn show(bridge: &BridgeArguments) -> Result<(), CommandFailure> {
+fn show(bridge: &BridgeArguments, server: &ServerOptions) -> Result<(), CommandFailure> {
     let request = ListRequest {
         vhost: Some(bridge.vhost.clone()),
         name: Some(bridge.name.clone()),
         ..ListRequest::all(ListedObjects::Bridges)
     };
-    let mut rows: Vec<BridgeRow> = bridge.server.ask(&question::list(request))?.rows;
+    let mut rows: Vec<BridgeRow> = server.ask(&question::list(request))?.rows;
     rows.retain(|row| row.name == bridge.name && bridge.kind.is_none_or(|kind| kind == row.kind));
     let name = shown_text(&bridge.name);
     let row = match &rows[..] {
@@ -128,7 +115,7 @@ fn show(bridge: &BridgeArguments) -> Result<(), CommandFailure> {
         [] => return Err(format!("no bridge \"{name}\"; `troika bridge list` shows all").into()),
         _ => return Err(format!("several bridges are named \"{name}\": give --kind").into()),
     };
-    if bridge.server.is_json() {
+    if server.is_json() {
         print_json(&to_json(row));
         return Ok(());
     }

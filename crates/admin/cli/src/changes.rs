@@ -42,8 +42,6 @@ pub enum QueueVerb {
         arguments: Vec<(String, Value)>,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Delete a queue with its messages
     Delete {
@@ -58,8 +56,6 @@ pub enum QueueVerb {
         consent: ConsentOption,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Show messages without consuming them
     Peek(PeekOptions),
@@ -72,8 +68,6 @@ pub enum QueueVerb {
         consent: ConsentOption,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Move messages that no consumer holds to the end of another queue: all, or those that match
     Move {
@@ -85,8 +79,6 @@ pub enum QueueVerb {
         pace: PaceOptions,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Store copies of settled messages again. The queue needs the policy key `history`
     Replay(ReplayOptions),
@@ -95,15 +87,11 @@ pub enum QueueVerb {
         /// Only in this virtual host [default: all]
         #[arg(long, value_name = "NAME")]
         vhost: Option<String>,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Stop a replay. The copies that it has stored stay
     CancelReplay {
         /// As `troika queue replays` shows it
         number: u64,
-        #[command(flatten)]
-        server: ServerOptions,
     },
 }
 
@@ -129,8 +117,6 @@ pub enum ExchangeVerb {
         discard_delayed: bool,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
 }
 
@@ -154,8 +140,6 @@ pub struct ExchangeOptions {
     arguments: Vec<(String, Value)>,
     #[command(flatten)]
     place: VhostOption,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
 /// Show or change a topic of a running server
@@ -178,8 +162,6 @@ pub enum TopicVerb {
         hide_messages: bool,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Delete a RocketMQ topic with its messages
     Delete {
@@ -191,8 +173,6 @@ pub enum TopicVerb {
         consent: ConsentOption,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
 }
 
@@ -214,20 +194,17 @@ pub enum ConnectionVerb {
         /// For the client and the server's log
         #[arg(long, default_value = "closed by the operator")]
         reason: String,
-        #[command(flatten)]
-        server: ServerOptions,
     },
 }
 
-pub fn change_queue(verb: QueueVerb) -> Result<(), CommandFailure> {
+pub fn change_queue(verb: QueueVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        QueueVerb::Show(options) => show(ShownObject::Queue, options),
-        QueueVerb::List(filter) => list_objects("queues", &filter),
+        QueueVerb::Show(options) => show(ShownObject::Queue, options, server),
+        QueueVerb::List(filter) => list_objects("queues", &filter, server),
         QueueVerb::Declare {
             name,
             arguments,
             place: VhostOption { vhost },
-            server,
         } => server.change(ChangeRequest::DeclareQueue {
             vhost,
             name,
@@ -239,9 +216,8 @@ pub fn change_queue(verb: QueueVerb) -> Result<(), CommandFailure> {
             if_empty,
             consent,
             place: VhostOption { vhost },
-            server,
         } => {
-            consent.require_for_queue(&server, "Delete", &vhost, &name)?;
+            consent.require_for_queue(server, "Delete", &vhost, &name)?;
             let deletion = ChangeRequest::DeleteQueue {
                 vhost,
                 name,
@@ -250,28 +226,26 @@ pub fn change_queue(verb: QueueVerb) -> Result<(), CommandFailure> {
             };
             server.change_messages("deleted", deletion)
         }
-        QueueVerb::Peek(options) => peek(options),
-        QueueVerb::Replay(options) => replay::replay(&options),
-        QueueVerb::Replays { vhost, server } => replay::list(vhost, &server),
-        QueueVerb::CancelReplay { number, server } => replay::cancel(number, &server),
+        QueueVerb::Peek(options) => peek(options, server),
+        QueueVerb::Replay(options) => replay::replay(&options, server),
+        QueueVerb::Replays { vhost } => replay::list(vhost, server),
+        QueueVerb::CancelReplay { number } => replay::cancel(number, server),
         QueueVerb::Purge {
             name,
             selection,
             consent,
             place,
-            server,
-        } => purge(name, &selection, &consent, place, &server),
+        } => purge(name, &selection, &consent, place, server),
         QueueVerb::Move {
             from,
             to,
             selection,
             pace,
             place: VhostOption { vhost },
-            server,
         } => {
             let messages = selection.messages(vhost, from);
             let transfer = Transfer {
-                server: &server,
+                server,
                 pace: &pace,
             };
             let totals = transfer.run("moved", messages, |messages| {
@@ -282,10 +256,10 @@ pub fn change_queue(verb: QueueVerb) -> Result<(), CommandFailure> {
     }
 }
 
-pub fn change_exchange(verb: ExchangeVerb) -> Result<(), CommandFailure> {
+pub fn change_exchange(verb: ExchangeVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        ExchangeVerb::Show(options) => return show(ShownObject::Exchange, options),
-        ExchangeVerb::List(filter) => return list_objects("exchanges", &filter),
+        ExchangeVerb::Show(options) => show(ShownObject::Exchange, options, server),
+        ExchangeVerb::List(filter) => list_objects("exchanges", &filter, server),
         ExchangeVerb::Declare(options) => {
             let alternate = options.alternate.map(Value::from);
             let alternate = alternate.map(|name| ("alternate-exchange".to_owned(), name));
@@ -298,14 +272,13 @@ pub fn change_exchange(verb: ExchangeVerb) -> Result<(), CommandFailure> {
                 arguments: options.arguments.into_iter().chain(alternate).collect(),
             };
             let change = ChangeRequest::DeclareExchange(declaration);
-            options.server.change(change)?;
+            server.change(change)
         }
         ExchangeVerb::Delete {
             name,
             if_unused,
             discard_delayed,
             place: VhostOption { vhost },
-            server,
         } => {
             let change = ChangeRequest::DeleteExchange {
                 vhost,
@@ -314,40 +287,35 @@ pub fn change_exchange(verb: ExchangeVerb) -> Result<(), CommandFailure> {
                 discard_delayed,
             };
             match discard_delayed {
-                true => server.change_messages("discarded", change)?,
-                false => server.change(change)?,
+                true => server.change_messages("discarded", change),
+                false => server.change(change),
             }
         }
     }
-    Ok(())
 }
 
-pub fn change_topic(verb: TopicVerb) -> Result<(), CommandFailure> {
+pub fn change_topic(verb: TopicVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        TopicVerb::Show(options) => return show(ShownObject::Topic, options),
-        TopicVerb::List(filter) => return list_objects("topics", &filter),
+        TopicVerb::Show(options) => show(ShownObject::Topic, options, server),
+        TopicVerb::List(filter) => list_objects("topics", &filter, server),
         TopicVerb::Declare {
             name,
             queues,
             hide_messages,
             place: VhostOption { vhost },
-            server,
-        } => {
-            server.change(ChangeRequest::DeclareTopic(TopicDeclaration {
-                vhost,
-                name,
-                queues,
-                hide_messages,
-            }))?;
-        }
+        } => server.change(ChangeRequest::DeclareTopic(TopicDeclaration {
+            vhost,
+            name,
+            queues,
+            hide_messages,
+        })),
         TopicVerb::Delete {
             name,
             if_unused,
             consent,
             place: VhostOption { vhost },
-            server,
         } => {
-            consent.require(&server, || {
+            consent.require(server, || {
                 let shown = server.ask(&question::show_topic(vhost.clone(), name.clone()))?;
                 let messages = count(shown.result.topic.messages.unwrap_or(0), "message");
                 let topic = named("topic", &name, &vhost);
@@ -357,30 +325,29 @@ pub fn change_topic(verb: TopicVerb) -> Result<(), CommandFailure> {
                 vhost,
                 name,
                 if_unused,
-            })?;
+            })
         }
     }
-    Ok(())
 }
 
-pub fn change_connection(verb: ConnectionVerb) -> Result<(), CommandFailure> {
+pub fn change_connection(
+    verb: ConnectionVerb,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
     match verb {
-        ConnectionVerb::Show(options) => return show(ShownObject::Connection, options),
-        ConnectionVerb::List(filter) => return list_objects("connections", &filter),
+        ConnectionVerb::Show(options) => show(ShownObject::Connection, options, server),
+        ConnectionVerb::List(filter) => list_objects("connections", &filter, server),
         ConnectionVerb::Close {
             id: Some(id),
             reason,
-            server,
             ..
-        } => server.change(ChangeRequest::CloseConnection { id, reason })?,
+        } => server.change(ChangeRequest::CloseConnection { id, reason }),
         ConnectionVerb::Close {
             id: None,
             user,
             reason,
-            server,
-        } => close_all(&user.unwrap_or_default(), &reason, &server)?,
+        } => close_all(&user.unwrap_or_default(), &reason, server),
     }
-    Ok(())
 }
 
 fn close_all(user: &str, reason: &str, server: &ServerOptions) -> Result<(), CommandFailure> {

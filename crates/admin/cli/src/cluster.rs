@@ -19,8 +19,6 @@ pub enum ClusterVerb {
     Status {
         #[command(flatten)]
         watch: WatchOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Make this node a member of another node's cluster; a single node founds one
     ///
@@ -32,8 +30,6 @@ pub enum ClusterVerb {
         /// Also if this node has messages; they are lost
         #[arg(long)]
         drop_messages: bool,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Remove a stopped member for good
     ///
@@ -44,21 +40,14 @@ pub enum ClusterVerb {
         /// Also if it is running; it then serves nobody
         #[arg(long)]
         force: bool,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Make another member the leader. All clients must connect again
     Lead {
         /// As in `troika cluster status`; the port 25672 can be left out
         name: String,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Put the shared settings of the leader's configuration into effect; run it on the leader
-    ApplyConfig {
-        #[command(flatten)]
-        server: ServerOptions,
-    },
+    ApplyConfig,
 }
 
 const COLUMNS: [&str; 8] = [
@@ -72,9 +61,9 @@ const COLUMNS: [&str; 8] = [
     "notes",
 ];
 
-pub fn cluster(verb: ClusterVerb) -> Result<(), CommandFailure> {
-    let (command, server) = match verb {
-        ClusterVerb::Status { watch, server } => {
+pub fn cluster(verb: ClusterVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
+    let command = match verb {
+        ClusterVerb::Status { watch } => {
             return watch.run(|| {
                 let status = server.ask_printing_result(&ClusterStatus::question())?;
                 if !server.is_json() {
@@ -86,27 +75,19 @@ pub fn cluster(verb: ClusterVerb) -> Result<(), CommandFailure> {
         ClusterVerb::Join {
             host,
             drop_messages,
-            server,
         } => {
             let drops = match drop_messages {
                 true => DroppedData::Messages,
                 false => DroppedData::Definitions,
             };
-            return crate::join::join(&host, drops, &server);
+            return crate::join::join(&host, drops, server);
         }
-        ClusterVerb::Forget {
-            name,
+        ClusterVerb::Forget { name, force } => ClusterCommand::Forget {
+            member: name,
             force,
-            server,
-        } => (
-            ClusterCommand::Forget {
-                member: name,
-                force,
-            },
-            server,
-        ),
-        ClusterVerb::Lead { name, server } => (ClusterCommand::Lead { member: name }, server),
-        ClusterVerb::ApplyConfig { server } => (ClusterCommand::ApplyConfig, server),
+        },
+        ClusterVerb::Lead { name } => ClusterCommand::Lead { member: name },
+        ClusterVerb::ApplyConfig => ClusterCommand::ApplyConfig,
     };
     server.ask(&command.clone().question())?;
     if server.is_json() {

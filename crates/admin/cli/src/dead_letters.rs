@@ -36,8 +36,6 @@ pub enum DeadLettersVerb {
         vhost: Option<String>,
         #[command(flatten)]
         watch: WatchOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Show dead letters without consuming them
     Peek(PeekOptions),
@@ -53,8 +51,6 @@ pub enum DeadLettersVerb {
         #[command(flatten)]
         place: VhostOption,
         #[command(flatten)]
-        server: ServerOptions,
-        #[command(flatten)]
         selection: SelectionOptions,
     },
     /// Delete dead letters: all, or those that match; other messages of the queue stay
@@ -63,8 +59,6 @@ pub enum DeadLettersVerb {
         queue: String,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
         #[command(flatten)]
         selection: SelectionOptions,
         #[command(flatten)]
@@ -81,27 +75,22 @@ const COLUMNS: [&str; 6] = [
     "newest",
 ];
 
-pub fn dead_letters(verb: DeadLettersVerb) -> Result<(), CommandFailure> {
+pub fn dead_letters(verb: DeadLettersVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        DeadLettersVerb::List {
-            vhost,
-            watch,
-            server,
-        } => watch.run(|| list(vhost.clone(), &server)),
-        DeadLettersVerb::Peek(options) => peek(options),
+        DeadLettersVerb::List { vhost, watch } => watch.run(|| list(vhost.clone(), server)),
+        DeadLettersVerb::Peek(options) => peek(options, server),
         DeadLettersVerb::Retry {
             queue,
             to,
             pace,
             place: VhostOption { vhost },
-            server,
             selection,
         } => {
             let mut messages = selection.messages(vhost.clone(), queue);
             // Without a target, other messages stay because they have no origin.
             messages.selection.dead_letters = to.is_some();
             let transfer = Transfer {
-                server: &server,
+                server,
                 pace: &pace,
             };
             let queue = messages.queue.clone();
@@ -109,20 +98,19 @@ pub fn dead_letters(verb: DeadLettersVerb) -> Result<(), CommandFailure> {
                 Some(to) => question::move_messages(messages, to),
                 None => question::retry_messages(messages),
             })?;
-            totals.wait_for_returned(&server, vhost, queue)?;
+            totals.wait_for_returned(server, vhost, queue)?;
             totals.finish("retried", server.format())
         }
         DeadLettersVerb::Purge {
             queue,
             place: VhostOption { vhost },
-            server,
             selection,
             consent,
         } => {
-            consent.require_for_queue(&server, "Remove dead letters from", &vhost, &queue)?;
+            consent.require_for_queue(server, "Remove dead letters from", &vhost, &queue)?;
             let mut messages = selection.messages(vhost, queue);
             messages.selection.dead_letters = true;
-            delete(messages, &server)
+            delete(messages, server)
         }
     }
 }

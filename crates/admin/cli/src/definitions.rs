@@ -26,8 +26,6 @@ pub enum DefinitionsVerb {
         /// Export one virtual host, for import into another
         #[arg(long, value_name = "NAME")]
         vhost: Option<String>,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Create what a file contains; existing queues, exchanges, bindings and topics stay as they are
     ///
@@ -41,16 +39,14 @@ pub enum DefinitionsVerb {
         /// Only print what would be created, changed or refused
         #[arg(long)]
         dry_run: bool,
-        #[command(flatten)]
-        server: ServerOptions,
     },
 }
 
 const NOTE_COLUMNS: [&str; 5] = fields!(DefinitionNote: outcome, category, vhost, name, reason);
 
-pub fn definitions(verb: DefinitionsVerb) -> Result<(), CommandFailure> {
+pub fn definitions(verb: DefinitionsVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        DefinitionsVerb::Export { vhost, server } => {
+        DefinitionsVerb::Export { vhost } => {
             let (rows, document) = server.call(&ControlRequest::ExportDefinitions { vhost })?;
             print_json(&join_definitions(document, rows));
         }
@@ -58,7 +54,6 @@ pub fn definitions(verb: DefinitionsVerb) -> Result<(), CommandFailure> {
             file,
             vhost,
             dry_run,
-            server,
         } => {
             let (definitions, repeated) = read(&file)?;
             let question = match dry_run {

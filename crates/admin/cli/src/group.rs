@@ -30,8 +30,6 @@ pub enum GroupVerb {
         ordered: Option<bool>,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Delete a group with its offsets; its dead letters stay
     Delete {
@@ -41,8 +39,6 @@ pub enum GroupVerb {
         if_unused: bool,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Reset a group's offsets in a topic
     Reset(ResetOptions),
@@ -58,8 +54,6 @@ pub struct ResetOptions {
     to: GroupStart,
     #[command(flatten)]
     place: VhostOption,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
 fn start(text: &str) -> Result<GroupStart, String> {
@@ -70,16 +64,15 @@ fn start(text: &str) -> Result<GroupStart, String> {
     }
 }
 
-pub fn change_group(verb: GroupVerb) -> Result<(), CommandFailure> {
+pub fn change_group(verb: GroupVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        GroupVerb::Show(options) => show(ShownObject::Group, options),
-        GroupVerb::List(filter) => list_objects("groups", &filter),
+        GroupVerb::Show(options) => show(ShownObject::Group, options, server),
+        GroupVerb::List(filter) => list_objects("groups", &filter, server),
         GroupVerb::Declare {
             name,
             retries,
             ordered,
             place: VhostOption { vhost },
-            server,
         } => server.change(ChangeRequest::DeclareGroup {
             vhost,
             name,
@@ -90,7 +83,6 @@ pub fn change_group(verb: GroupVerb) -> Result<(), CommandFailure> {
             name,
             if_unused,
             place: VhostOption { vhost },
-            server,
         } => server.change(ChangeRequest::DeleteGroup {
             vhost,
             name,
@@ -103,7 +95,7 @@ pub fn change_group(verb: GroupVerb) -> Result<(), CommandFailure> {
                 topic: options.topic,
                 start: options.to,
             };
-            options.server.change(ChangeRequest::ResetGroup(reset))
+            server.change(ChangeRequest::ResetGroup(reset))
         }
     }
 }

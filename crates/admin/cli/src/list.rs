@@ -5,6 +5,7 @@ use api::answer::{
     QueueRow, SettingRow, SharedTableRow, TopicRow, TransactionRow, UserRow, VhostRow,
 };
 use api::bridge::BridgeRow;
+use api::json::to_json;
 use api::mqtt::{MqttSessionRow, MqttSubscriptionRow, RetainedRow};
 use api::question::ListTotal;
 use api::rabbitmq::{RabbitParameter, RabbitPermission, RabbitPolicy, RabbitTopicPermission};
@@ -13,9 +14,10 @@ use api::streams::{StreamClientFields, StreamConsumerRow, StreamGroupRow, Stream
 use api::{field, fields};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use serde::Serialize;
 use serde_json::Value;
 use terminal::say::say;
-use terminal::table::table;
+use terminal::table::{table, table_below};
 
 use super::ServerOptions;
 use super::mqtt::mqtt_vhost;
@@ -40,6 +42,8 @@ pub struct ListOptions {
     kind: &'static ListKind,
     #[command(flatten)]
     filter: ListFilter,
+    #[command(flatten)]
+    server: ServerOptions,
 }
 
 /// Which objects are listed, and how.
@@ -66,8 +70,6 @@ pub struct ListFilter {
     rates: bool,
     #[command(flatten)]
     watch: WatchOption,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
 /// A kind of list, and the fields that its table shows.
@@ -266,16 +268,24 @@ fn kinds() -> impl TypedValueParser<Value = &'static ListKind> {
 }
 
 pub fn list(options: &ListOptions) -> Result<(), CommandFailure> {
-    print_list(options.kind, &options.filter)
+    print_list(options.kind, &options.filter, &options.server)
 }
 
 /// `name` is one of those that `troika list` accepts.
-pub(super) fn list_objects(name: &str, filter: &ListFilter) -> Result<(), CommandFailure> {
+pub(super) fn list_objects(
+    name: &str,
+    filter: &ListFilter,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
     let kind = KINDS.iter().find(|kind| kind.name == name);
-    print_list(kind.expect("a list with this name"), filter)
+    print_list(kind.expect("a list with this name"), filter, server)
 }
 
-fn print_list(kind: &ListKind, options: &ListFilter) -> Result<(), CommandFailure> {
+fn print_list(
+    kind: &ListKind,
+    options: &ListFilter,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
     use ListedObjects::{MqttSessions, MqttSubscriptions, RetainedMessages};
     let vhost = options.vhost.clone();
     let request = ListRequest {
@@ -284,7 +294,7 @@ fn print_list(kind: &ListKind, options: &ListFilter) -> Result<(), CommandFailur
             kind.objects,
             MqttSessions | MqttSubscriptions | RetainedMessages
         ) {
-            true => Some(mqtt_vhost(vhost, &options.server)?),
+            true => Some(mqtt_vhost(vhost, server)?),
             false => vhost,
         },
         name: options.name.clone(),
@@ -293,7 +303,6 @@ fn print_list(kind: &ListKind, options: &ListFilter) -> Result<(), CommandFailur
         limit: options.limit,
         fields: FieldNames::Troika,
     };
-    let server = &options.server;
     options.watch.run(|| {
         if options.rates {
             let (rows, total) = measure(&request, server)?;
@@ -335,10 +344,7 @@ fn print_rows(
         _ => with_backend(columns, &rows),
     };
     let count = rows.len() as u64;
-    let header = columns.iter().map(|column| column.replace('_', " "));
-    let mut lines: Vec<Vec<String>> = vec![header.collect()];
-    lines.extend(rows.iter().map(|row| cells(row, &columns)));
-    table(&lines);
+    table(&lines(&columns, &rows));
     if count > 0 {
         say!();
     }
@@ -362,6 +368,18 @@ pub(super) fn columns_of(object: ShownObject) -> &'static [&'static str] {
         ShownObject::Group => "groups",
         ShownObject::Connection => "connections",
     })
+}
+
+/// Prints a table below other output.
+pub(super) fn print_below(columns: &[&str], rows: &[impl Serialize]) {
+    table_below(&lines(columns, &Vec::from_iter(rows.iter().map(to_json))));
+}
+
+/// The lines of a table, with its header.
+pub(super) fn lines(columns: &[&str], rows: &[Value]) -> Vec<Vec<String>> {
+    let header = columns.iter().map(|column| column.replace('_', " "));
+    let rows = rows.iter().map(|row| cells(row, columns));
+    [header.collect()].into_iter().chain(rows).collect()
 }
 
 pub(super) fn cells(row: &Value, columns: &[&str]) -> Vec<String> {

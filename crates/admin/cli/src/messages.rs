@@ -121,12 +121,10 @@ pub struct PeekOptions {
     #[command(flatten)]
     watch: WatchOption,
     #[command(flatten)]
-    server: ServerOptions,
-    #[command(flatten)]
     selection: SelectionOptions,
 }
 
-pub fn peek(options: PeekOptions) -> Result<(), CommandFailure> {
+pub fn peek(options: PeekOptions, server: &ServerOptions) -> Result<(), CommandFailure> {
     let PeekOptions {
         name,
         history,
@@ -134,7 +132,6 @@ pub fn peek(options: PeekOptions) -> Result<(), CommandFailure> {
         body_bytes,
         place: VhostOption { vhost },
         watch,
-        server,
         selection,
     } = options;
     let peek = match history {

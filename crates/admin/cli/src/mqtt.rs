@@ -5,7 +5,6 @@ use api::mqtt::{DeletedMqttObject, MQTT_SCHEME, MqttDeletion, ShownMqttSession};
 use api::request::ChangeRequest;
 use clap::{Args, Subcommand};
 use terminal::say::say;
-use terminal::table::table_below;
 
 use super::ServerOptions;
 use super::list::{self, ListFilter, list_objects};
@@ -86,17 +85,19 @@ pub struct MqttPlace {
     /// The virtual host of the object [default: mqtt.vhost]
     #[arg(long, value_name = "NAME")]
     vhost: Option<String>,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
 impl MqttPlace {
-    fn vhost(&self) -> Result<String, CommandFailure> {
-        mqtt_vhost(self.vhost.clone(), &self.server)
+    fn vhost(&self, server: &ServerOptions) -> Result<String, CommandFailure> {
+        mqtt_vhost(self.vhost.clone(), server)
     }
 
-    fn deletion(&self, object: DeletedMqttObject) -> Result<ChangeRequest, CommandFailure> {
-        let vhost = self.vhost()?;
+    fn deletion(
+        &self,
+        object: DeletedMqttObject,
+        server: &ServerOptions,
+    ) -> Result<ChangeRequest, CommandFailure> {
+        let vhost = self.vhost(server)?;
         Ok(ChangeRequest::DeleteMqtt(MqttDeletion { vhost, object }))
     }
 }
@@ -130,64 +131,67 @@ pub(super) fn mqtt_vhost(
     chosen.map_or_else(|| Ok(server.ask(&api::mqtt::usual_vhost())?.result), Ok)
 }
 
-pub fn mqtt(verb: MqttVerb) -> Result<(), CommandFailure> {
+pub fn mqtt(verb: MqttVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        MqttVerb::Session(verb) => session(verb),
-        MqttVerb::Subscription(verb) => subscription(verb),
-        MqttVerb::Retained(verb) => retained(verb),
+        MqttVerb::Session(verb) => session(verb, server),
+        MqttVerb::Subscription(verb) => subscription(verb, server),
+        MqttVerb::Retained(verb) => retained(verb, server),
     }
 }
 
-fn session(verb: MqttSessionVerb) -> Result<(), CommandFailure> {
+fn session(verb: MqttSessionVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        MqttSessionVerb::List(filter) => list_objects("mqtt-sessions", &filter),
+        MqttSessionVerb::List(filter) => list_objects("mqtt-sessions", &filter, server),
         MqttSessionVerb::Show { client_id, place } => {
-            let question = api::mqtt::show_session(place.vhost()?, client_id);
-            let found = place.server.ask_printing_result(&question)?;
-            if !place.server.is_json() {
+            let question = api::mqtt::show_session(place.vhost(server)?, client_id);
+            let found = server.ask_printing_result(&question)?;
+            if !server.is_json() {
                 print_session(&found);
             }
             Ok(())
         }
         MqttSessionVerb::Delete { client_id, place } => {
-            let deletion = place.deletion(DeletedMqttObject::Session { client_id })?;
-            place.server.change_messages("deleted", deletion)
+            let deletion = place.deletion(DeletedMqttObject::Session { client_id }, server)?;
+            server.change_messages("deleted", deletion)
         }
     }
 }
 
-fn subscription(verb: MqttSubscriptionVerb) -> Result<(), CommandFailure> {
+fn subscription(verb: MqttSubscriptionVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        MqttSubscriptionVerb::List(filter) => list_objects("mqtt-subscriptions", &filter),
+        MqttSubscriptionVerb::List(filter) => list_objects("mqtt-subscriptions", &filter, server),
         MqttSubscriptionVerb::Delete {
             client_id,
             filter,
             place,
         } => {
-            let deletion = place.deletion(DeletedMqttObject::Subscription { client_id, filter })?;
-            place.server.change(deletion)
+            let deletion = place.deletion(
+                DeletedMqttObject::Subscription { client_id, filter },
+                server,
+            )?;
+            server.change(deletion)
         }
     }
 }
 
-fn retained(verb: RetainedVerb) -> Result<(), CommandFailure> {
+fn retained(verb: RetainedVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        RetainedVerb::List(filter) => list_objects("retained-messages", &filter),
+        RetainedVerb::List(filter) => list_objects("retained-messages", &filter, server),
         RetainedVerb::Show {
             topic,
             body_bytes,
             place,
         } => {
-            let question = api::mqtt::show_retained(place.vhost()?, topic, body_bytes);
-            let message = place.server.ask_printing_result(&question)?;
-            if !place.server.is_json() {
-                print_message(&message, place.server.format());
+            let question = api::mqtt::show_retained(place.vhost(server)?, topic, body_bytes);
+            let message = server.ask_printing_result(&question)?;
+            if !server.is_json() {
+                print_message(&message, server.format());
             }
             Ok(())
         }
         RetainedVerb::Delete { filter, place } => {
-            let deletion = place.deletion(DeletedMqttObject::Retained { filter })?;
-            place.server.change_messages("deleted", deletion)
+            let deletion = place.deletion(DeletedMqttObject::Retained { filter }, server)?;
+            server.change_messages("deleted", deletion)
         }
     }
 }
@@ -198,10 +202,5 @@ fn print_session(found: &ShownMqttSession) {
     }
     // The first column is the client id.
     let columns = &list::columns("mqtt-subscriptions")[1..];
-    let mut lines = vec![Vec::from_iter(
-        columns.iter().map(|it| it.replace('_', " ")),
-    )];
-    let rows = found.subscriptions.iter();
-    lines.extend(rows.map(|row| list::cells(&to_json(row), columns)));
-    table_below(&lines);
+    list::print_below(columns, &found.subscriptions);
 }

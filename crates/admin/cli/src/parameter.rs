@@ -16,35 +16,23 @@ pub enum ParameterVerb {
         name: String,
         /// A JSON value; anything else is stored as a string
         value: String,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Delete a parameter
-    Delete {
-        name: String,
-        #[command(flatten)]
-        server: ServerOptions,
-    },
+    Delete { name: String },
     /// List parameters
     List(ListFilter),
 }
 
-pub fn change_parameter(verb: ParameterVerb) -> Result<(), CommandFailure> {
+pub fn change_parameter(verb: ParameterVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        ParameterVerb::Set {
-            name,
-            value,
-            server,
-        } => {
+        ParameterVerb::Set { name, value } => {
             let value = serde_json::from_str(&value).unwrap_or(Value::String(value));
             server.change(ChangeRequest::SetParameter {
                 name,
                 value: ParameterValue(value),
             })
         }
-        ParameterVerb::Delete { name, server } => {
-            server.change(ChangeRequest::DeleteParameter { name })
-        }
-        ParameterVerb::List(filter) => list_objects("parameters", &filter),
+        ParameterVerb::Delete { name } => server.change(ChangeRequest::DeleteParameter { name }),
+        ParameterVerb::List(filter) => list_objects("parameters", &filter, server),
     }
 }

@@ -33,16 +33,12 @@ pub enum PermissionVerb {
         read: String,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Revoke a user's access to a virtual host; its connections stay open without permissions
     Delete {
         user: String,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Show what a user may do with each queue, exchange and topic
     Show {
@@ -52,8 +48,6 @@ pub enum PermissionVerb {
         name: Option<String>,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// List permissions
     List(ListFilter),
@@ -70,8 +64,6 @@ pub enum PermissionVerb {
         read: String,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Permit all routing keys again
     DeleteTopic {
@@ -80,78 +72,66 @@ pub enum PermissionVerb {
         exchange: Option<String>,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// List the restrictions of routing keys
     ListTopic(ListFilter),
 }
 
-pub fn change_permission(verb: PermissionVerb) -> Result<(), CommandFailure> {
-    let (server, change) = match verb {
-        PermissionVerb::List(filter) => return list_objects("permissions", &filter),
-        PermissionVerb::ListTopic(filter) => return list_objects("topic-permissions", &filter),
+pub fn change_permission(
+    verb: PermissionVerb,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
+    let change = match verb {
+        PermissionVerb::List(filter) => return list_objects("permissions", &filter, server),
+        PermissionVerb::ListTopic(filter) => {
+            return list_objects("topic-permissions", &filter, server);
+        }
         PermissionVerb::Show {
             user,
             name,
             place: VhostOption { vhost },
-            server,
-        } => return show_rights(vhost, user, name, &server),
+        } => return show_rights(vhost, user, name, server),
         PermissionVerb::Set {
             user,
             configure,
             write,
             read,
             place: VhostOption { vhost },
-            server,
-        } => {
-            let change = PermissionChange {
-                vhost,
-                user,
-                configure,
-                write,
-                read,
-            };
-            (server, ChangeRequest::SetPermission(change))
-        }
+        } => ChangeRequest::SetPermission(PermissionChange {
+            vhost,
+            user,
+            configure,
+            write,
+            read,
+        }),
         PermissionVerb::Delete {
             user,
             place: VhostOption { vhost },
-            server,
-        } => (server, ChangeRequest::DeletePermission { vhost, user }),
+        } => ChangeRequest::DeletePermission { vhost, user },
         PermissionVerb::SetTopic {
             user,
             exchange,
             write,
             read,
             place: VhostOption { vhost },
-            server,
-        } => {
-            let change = TopicPermissionChange {
-                vhost,
-                user,
-                exchange,
-                write,
-                read,
-            };
-            (server, ChangeRequest::SetTopicPermission(change))
-        }
+        } => ChangeRequest::SetTopicPermission(TopicPermissionChange {
+            vhost,
+            user,
+            exchange,
+            write,
+            read,
+        }),
         PermissionVerb::DeleteTopic {
             user,
             exchange,
             place: VhostOption { vhost },
-            server,
-        } => {
-            let change = ChangeRequest::DeleteTopicPermission {
-                vhost,
-                user,
-                exchange,
-            };
-            (server, change)
-        }
+        } => ChangeRequest::DeleteTopicPermission {
+            vhost,
+            user,
+            exchange,
+        },
     };
-    server.change(change)?;
-    Ok(())
+    server.change(change)
 }
 
 fn show_rights(

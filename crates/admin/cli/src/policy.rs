@@ -30,8 +30,6 @@ pub enum PolicyVerb {
         dry_run: bool,
         #[command(flatten)]
         place: VhostOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// List policies; `troika list operator-policies` shows the others
     List(ListFilter),
@@ -59,12 +57,10 @@ pub struct PolicyFields {
     dry_run: bool,
     #[command(flatten)]
     place: VhostOption,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
-pub fn change_policy(verb: PolicyVerb) -> Result<(), CommandFailure> {
-    let (change, server) = match verb {
+pub fn change_policy(verb: PolicyVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
+    let change = match verb {
         PolicyVerb::Set(fields) => {
             let definition = serde_json::from_str(&fields.definition);
             let policy = PolicyChange {
@@ -78,34 +74,31 @@ pub fn change_policy(verb: PolicyVerb) -> Result<(), CommandFailure> {
             let (vhost, operator) = (fields.place.vhost, fields.operator);
             if fields.dry_run {
                 let request = question::preview_policy(vhost, operator, policy);
-                return preview(&fields.server, &request);
+                return preview(server, &request);
             }
-            let change = ChangeRequest::SetPolicy {
+            ChangeRequest::SetPolicy {
                 vhost,
                 operator,
                 policy,
-            };
-            (change, fields.server)
+            }
         }
         PolicyVerb::Delete {
             name,
             operator,
             dry_run,
             place: VhostOption { vhost },
-            server,
         } => {
             if dry_run {
                 let request = question::preview_policy_deletion(vhost, operator, name);
-                return preview(&server, &request);
+                return preview(server, &request);
             }
-            let change = ChangeRequest::DeletePolicy {
+            ChangeRequest::DeletePolicy {
                 vhost,
                 operator,
                 name,
-            };
-            (change, server)
+            }
         }
-        PolicyVerb::List(filter) => return list_objects("policies", &filter),
+        PolicyVerb::List(filter) => return list_objects("policies", &filter, server),
     };
     server.change(change)
 }

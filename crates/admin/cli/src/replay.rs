@@ -53,12 +53,9 @@ pub struct ReplayOptions {
     consent: ConsentOption,
     #[command(flatten)]
     place: VhostOption,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
-pub fn replay(options: &ReplayOptions) -> Result<(), CommandFailure> {
-    let server = &options.server;
+pub fn replay(options: &ReplayOptions, server: &ServerOptions) -> Result<(), CommandFailure> {
     let mut request = ReplayRequest {
         vhost: options.place.vhost.clone(),
         queue: options.name.clone(),

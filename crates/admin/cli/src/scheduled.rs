@@ -32,8 +32,6 @@ pub enum ScheduledVerb {
         /// Show at most this many messages
         #[arg(long, value_name = "MESSAGES", default_value_t = 50)]
         limit: usize,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Cancel one, those for a destination, or all. They are lost
     #[command(group(ArgGroup::new("which").required(true).args(["id", "to", "all"])))]
@@ -50,33 +48,20 @@ pub enum ScheduledVerb {
         /// The virtual host [default: /; any with an id]
         #[arg(long, value_name = "NAME")]
         vhost: Option<String>,
-        #[command(flatten)]
-        server: ServerOptions,
     },
 }
 
-pub fn scheduled(verb: ScheduledVerb) -> Result<(), CommandFailure> {
+pub fn scheduled(verb: ScheduledVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        ScheduledVerb::List {
-            to,
-            vhost,
-            limit,
-            server,
-        } => {
+        ScheduledVerb::List { to, vhost, limit } => {
             let selection = ScheduledSelection {
                 vhost,
                 to,
                 ..ScheduledSelection::default()
             };
-            list(selection, limit, &server)
+            list(selection, limit, server)
         }
-        ScheduledVerb::Cancel {
-            id,
-            to,
-            all,
-            vhost,
-            server,
-        } => {
+        ScheduledVerb::Cancel { id, to, all, vhost } => {
             let vhost = vhost.or_else(|| id.is_none().then(|| "/".to_owned()));
             let selection = ScheduledSelection { vhost, to, id, all };
             server.change_messages("cancelled", ChangeRequest::CancelScheduled(selection))

@@ -43,16 +43,17 @@ pub struct ShowOptions {
     place: VhostOption,
     #[command(flatten)]
     watch: WatchOption,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
-pub fn show(object: ShownObject, options: ShowOptions) -> Result<(), CommandFailure> {
+pub fn show(
+    object: ShownObject,
+    options: ShowOptions,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
     let ShowOptions {
         name,
         place: VhostOption { vhost },
         watch,
-        server,
     } = options;
     let request = ControlRequest::Show {
         object,
@@ -83,17 +84,14 @@ fn print_details(object: ShownObject, details: &Value, format: OutputFormat) {
         say!("{}: {}", field.replace('_', " "), shown(value));
     }
     for (name, rows) in details.as_object().into_iter().flatten() {
-        let rows: Vec<_> = rows.as_array().into_iter().flatten().collect();
+        let rows = rows.as_array().map_or(&[][..], Vec::as_slice);
         if let Some(Value::Object(first)) = rows.first() {
             say!("\n{name}: {}", rows.len());
             let columns = match format {
                 OutputFormat::Wide => all_columns(first),
                 OutputFormat::Table | OutputFormat::Json => columns(name, first),
             };
-            let header = columns.iter().map(|column| column.replace('_', " "));
-            let mut lines: Vec<Vec<String>> = vec![header.collect()];
-            lines.extend(rows.iter().map(|row| list::cells(row, &columns)));
-            table(&lines);
+            table(&list::lines(&columns, rows));
         }
     }
 }

@@ -1,15 +1,12 @@
 //! `troika stream`: the clients of a stream, and what they have stored in it.
 
 use api::fields;
-use api::json::to_json;
 use api::request::ChangeRequest;
 use api::streams::{
     self, ShownStream, StreamAction, StreamChange, StreamTrackingRow, TrackingChange, TrackingType,
 };
 use clap::{Args, Subcommand};
-use serde::Serialize;
 use terminal::say::say;
-use terminal::table::table_below;
 
 use super::vhost::VhostOption;
 use super::{ServerOptions, list};
@@ -45,18 +42,11 @@ pub struct NamedStream {
     stream: String,
     #[command(flatten)]
     within: VhostOption,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
 impl NamedStream {
-    fn track(
-        self,
-        r#type: TrackingType,
-        name: String,
-        value: Option<u64>,
-    ) -> Result<(), CommandFailure> {
-        self.server.change(ChangeRequest::Stream(StreamChange {
+    fn track(self, r#type: TrackingType, name: String, value: Option<u64>) -> ChangeRequest {
+        ChangeRequest::Stream(StreamChange {
             vhost: self.within.vhost,
             name: self.stream,
             action: StreamAction::Track(vec![TrackingChange {
@@ -64,16 +54,16 @@ impl NamedStream {
                 name,
                 value,
             }]),
-        }))
+        })
     }
 }
 
-pub fn change_stream(verb: StreamVerb) -> Result<(), CommandFailure> {
+pub fn change_stream(verb: StreamVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
         StreamVerb::Show(named) => {
             let question = streams::show_stream(named.within.vhost, named.stream);
-            let shown = named.server.ask_printing_result(&question)?;
-            if !named.server.is_json() {
+            let shown = server.ask_printing_result(&question)?;
+            if !server.is_json() {
                 print_stream(&shown);
             }
             Ok(())
@@ -82,7 +72,7 @@ pub fn change_stream(verb: StreamVerb) -> Result<(), CommandFailure> {
             stream,
             name,
             offset,
-        } => stream.track(TrackingType::Offset, name, Some(offset)),
+        } => server.change(stream.track(TrackingType::Offset, name, Some(offset))),
         StreamVerb::Forget {
             stream,
             name,
@@ -94,13 +84,13 @@ pub fn change_stream(verb: StreamVerb) -> Result<(), CommandFailure> {
                 TrackingType::Offset
             };
             let question = streams::tracking(stream.within.vhost.clone(), stream.stream.clone());
-            let stored = stream.server.ask(&question)?.rows;
+            let stored = server.ask(&question)?.rows;
             if !stored.iter().any(|it| it.r#type == kind && it.name == name) {
                 return Err(
                     format!("nothing of this kind is stored under the name {name:?}").into(),
                 );
             }
-            stream.track(kind, name, None)
+            server.change(stream.track(kind, name, None))
         }
     }
 }
@@ -110,17 +100,10 @@ fn print_stream(shown: &ShownStream) {
     say!("next offset: {}", shown.next_offset);
     say!("readers: {}", shown.readers);
     // The first column is the stream.
-    print_table(&list::columns("stream-publishers")[1..], &shown.publishers);
-    print_table(&list::columns("stream-consumers")[1..], &shown.consumers);
-    print_table(TRACKING, &shown.tracking);
+    list::print_below(&list::columns("stream-publishers")[1..], &shown.publishers);
+    list::print_below(&list::columns("stream-consumers")[1..], &shown.consumers);
+    list::print_below(TRACKING, &shown.tracking);
     if shown.has_more_tracking {
         say!("more are stored: see `troika rabbitmq-streams list_stream_tracking`");
     }
-}
-
-fn print_table<Row: Serialize>(columns: &[&str], rows: &[Row]) {
-    let header = columns.iter().map(|it| it.replace('_', " ")).collect();
-    let mut lines: Vec<Vec<String>> = vec![header];
-    lines.extend(rows.iter().map(|row| list::cells(&to_json(row), columns)));
-    table_below(&lines);
 }

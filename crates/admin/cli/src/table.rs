@@ -24,20 +24,17 @@ pub enum TableVerb {
         /// Only show what would be removed
         #[arg(long)]
         dry_run: bool,
-        #[command(flatten)]
-        server: ServerOptions,
     },
 }
 
-pub fn change_table(verb: TableVerb) -> Result<(), CommandFailure> {
-    let (table, user, dry_run, server) = match verb {
-        TableVerb::List(filter) => return list_objects("tables", &filter),
+pub fn change_table(verb: TableVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
+    let (table, user, dry_run) = match verb {
+        TableVerb::List(filter) => return list_objects("tables", &filter, server),
         TableVerb::Free {
             table,
             user,
             dry_run,
-            server,
-        } => (table, user, dry_run, server),
+        } => (table, user, dry_run),
     };
     let freed = server.ask_printing_result(&match dry_run {
         true => question::preview_table_freeing(table, user),

@@ -22,17 +22,18 @@ pub enum TransactionVerb {
 pub struct NamedTransaction {
     /// As in the list
     xid: String,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
-pub fn change_transaction(verb: TransactionVerb) -> Result<(), CommandFailure> {
+pub fn change_transaction(
+    verb: TransactionVerb,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
     match verb {
-        TransactionVerb::List(filter) => list_objects("transactions", &filter),
-        TransactionVerb::Commit(NamedTransaction { xid, server }) => {
+        TransactionVerb::List(filter) => list_objects("transactions", &filter, server),
+        TransactionVerb::Commit(NamedTransaction { xid }) => {
             server.change(ChangeRequest::CommitTransaction { xid })
         }
-        TransactionVerb::Rollback(NamedTransaction { xid, server }) => {
+        TransactionVerb::Rollback(NamedTransaction { xid }) => {
             server.change(ChangeRequest::RollBackTransaction { xid })
         }
     }

@@ -22,22 +22,14 @@ pub enum UserVerb {
         /// Separated by commas
         #[arg(long, value_name = "TAGS", value_delimiter = ',')]
         tags: Vec<String>,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Delete a user with its permissions, and close its connections
-    Delete {
-        name: String,
-        #[command(flatten)]
-        server: ServerOptions,
-    },
+    Delete { name: String },
     /// Change the password of a user; connected clients stay connected
     Password {
         name: String,
         #[command(flatten)]
         password: PasswordOptions,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Set the SecretKey with which RocketMQ clients sign; the AccessKey is the user's name
     SecretKey {
@@ -49,16 +41,9 @@ pub enum UserVerb {
         /// Remove the key
         #[arg(long)]
         no_key: bool,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Replace the tags of a user
-    Tags {
-        name: String,
-        tags: Vec<String>,
-        #[command(flatten)]
-        server: ServerOptions,
-    },
+    Tags { name: String, tags: Vec<String> },
     /// Limit the connections and AMQP channels of a user
     Limits {
         name: String,
@@ -68,8 +53,6 @@ pub enum UserVerb {
         /// Refuse more channels on all connections together; -1 removes the limit
         #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
         max_channels: Option<i64>,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// Try a login: show what each backend says, and the rights
     Check(UserCheckOptions),
@@ -105,77 +88,52 @@ impl PasswordOptions {
     }
 }
 
-pub fn change_user(verb: UserVerb) -> Result<(), CommandFailure> {
-    let (server, change) = match verb {
-        UserVerb::Check(options) => return check_user(options),
-        UserVerb::List(filter) => return list_objects("users", &filter),
-        UserVerb::Delete { name, server } => (server, ChangeRequest::DeleteUser { name }),
+pub fn change_user(verb: UserVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
+    let change = match verb {
+        UserVerb::Check(options) => return check_user(options, server),
+        UserVerb::List(filter) => return list_objects("users", &filter, server),
+        UserVerb::Delete { name } => ChangeRequest::DeleteUser { name },
         UserVerb::Add {
             name,
             password,
             tags,
-            server,
-        } => {
-            let added = UserChange {
-                name,
-                password: Some(password.take()?),
-                tags: Some(tags),
-                ..UserChange::default()
-            };
-            (server, ChangeRequest::AddUser(added))
-        }
-        UserVerb::Password {
+        } => ChangeRequest::AddUser(UserChange {
             name,
-            password,
-            server,
-        } => {
-            let changed = UserChange {
-                name,
-                password: Some(password.take()?),
-                ..UserChange::default()
-            };
-            (server, ChangeRequest::ChangeUser(changed))
-        }
-        UserVerb::SecretKey {
+            password: Some(password.take()?),
+            tags: Some(tags),
+            ..UserChange::default()
+        }),
+        UserVerb::Password { name, password } => ChangeRequest::ChangeUser(UserChange {
             name,
-            key,
-            no_key,
-            server,
-        } => {
+            password: Some(password.take()?),
+            ..UserChange::default()
+        }),
+        UserVerb::SecretKey { name, key, no_key } => {
             let key = match no_key {
                 true => String::new(),
                 false => key.map_or_else(|| read_secret("secret key"), Ok)?,
             };
-            let changed = UserChange {
+            ChangeRequest::ChangeUser(UserChange {
                 name,
                 secret_key: Some(SecretKey(key)),
                 ..UserChange::default()
-            };
-            (server, ChangeRequest::ChangeUser(changed))
+            })
         }
-        UserVerb::Tags { name, tags, server } => {
-            let changed = UserChange {
-                name,
-                tags: Some(tags),
-                ..UserChange::default()
-            };
-            (server, ChangeRequest::ChangeUser(changed))
-        }
+        UserVerb::Tags { name, tags } => ChangeRequest::ChangeUser(UserChange {
+            name,
+            tags: Some(tags),
+            ..UserChange::default()
+        }),
         UserVerb::Limits {
             name,
             max_connections,
             max_channels,
-            server,
-        } => {
-            let changed = UserChange {
-                name,
-                max_connections,
-                max_channels,
-                ..UserChange::default()
-            };
-            (server, ChangeRequest::ChangeUser(changed))
-        }
+        } => ChangeRequest::ChangeUser(UserChange {
+            name,
+            max_connections,
+            max_channels,
+            ..UserChange::default()
+        }),
     };
-    server.change(change)?;
-    Ok(())
+    server.change(change)
 }

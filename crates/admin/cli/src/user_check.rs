@@ -39,12 +39,13 @@ pub struct UserCheckOptions {
     /// Ask about this routing key at the exchange
     #[arg(long, value_name = "KEY", requires = "exchange")]
     key: Option<String>,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
 /// Fails if the login is refused, or if the user has no right at all for something that is asked about.
-pub(crate) fn check_user(options: UserCheckOptions) -> Result<(), CommandFailure> {
+pub(crate) fn check_user(
+    options: UserCheckOptions,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
     let password = (!options.certificate).then(read_password).transpose()?;
     let question = login_check::check(LoginCheckRequest {
         user: options.name,
@@ -56,8 +57,8 @@ pub(crate) fn check_user(options: UserCheckOptions) -> Result<(), CommandFailure
         exchange: options.exchange,
         key: options.key,
     });
-    let check = options.server.ask_printing_result(&question)?;
-    if !options.server.is_json() {
+    let check = server.ask_printing_result(&question)?;
+    if !server.is_json() {
         print_check(&check);
     }
     if let Some(reason) = check.refused {

@@ -19,8 +19,6 @@ pub enum VhostVerb {
         name: String,
         #[command(flatten)]
         consent: ConsentOption,
-        #[command(flatten)]
-        server: ServerOptions,
     },
     /// List virtual hosts
     List(ListFilter),
@@ -46,8 +44,6 @@ pub struct VhostFields {
     /// The type of queues that are declared without one
     #[arg(long, value_name = "TYPE", value_parser = ["classic", "quorum", "stream"])]
     default_queue_type: Option<String>,
-    #[command(flatten)]
-    server: ServerOptions,
 }
 
 /// Where the object is.
@@ -58,41 +54,27 @@ pub struct VhostOption {
     pub vhost: String,
 }
 
-pub fn change_vhost(verb: VhostVerb) -> Result<(), CommandFailure> {
+pub fn change_vhost(verb: VhostVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
         VhostVerb::Add(fields) => {
-            let VhostFields {
-                name,
-                description,
-                tags,
-                protected,
-                max_connections,
-                max_queues,
-                default_queue_type,
-                server,
-            } = fields;
             server.change(ChangeRequest::SetVhost(VhostChange {
-                name,
-                description,
-                tags,
-                protected,
-                max_connections,
-                max_queues,
-                default_queue_type,
+                name: fields.name,
+                description: fields.description,
+                tags: fields.tags,
+                protected: fields.protected,
+                max_connections: fields.max_connections,
+                max_queues: fields.max_queues,
+                default_queue_type: fields.default_queue_type,
             }))?;
         }
-        VhostVerb::Delete {
-            name,
-            consent,
-            server,
-        } => {
+        VhostVerb::Delete { name, consent } => {
             let vhost = named("virtual host", &name, "/");
-            consent.require(&server, || {
+            consent.require(server, || {
                 Ok(format!("Delete {vhost} with all its queues and messages?"))
             })?;
             server.change(ChangeRequest::DeleteVhost { name })?;
         }
-        VhostVerb::List(filter) => return list_objects("vhosts", &filter),
+        VhostVerb::List(filter) => return list_objects("vhosts", &filter, server),
     }
     Ok(())
 }

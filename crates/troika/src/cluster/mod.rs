@@ -14,7 +14,7 @@ pub use recover::take_over_stopped;
 #[derive(Subcommand)]
 pub enum ClusterTask {
     #[command(flatten)]
-    Ask(cli::cluster::ClusterVerb),
+    Ask(cli::OnServer<cli::cluster::ClusterVerb>),
     TakeOver(cli::take_over::TakeOverOptions),
     ForceRecover(recover::ForceRecoverOptions),
     Demo(demo::DemoOptions),
@@ -24,7 +24,7 @@ pub enum ClusterTask {
 
 pub fn run(task: ClusterTask) -> Result<(), CommandFailure> {
     match task {
-        ClusterTask::Ask(verb) => cli::cluster::cluster(verb),
+        ClusterTask::Ask(verb) => verb.run(cli::cluster::cluster),
         ClusterTask::TakeOver(options) => {
             cli::take_over::take_over(&options, take_over_stopped, crate::inspect::confirm)
         }
