@@ -58,6 +58,22 @@ pub trait LoopQuery: Send + 'static {
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer;
 }
 
+/// A short function of the event loop, in any role.
+pub(crate) struct WithView<F>(pub F);
+
+impl<T, F> LoopQuery for WithView<F>
+where
+    T: Send + 'static,
+    F: FnOnce(&mut LoopView<'_>) -> T + Send + 'static,
+{
+    type Answer = T;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> T {
+        (self.0)(view)
+    }
+}
+
 /// What a query may use.
 pub struct LoopView<'a> {
     pub event_loop: &'a mut ServerEventLoop,

@@ -12,10 +12,9 @@ use config::ConfiguredRole;
 use engine::EngineRole;
 use joining::{Affiliation, DirectoryChange, JoinConsent, Joiner, LocalStanding};
 
-use super::WithView;
 use crate::lifecycle::startup_lock::check_users;
 use crate::logs::audit::{AuditedAction, ChangeOrigin};
-use crate::mailbox::{ControlHandle, LoopView};
+use crate::mailbox::{ControlHandle, LoopView, WithView};
 use crate::nodes::cluster_node::{Reopening, own_data};
 
 /// What RabbitMQ tells its clients.

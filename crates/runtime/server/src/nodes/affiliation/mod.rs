@@ -19,7 +19,6 @@ use joining::{Affiliation, Joiner};
 use links::{LinkSecret, LinkSecretError};
 use store::{Disk, StoreError};
 
-use crate::mailbox::{LoopQuery, LoopView};
 use crate::nodes::cluster_node::Reopening;
 use crate::parts::ReadDefinitions;
 
@@ -89,21 +88,5 @@ pub fn cluster_secret(cluster: &ClusterConfig) -> Result<LinkSecret, LinkSecretE
     match &cluster.cookie {
         Some(cookie) => LinkSecret::parse(cookie.0.as_bytes()),
         None => LinkSecret::read(&cluster.secret_file),
-    }
-}
-
-/// A short function of the event loop, in any role.
-struct WithView<F>(F);
-
-impl<T, F> LoopQuery for WithView<F>
-where
-    T: Send + 'static,
-    F: FnOnce(&mut LoopView<'_>) -> T + Send + 'static,
-{
-    type Answer = T;
-    const NEEDS_LEAD: bool = false;
-
-    fn answer(self, view: &mut LoopView<'_>) -> T {
-        (self.0)(view)
     }
 }

@@ -18,7 +18,7 @@ use links::LinkStream;
 use store::{BackupFile, LogIndex};
 
 use super::tools::HasSecret;
-use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
+use crate::mailbox::{ControlHandle, LoopView, WithView};
 use crate::nodes::replication::{BrokerPartners, encode_offsets};
 use crate::reactor::ServerEventLoop;
 
@@ -42,9 +42,6 @@ pub(super) struct ServerAsNode {
     /// The node that asks.
     caller: Option<SocketAddr>,
 }
-
-/// A short function of the event loop, in any role.
-struct OnEventLoop<F>(F);
 
 impl PeerRequests {
     pub fn new(
@@ -93,7 +90,8 @@ impl ServerAsNode {
         &self,
         query: impl FnOnce(&mut ServerEventLoop) -> T + Send + 'static,
     ) -> Result<T, String> {
-        let answer = self.handle.ask(OnEventLoop(query));
+        let query = WithView(|view: &mut LoopView<'_>| query(view.event_loop));
+        let answer = self.handle.ask(query);
         answer.map_err(|error| error.to_string())
     }
 
@@ -231,18 +229,5 @@ impl LocalNode for ServerAsNode {
         let admitted = admitted.ok_or("it is no member of a cluster")?;
         let number = admitted.map_err(|refusal| refusal.to_string())?;
         Ok(number.map(|number| number.0))
-    }
-}
-
-impl<T, F> LoopQuery for OnEventLoop<F>
-where
-    T: Send + 'static,
-    F: FnOnce(&mut ServerEventLoop) -> T + Send + 'static,
-{
-    type Answer = T;
-    const NEEDS_LEAD: bool = false;
-
-    fn answer(self, view: &mut LoopView<'_>) -> T {
-        (self.0)(view.event_loop)
     }
 }
