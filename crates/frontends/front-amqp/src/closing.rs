@@ -102,7 +102,7 @@ impl AmqpConnection {
             0 => CLOSE_GRACE_MS,
             some => some.min(CLOSE_GRACE_MS),
         };
-        self.heartbeats.stop();
+        self.liveness.stop();
         scope
             .cx
             .connections
@@ -131,7 +131,7 @@ impl AmqpConnection {
     pub fn finish_close(&mut self, scope: &mut AmqpScope<'_, '_>) {
         self.send(0, &Method::ConnectionCloseOk, scope);
         self.enter(AmqpConnectionPhase::Closed);
-        self.heartbeats.stop();
+        self.liveness.stop();
         scope
             .cx
             .connections
@@ -142,7 +142,7 @@ impl AmqpConnection {
     /// attempts.
     pub fn drop_silently(&mut self, scope: &mut AmqpScope<'_, '_>) {
         self.enter(AmqpConnectionPhase::Closed);
-        self.heartbeats.stop();
+        self.liveness.stop();
         scope.cx.connections.close(
             self.session,
             CloseMode::Grace {

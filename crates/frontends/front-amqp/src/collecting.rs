@@ -114,7 +114,7 @@ impl AmqpConnection {
             };
             let confirms = channel.confirms.as_mut();
             if let Some(confirms) = confirms.filter(|confirms| confirms.has_decided()) {
-                self.heartbeats.count_output(scope.cx.now);
+                self.liveness.count_output(scope.cx);
                 let out = scope.cx.connections.out(self.session);
                 let confirmed = confirms.write(ChannelNumber(number), out);
                 channel.counters.confirmed += confirmed;

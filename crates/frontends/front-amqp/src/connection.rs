@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use amqp::tune::Tuning;
 use amqp::{AmqpEvent, ChannelNumber, FrameMax, Method, encode};
-use broker::id::{Millis, NamespaceId, SessionId, Token};
+use broker::id::{NamespaceId, SessionId, Token};
 use declarations::rabbitmq::error::AmqpError;
 use declarations::resource::Resource;
 use gateway::access::Action;
 use gateway::frontend::{Context, Peer, Protocol};
 use gateway::guard::{PermittedCommand, SessionCommand};
+use gateway::shell::{Liveness, ShellState};
 
 use crate::channel::AmqpChannels;
 use crate::client::AmqpClientInfo;
 use crate::collecting::CollectedWork;
 use crate::coordinator::AmqpCoordinator;
-use crate::heartbeats::AmqpHeartbeats;
 use crate::pending::{PendingMethods, UnstoredPublishes};
 use crate::settings::AmqpSettings;
 use crate::stomp::AdaptedAnswer;
@@ -26,6 +26,7 @@ use crate::stomp::AdaptedAnswer;
 pub(crate) struct AmqpScope<'a, 'c> {
     pub cx: &'a mut Context<'c>,
     pub shared: &'a mut AmqpCoordinator,
+    pub shell: &'a mut ShellState,
 }
 
 /// The phase of a connection, from the handshake to the close.
@@ -77,7 +78,7 @@ pub(crate) struct AmqpConnection {
     pub vhost: Arc<str>,
     pub tuning: Tuning,
     pub client: AmqpClientInfo,
-    pub heartbeats: AmqpHeartbeats,
+    pub liveness: Liveness,
     pub channels: AmqpChannels,
     pub pending: PendingMethods,
     pub publishes: UnstoredPublishes,
@@ -95,7 +96,7 @@ pub(crate) struct AmqpConnection {
 }
 
 impl AmqpConnection {
-    pub fn new(session: SessionId, peer: Peer, settings: &AmqpSettings, now: Millis) -> Self {
+    pub fn new(session: SessionId, peer: Peer, settings: &AmqpSettings, cx: &Context<'_>) -> Self {
         AmqpConnection {
             session,
             namespace: NamespaceId::DEFAULT,
@@ -106,7 +107,7 @@ impl AmqpConnection {
                 heartbeat_s: 0,
             },
             client: AmqpClientInfo::new(session, peer),
-            heartbeats: AmqpHeartbeats::new(now, settings.handshake_limit_ms),
+            liveness: Liveness::new(settings.handshake_limit_ms, cx),
             channels: AmqpChannels::default(),
             pending: PendingMethods::default(),
             publishes: UnstoredPublishes::default(),
@@ -394,7 +395,7 @@ impl AmqpConnection {
 
     /// The output buffer; the caller appends whole frames.
     pub fn out<'s>(&mut self, scope: &'s mut AmqpScope<'_, '_>) -> &'s mut Vec<u8> {
-        self.heartbeats.count_output(scope.cx.now);
+        self.liveness.count_output(scope.cx);
         scope.cx.connections.out(self.session)
     }
 
@@ -437,8 +438,12 @@ impl AmqpConnection {
 
     /// Blocks a connection that tries to publish during an alarm; the message stays unread.
     pub fn block_publisher(&mut self, scope: &mut AmqpScope<'_, '_>) {
-        let Some(reason) = scope.shared.alarm() else {
-            return;
+        // In RabbitMQ's words.
+        let reason = match (scope.shell.alarms.memory, scope.shell.alarms.disk) {
+            (false, false) => return,
+            (true, false) => "low on memory",
+            (false, true) => "low on disk",
+            (true, true) => "low on memory & disk",
         };
         if self.is_blocked || self.phase != AmqpConnectionPhase::Running {
             return;

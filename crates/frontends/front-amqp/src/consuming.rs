@@ -307,7 +307,7 @@ impl AmqpConnection {
         if let Some(consumer) = self.channels.consumer(id)
             && !nowait
         {
-            self.heartbeats.count_output(scope.cx.now);
+            self.liveness.count_output(scope.cx);
             let answer = Method::BasicConsumeOk {
                 consumer_tag: &consumer.tag,
             };

@@ -1,19 +1,17 @@
 //! State that all AMQP connections of a node share. Names of exclusive queues and single active
 //! consumers are shared through the broker.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker::command_batch::Destination;
 use broker::counters::{ClientCounters, ProducerCounters};
-use broker::id::{NamespaceId, QueueId};
+use broker::id::QueueId;
 use broker::map::IdMap;
 use broker::record::Envelope;
 use broker::topology::{Address, QueueType, RouteCache, Topology};
 use broker::user_shares::ClaimedShares;
 use formats::amqp::view::AmqpView;
 use formats::partition::PartitionChooser;
-use gateway::frontend::Alarms;
 use gateway::limited_counts::LimitedCounts;
 use gateway::report::ChurnCounters;
 use jms::SharedJms;
@@ -34,7 +32,6 @@ pub(crate) struct AmqpCoordinator {
     pub open_connections: usize,
     /// The sum over all connections.
     pub open_channels: usize,
-    pub alarms: Alarms,
     /// Messages from clients of all connections, including closed ones.
     pub counters: ClientCounters,
     /// Messages to them, by type of the queue.
@@ -42,8 +39,6 @@ pub(crate) struct AmqpCoordinator {
     pub producer_counters: ProducerCounters,
     /// Without closed channels: see [`AmqpCoordinator::churn`].
     pub opened: ChurnCounters,
-    /// The namespaces whose messages are copied to the firehose.
-    pub traced: BTreeSet<NamespaceId>,
     pub known: KnownTopology,
     /// The consumers of sharded exchanges in this batch, by queue.
     pub attaching: IdMap<QueueId, u32>,
@@ -102,12 +97,10 @@ impl AmqpCoordinator {
             routing: Routing::default(),
             open_connections: 0,
             open_channels: 0,
-            alarms: Alarms::NONE,
             counters: ClientCounters::default(),
             delivered: Default::default(),
             producer_counters: ProducerCounters::default(),
             opened: ChurnCounters::default(),
-            traced: BTreeSet::new(),
             known: KnownTopology::default(),
             attaching: IdMap::default(),
             user_channels: LimitedCounts::default(),
@@ -154,16 +147,6 @@ impl AmqpCoordinator {
         ChurnCounters {
             channels_closed: self.opened.channels_opened - self.open_channels as u64,
             ..self.opened
-        }
-    }
-
-    /// Why publishers are blocked, in RabbitMQ's words; `None` without an alarm.
-    pub fn alarm(&self) -> Option<&'static str> {
-        match (self.alarms.memory, self.alarms.disk) {
-            (false, false) => None,
-            (true, false) => Some("low on memory"),
-            (false, true) => Some("low on disk"),
-            (true, true) => Some("low on memory & disk"),
         }
     }
 }

@@ -95,13 +95,13 @@ impl AmqpConnection {
             channel.unsettled.next_tag()
         };
         let number = consumer.channel;
-        self.heartbeats.count_output(scope.cx.now);
+        self.liveness.count_output(scope.cx);
         // A record is large, so it stays in the result.
         let record = stored(delivery, scope);
         let record = record.as_ref().expect(VALIDATED);
         let out = scope.cx.connections.out(self.session);
         write(consumer, tag, record, out);
-        if scope.shared.traced.contains(&self.namespace) {
+        if scope.shell.traced.contains(&self.namespace) {
             self.trace_delivery(number, delivery, record, scope);
         }
     }
@@ -165,7 +165,7 @@ impl AmqpConnection {
                 frame_max,
             );
         });
-        if scope.shared.traced.contains(&self.namespace) {
+        if scope.shell.traced.contains(&self.namespace) {
             self.trace_delivery(number, delivery, &record, scope);
         }
     }

@@ -84,7 +84,7 @@ impl AmqpScope<'_, '_> {
     }
 
     pub fn publish_observed(&mut self, session: SessionId, message: Option<ObservedMessage<'_>>) {
-        let (alarms, routing) = (self.shared.alarms, &mut self.shared.routing);
+        let (alarms, routing) = (self.shell.alarms, &mut self.shared.routing);
         if let Some(message) = message {
             let routing = (&mut routing.cache, &mut routing.chooser);
             self.cx.publish_observed(session, &message, routing, alarms);

@@ -8,10 +8,10 @@ use gateway::access::{Credentials, Denied, Login, User};
 use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{CloseMode, EntryRefusal, Protocol};
 use gateway::sasl::{self, SaslResponse};
+use gateway::shell::Liveness;
 
 use crate::client::{AwaitedLogin, ChallengedClient, client_name};
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
-use crate::heartbeats::AmqpHeartbeats;
 
 const LOCALES: &[u8] = b"en_US";
 
@@ -100,7 +100,7 @@ impl AmqpConnection {
                 self.enter_vhost(vhost, scope)?;
                 self.notify(CodecNotice::Opened);
                 self.enter(AmqpConnectionPhase::Running);
-                self.heartbeats.start(scope.cx.now, self.tuning.heartbeat_s);
+                self.start_heartbeats(scope);
                 self.send(0, &Method::ConnectionOpenOk, scope);
                 self.announce("connection.created", Self::connection_headers, scope);
                 Ok(())
@@ -255,7 +255,7 @@ impl AmqpConnection {
                 });
                 self.enter(AmqpConnectionPhase::Authenticating);
                 // The client waits for the server.
-                self.heartbeats.stop();
+                self.liveness.stop();
             }
         }
     }
@@ -273,7 +273,7 @@ impl AmqpConnection {
             && self.phase() == AmqpConnectionPhase::Authenticating
         {
             let limit_ms = scope.shared.settings.handshake_limit_ms;
-            self.heartbeats = AmqpHeartbeats::new(scope.cx.now, limit_ms);
+            self.liveness = Liveness::new(limit_ms, scope.cx);
             self.answer_login(mechanism, &name, result, scope);
             scope.cx.connections.resume(self.session);
         }

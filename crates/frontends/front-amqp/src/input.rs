@@ -150,7 +150,7 @@ impl AmqpInput {
         connection: &AmqpConnection,
         scope: &AmqpScope<'_, '_>,
     ) -> Option<NextFrame<'b>> {
-        if !scope.shared.alarms.any() || connection.phase() != AmqpConnectionPhase::Running {
+        if !scope.shell.alarms.any() || connection.phase() != AmqpConnectionPhase::Running {
             return None;
         }
         let Ok(Split::Whole { frame, consumed }) = Frame::split(input, self.machine.frame_max())

@@ -30,7 +30,7 @@ impl OperatedFrontend for AmqpFrontend {
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
-        let slot = self.connections.get(&session)?;
+        let slot = self.shell.get(session)?;
         Some(slot.connection.report())
     }
 }

@@ -167,7 +167,7 @@ impl AmqpConnection {
             .chooser
             .add_destinations(route, topology, None, order, &mut routing.destinations);
         let others = route.others.clone();
-        if scope.shared.traced.contains(&self.namespace) {
+        if scope.shell.traced.contains(&self.namespace) {
             self.trace_publish(number, &envelope, &properties, content.body, scope);
         }
         let routing = &mut scope.shared.routing;

@@ -206,7 +206,7 @@ mod tests {
                         let expected: Vec<_> =
                             std::mem::replace(&mut model, rest).into_iter().collect();
                         assert_eq!((result, &taken), (Ok(()), &expected));
-                        if (random >> 21) % 2 == 1 {
+                        if rng.one_in(2) {
                             deliveries.restore(taken.into_iter());
                             model.extend(expected);
                         }

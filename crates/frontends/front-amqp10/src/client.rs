@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use amqp10::{MIN_MAX_FRAME_SIZE, condition};
+use amqp10::MIN_MAX_FRAME_SIZE;
 use broker::counters::ClientCounters;
-use broker::id::{ConsumerId, Millis, NamespaceId, SessionId, Token};
+use broker::id::{ConsumerId, NamespaceId, SessionId, Token};
 use broker::map::IdMap;
 use gateway::frontend::Peer;
 use gateway::guard::Rights;
+use gateway::shell::Liveness;
 
 use crate::activemq::JmsClient;
 use crate::answers::AwaitedAnswers;
-use crate::connection::idle::IdleTimer;
 use crate::error::Amqp10Error;
 use crate::outgoing::accepted::AcceptedDeliveries;
 
@@ -28,7 +28,7 @@ pub(crate) struct Amqp10ClientState {
     pub container_id: Box<str>,
     /// The largest frame that the client accepts.
     pub frame_bytes_max: u32,
-    pub idle: IdleTimer,
+    pub liveness: Liveness,
     pub answers: AwaitedAnswers,
     pub links: LinkDirectory,
     pub accepted: AcceptedDeliveries,
@@ -51,12 +51,7 @@ pub(crate) struct Amqp10ClientState {
 }
 
 impl Amqp10ClientState {
-    pub fn new(
-        session: SessionId,
-        peer: Peer,
-        namespace: NamespaceId,
-        login_deadline: Millis,
-    ) -> Amqp10ClientState {
+    pub fn new(session: SessionId, peer: Peer, namespace: NamespaceId) -> Amqp10ClientState {
         Amqp10ClientState {
             session,
             peer,
@@ -66,7 +61,7 @@ impl Amqp10ClientState {
             vhost: Arc::default(),
             container_id: Box::default(),
             frame_bytes_max: MIN_MAX_FRAME_SIZE,
-            idle: IdleTimer::until(login_deadline),
+            liveness: Liveness::default(),
             answers: AwaitedAnswers::default(),
             links: LinkDirectory::default(),
             accepted: AcceptedDeliveries::default(),
@@ -80,15 +75,6 @@ impl Amqp10ClientState {
             failure: None,
             is_dismissed: false,
         }
-    }
-
-    /// Closes the connection for a stop or a drain.
-    pub fn dismiss(&mut self, reason: &str) {
-        self.is_dismissed = true;
-        self.fail(Amqp10Error::new(
-            condition::CONNECTION_FORCED,
-            reason.to_owned(),
-        ));
     }
 
     /// Empty before the login.

@@ -6,12 +6,12 @@ use broker::id::{AddressId, SessionId};
 use broker::shared_table::{SharedTable, TableRelease};
 use broker::topology::QueueType;
 use gateway::frontend::{Context, Protocol};
-use gateway::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
+use gateway::operated::{FrontendTable, OperatedFrontend};
 use gateway::report::{AmqpSessionReport, ConnectionReport, TrafficReport};
+use gateway::shell::{CloseReason, Service};
 
 use crate::Amqp10Frontend;
 use crate::client::Amqp10ClientState;
-use crate::session::Amqp10Session;
 
 pub(crate) const TABLES: &[FrontendTable<Amqp10Frontend>] = &[
     SharedTable {
@@ -45,16 +45,9 @@ impl Amqp10Frontend {
         cx: &mut Context<'_>,
         held: fn(&Amqp10ClientState) -> usize,
     ) -> Vec<Command> {
-        self.disconnect_all(cx, |client| {
-            let holds = *client.user_id() == *user && held(client) > 0;
-            holds.then(|| TABLE_FREED.to_owned())
-        });
+        let holders = self.shell.of_user(user, |it| held(&it.client) > 0);
+        self.close_all(&holders, CloseReason::TableFreed, cx);
         Vec::new()
-    }
-
-    pub(crate) fn sessions_of(&self, session: SessionId) -> impl Iterator<Item = &Amqp10Session> {
-        let slot = self.connections.get(&session);
-        slot.into_iter().flat_map(|slot| slot.connection.sessions())
     }
 }
 
@@ -77,14 +70,14 @@ impl OperatedFrontend for Amqp10Frontend {
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
-        let slot = self.connections.get(&session)?;
-        Some(slot.connection.report(&slot.client, &self.shared))
+        let slot = self.shell.get(session)?;
+        let alarms = self.shell.state.alarms;
+        Some(slot.connection.report(&slot.client, &self.shared, alarms))
     }
 
     fn session_reports(&self, session: SessionId) -> Vec<AmqpSessionReport> {
-        Vec::from_iter(
-            self.sessions_of(session)
-                .map(|it| it.report(&self.shared.settings)),
-        )
+        let slot = self.shell.get(session).into_iter();
+        let sessions = slot.flat_map(|it| it.connection.sessions());
+        Vec::from_iter(sessions.map(|it| it.report(&self.shared.settings)))
     }
 }

@@ -6,6 +6,7 @@ use broker::id::{QueueId, Token};
 use gateway::frontend::Context;
 use gateway::guard::{PermittedCommand, SessionCommand};
 use gateway::refused_change::{ChangeKind, RefusedChange};
+use gateway::shell::ShellState;
 
 use crate::client::Amqp10ClientState;
 use crate::error::Amqp10Error;
@@ -14,6 +15,7 @@ use crate::shared::Amqp10Shared;
 pub(crate) struct Amqp10Scope<'a, 'c> {
     pub cx: &'a mut Context<'c>,
     pub shared: &'a mut Amqp10Shared,
+    pub shell: &'a mut ShellState,
     pub client: &'a mut Amqp10ClientState,
 }
 
@@ -21,7 +23,7 @@ impl Amqp10Scope<'_, '_> {
     /// The output buffer; the caller appends whole frames.
     #[inline]
     pub fn out(&mut self) -> &mut Vec<u8> {
-        self.client.idle.count_output(self.cx.now);
+        self.client.liveness.count_output(self.cx);
         self.cx.connections.out(self.client.session)
     }
 

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker::counters::{ClientCounters, ProducerCounters};
-use broker::id::{NamespaceId, QueueId, SessionId};
+use broker::id::{QueueId, SessionId};
 use broker::topology::QueueType;
 use broker::user_shares::{ClaimedShares, UserShares};
-use gateway::frontend::Alarms;
 use gateway::limited_counts::LimitedCounts;
 use jms::SharedJms;
 
@@ -21,9 +20,6 @@ pub(crate) struct Amqp10Shared {
     pub settings: Amqp10Settings,
     pub jms: SharedJms,
     pub routing: Amqp10Routing,
-    pub alarms: Alarms,
-    /// The namespaces whose messages are copied to the firehose.
-    pub traced: BTreeSet<NamespaceId>,
     pub user_sessions: LimitedCounts<Arc<str>>,
     /// Connections that have entered a virtual host.
     pub open_connections: usize,
@@ -48,8 +44,6 @@ impl Amqp10Shared {
             settings,
             jms,
             routing: Amqp10Routing::default(),
-            alarms: Alarms::NONE,
-            traced: BTreeSet::new(),
             user_sessions: LimitedCounts::default(),
             open_connections: 0,
             links: ClaimedShares::new(USER_LINKS_MAX),

@@ -103,7 +103,7 @@ impl MqttConnection {
 
     pub fn close(&mut self, reason: &str, scope: &mut MqttScope<'_, '_>) {
         scope.cx.connections.set_end_reason(self.session, reason);
-        self.open_input(scope);
+        self.input.open(self.session, scope.cx);
         scope
             .cx
             .connections
@@ -112,7 +112,6 @@ impl MqttConnection {
     }
 
     pub fn socket_closed(&mut self, scope: &mut MqttScope<'_, '_>) {
-        self.is_socket_closed = true;
         self.end(scope);
         if self.phase == MqttPhase::Ending {
             scope.shared.directory.socket_closed(self.session);
@@ -140,7 +139,6 @@ impl MqttConnection {
         (self.hello, self.feeds, self.incoming, self.outgoing) = Default::default();
         self.set_timer(scope);
         scope.shared.bindings.forget(self.session);
-        scope.shared.blocked.remove(&self.session);
         scope.cx.set_held_output(self.session, 0);
         scope
             .cx
@@ -158,7 +156,7 @@ impl MqttConnection {
         self.release_held(scope);
         self.announce_connection("connection.closed", scope);
         // When the server stops, the next lead waits for the client.
-        if let Some(will) = self.will.take().filter(|_| !scope.shared.is_stopping) {
+        if let Some(will) = self.will.take().filter(|_| !scope.shell.is_stopping) {
             self.leave_will(will, scope);
         }
         let queue = self.durable_queue().filter(|_| self.terms.expiry_s == 0);
@@ -195,7 +193,7 @@ impl MqttConnection {
                 .cloned(),
             wait: queue.map_or(WillWait::Space, WillWait::Delay),
         };
-        let due = scope.clock().plus(delay_ms);
+        let due = scope.cx.steady_now().plus(delay_ms);
         match queue {
             Some(_) => scope.shared.wills.insert(client, due, orphan),
             None => scope.will_due(self.session, client, orphan),
@@ -209,7 +207,7 @@ impl MqttConnection {
             pending.leave_groups(self.namespace, &mut scope.shared.groups);
         }
         let directory = &mut scope.shared.directory;
-        let successor = directory.leave(&self.client_key(), self.user_id(), self.session);
+        let successor = directory.leave(&self.client_key(), self.session);
         let order = successor.map(|session| (session, MqttOrder::Open));
         scope.shared.orders.extend(order);
     }

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use broker::command_batch::Command;
 use broker::counters::ClientCounters;
 use broker::event::{CommandAnswer, Event};
-use broker::id::{Durability, Millis, NamespaceId, QueueId, SessionId};
+use broker::id::{Durability, NamespaceId, QueueId, SessionId};
 use broker::refusal::Refusal;
+use gateway::clock::SteadyTime;
 use gateway::frontend::{Peer, UNAUTHENTICATED_BYTES_MAX};
 use gateway::guard::Rights;
+use gateway::shell::{InputGate, coarse};
 use mqtt::{MqttDecoder, MqttMalformed, MqttPacket, MqttReason, MqttVersion};
 
 use crate::directory::MqttClientKey;
@@ -52,13 +54,12 @@ pub(crate) struct MqttConnection {
     pub awaits_copies: bool,
     /// The next packet, or the opening of the session, waits for an outside backend.
     pub awaits_rights: bool,
-    pub is_socket_closed: bool,
-    /// Whether the connection is in the list of those that are unfinished.
-    is_listed: bool,
-    input: MqttInput,
+    /// Whether there is something to do when the batch ends.
+    pub has_work: bool,
+    pub input: InputGate,
     /// Before CONNECT, when the connection was opened.
-    last_input: Millis,
-    timer: Option<Millis>,
+    last_input: SteadyTime,
+    pub timer: Option<SteadyTime>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,15 +75,6 @@ pub(crate) enum MqttPhase {
     /// The broker ends the connection's session.
     Ending,
     Ended,
-}
-
-/// While packets wait, the socket is not read. Otherwise its end could overtake them.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum MqttInput {
-    Open,
-    Paused,
-    /// The packets that have waited are offered again.
-    Resumed,
 }
 
 impl MqttConnection {
@@ -109,10 +101,9 @@ impl MqttConnection {
             awaits_alarm: false,
             awaits_copies: false,
             awaits_rights: false,
-            is_socket_closed: false,
-            is_listed: false,
-            input: MqttInput::Open,
-            last_input: scope.clock(),
+            has_work: false,
+            input: InputGate::Open,
+            last_input: scope.cx.steady_now(),
             timer: None,
         };
         connection.set_timer(scope);
@@ -145,10 +136,6 @@ impl MqttConnection {
     pub fn durable_queue(&self) -> Option<QueueId> {
         self.queue
             .filter(|queue| queue.durability() == Durability::Durable)
-    }
-
-    pub fn is_gone(&self) -> bool {
-        self.is_socket_closed && self.phase == MqttPhase::Ended
     }
 
     /// A packet that the client cannot take is discarded (MQTT-3.1.2-25).
@@ -188,7 +175,7 @@ impl MqttConnection {
         bytes: &[u8],
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<usize, MqttFault> {
-        self.count_input(scope.clock());
+        self.count_input(scope.cx.steady_now());
         let mut rest = bytes;
         while !rest.is_empty() && !self.blocks_input() && !scope.cx.is_turn_over() {
             if matches!(self.phase, MqttPhase::Ending | MqttPhase::Ended) {
@@ -205,9 +192,8 @@ impl MqttConnection {
                     return Ok(bytes.len());
                 }
             };
-            if scope.shared.alarms.any() && matches!(packet, MqttPacket::Publish(_)) {
+            if scope.shell.alarms.any() && matches!(packet, MqttPacket::Publish(_)) {
                 self.awaits_alarm = true;
-                scope.shared.blocked.insert(self.session);
                 break;
             }
             if self.rights.is_asked() && self.packet_must_wait(&packet, scope) {
@@ -218,10 +204,9 @@ impl MqttConnection {
             rest = &rest[size..];
         }
         if !rest.is_empty() && self.blocks_input() {
-            self.input = MqttInput::Paused;
-            scope.cx.connections.pause_reading(self.session);
+            self.input.pause(self.session, scope.cx);
         } else {
-            self.open_input(scope);
+            self.input.open(self.session, scope.cx);
         }
         Ok(bytes.len() - rest.len())
     }
@@ -299,15 +284,8 @@ impl MqttConnection {
     /// Offers the packets that have waited, once nothing blocks them.
     #[inline]
     pub fn resume_input(&mut self, scope: &mut MqttScope<'_, '_>) {
-        if self.input == MqttInput::Paused && !self.blocks_input() {
-            self.input = MqttInput::Resumed;
-            scope.cx.connections.resume(self.session);
-        }
-    }
-
-    pub fn open_input(&mut self, scope: &mut MqttScope<'_, '_>) {
-        if std::mem::replace(&mut self.input, MqttInput::Open) != MqttInput::Open {
-            scope.cx.connections.resume_reading(self.session);
+        if self.input == InputGate::Paused && !self.blocks_input() {
+            self.input.drain(self.session, scope.cx);
         }
     }
 
@@ -398,17 +376,9 @@ impl MqttConnection {
         }
     }
 
-    /// [`MqttConnection::finish`] is called when the batch ends.
-    #[inline]
-    pub fn finish_later(&mut self, scope: &mut MqttScope<'_, '_>) {
-        if !std::mem::replace(&mut self.is_listed, true) {
-            scope.shared.unfinished.push(self.session);
-        }
-    }
-
     /// Gives the commands that were collected during the batch.
     pub fn finish(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
-        self.is_listed = false;
+        self.has_work = false;
         if self.phase == MqttPhase::Running {
             self.feeds.settle(self.session, scope.cx);
             self.store_releases(scope)?;
@@ -421,14 +391,14 @@ impl MqttConnection {
     }
 
     #[inline]
-    pub fn count_input(&mut self, now: Millis) {
+    pub fn count_input(&mut self, now: SteadyTime) {
         if self.phase == MqttPhase::Running {
             self.last_input = now;
         }
     }
 
     /// When silence closes the connection. No limit runs while the client waits for CONNACK.
-    fn silence_limit(&self, scope: &MqttScope<'_, '_>) -> Option<Millis> {
+    fn silence_limit(&self, scope: &MqttScope<'_, '_>) -> Option<SteadyTime> {
         let ms = match self.phase {
             MqttPhase::Greeting => scope.shared.settings.login_limit_ms,
             MqttPhase::Running => u64::from(self.terms.keep_alive_s) * 1500,
@@ -444,12 +414,12 @@ impl MqttConnection {
     pub fn set_timer(&mut self, scope: &mut MqttScope<'_, '_>) {
         let limits = self.silence_limit(scope).into_iter();
         let at = limits.chain(self.feeds.pace_check).min();
-        scope.shared.timers.set(self.session, &mut self.timer, at);
+        self.timer = at.map(coarse);
     }
 
     pub fn on_timer(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
-        let now = scope.clock();
-        if self.input != MqttInput::Open {
+        let now = scope.cx.steady_now();
+        if self.input != InputGate::Open {
             self.count_input(now);
         }
         if self.silence_limit(scope).is_some_and(|at| at <= now) {

@@ -57,7 +57,7 @@ impl MqttFrontend {
         cx: &mut Context<'_>,
     ) {
         let reader = self.entitled_member(message, cx);
-        self.with_one(session, cx, |connection, scope| {
+        self.with(session, cx, |connection, scope| {
             connection.decline(message, reader, scope);
             Ok(())
         });
@@ -71,7 +71,7 @@ impl MqttFrontend {
         let all = (queue.id, SessionId(0))..=(queue.id, SessionId(u64::MAX));
         let mut refusals = 0;
         for (_, session) in self.shared.share_consumers.range(all) {
-            if let Some(member) = self.connections.get(session)
+            if let Some(member) = self.shell.get(*session)
                 && let Some(share) = member.feeds.share(queue.id)
             {
                 if member.may_receive_shared(share, &message.key, cx) {

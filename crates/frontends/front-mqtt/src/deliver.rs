@@ -52,7 +52,7 @@ impl MqttConnection {
     #[inline]
     pub fn deliver(&mut self, delivery: &Delivery, scope: &mut MqttScope<'_, '_>) {
         let (queue, position) = (delivery.queue, delivery.position);
-        self.finish_later(scope);
+        self.has_work = true;
         let Some(feed) = self
             .feeds
             .of(queue)

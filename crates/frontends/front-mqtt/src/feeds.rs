@@ -12,7 +12,8 @@ use broker::command_batch::{
     AckMode, ConsumerOptions, Credit, DeliveryOutcome, Exclusivity, Positions, StreamStart,
 };
 use broker::counters::DeliveryCounters;
-use broker::id::{ConsumerId, Millis, Position, QueueId, SessionId};
+use broker::id::{ConsumerId, Position, QueueId, SessionId};
+use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
 use gateway::guard::SessionCommand;
 use mqtt::MqttSubscriptionOptions;
@@ -33,7 +34,7 @@ pub(crate) struct MqttFeeds {
     /// Until the next check of the pace.
     pub declined: Option<Box<RecentDeclines>>,
     /// When to check whether the client keeps up.
-    pub pace_check: Option<Millis>,
+    pub pace_check: Option<SteadyTime>,
     /// Deliveries have exceeded the window.
     needs_window: bool,
     /// The client does not read its output.
@@ -185,7 +186,7 @@ impl MqttConnection {
             all.reserve_exact(1);
         }
         all.insert(all.partition_point(|it| it.queue < queue), feed);
-        self.finish_later(scope);
+        self.has_work = true;
         Ok(())
     }
 
@@ -270,7 +271,7 @@ impl MqttConnection {
 
     pub fn check_pace_later(&mut self, scope: &mut MqttScope<'_, '_>) {
         if self.feeds.pace_check.is_none() {
-            self.feeds.pace_check = Some(scope.clock().plus(PACE_CHECK_MS));
+            self.feeds.pace_check = Some(scope.cx.steady_now().plus(PACE_CHECK_MS));
             self.set_timer(scope);
         }
     }
@@ -279,6 +280,6 @@ impl MqttConnection {
         self.release_held(scope);
         self.feeds.is_stalled = scope.cx.connections.unsent(self.session) > STALL_BYTES;
         self.feeds.needs_window &= !self.outgoing.is_idle();
-        self.finish_later(scope);
+        self.has_work = true;
     }
 }

@@ -21,7 +21,7 @@ use crate::fault::MqttFault;
 use crate::limits::{KEPT_ITEMS_MAX, TOPIC_BYTES_MAX};
 use crate::outgoing::{MARKS_PER_COMMAND_MAX, bookmark_name, bookmarked_id};
 use crate::router::{PermittedPublish, RoutingOutcome};
-use crate::shared::{MqttScope, MqttWarning};
+use crate::shared::MqttScope;
 use crate::token::MqttToken;
 
 const UNRELEASED: &str = "i";
@@ -276,7 +276,7 @@ impl MqttConnection {
         if fault.reason != MqttReason::NOT_AUTHORIZED || self.closes_for(&fault, scope) {
             return Err(fault);
         }
-        scope.warn(MqttWarning::Dropped, || {
+        scope.shell.warn("dropped MQTT messages", scope.cx, || {
             let text = String::from_iter(fault.text.chars().take(512));
             format!("an MQTT message with QoS 0 is dropped: {text:?}")
         });
@@ -353,7 +353,7 @@ impl MqttConnection {
             .is_ready = !is_stored;
         if is_stored {
             self.incoming.released.push(id);
-            self.finish_later(scope);
+            self.has_work = true;
         }
         if self.incoming.released.len() >= MARKS_PER_COMMAND_MAX {
             self.store_releases(scope)?;

@@ -24,7 +24,5 @@ pub(crate) const PACE_CHECK_MS: u64 = 500;
 pub(crate) const WILL_BYTES_MAX: usize = 256 << 20;
 /// A new lead waits at least this long for a client before it publishes its will.
 pub(crate) const RETURN_S_MIN: u32 = 30;
-/// Timers and checks of rights in one turn, and as many wills.
-pub(crate) const STEPS_PER_TICK_MAX: usize = 1024;
 /// An empty list of a connection keeps its memory up to this many items.
 pub(crate) const KEPT_ITEMS_MAX: usize = 8;

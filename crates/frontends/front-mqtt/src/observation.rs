@@ -64,7 +64,7 @@ impl MqttConnection {
 
     #[inline]
     pub fn is_traced(&self, scope: &MqttScope<'_, '_>) -> bool {
-        scope.shared.traced.contains(&self.namespace) && scope.cx.is_observed(TRACE)
+        scope.shell.traced.contains(&self.namespace) && scope.cx.is_observed(TRACE)
     }
 
     /// For the message that the router has just routed.
@@ -133,7 +133,7 @@ impl MqttConnection {
         message: Option<ObservedMessage<'_>>,
         scope: &mut MqttScope<'_, '_>,
     ) {
-        let (alarms, router) = (scope.shared.alarms, &mut scope.shared.router);
+        let (alarms, router) = (scope.shell.alarms, &mut scope.shared.router);
         if let Some(message) = message {
             let routing = (&mut router.cache, &mut router.chooser);
             scope

@@ -24,7 +24,7 @@ use crate::incoming::check_message;
 use crate::limits::{CLIENT_ID_BYTES_MAX, RETURN_S_MIN, WINDOW_MAX};
 use crate::login::{MqttClaim, MqttLoginRefusal};
 use crate::settings::MqttSettings;
-use crate::shared::{MqttOrder, MqttScope, MqttWarning};
+use crate::shared::{MqttOrder, MqttScope};
 use crate::subscriptions::MqttSubscription;
 use crate::token::MqttToken;
 use crate::wills::{EarlierSession, LastWill};
@@ -214,7 +214,7 @@ impl MqttConnection {
     pub fn count_takeover(&self, scope: &mut MqttScope<'_, '_>) {
         scope.shared.counters.takeovers += 1;
         let vhost = scope.cx.topology.namespace_name(self.namespace);
-        scope.warn(MqttWarning::Takeover, || {
+        scope.shell.warn("MQTT takeovers", scope.cx, || {
             let client_id = String::from_iter(self.client_id.chars().take(128));
             format!(
                 "MQTT client id {client_id:?} in vhost {vhost:?} has connected again, which closes its earlier \
@@ -522,9 +522,9 @@ impl MqttConnection {
         self.phase = MqttPhase::Running;
         scope.shared.counters.connections[self.version() as usize] += 1;
         scope.shared.counters.subscriptions += self.filters.count() as u64;
-        self.count_input(scope.clock());
+        self.count_input(scope.cx.steady_now());
         self.set_timer(scope);
-        self.finish_later(scope);
+        self.has_work = true;
     }
 }
 

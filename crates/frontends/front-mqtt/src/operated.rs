@@ -25,8 +25,8 @@ pub(crate) const WAITING_WILLS: FrontendTable<MqttFrontend> = SharedTable {
 };
 
 impl MqttFrontend {
-    pub(crate) fn running(&self, session: SessionId) -> Option<&MqttConnection> {
-        let connection = self.connections.get(&session)?;
+    fn running(&self, session: SessionId) -> Option<&MqttConnection> {
+        let connection = self.shell.get(session)?;
         (connection.phase == MqttPhase::Running).then_some(connection)
     }
 }
@@ -55,7 +55,7 @@ impl OperatedFrontend for MqttFrontend {
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
-        let connection = self.connections.get(&session)?;
+        let connection = self.shell.get(session)?;
         Some(ConnectionReport {
             state: match connection.phase {
                 MqttPhase::Greeting

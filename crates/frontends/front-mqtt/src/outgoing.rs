@@ -309,7 +309,7 @@ impl MqttConnection {
         if outgoing.backlog.is_empty() {
             outgoing.backlog = VecDeque::new();
         }
-        self.finish_later(scope);
+        self.has_work = true;
     }
 
     /// PUBACK.
@@ -374,7 +374,7 @@ impl MqttConnection {
                     queue, position, ..
                 } = self.outgoing.in_flight[index];
                 self.count_acknowledged(queue, scope);
-                self.finish_later(scope);
+                self.has_work = true;
                 let delivery = &mut self.outgoing.in_flight[index];
                 if is_durable {
                     delivery.stage = DeliveryStage::Release;

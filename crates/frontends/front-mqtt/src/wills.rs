@@ -13,19 +13,21 @@ use std::sync::Arc;
 use broker::bytes::{ByteReader, ByteWriter};
 use broker::command_batch::{IfDeleted, PublishCommand, PublishExtras, WillChange};
 use broker::event::{CommandAnswer, Event};
-use broker::id::{Millis, NamespaceId, QueueId, SessionId};
+use broker::id::{NamespaceId, QueueId, SessionId};
 use broker::map::IdMap;
 use broker::record::Envelope;
 use broker::retained::{RetainedCommand, RetainedKeys, RetainedSet};
 use broker::user_shares::UserShares;
 use formats::language::StoredLanguage;
 use gateway::access::User;
+use gateway::clock::SteadyTime;
 use gateway::guard::{Exception, SendPermit};
+use gateway::shell::STEPS_PER_TICK_MAX;
 use mqtt::{MqttProperties, MqttPublish, MqttWill, Qos};
 
 use crate::directory::MqttClientKey;
 use crate::incoming::retain_change;
-use crate::limits::{STEPS_PER_TICK_MAX, WILL_BYTES_MAX};
+use crate::limits::WILL_BYTES_MAX;
 use crate::router::PermittedPublish;
 use crate::shared::{MqttOrder, MqttScope, UPKEEP_SESSION};
 use crate::token::MqttToken;
@@ -104,8 +106,8 @@ pub(crate) enum EarlierSession {
 
 #[derive(Default)]
 pub(crate) struct WaitingWills {
-    by_client: BTreeMap<MqttClientKey, (Millis, OrphanedWill)>,
-    by_time: BTreeSet<(Millis, MqttClientKey)>,
+    by_client: BTreeMap<MqttClientKey, (SteadyTime, OrphanedWill)>,
+    by_time: BTreeSet<(SteadyTime, MqttClientKey)>,
     by_queue: IdMap<QueueId, MqttClientKey>,
     pub shares: UserShares,
     /// The namespaces whose stored wills are being read; `None` before that has begun.
@@ -119,7 +121,7 @@ impl WaitingWills {
         self.by_client.len()
     }
 
-    pub fn next_due(&self) -> Option<Millis> {
+    pub fn next_due(&self) -> Option<SteadyTime> {
         self.by_time.first().map(|(due, _)| *due)
     }
 
@@ -137,7 +139,7 @@ impl WaitingWills {
         are_known
     }
 
-    pub fn insert(&mut self, client: MqttClientKey, due: Millis, orphan: OrphanedWill) {
+    pub fn insert(&mut self, client: MqttClientKey, due: SteadyTime, orphan: OrphanedWill) {
         self.remove(&client);
         self.shares.take(&orphan.user, orphan.will.cost(&client.1));
         if let WillWait::Delay(queue) = orphan.wait {
@@ -216,10 +218,10 @@ impl MqttScope<'_, '_> {
 
     /// Publishes a will as soon as the disk has room for it.
     pub fn will_due(&mut self, session: SessionId, client: MqttClientKey, orphan: OrphanedWill) {
-        if !self.shared.alarms.disk {
+        if !self.shell.alarms.disk {
             return self.publish_will(session, &client, orphan);
         }
-        let (due, wait) = (self.clock().plus(RETRY_MS), WillWait::Space);
+        let (due, wait) = (self.cx.steady_now().plus(RETRY_MS), WillWait::Space);
         let orphan = OrphanedWill { wait, ..orphan };
         self.shared.wills.insert(client, due, orphan);
     }
@@ -262,7 +264,7 @@ impl MqttScope<'_, '_> {
     }
 
     pub fn publish_due_wills(&mut self) {
-        let now = self.clock();
+        let now = self.cx.steady_now();
         for _ in 0..STEPS_PER_TICK_MAX {
             let first = self.shared.wills.by_time.first();
             let Some((_, client)) = first.filter(|(due, _)| *due <= now) else {
@@ -368,7 +370,7 @@ impl MqttScope<'_, '_> {
             login: None,
             wait: WillWait::Return,
         };
-        let due = self.clock().plus(u64::from(return_s) * 1000);
+        let due = self.cx.steady_now().plus(u64::from(return_s) * 1000);
         self.shared.wills.insert(client, due, orphan);
     }
 }

@@ -8,7 +8,7 @@ use broker::id::{Millis, SessionId};
 use broker::topology::RouteCache;
 use declarations::activemq::destination::DestinationName;
 use formats::partition::PartitionChooser;
-use gateway::frontend::{Alarms, DiskUsage, ProcessMemory};
+use gateway::frontend::{DiskUsage, ProcessMemory};
 use jms::ConsumerKey;
 use openwire::{DestinationInfo, MessageId, ProducerId, WireFormatOptions};
 
@@ -41,8 +41,6 @@ pub(crate) struct OpenwireCoordinator {
     pub routing: OpenwireRouting,
     /// The record of the current message; kept to reuse its memory.
     pub record_buffer: Vec<u8>,
-    /// While an alarm is raised, sends wait.
-    pub alarms: Alarms,
     pub disk: Option<DiskUsage>,
     pub memory: ProcessMemory,
     pub enqueue_times: EnqueueTimes,
@@ -92,7 +90,6 @@ impl OpenwireCoordinator {
             sequence: DispatchSequence::default(),
             routing: OpenwireRouting::default(),
             record_buffer: Vec::new(),
-            alarms: Alarms::NONE,
             disk: None,
             memory: ProcessMemory::default(),
             enqueue_times: EnqueueTimes::default(),

@@ -62,29 +62,21 @@ pub use connection::cluster_clients::ClusterClientOptions;
 pub use network::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
 pub use settings::OpenwireSettings;
 
-use std::collections::BTreeSet;
-
-use crate::tables::TABLES;
-use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
-use broker::shared_table::SharedTable;
-use broker::shared_table::TableReport;
-use broker::topology::Topology;
 use broker::topology::TopologyFact;
-use gateway::access::{Denied, User};
 use gateway::clock::Clocks;
 use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
-use gateway::frontend::CloseMode;
-use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, Protocol};
-use gateway::report::ConsumerReport;
+use gateway::frontend::{Context, FrontendHooks, Peer, Protocol};
+use gateway::operated::FrontendTable;
 use gateway::serving::ServingNodes;
+use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
 use jms::{HOUSEKEEPING_SESSION, SharedJms, is_followed};
 
 use crate::connection::OpenwireConnection;
 use crate::connection::client::OpenwireClientInfo;
 use crate::connection::cluster_clients::send_changed_nodes;
-use crate::connection::connections::{CoordinatorScope, OpenwireConnections, ServedConnection};
+use crate::connection::connections::{CoordinatorScope, ServedConnection, listeners};
 use crate::coordinator::OpenwireCoordinator;
 use crate::stomp::StompConnection;
 use crate::wire::ClientWire;
@@ -95,10 +87,7 @@ pub struct OpenwireFrontend {
     shared: OpenwireCoordinator,
     /// This front end is its host.
     jms: SharedJms,
-    connections: OpenwireConnections,
-    timers: BTreeSet<(Millis, SessionId)>,
-    /// Connections with windows that changed during this batch.
-    touched: Vec<SessionId>,
+    shell: Shell<ServedConnection>,
 }
 
 impl OpenwireFrontend {
@@ -106,9 +95,7 @@ impl OpenwireFrontend {
         OpenwireFrontend {
             shared: OpenwireCoordinator::new(settings),
             jms,
-            connections: OpenwireConnections::default(),
-            timers: BTreeSet::new(),
-            touched: Vec::new(),
+            shell: Shell::default(),
         }
     }
 
@@ -123,7 +110,7 @@ impl OpenwireFrontend {
             cx,
             shared: &mut self.shared,
             jms: &mut self.jms.state(),
-            others: &mut self.connections,
+            others: &mut self.shell,
         })
     }
 
@@ -137,42 +124,27 @@ impl OpenwireFrontend {
 
     fn update_cluster_clients(&mut self, cx: &mut Context<'_>) {
         if self.shared.cluster_clients.take_change() {
-            for session in self.connections.sessions() {
+            for session in self.shell.sessions(|_| true) {
                 self.with(session, cx, |_, scope| send_changed_nodes(scope));
             }
         }
     }
 
-    /// Runs `work` on one connection and updates `timers` and `touched`.
     fn with<T>(
         &mut self,
         session: SessionId,
         cx: &mut Context<'_>,
         work: impl FnOnce(&mut OpenwireConnection, &mut OpenwireScope<'_, '_>) -> T,
     ) -> Option<T> {
-        let mut served = self.connections.remove(session)?;
-        let (old_timer, was_touched) = served.pending();
-        let done = self.scoped(cx, |scope| {
-            scope.enter(&mut served, |connection, scope| {
+        self.scoped(cx, |scope| {
+            scope.with_other(session, |connection, scope| {
                 let done = work(connection, scope);
                 if (scope.wire.stomp.as_ref()).is_some_and(|it| it.has_ended_commits()) {
                     connection.with_stomp(|stomp, conn| stomp.end_commits(conn, scope));
                 }
                 done
             })
-        });
-        let (timer, is_touched) = served.pending();
-        if timer != old_timer {
-            if let Some(at) = old_timer {
-                self.timers.remove(&(at, session));
-            }
-            self.timers.extend(timer.map(|at| (at, session)));
-        }
-        if is_touched && !was_touched {
-            self.touched.push(session);
-        }
-        self.connections.insert(served);
-        Some(done)
+        })
     }
 }
 
@@ -209,65 +181,52 @@ impl FrontendHooks for OpenwireFrontend {
     }
 }
 
-impl Frontend for OpenwireFrontend {
-    fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
-        let mut wire = ClientWire::new(&peer, self.shared.networks.dialled_peer(session), cx.now);
+impl Service for OpenwireFrontend {
+    /// As in ActiveMQ.
+    const REVOCATION: Revocation = Revocation::KeepsConsumers;
+    const TABLES: &'static [FrontendTable<Self>] = tables::TABLES;
+
+    fn shell(&self) -> &Shell<impl Connection> {
+        &self.shell
+    }
+
+    fn shell_mut(&mut self) -> &mut Shell<impl Connection> {
+        &mut self.shell
+    }
+
+    fn accept(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
+        let mut wire = ClientWire::new(&peer, self.shared.networks.dialled_peer(session));
         let token_bytes = cx.access.token_bytes_max();
         wire.codec.expect_token(token_bytes);
         let stomp =
             (peer.protocol == Protocol::Stomp).then(|| Box::new(StompConnection::new(token_bytes)));
-        self.connections.insert(Box::new(ServedConnection {
+        let served = ServedConnection {
             client: OpenwireClientInfo::new(session, peer),
             wire,
             connection: OpenwireConnection {
                 stomp,
                 ..OpenwireConnection::default()
             },
-        }));
+        };
+        self.shell.insert(session, served);
         self.with(session, cx, |_, scope| scope.open());
     }
 
-    fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
-        let consumed = self.with(session, cx, |it, scope| it.read(bytes, scope));
-        consumed.unwrap_or(bytes.len())
+    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
+        self.with(session, cx, |it, scope| it.read(bytes, scope))
     }
 
-    fn showed_life(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.with(session, cx, |_, scope| {
-            scope.wire.keep_alive.count_input(scope.cx.now)
-        });
-    }
-
-    fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.with(session, cx, OpenwireConnection::rights_decided);
-    }
-
-    fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.with(session, cx, |_, scope| scope.end_for_expiry());
-    }
-
-    fn login_finished(
-        &mut self,
-        session: SessionId,
-        result: Result<User, Denied>,
-        cx: &mut Context<'_>,
-    ) {
-        self.with(session, cx, |it, scope| it.login_finished(result, scope));
-    }
-
-    fn event(&mut self, event: Event, cx: &mut Context<'_>) {
+    fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>) {
         match event {
             Event::Deliver(delivery) => {
-                self.with(delivery.session, cx, |it, scope| {
-                    it.deliver(&delivery, scope)
-                });
+                self.with(session, cx, |it, scope| it.deliver(&delivery, scope));
             }
             Event::Done {
                 session: HOUSEKEEPING_SESSION,
                 token,
                 result,
             } => {
-                let listeners = |topic: &_| self.connections.listeners(topic);
+                let listeners = |topic: &_| listeners(&self.shell, topic);
                 let (woken, advisories) = self.jms.state().answered(token, result, listeners, cx);
                 self.scoped(cx, |scope| scope.advise_all(advisories));
                 for session in woken {
@@ -280,15 +239,22 @@ impl Frontend for OpenwireFrontend {
             Event::Removed { removed, .. } => {
                 self.scoped(cx, |scope| scope.advise_removed(&removed))
             }
-            event => {
-                if let Some(session) = event.session() {
-                    self.with(session, cx, |it, scope| it.event(event, scope));
-                }
-            }
+            event => _ = self.with(session, cx, |it, scope| it.event(event, scope)),
         }
     }
 
-    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+    fn on_signal(&mut self, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>) {
+        let is_closed = matches!(signal, Signal::Closed);
+        self.with(session, cx, |it, scope| it.signal(signal, scope));
+        if is_closed {
+            if let Some(reason) = cx.connections.loss_reason(session) {
+                self.shared.networks.note_failure(session, reason);
+            }
+            self.link_ended(session, cx);
+        }
+    }
+
+    fn on_topology(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
         let advisory = self.jms.state().follow_topology(fact, cx);
         self.scoped(cx, |scope| scope.advise_all(advisory));
 
@@ -310,13 +276,6 @@ impl Frontend for OpenwireFrontend {
                 self.shared.enqueue_times.forget(*id);
                 self.shared.networks.forget_queue(*id);
             }
-            TopologyFact::UserSet(_) | TopologyFact::UserRemoved { .. } => {
-                if let Some((name, state)) = gateway::access::locked_out(fact) {
-                    for session in self.connections.of_user(name) {
-                        self.disconnect(session, &format!("user '{name}' is {state}"), cx);
-                    }
-                }
-            }
             TopologyFact::ComponentParameterSet { .. }
             | TopologyFact::ComponentParameterRemoved { .. } => {
                 self.shared.networks.parameters_changed()
@@ -330,6 +289,8 @@ impl Frontend for OpenwireFrontend {
             | TopologyFact::NamespaceSet { .. }
             | TopologyFact::NamespaceClosed { .. }
             | TopologyFact::NamespaceRemoved { .. }
+            | TopologyFact::UserSet(_)
+            | TopologyFact::UserRemoved { .. }
             | TopologyFact::PolicySet(_)
             | TopologyFact::PolicyRemoved { .. }
             | TopologyFact::PermissionSet(_)
@@ -342,105 +303,30 @@ impl Frontend for OpenwireFrontend {
         }
     }
 
-    fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.with(session, cx, OpenwireConnection::closed);
-        self.connections.remove(session);
-        if let Some(reason) = cx.connections.loss_reason(session) {
-            self.shared.networks.note_failure(session, reason);
-        }
-        self.link_ended(session, cx);
+    fn next_tick(&self, _: Clocks) -> Option<Millis> {
+        let all = [self.jms.state().deadline(), self.shared.networks.deadline()];
+        all.into_iter().flatten().min()
     }
 
-    fn tick(&mut self, cx: &mut Context<'_>) {
+    fn on_tick(&mut self, cx: &mut Context<'_>) {
         self.shared.networks.tick(cx);
         self.scoped(cx, |scope| scope.sweep_networks());
         let advisories = self.jms.state().tick(cx);
         self.scoped(cx, |scope| scope.advise_all(advisories));
-        while let Some((at, session)) = self.timers.first().copied()
-            && at <= cx.now
-        {
-            self.with(session, cx, OpenwireConnection::on_timer);
-        }
     }
 
-    fn deadline(&self, _: Clocks) -> Option<Millis> {
-        let timer = self.timers.first().map(|(at, _)| *at);
-        let others = [self.jms.state().deadline(), self.shared.networks.deadline()];
-        others.into_iter().flatten().chain(timer).min()
-    }
-
-    fn take_log_lines(&mut self) -> Vec<String> {
-        self.jms.state().take_log_lines()
-    }
-
-    fn time_skipped(&mut self, ms: u64, cx: &mut Context<'_>) {
-        for session in self.connections.sessions() {
-            self.with(session, cx, |connection, scope| {
-                scope.wire.keep_alive.time_skipped(ms);
-                for (_, consumer) in connection.consumers.iter_mut() {
-                    consumer.window.postpone_pulls(ms);
-                }
-            });
-        }
-    }
-
-    fn finish(&mut self, cx: &mut Context<'_>) {
+    fn before_batch_end(&mut self, cx: &mut Context<'_>) {
         if !self.jms.state().notices.is_empty() {
             self.scoped(cx, |scope| scope.take_notices());
         }
-        let mut touched = std::mem::take(&mut self.touched);
-        for session in touched.drain(..) {
-            self.with(session, cx, OpenwireConnection::finish_batch);
-        }
-        // Kept to reuse its memory.
-        self.touched = touched;
+    }
+
+    fn after_batch_end(&mut self, cx: &mut Context<'_>) {
         self.update_cluster_clients(cx);
         self.jms.state().finish(cx);
     }
 
-    fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {
-        self.shared.alarms = alarms;
-        if alarms.any() {
-            return;
-        }
-        for session in self.connections.blocked() {
-            self.with(session, cx, OpenwireConnection::resume_blocked);
-        }
-    }
-
-    fn stopping(&mut self, cx: &mut Context<'_>) {
-        for session in self.connections.sessions() {
-            self.with(session, cx, |_, scope| scope.shut_down());
-        }
-    }
-
-    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        self.with(session, cx, |_, scope| scope.explain_close(reason));
-        cx.connections.set_end_reason(session, reason);
-        cx.connections.close(session, CloseMode::AfterFlush);
-    }
-
-    fn consumer_reports(
-        &self,
-        session: SessionId,
-        skipped: usize,
-        count_max: usize,
-    ) -> Vec<ConsumerReport> {
-        let Some(connection) = self.connections.get(session) else {
-            return Vec::new();
-        };
-        let consumers = connection.consumer_reports();
-        consumers.skip(skipped).take(count_max).collect()
-    }
-
-    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
-        let tables = TABLES.iter();
-        tables
-            .map(|table| table.report((table.usage)(self, topology)))
-            .collect()
-    }
-
-    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
-        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
+    fn drain_log(&mut self, lines: &mut Vec<String>) {
+        lines.append(&mut self.jms.state().take_log_lines());
     }
 }

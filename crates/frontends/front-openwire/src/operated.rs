@@ -32,7 +32,7 @@ impl OperatedFrontend for OpenwireFrontend {
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
-        Some(self.connections.get(session)?.report())
+        Some(self.shell.get(session)?.report())
     }
 
     fn link_reports(&self, last: Option<&LinkId>, count_max: usize) -> Vec<LinkStatus> {

@@ -3,8 +3,9 @@
 use broker::command_batch::Command;
 use broker::shared_table::{SharedTable, TableRelease, TableUsage};
 use broker::topology::Topology;
-use gateway::frontend::{Context, Frontend};
+use gateway::frontend::{CloseMode, Context};
 use gateway::operated::{FrontendTable, TABLE_FREED};
+use gateway::shell::{CloseReason, Service};
 use openwire::DestinationKind;
 
 use crate::OpenwireFrontend;
@@ -85,14 +86,10 @@ impl OpenwireFrontend {
         user: &str,
         cx: &mut Context<'_>,
     ) -> Vec<Command> {
-        for session in self.connections.of_user(user) {
-            let connection = self.connections.get(session).map(|it| &it.connection);
-            if connection
-                .is_some_and(|it| it.forwarder.is_some() || it.consumers.iter().any(counts))
-            {
-                self.disconnect(session, TABLE_FREED, cx);
-            }
-        }
+        let holders = self.shell.of_user(user, |it| {
+            it.connection.forwarder.is_some() || it.connection.consumers.iter().any(counts)
+        });
+        self.close_all(&holders, CloseReason::TableFreed, cx);
         Vec::new()
     }
 
@@ -104,7 +101,10 @@ impl OpenwireFrontend {
     ) -> Vec<Command> {
         let owners = self.jms.state().temporaries.owners(kind, user);
         for session in owners {
-            self.disconnect(session, TABLE_FREED, cx);
+            self.close_all(&[session], CloseReason::TableFreed, cx);
+            // An owner may be a client of another front end.
+            cx.connections.set_end_reason(session, TABLE_FREED);
+            cx.connections.close(session, CloseMode::AfterFlush);
         }
         Vec::new()
     }

@@ -72,20 +72,13 @@ impl StreamConnection {
     fn close_as(&mut self, mode: CloseMode, reason: &str, scope: &mut StreamScope<'_, '_>) {
         if !self.has_ended() {
             scope.cx.connections.set_end_reason(self.session, reason);
-            self.open_input(scope);
+            self.input.open(self.session, scope.cx);
             scope.cx.connections.close(self.session, mode);
             self.end(scope);
         }
     }
 
-    pub fn socket_closed(&mut self, scope: &mut StreamScope<'_, '_>) {
-        self.is_socket_closed = true;
-        if !self.has_ended() {
-            self.end(scope);
-        }
-    }
-
-    fn end(&mut self, scope: &mut StreamScope<'_, '_>) {
+    pub fn end(&mut self, scope: &mut StreamScope<'_, '_>) {
         if self.is_open() {
             self.announce_connection("connection.closed", scope);
         }
@@ -96,13 +89,6 @@ impl StreamConnection {
             self.delete_publisher(id, scope);
         }
         let shared = &mut *scope.shared;
-        if let Some(sessions) = shared.users.get_mut(self.user_id()) {
-            sessions.remove(&self.session);
-            if sessions.is_empty() {
-                shared.users.remove(self.user_id());
-            }
-        }
-        shared.blocked.remove(&self.session);
         if self.wait.take() == Some(StreamWait::Room) {
             shared.room.leave_line(self.session);
         }

@@ -79,7 +79,7 @@ impl StreamConnection {
             publisher.has_gap |= run.code.is_some() && publisher.sequence.is_some();
         }
         if run.code.is_some() {
-            self.finish_later(scope);
+            self.has_work = true;
         }
         self.unconfirmed.runs.push_back(run);
     }
@@ -111,7 +111,7 @@ impl StreamConnection {
         {
             publisher.has_gap = publisher.sequence.is_some();
         }
-        self.finish_later(scope);
+        self.has_work = true;
     }
 
     /// Answers the runs that have no open one before them: one frame for each publisher, unless some are refused.

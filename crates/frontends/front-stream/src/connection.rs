@@ -6,17 +6,19 @@ use std::sync::Arc;
 use broker::command_batch::Command;
 use broker::counters::ClientCounters;
 use broker::event::{CommandAnswer, Event};
-use broker::id::{ConsumerId, Millis, NamespaceId, SessionId};
+use broker::id::{ConsumerId, NamespaceId, SessionId};
 use broker::refusal::Refusal;
 use broker::topology::Queue;
 use declarations::rabbitmq::super_stream::find_stream;
+use gateway::clock::SteadyTime;
 use gateway::frontend::Peer;
 use gateway::guard::{Rights, StreamUse};
+use gateway::shell::{InputGate, coarse};
 use stream::{StreamCode, StreamFrame, StreamKey, StreamResponse};
 
 use crate::confirms::UnconfirmedRuns;
 use crate::handshake::StreamTerms;
-use crate::input::{StreamInput, StreamWait};
+use crate::input::StreamWait;
 use crate::limits::PROBE_MS;
 use crate::publishers::DeclaredPublisher;
 use crate::publishing::UnfinishedFrame;
@@ -32,7 +34,9 @@ pub(crate) struct StreamConnection {
     pub rights: Rights,
     /// The default one before Open.
     pub namespace: NamespaceId,
-    pub input: StreamInput,
+    pub input: InputGate,
+    /// Whether the last read has left bytes over.
+    pub has_unread: bool,
     /// Why the input is held back.
     pub wait: Option<StreamWait>,
     /// The request that waits for the broker. It holds back the input, too.
@@ -50,16 +54,15 @@ pub(crate) struct StreamConnection {
     /// That of the server's next request.
     pub next_correlation: u32,
     pub counters: ClientCounters,
-    pub is_socket_closed: bool,
-    /// Whether the connection is in the list of those that are unfinished.
-    pub is_listed: bool,
+    /// Whether there is something to do when the batch ends.
+    pub has_work: bool,
     /// Before Open, the start of the time limit.
-    pub last_input: Millis,
+    pub last_input: SteadyTime,
     /// Whether something was sent since the last heartbeat was due.
     pub has_sent: bool,
-    pub heartbeat_due: Option<Millis>,
-    pub probe_due: Option<Millis>,
-    timer: Option<Millis>,
+    pub heartbeat_due: Option<SteadyTime>,
+    pub probe_due: Option<SteadyTime>,
+    pub timer: Option<SteadyTime>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -107,7 +110,8 @@ impl StreamConnection {
             terms: StreamTerms::new(&scope.shared.settings),
             rights: Rights::none(session),
             namespace: NamespaceId::DEFAULT,
-            input: StreamInput::Open,
+            input: InputGate::Open,
+            has_unread: false,
             wait: None,
             pending: None,
             unfinished: None,
@@ -119,9 +123,8 @@ impl StreamConnection {
             consumers: BTreeMap::new(),
             next_correlation: 0,
             counters: ClientCounters::default(),
-            is_socket_closed: false,
-            is_listed: false,
-            last_input: scope.clock(),
+            has_work: false,
+            last_input: scope.cx.steady_now(),
             has_sent: false,
             heartbeat_due: None,
             probe_due: None,
@@ -139,18 +142,9 @@ impl StreamConnection {
         matches!(self.phase, StreamPhase::Ending | StreamPhase::Ended)
     }
 
-    pub fn is_gone(&self) -> bool {
-        self.is_socket_closed && self.phase == StreamPhase::Ended
-    }
-
     /// Empty before the login.
     pub fn user_name(&self) -> &str {
         self.rights.user().map_or("", |user| user.name())
-    }
-
-    /// The key of what the user owns; empty before the login.
-    pub fn user_id(&self) -> &str {
-        self.rights.user().map_or("", |user| user.id())
     }
 
     pub fn send(&mut self, frame: &StreamFrame<'_>, scope: &mut StreamScope<'_, '_>) {
@@ -281,7 +275,7 @@ impl StreamConnection {
     }
 
     /// No limit runs while the client waits for the check of its password.
-    fn handshake_limit(&self, scope: &StreamScope<'_, '_>) -> Option<Millis> {
+    fn handshake_limit(&self, scope: &StreamScope<'_, '_>) -> Option<SteadyTime> {
         let is_running = matches!(self.phase, StreamPhase::Greeting | StreamPhase::Tuning)
             && self.wait.is_none();
         is_running.then(|| {
@@ -302,7 +296,7 @@ impl StreamConnection {
     /// the next heartbeat, which may never come.
     pub fn probe_later(&mut self, scope: &mut StreamScope<'_, '_>) {
         if self.needs_probes() {
-            self.probe_due = Some(scope.clock().plus(PROBE_MS));
+            self.probe_due = Some(scope.cx.steady_now().plus(PROBE_MS));
             self.set_timer(scope);
         }
     }
@@ -315,12 +309,12 @@ impl StreamConnection {
             self.update_limit(),
         ];
         let at = limits.into_iter().flatten().min();
-        scope.shared.timers.set(self.session, &mut self.timer, at);
+        self.timer = at.map(coarse);
     }
 
     pub fn on_timer(&mut self, scope: &mut StreamScope<'_, '_>) {
-        let now = scope.clock();
-        let is_due = |at: Option<Millis>| at.is_some_and(|at| at <= now);
+        let now = scope.cx.steady_now();
+        let is_due = |at: Option<SteadyTime>| at.is_some_and(|at| at <= now);
         if is_due(self.handshake_limit(scope)) {
             return self.close("the handshake has not ended in time", scope);
         }
@@ -336,7 +330,7 @@ impl StreamConnection {
         }
         if is_due(self.heartbeat_due) {
             let period_ms = u64::from(self.terms.heartbeat_s) * 1000;
-            if self.input != StreamInput::Open {
+            if self.input != InputGate::Open {
                 self.last_input = now;
             }
             if now.since(self.last_input) > 2 * period_ms {

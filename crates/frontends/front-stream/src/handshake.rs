@@ -1,7 +1,5 @@
 //! Peer properties, SASL, Tune and Open, and the renewal of a secret. Logins and virtual hosts are those of AMQP 0-9-1.
 
-use std::sync::Arc;
-
 use amqp::SaslMechanism;
 use declarations::rabbitmq::parameter::cluster_name;
 use formats::language::StoredLanguage;
@@ -219,7 +217,7 @@ impl StreamConnection {
         scope: &mut StreamScope<'_, '_>,
     ) {
         if let Some(StreamWait::Login(correlation)) = self.wait {
-            (self.wait, self.last_input) = (None, scope.clock());
+            (self.wait, self.last_input) = (None, scope.cx.steady_now());
             self.answer_login(correlation, result, scope);
             self.set_timer(scope);
         }
@@ -256,11 +254,6 @@ impl StreamConnection {
             &user,
             &std::mem::take(&mut self.terms.client_name),
         );
-        shared
-            .users
-            .entry(Arc::clone(user.id()))
-            .or_default()
-            .insert(self.session);
         let tune = StreamFrame::Tune {
             frame_bytes_max: shared.settings.frame_bytes_max,
             heartbeat_seconds: shared.settings.heartbeat_s.into(),
@@ -316,7 +309,7 @@ impl StreamConnection {
         );
 
         (self.phase, self.terms.address, self.last_input) =
-            (StreamPhase::Open, Some(address), scope.clock());
+            (StreamPhase::Open, Some(address), scope.cx.steady_now());
         let half_ms = u64::from(self.terms.heartbeat_s) * 500;
         self.heartbeat_due = (half_ms > 0).then(|| self.last_input.plus(half_ms));
         self.set_timer(scope);

@@ -1,22 +1,12 @@
 //! Reads the frames of a connection, holds them back, and knows which module takes each.
 
 use gateway::frontend::{UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX};
+use gateway::shell::InputGate;
 use stream::{StreamCode, StreamFrame, StreamKey, StreamRequest, StreamResponse};
 
 use crate::connection::{StreamConnection, StreamPhase};
 use crate::shared::StreamScope;
 use crate::tracking::CollectedOffsets;
-
-/// While frames wait, the socket is not read. Otherwise its end could overtake them.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StreamInput {
-    Open,
-    Paused {
-        has_unread: bool,
-    },
-    /// The frames that have waited are offered again.
-    Resumed,
-}
 
 /// What a connection's input waits for.
 #[derive(PartialEq, Eq, Debug)]
@@ -41,7 +31,7 @@ impl StreamConnection {
     /// Returns the number of consumed bytes.
     pub fn read(&mut self, bytes: &[u8], scope: &mut StreamScope<'_, '_>) -> usize {
         if self.is_open() {
-            self.last_input = scope.clock();
+            self.last_input = scope.cx.steady_now();
         }
         let (mut rest, mut offsets) = (bytes, CollectedOffsets::default());
         while !rest.is_empty()
@@ -77,12 +67,11 @@ impl StreamConnection {
             self.discard(rest, scope);
             return bytes.len();
         }
-        let has_unread = !rest.is_empty();
-        if self.is_held() && (has_unread || self.unfinished.is_some()) {
-            self.input = StreamInput::Paused { has_unread };
-            scope.cx.connections.pause_reading(self.session);
+        self.has_unread = !rest.is_empty();
+        if self.is_held() && (self.has_unread || self.unfinished.is_some()) {
+            self.input.pause(self.session, scope.cx);
         } else {
-            self.open_input(scope);
+            self.input.open(self.session, scope.cx);
         }
         bytes.len() - rest.len()
     }
@@ -94,37 +83,21 @@ impl StreamConnection {
     /// Continues with what has waited, once nothing holds it back.
     pub fn proceed(&mut self, scope: &mut StreamScope<'_, '_>) {
         if self.wait.is_none() && self.unfinished.is_some() {
-            self.finish_later(scope);
+            self.has_work = true;
         }
         match self.input {
             _ if self.is_held() => {}
-            StreamInput::Paused { has_unread: true } => {
-                self.input = StreamInput::Resumed;
-                scope.cx.connections.resume(self.session);
-            }
-            StreamInput::Paused { has_unread: false } => self.open_input(scope),
-            StreamInput::Open | StreamInput::Resumed => {}
-        }
-    }
-
-    /// [`StreamConnection::finish`] is called when the batch ends.
-    pub fn finish_later(&mut self, scope: &mut StreamScope<'_, '_>) {
-        if !std::mem::replace(&mut self.is_listed, true) {
-            scope.shared.unfinished.push_back(self.session);
+            InputGate::Paused if self.has_unread => self.input.drain(self.session, scope.cx),
+            InputGate::Paused => self.input.open(self.session, scope.cx),
+            InputGate::Open | InputGate::Draining => {}
         }
     }
 
     pub fn finish(&mut self, scope: &mut StreamScope<'_, '_>) {
-        self.is_listed = false;
+        self.has_work = false;
         if self.is_open() {
             self.send_confirms(scope);
             self.continue_frame(scope);
-        }
-    }
-
-    pub fn open_input(&mut self, scope: &mut StreamScope<'_, '_>) {
-        if std::mem::replace(&mut self.input, StreamInput::Open) != StreamInput::Open {
-            scope.cx.connections.resume_reading(self.session);
         }
     }
 

@@ -43,22 +43,21 @@ mod publishing;
 mod rehearsal;
 mod settings;
 mod shared;
+mod signals;
 mod subscriptions;
 mod token;
 mod tracking;
 
 use broker::event::Event;
-use broker::id::{Millis, QueueId, SessionId};
-use broker::map::IdMap;
+use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
-use gateway::access::{Denied, User, locked_out};
 use gateway::clock::Clocks;
-use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, ProcessMemory};
-use gateway::report::ConsumerReport;
+use gateway::frontend::{Context, FrontendHooks, Peer, ProcessMemory};
+use gateway::operated::FrontendTable;
+use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
 
 use connection::StreamConnection;
 use input::StreamWait;
-use limits::STEPS_PER_TICK_MAX;
 use shared::{StreamScope, StreamShared};
 
 pub use settings::StreamSettings;
@@ -66,88 +65,30 @@ pub use settings::StreamSettings;
 /// The state of all connections of the stream protocol.
 pub struct StreamFrontend {
     shared: StreamShared,
-    /// A connection stays until its socket is closed and its messages are stored.
-    connections: IdMap<SessionId, Box<StreamConnection>>,
+    shell: Shell<StreamConnection>,
 }
 
 impl StreamFrontend {
     pub fn new(settings: StreamSettings) -> StreamFrontend {
         StreamFrontend {
             shared: StreamShared::new(settings),
-            connections: IdMap::default(),
+            shell: Shell::default(),
         }
     }
 
-    /// Runs `work` on one connection, and then what that has caused for others.
-    fn with(
+    fn with<T>(
         &mut self,
         session: SessionId,
         cx: &mut Context<'_>,
-        work: impl FnOnce(&mut StreamConnection, &mut StreamScope<'_, '_>),
-    ) {
-        self.with_one(session, cx, work);
-        loop {
-            if let Some(((session, id), step)) = self.shared.group_steps.pop_front() {
-                self.with_one(session, cx, |it, scope| it.take_step(id, step, scope));
-            } else if let Some((session, bytes)) = self.shared.room.admit_next() {
-                self.with_one(session, cx, |it, _| it.admitted(bytes));
-            } else {
-                return;
-            }
-        }
-    }
-
-    fn with_one(
-        &mut self,
-        session: SessionId,
-        cx: &mut Context<'_>,
-        work: impl FnOnce(&mut StreamConnection, &mut StreamScope<'_, '_>),
-    ) {
-        let Some(connection) = self.connections.get_mut(&session) else {
-            return;
-        };
-        cx.names = cx.topology.scope(connection.namespace);
+        work: impl FnOnce(&mut StreamConnection, &mut StreamScope<'_, '_>) -> T,
+    ) -> Option<T> {
         let shared = &mut self.shared;
-        let scope = &mut StreamScope { cx, shared };
-        work(connection, scope);
-        connection.proceed(scope);
-        if connection.is_gone() {
-            self.connections.remove(&session);
-        }
-    }
-
-    fn close_all(&mut self, mut sessions: Vec<SessionId>, reason: &str, cx: &mut Context<'_>) {
-        sessions.sort_unstable();
-        // No member becomes active only to be closed.
-        for session in &sessions {
-            self.with_one(*session, cx, |it, scope| it.close(reason, scope));
-        }
-        if let Some(last) = sessions.last() {
-            self.with(*last, cx, |_, _| ());
-        }
-    }
-
-    fn stream_removed(&mut self, stream: QueueId, cx: &mut Context<'_>) {
-        if let Some(clients) = self.shared.streams.remove(&stream) {
-            for session in clients.uses.into_keys() {
-                self.with(session, cx, |it, scope| it.leave_stream(stream, scope));
-            }
-        }
-    }
-
-    fn access_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
-        if let Some((user, state)) = locked_out(fact) {
-            let reason = format!("user \"{user}\" is {state}");
-            return self.close_all(self.shared.sessions_of(user), &reason, cx);
-        }
-        let user = match fact {
-            TopologyFact::UserSet(spec) => &spec.name,
-            TopologyFact::PermissionSet(spec) => &spec.user,
-            TopologyFact::PermissionRemoved { user, .. } => user,
-            _ => return,
-        };
-        let sessions = self.shared.sessions_of(user);
-        self.shared.unreviewed.extend(sessions);
+        self.shell.with(session, cx, |connection, shell, cx| {
+            let scope = &mut StreamScope { cx, shared, shell };
+            let done = work(connection, scope);
+            connection.proceed(scope);
+            done
+        })
     }
 }
 
@@ -157,71 +98,65 @@ impl FrontendHooks for StreamFrontend {
     }
 }
 
-impl Frontend for StreamFrontend {
-    fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
-        let shared = &mut self.shared;
-        let connection = StreamConnection::new(session, peer, &mut StreamScope { cx, shared });
-        self.connections.insert(session, Box::new(connection));
+impl Service for StreamFrontend {
+    const REVOCATION: Revocation = Revocation::EndsConsumers;
+    const TABLES: &'static [FrontendTable<Self>] = &[];
+
+    fn shell(&self) -> &Shell<impl Connection> {
+        &self.shell
     }
 
-    fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
-        let mut consumed = bytes.len();
-        self.with(session, cx, |it, scope| consumed = it.read(bytes, scope));
-        consumed
+    fn shell_mut(&mut self) -> &mut Shell<impl Connection> {
+        &mut self.shell
     }
 
-    fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.with(session, cx, |it, _| it.end_wait(&input::StreamWait::Rights));
+    fn accept(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
+        let (shared, shell) = (&mut self.shared, &mut self.shell.state);
+        let scope = &mut StreamScope { cx, shared, shell };
+        let connection = StreamConnection::new(session, peer, scope);
+        self.shell.insert(session, connection);
     }
 
-    fn login_finished(
-        &mut self,
-        session: SessionId,
-        result: Result<User, Denied>,
-        cx: &mut Context<'_>,
-    ) {
-        self.with(session, cx, |it, scope| it.login_finished(result, scope));
+    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
+        self.with(session, cx, |it, scope| it.read(bytes, scope))
     }
 
-    fn event(&mut self, event: Event, cx: &mut Context<'_>) {
-        if let Some(session) = event.session() {
-            self.with(session, cx, |it, scope| it.event(event, scope));
-        }
+    fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>) {
+        self.with(session, cx, |it, scope| it.event(event, scope));
     }
 
-    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
-        match fact {
-            TopologyFact::QueueRemoved { id } => self.stream_removed(*id, cx),
-            TopologyFact::NamespaceClosed { id } => {
-                let inside = self
-                    .connections
-                    .values()
-                    .filter(|it| it.is_open() && it.namespace == *id);
-                self.close_all(
-                    inside.map(|it| it.session).collect(),
-                    "the vhost is deleted",
-                    cx,
-                );
-            }
-            _ if fact.changes_access() => self.access_changed(fact, cx),
-            _ => {}
-        }
+    fn on_signal(&mut self, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>) {
+        self.with(session, cx, |it, scope| it.signal(signal, scope));
     }
 
-    fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.with(session, cx, StreamConnection::socket_closed);
-    }
-
-    fn tick(&mut self, cx: &mut Context<'_>) {
-        for _ in 0..STEPS_PER_TICK_MAX {
-            if let Some(session) = self.shared.timers.take_due(cx.now) {
-                self.with(session, cx, StreamConnection::on_timer);
-            } else if let Some(session) = self.shared.unreviewed.pop_first() {
-                self.with(session, cx, StreamConnection::review_rights);
+    fn follow_up(&mut self, cx: &mut Context<'_>) {
+        loop {
+            if let Some(((session, id), step)) = self.shared.group_steps.pop_front() {
+                self.with(session, cx, |it, scope| it.take_step(id, step, scope));
+            } else if let Some((session, bytes)) = self.shared.room.admit_next() {
+                self.with(session, cx, |it, _| it.admitted(bytes));
             } else {
-                break;
+                return;
             }
         }
+    }
+
+    fn on_topology(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        if let TopologyFact::QueueRemoved { id } = fact
+            && let Some(clients) = self.shared.streams.remove(id)
+        {
+            for session in clients.uses.into_keys() {
+                self.with(session, cx, |it, scope| it.leave_stream(*id, scope));
+            }
+        }
+    }
+
+    fn next_tick(&self, _: Clocks) -> Option<Millis> {
+        let shared = &self.shared;
+        (shared.unpacking.is_used_up() || shared.lookups.is_used_up()).then_some(Millis(0))
+    }
+
+    fn on_tick(&mut self, cx: &mut Context<'_>) {
         self.shared.lookups.refill();
         for session in self.shared.lookups.take_line() {
             self.with(session, cx, |it, _| it.end_wait(&StreamWait::Lookups));
@@ -229,60 +164,13 @@ impl Frontend for StreamFrontend {
         self.shared.unpacking.refill();
         while let Some(session) = self.shared.unpacking.take_next() {
             self.with(session, cx, StreamConnection::called_to_unpack);
+            self.follow_up(cx);
         }
     }
 
-    fn deadline(&self, _: Clocks) -> Option<Millis> {
-        let shared = &self.shared;
-        match shared.unpacking.is_used_up()
-            || shared.lookups.is_used_up()
-            || !shared.unreviewed.is_empty()
-        {
-            true => Some(Millis(0)),
-            false => shared.timers.deadline(None),
-        }
-    }
-
-    fn time_skipped(&mut self, ms: u64, _cx: &mut Context<'_>) {
-        self.shared.timers.time_skipped(ms);
-    }
-
-    fn finish(&mut self, cx: &mut Context<'_>) {
-        while let Some(session) = self.shared.unfinished.pop_front() {
-            self.with(session, cx, StreamConnection::finish);
-        }
+    fn after_batch_end(&mut self, cx: &mut Context<'_>) {
+        // Confirms make room for frames that have waited.
+        while self.finish_connections(cx) {}
         self.shared.last_chunk.trim();
-    }
-
-    fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {
-        self.shared.alarms = alarms;
-        if !alarms.any() {
-            for session in std::mem::take(&mut self.shared.blocked) {
-                self.with(session, cx, |it, _| it.end_wait(&StreamWait::Alarm));
-            }
-        }
-    }
-
-    fn stopping(&mut self, cx: &mut Context<'_>) {
-        let sessions = self.connections.keys().copied().collect();
-        self.close_all(sessions, "the broker is stopping", cx);
-    }
-
-    fn take_log_lines(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.shared.log_lines)
-    }
-
-    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
-        self.with(session, cx, |it, scope| it.close(reason, scope));
-    }
-
-    fn consumer_reports(
-        &self,
-        session: SessionId,
-        skipped: usize,
-        count_max: usize,
-    ) -> Vec<ConsumerReport> {
-        let reports = self.subscription_reports(session, skipped).take(count_max);
-        reports.map(|it| it.as_consumer()).collect()
     }
 }

@@ -21,8 +21,6 @@ pub(crate) const UNPACKED_BYTES_PER_TURN: usize = 1 << 20;
 pub(crate) const UNPACKER_START_BYTES: usize = 2 << 10;
 /// The streams and bindings that requests look at in one turn.
 pub(crate) const LOOKUPS_PER_TURN: usize = 16_384;
-/// Timers and reviews of rights in one turn.
-pub(crate) const STEPS_PER_TICK_MAX: usize = 1024;
 
 /// The time for the answer to a ConsumerUpdate.
 pub(crate) const UPDATE_ANSWER_MS: u64 = 60_000;

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use broker::command_batch::Credit;
-use broker::id::{Millis, QueueId};
+use broker::id::QueueId;
 use broker::topology::Queue;
 use declarations::rabbitmq::super_stream::partition_index;
+use gateway::clock::SteadyTime;
 use gateway::guard::SessionCommand;
 use stream::{OffsetSpec, StreamCode, StreamFrame, StreamRequest};
 
@@ -24,7 +25,7 @@ pub(crate) struct ActiveMembership {
     /// As in its last update.
     pub is_active: bool,
     /// The correlation id of the update that it has not answered, and the end of its time.
-    update: Option<(u32, Millis)>,
+    update: Option<(u32, SteadyTime)>,
     /// Where it wants to read, from its last answer.
     start: Option<OffsetSpec>,
 }
@@ -105,7 +106,7 @@ impl StreamConnection {
         self.next_correlation = correlation.wrapping_add(1);
         if let Some(membership) = &mut subscription.membership {
             membership.is_active = is_active;
-            membership.update = Some((correlation, scope.clock().plus(UPDATE_ANSWER_MS)));
+            membership.update = Some((correlation, scope.cx.steady_now().plus(UPDATE_ANSWER_MS)));
         }
         let update = StreamRequest::ConsumerUpdate {
             subscription: id,
@@ -139,7 +140,7 @@ impl StreamConnection {
     }
 
     /// When the oldest open update must be answered.
-    pub fn update_limit(&self) -> Option<Millis> {
+    pub fn update_limit(&self) -> Option<SteadyTime> {
         let updates = self
             .subscriptions
             .values()

@@ -56,7 +56,7 @@ impl StreamConnection {
             headers(common, format!("{remote} -> {local}")),
             scope.cx.now,
         ) {
-            let (alarms, (cache, chooser)) = (scope.shared.alarms, &mut scope.shared.routing);
+            let (alarms, (cache, chooser)) = (scope.shell.alarms, &mut scope.shared.routing);
             scope
                 .cx
                 .publish_observed(self.session, &message, (cache, chooser), alarms);

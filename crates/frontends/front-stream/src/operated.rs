@@ -12,21 +12,12 @@ use gateway::stream_report::{
 };
 
 use crate::StreamFrontend;
-use crate::connection::StreamPhase;
+use crate::connection::{StreamConnection, StreamPhase};
 use crate::input::StreamWait;
 
-impl StreamFrontend {
-    pub(crate) fn subscription_reports(
-        &self,
-        session: SessionId,
-        skipped: usize,
-    ) -> impl Iterator<Item = StreamConsumerReport> {
-        let subscriptions = self
-            .connections
-            .get(&session)
-            .into_iter()
-            .flat_map(|it| &it.subscriptions);
-        subscriptions.skip(skipped).map(|(id, subscription)| {
+impl StreamConnection {
+    pub fn subscription_reports(&self) -> impl Iterator<Item = StreamConsumerReport> {
+        self.subscriptions.iter().map(|(id, subscription)| {
             let membership = subscription.membership.as_ref();
             StreamConsumerReport {
                 id: *id,
@@ -63,7 +54,7 @@ impl OperatedFrontend for StreamFrontend {
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
-        let connection = self.connections.get(&session)?;
+        let connection = self.shell.get(session)?;
         let terms = &connection.terms;
         Some(ConnectionReport {
             state: match connection.phase {
@@ -92,8 +83,8 @@ impl OperatedFrontend for StreamFrontend {
 impl OperatedStreams for StreamFrontend {
     fn stream_publishers(&self, session: SessionId) -> Vec<StreamPublisherReport> {
         let publishers = self
-            .connections
-            .get(&session)
+            .shell
+            .get(session)
             .into_iter()
             .flat_map(|it| &it.publishers);
         let reports = publishers.map(|(id, publisher)| StreamPublisherReport {
@@ -112,7 +103,8 @@ impl OperatedStreams for StreamFrontend {
     }
 
     fn stream_consumers(&self, session: SessionId) -> Vec<StreamConsumerReport> {
-        self.subscription_reports(session, 0).collect()
+        let connection = self.shell.get(session);
+        connection.map_or_else(Vec::new, |it| it.subscription_reports().collect())
     }
 
     fn stream_counters(&self) -> StreamCounters {

@@ -170,8 +170,7 @@ impl StreamConnection {
         let shared = &mut *scope.shared;
         if self.reserved_bytes > 0 {
             None
-        } else if shared.alarms.any() {
-            shared.blocked.insert(self.session);
+        } else if scope.shell.alarms.any() {
             Some(StreamWait::Alarm)
         } else if self.unconfirmed.is_full(&shared.settings) {
             Some(StreamWait::FewerConfirms)

@@ -275,7 +275,6 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub fn time_skipped(&mut self, ms: u64) {
         self.engine.time_skipped(ms);
         self.clocks.skip(ms);
-        self.for_each_frontend(|frontend, cx| frontend.time_skipped(ms, cx));
     }
 
     /// A turn without new connections and bytes. `false`: there was nothing to do. Connections

@@ -184,9 +184,6 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// When the next [`Frontend::tick`] is due. `clocks` converts a time-out to the broker's time.
     fn deadline(&self, clocks: Clocks) -> Option<Millis>;
 
-    /// The time has skipped ahead by `ms`. That must not close a connection or end what a client holds.
-    fn time_skipped(&mut self, _ms: u64, _cx: &mut Context<'_>) {}
-
     /// Ends a batch: writes what was collected during it (confirms, credit).
     fn finish(&mut self, cx: &mut Context<'_>);
 

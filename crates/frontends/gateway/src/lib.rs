@@ -46,4 +46,3 @@ pub mod sender;
 pub mod serving;
 pub mod shell;
 pub mod stream_report;
-pub mod timers;

@@ -184,7 +184,7 @@ impl StompAdapter {
         self.decoder
             .limits
             .log_in(scope.shared.stomp.frame_bytes_max);
-        let beats = self.liveness.start(login.beats, scope.cx.now);
+        let beats = self.start_beats(login.beats, scope.cx.steady_now());
         if login.is_implicit {
             return;
         }

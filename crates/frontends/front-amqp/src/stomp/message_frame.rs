@@ -95,7 +95,7 @@ impl StompAdapter {
         conn: &mut AmqpConnection,
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        self.liveness.count_output(scope.cx.now);
+        self.liveness.count_output(scope.cx);
         conn.deliver_as(delivery, scope, |consumer, delivery_tag, record, out| {
             let Some((_, subscription)) = self.subscriptions.tagged(&consumer.tag) else {
                 return;

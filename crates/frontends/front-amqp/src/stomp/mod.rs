@@ -50,15 +50,14 @@ mod transactions;
 use std::collections::VecDeque;
 
 use amqp::{AmqpEvent, ChannelNumber, Method};
-use broker::id::Millis;
-use gateway::frontend::CloseMode;
+use gateway::frontend::{CloseMode, Context};
+use gateway::shell::Liveness;
 use stomp::{StompCommand, StompDecoder, StompFrame, StompLimits, StompWriter};
 
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, MethodRef};
 use declaration::{AbandonedQueue, RecentDeclarations};
 use error::{AdapterError, AdapterResult};
 use jms_client::JmsIdentity;
-use liveness::StompLiveness;
 use login::StompLogin;
 use receipts::AwaitedReceipts;
 use steps::AdapterStep;
@@ -83,7 +82,9 @@ pub(crate) struct StompAdapter {
     /// A part of each `message-id`; empty before the login.
     session_name: String,
     jms: JmsIdentity,
-    liveness: StompLiveness,
+    pub liveness: Liveness,
+    /// How long the client may be silent; 0 for no limit.
+    silence_ms_max: u64,
     /// Set while the password is checked.
     login: Option<Box<StompLogin>>,
     /// What is left to do for the current frame.
@@ -117,7 +118,7 @@ impl StompAdapter {
     pub fn new(
         settings: &RabbitmqStompSettings,
         token_bytes_max: usize,
-        now: Millis,
+        cx: &Context<'_>,
     ) -> StompAdapter {
         StompAdapter {
             decoder: StompDecoder::new(StompLimits::before_login(
@@ -125,7 +126,8 @@ impl StompAdapter {
             )),
             session_name: String::new(),
             jms: JmsIdentity::default(),
-            liveness: StompLiveness::new(now, settings.login_limit_ms),
+            liveness: Liveness::new(settings.login_limit_ms, cx),
+            silence_ms_max: 0,
             login: None,
             steps: VecDeque::new(),
             receipt: None,
@@ -148,7 +150,7 @@ impl StompAdapter {
         conn: &mut AmqpConnection,
         scope: &mut AmqpScope<'_, '_>,
     ) -> usize {
-        self.count_input(scope.cx.now);
+        self.liveness.count_input(scope.cx);
         let mut at = 0;
         loop {
             self.advance(conn, scope);
@@ -283,7 +285,7 @@ impl StompAdapter {
         conn: &AmqpConnection,
         scope: &'s mut AmqpScope<'_, '_>,
     ) -> StompWriter<'s> {
-        self.liveness.count_output(scope.cx.now);
+        self.liveness.count_output(scope.cx);
         let out = scope.cx.connections.out(conn.session);
         StompWriter::new(command, self.decoder.version, out)
     }

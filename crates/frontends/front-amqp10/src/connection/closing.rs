@@ -4,8 +4,8 @@ use amqp10::{Close, HEARTBEAT, Performative};
 use broker::id::Token;
 use gateway::frontend::{CLOSED_BY_CLIENT, CloseMode};
 use gateway::guard::SessionCommand;
+use gateway::shell::LivenessCheck;
 
-use super::idle::IdleVerdict;
 use super::{Amqp10Connection, Amqp10Phase, open};
 use crate::activemq;
 use crate::error::Amqp10Error;
@@ -106,38 +106,38 @@ impl Amqp10Connection {
 
     fn close_socket(&mut self, mode: CloseMode, scope: &mut Amqp10Scope<'_, '_>) {
         self.phase = Amqp10Phase::Closed;
-        scope.client.idle.stop();
+        scope.client.liveness.stop();
         scope.cx.connections.close(scope.client.session, mode);
     }
 
     /// The socket is closed.
     pub fn closed(&mut self, scope: &mut Amqp10Scope<'_, '_>) {
         self.phase = Amqp10Phase::Closed;
-        scope.client.idle.stop();
+        scope.client.liveness.stop();
         self.end(None, scope);
     }
 
     pub fn on_timer(&mut self, scope: &mut Amqp10Scope<'_, '_>) {
+        use Amqp10Phase::{Ending, Flushing, Running};
+        if !matches!(self.phase, Running | Flushing(_) | Ending(_)) {
+            let connections = &mut scope.cx.connections;
+            connections.set_end_reason(scope.client.session, "the handshake took too long");
+            return self.close_socket(CloseMode::Now, scope);
+        }
         // While the server does not read the socket, heartbeats are missing.
         if self.is_read_paused {
-            scope.client.idle.count_input(scope.cx.now);
+            scope.client.liveness.count_input(scope.cx);
         }
-        match scope.client.idle.check(scope.cx.now) {
-            IdleVerdict::Alive => {}
-            IdleVerdict::SendHeartbeat => scope.out().extend_from_slice(&HEARTBEAT),
-            IdleVerdict::Silent { ms } => self.close(
+        let ms = u64::from(scope.shared.settings.idle_timeout_ms);
+        match scope.client.liveness.check(scope.cx.steady_now(), ms) {
+            LivenessCheck::Alive => {}
+            LivenessCheck::SendHeartbeat => scope.out().extend_from_slice(&HEARTBEAT),
+            LivenessCheck::Silent => self.close(
                 &Amqp10Error::limit(format!(
                     "no frame received from client within idle timeout threshold of {ms} ms"
                 )),
                 scope,
             ),
-            IdleVerdict::NotOpened => {
-                scope
-                    .cx
-                    .connections
-                    .set_end_reason(scope.client.session, "the handshake took too long");
-                self.close_socket(CloseMode::Now, scope);
-            }
         }
     }
 

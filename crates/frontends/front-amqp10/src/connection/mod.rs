@@ -2,7 +2,6 @@
 
 mod closing;
 mod events;
-pub(crate) mod idle;
 mod open;
 mod rehearsal;
 mod report;
@@ -73,7 +72,7 @@ impl Amqp10Connection {
 
     /// Handles input until it must wait. Returns the number of bytes handled.
     pub fn read(&mut self, bytes: &[u8], scope: &mut Amqp10Scope<'_, '_>) -> usize {
-        scope.client.idle.count_input(scope.cx.now);
+        scope.client.liveness.count_input(scope.cx);
         let mut rest = bytes;
         while !rest.is_empty() && self.phase != Amqp10Phase::Closed && !scope.cx.is_turn_over() {
             if self.waits(scope.client) {

@@ -42,10 +42,10 @@ impl Amqp10Connection {
 
         self.phase = Amqp10Phase::Running;
         let own_ms = scope.shared.settings.idle_timeout_ms;
-        scope
-            .client
-            .idle
-            .start(scope.cx.now, own_ms, open.idle_time_out);
+        // Section 2.4.5 advises heartbeats at half of the peer's limit.
+        let heartbeat_ms = u64::from(open.idle_time_out).div_ceil(2);
+        let liveness = &mut scope.client.liveness;
+        liveness.start(scope.cx.steady_now(), heartbeat_ms, own_ms.into());
         send_open(scope);
         Ok(())
     }

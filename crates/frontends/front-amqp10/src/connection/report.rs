@@ -2,6 +2,7 @@
 
 use amqp::{AmqpValue, ShortString, Table};
 use amqp10::Map;
+use gateway::frontend::Alarms;
 use gateway::report::{AmqpConnectionReport, ConnectionReport, ConnectionState, ContainerReport};
 
 use super::{Amqp10Connection, Amqp10Phase};
@@ -12,7 +13,12 @@ use crate::shared::Amqp10Shared;
 const PROPERTIES_MAX: usize = 64;
 
 impl Amqp10Connection {
-    pub fn report(&self, client: &Amqp10ClientState, shared: &Amqp10Shared) -> ConnectionReport {
+    pub fn report(
+        &self,
+        client: &Amqp10ClientState,
+        shared: &Amqp10Shared,
+        alarms: Alarms,
+    ) -> ConnectionReport {
         let container = ContainerReport {
             id: client.container_id.clone(),
             sessions: self.sessions.len(),
@@ -28,7 +34,7 @@ impl Amqp10Connection {
             | Amqp10Phase::Opening => ConnectionState::Opening,
             Amqp10Phase::Running
                 if self.is_blocked(client)
-                    || (shared.alarms.any() && self.sessions().any(|it| it.withholds_credit)) =>
+                    || (alarms.any() && self.sessions().any(|it| it.withholds_credit)) =>
             {
                 ConnectionState::Blocked
             }

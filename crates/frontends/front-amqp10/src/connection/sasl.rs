@@ -101,7 +101,7 @@ impl Amqp10Connection {
         match login {
             Login::Finished(result) => self.login_finished(result, scope),
             // The client waits for the server.
-            Login::Pending => scope.client.idle.stop(),
+            Login::Pending => scope.client.liveness.stop(),
         }
     }
 
@@ -119,7 +119,7 @@ impl Amqp10Connection {
             return;
         }
         let limit_ms = scope.shared.settings.handshake_limit_ms;
-        scope.client.idle.limit_again(scope.cx.now.plus(limit_ms));
+        scope.client.liveness.check_in(limit_ms, scope.cx);
         let code = if result.is_ok() {
             SaslCode::Ok
         } else {

@@ -14,7 +14,7 @@ use crate::scope::Amqp10Scope;
 impl Amqp10Scope<'_, '_> {
     #[inline]
     pub fn is_traced(&self) -> bool {
-        self.shared.traced.contains(&self.client.namespace)
+        self.shell.traced.contains(&self.client.namespace)
     }
 
     #[cold]

@@ -10,7 +10,7 @@ use crate::scope::Amqp10Scope;
 
 impl Amqp10Scope<'_, '_> {
     fn publish_observed(&mut self, message: Option<ObservedMessage<'_>>) {
-        let (alarms, routing) = (self.shared.alarms, &mut self.shared.routing);
+        let (alarms, routing) = (self.shell.alarms, &mut self.shared.routing);
         if let Some(message) = message {
             let routing = (&mut routing.cache, &mut routing.chooser);
             self.cx

@@ -202,7 +202,7 @@ impl OpenwireConsumers {
             };
             replay.waiting = listed.into();
         }
-        scope.wire.keep_alive.check_at(scope.cx.now.plus(PAUSE_MS));
+        scope.wire.liveness.check_in(PAUSE_MS, scope.cx);
         if let Some(peer) = &mut scope.wire.network {
             peer.replay = Some(replay);
         }

@@ -44,8 +44,9 @@ impl OpenwireConnection {
                 if matches!(scope.wire.lifecycle.phase(), OpenwirePhase::Connecting) {
                     // The connection is closed after a delay, so that the peer can read the error.
                     scope.wire.lifecycle.enter(OpenwirePhase::Refused);
-                    let at = scope.cx.now.plus(REFUSED_MS);
-                    scope.wire.keep_alive.close_at(at);
+                    let at = scope.cx.steady_now().plus(REFUSED_MS);
+                    scope.wire.keep_alive.close_at = Some(at);
+                    scope.wire.liveness.check_at(at);
                 }
                 CommandProgress::Done
             }

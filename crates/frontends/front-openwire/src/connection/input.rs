@@ -20,7 +20,7 @@ const LIST_BYTES_MAX: usize = 4 << 20;
 impl OpenwireConnection {
     /// Executes commands from the front of `bytes`. Returns how many bytes are completed.
     pub fn read(&mut self, bytes: &[u8], scope: &mut OpenwireScope<'_, '_>) -> usize {
-        scope.wire.keep_alive.count_input(scope.cx.now);
+        scope.wire.liveness.count_input(scope.cx);
         if let Some(consumed) = self.with_stomp(|stomp, conn| stomp.read(bytes, conn, scope)) {
             return consumed;
         }

@@ -12,8 +12,10 @@ pub(crate) mod input;
 mod rehearsal;
 mod removal;
 mod report;
+mod signals;
 
 use gateway::frontend::CloseMode;
+use gateway::shell::LivenessCheck;
 use openwire::{KeepAliveInfo, OpenwireCommand};
 
 use crate::consume::consumers::OpenwireConsumers;
@@ -22,7 +24,6 @@ use crate::produce::blocked_sends::BlockedSends;
 use crate::produce::sessions::OpenwireSessions;
 use crate::stomp::StompConnection;
 use crate::transaction::transactions::OpenwireTransactions;
-use crate::wire::keep_alive::KeepAliveCheck;
 use crate::wire::lifecycle::OpenwirePhase;
 use crate::wire::scope::OpenwireScope;
 
@@ -53,19 +54,19 @@ impl OpenwireConnection {
 
     /// Must be called when the timer has expired.
     pub fn on_timer(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let now = scope.cx.now;
-        let is_over = scope.wire.keep_alive.expire(now);
+        let now = scope.cx.steady_now();
+        scope.wire.liveness.stop();
         if scope.wire.lifecycle.is_closing() {
             return;
         }
         if scope.wire.lifecycle.phase() == OpenwirePhase::Negotiating {
             match scope.client.awaits_login {
-                true => scope.wire.keep_alive.check_at(now.plus(LOGIN_CHECK_MS)),
+                true => scope.wire.liveness.check_at(now.plus(LOGIN_CHECK_MS)),
                 false => scope.close_connection(CloseMode::Now),
             }
             return;
         }
-        if is_over {
+        if scope.wire.keep_alive.close_at.is_some_and(|at| at <= now) {
             scope.close_connection(CloseMode::AfterFlush);
             return;
         }
@@ -74,22 +75,24 @@ impl OpenwireConnection {
             .continue_sliced_replay(self.forwarder.as_deref(), scope);
         self.consumers.expire_pulls(scope);
         if let Some(at) = self.consumers.next_pull_end() {
-            scope.wire.keep_alive.check_at(at);
+            scope.wire.liveness.check_at(at);
         }
         // Silence does not count while reading is paused; an alarm may last long.
         let is_stomp_paused = self.stomp.as_ref().is_some_and(|it| it.is_read_paused());
         if self.blocked_sends.is_read_paused() || is_stomp_paused || scope.client.awaits_login {
-            scope.wire.keep_alive.count_input(now);
+            scope.wire.liveness.count_input(scope.cx);
         }
         let has_unsent = scope.cx.connections.unsent(scope.session) > 0;
         let is_reading = !scope.wire.waiting.is_blocked() && !has_unsent;
-        match scope.wire.keep_alive.check(now, is_reading) {
-            KeepAliveCheck::Idle => {}
-            KeepAliveCheck::Send => {
+        let wire = &mut *scope.wire;
+        match wire.keep_alive.check(&mut wire.liveness, now, is_reading) {
+            LivenessCheck::Alive => {}
+            LivenessCheck::SendHeartbeat => {
                 let info = KeepAliveInfo::default();
                 scope.send(&OpenwireCommand::KeepAliveInfo(info));
             }
-            KeepAliveCheck::Silent { seconds } => {
+            LivenessCheck::Silent => {
+                let seconds = wire.keep_alive.limit_ms(is_reading) / 1000;
                 scope.abort(&format!("nothing received for {seconds} s"));
             }
         }

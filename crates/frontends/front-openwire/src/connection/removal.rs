@@ -105,7 +105,6 @@ impl OpenwireConnection {
             // Also discards what the reactor has queued for this session since.
             scope.push(SessionCommand::End { token: None });
         }
-        scope.wire.keep_alive.stop();
     }
 
     fn leave_network(&mut self, scope: &mut OpenwireScope<'_, '_>) {

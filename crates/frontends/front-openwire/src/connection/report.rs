@@ -21,12 +21,6 @@ impl ServedConnection {
         }
     }
 
-    pub fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport> + '_ {
-        let connection = &self.connection;
-        let demands = (connection.forwarder.iter()).flat_map(|it| it.consumer_reports());
-        connection.consumers.iter().map(consumer).chain(demands)
-    }
-
     fn state(&self) -> ConnectionState {
         match self.wire.lifecycle.phase() {
             _ if self.wire.lifecycle.is_closing() => ConnectionState::Closing,
@@ -40,7 +34,7 @@ impl ServedConnection {
     }
 }
 
-fn consumer(consumer: &OpenwireConsumer) -> ConsumerReport {
+pub(super) fn consumer(consumer: &OpenwireConsumer) -> ConsumerReport {
     let parts = consumer.attachments.iter();
     let selector = consumer.info.selector.as_ref();
     ConsumerReport {

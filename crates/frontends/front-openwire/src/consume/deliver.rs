@@ -112,7 +112,7 @@ impl OpenwireConsumer {
         };
         // Topics have no message groups.
         let is_queue = matches!(part.source, AttachmentSource::Queue(_));
-        scope.wire.keep_alive.count_output(scope.cx.now);
+        scope.wire.liveness.count_output(scope.cx);
         let delayed = delayed_redeliveries(&record.envelope);
         let forwarded = match &self.info.destination {
             Some(subscribed) if !is_queue && (delayed > 0 || scope.cx.topology.has_rules()) => {
@@ -234,13 +234,13 @@ impl OpenwireConsumer {
         );
         if (encoder.encode_record(&self.id, destination, record, &stamp, out)).is_ok() {
             self.add_dispatched(dispatched);
-            scope.wire.keep_alive.count_output(scope.cx.now);
+            scope.wire.liveness.count_output(scope.cx);
         }
     }
 
     /// Writes a message that comes from no queue, and was just added to the dispatched ones.
     pub fn send_to_stomp(&mut self, message: &Message<'_>, scope: &mut OpenwireScope<'_, '_>) {
-        scope.wire.keep_alive.count_output(scope.cx.now);
+        scope.wire.liveness.count_output(scope.cx);
         let (out, stomp) = (scope.cx.connections.out(scope.session), scope.wire.stomp());
         let id = message.message_id.as_ref();
         let sequence = id.map_or(0, |id| id.broker_sequence_id);

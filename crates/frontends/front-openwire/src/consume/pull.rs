@@ -1,7 +1,7 @@
 //! Grants credit according to the windows, and handles consumers that pull each message.
 
 use broker::command_batch::{AckMode, Command as Ask};
-use broker::id::Millis;
+use gateway::clock::SteadyTime;
 use gateway::guard::Exception;
 use jms::ConsumerKey;
 use openwire::MessagePull;
@@ -48,12 +48,12 @@ impl OpenwireConsumers {
                         0 => None,
                         timeout => {
                             let wait = u64::try_from(timeout).unwrap_or(PULL_IMMEDIATE_MS);
-                            Some(scope.cx.now.plus(wait))
+                            Some(scope.cx.steady_now().plus(wait))
                         }
                     };
                     consumer.window.add_pull(until);
                     if let Some(until) = until {
-                        scope.wire.keep_alive.check_at(until);
+                        scope.wire.liveness.check_at(until);
                     }
                     self.touch(key);
                 }
@@ -64,7 +64,7 @@ impl OpenwireConsumers {
 
     /// Answers timed-out pulls without a message.
     pub fn expire_pulls(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let now = scope.cx.now;
+        let now = scope.cx.steady_now();
         let mut over: Vec<ConsumerKey> = Vec::new();
         for (key, consumer) in self.iter_mut() {
             let count = consumer.window.expire_pulls(now);
@@ -77,7 +77,7 @@ impl OpenwireConsumers {
     }
 
     /// The earliest timeout of a pull.
-    pub fn next_pull_end(&self) -> Option<Millis> {
+    pub fn next_pull_end(&self) -> Option<SteadyTime> {
         self.iter()
             .filter_map(|consumer| consumer.window.next_pull_end())
             .min()

@@ -106,7 +106,7 @@ impl SubscriptionRecovery {
         if self.bytes > RECOVERED_BYTES_MAX {
             let what = "openwire-recovered-bytes";
             self.failure = Some(OpenwireError::limit(what, RECOVERED_BYTES_MAX));
-        } else if scope.shared.alarms.any() && missing.clone().next().is_some() {
+        } else if scope.alarms().any() && missing.clone().next().is_some() {
             let text = "A retroactive subscription cannot copy messages during an alarm";
             self.failure = Some(OpenwireError::new(ExceptionClass::ResourceAllocation, text));
         }

@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
-use broker::id::Millis;
 use declarations::activemq::error::OpenwireError;
+use gateway::clock::SteadyTime;
 
 use crate::limits::{PREFETCH_MAX, PULLS_MAX, UNACKNOWLEDGED_MAX};
 
@@ -15,7 +15,7 @@ pub(crate) struct PrefetchWindow {
     /// Messages delivered to the application but not acknowledged extend the window.
     extension: u32,
     /// The time limits of waiting pulls. When one expires, it is answered without a message.
-    pulls: VecDeque<Option<Millis>>,
+    pulls: VecDeque<Option<SteadyTime>>,
 }
 
 impl PrefetchWindow {
@@ -72,26 +72,20 @@ impl PrefetchWindow {
         !self.pulls.is_empty()
     }
 
-    pub fn add_pull(&mut self, until: Option<Millis>) {
+    pub fn add_pull(&mut self, until: Option<SteadyTime>) {
         self.pulls.push_back(until);
     }
 
     /// Removes the expired pulls and returns their number.
-    pub fn expire_pulls(&mut self, now: Millis) -> usize {
+    pub fn expire_pulls(&mut self, now: SteadyTime) -> usize {
         let before = self.pulls.len();
         self.pulls
             .retain(|until| until.is_none_or(|until| until > now));
         before - self.pulls.len()
     }
 
-    pub fn postpone_pulls(&mut self, ms: u64) {
-        for until in self.pulls.iter_mut().flatten() {
-            *until = until.plus(ms);
-        }
-    }
-
     /// When the next pull expires.
-    pub fn next_pull_end(&self) -> Option<Millis> {
+    pub fn next_pull_end(&self) -> Option<SteadyTime> {
         let pulls = self.pulls.iter().filter(|_| self.prefetch == 0);
         pulls.flatten().copied().min()
     }
@@ -125,15 +119,15 @@ mod tests {
         let mut window = PrefetchWindow::new(-1);
         window.extend(5);
         assert_eq!((window.prefetch(), window.room(0)), (0, 0));
-        for until in [None, Some(Millis(20)), Some(Millis(10))] {
+        for until in [None, Some(SteadyTime(20)), Some(SteadyTime(10))] {
             window.add_pull(until);
         }
-        assert_eq!(window.next_pull_end(), Some(Millis(10)));
-        assert_eq!(window.expire_pulls(Millis(10)), 1);
+        assert_eq!(window.next_pull_end(), Some(SteadyTime(10)));
+        assert_eq!(window.expire_pulls(SteadyTime(10)), 1);
         assert_eq!(window.room(7), 2);
         window.dispatched();
         assert_eq!(window.room(8), 1);
-        assert_eq!(window.expire_pulls(Millis(20)), 1);
+        assert_eq!(window.expire_pulls(SteadyTime(20)), 1);
         assert!(!window.has_pulls());
     }
 }

@@ -271,7 +271,7 @@ impl Forwarder {
         }
         let (command, body_bytes) = (self.next_command(), super::body_bytes(&message));
         message.base = BaseCommand::request(command);
-        scope.wire.keep_alive.count_output(scope.cx.now);
+        scope.wire.liveness.count_output(scope.cx);
         let out = scope.cx.connections.out(scope.session);
         if let Err(error) = scope.wire.codec.encoder.encode_message(message, out) {
             note_refused(delivery, scope);

@@ -22,7 +22,7 @@ impl OpenwireFrontend {
         let links = links.range::<LinkId, _>((from, Bound::Unbounded));
         let report = |(_, link): (_, &NetworkLink)| {
             let mut status = link.status.clone();
-            let connection = link.session.and_then(|it| self.connections.get(it));
+            let connection = link.session.and_then(|it| self.shell.get(it));
             if let Some(forwarder) = connection.and_then(|it| it.connection.forwarder.as_ref()) {
                 forwarder.report(&mut status);
             }
@@ -35,7 +35,7 @@ impl OpenwireFrontend {
     pub(crate) fn demand_for(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {
         let sessions = self.shared.networks.bridge_sessions().into_iter();
         let forwarders =
-            sessions.filter_map(|it| self.connections.get(it)?.connection.forwarder.as_ref());
+            sessions.filter_map(|it| self.shell.get(it)?.connection.forwarder.as_ref());
         let mut reports = Vec::new();
         for forwarder in forwarders {
             let mut unreported = queues.clone();

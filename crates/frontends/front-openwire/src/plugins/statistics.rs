@@ -150,7 +150,7 @@ impl OpenwireSessions {
             return Err(OpenwireError::jms(format!("{refused} is not supported")));
         }
         // A request in a transaction has not waited for the end of the alarm.
-        if scope.shared.alarms.any() && request.transaction_id.is_some() {
+        if scope.alarms().any() && request.transaction_id.is_some() {
             let text = "Statistics cannot be sent during an alarm";
             return Err(OpenwireError::new(ExceptionClass::ResourceAllocation, text));
         }

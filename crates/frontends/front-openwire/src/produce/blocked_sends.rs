@@ -104,8 +104,7 @@ impl BlockedSends {
 
     /// Whether commands that add messages may have to wait.
     fn may_block(&self, scope: &OpenwireScope<'_, '_>) -> bool {
-        !self.is_resuming
-            && (scope.shared.alarms.any() || scope.jms.may_be_full() || !self.is_empty())
+        !self.is_resuming && (scope.alarms().any() || scope.jms.may_be_full() || !self.is_empty())
     }
 
     /// Buffers a message or lets it fail. `None`: it may be sent.
@@ -189,7 +188,7 @@ impl BlockedSends {
         consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> SpaceVerdict {
-        if scope.shared.alarms.any() {
+        if scope.alarms().any() {
             space.judge(sessions, consumers, scope)
         } else if self.commands.is_empty() {
             self.judge_next(space, sessions, consumers, scope)
@@ -220,13 +219,13 @@ impl BlockedSends {
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         if let Some(at) = space.request.fails_at {
-            scope.wire.keep_alive.check_at(at);
+            scope.wire.liveness.check_at(scope.cx.clocks.to_steady(at));
         }
 
         if let Some((count, bytes)) = self.bytes_of(&command) {
             *count += bytes;
         }
-        match scope.shared.alarms.any() || !self.commands.is_empty() {
+        match scope.alarms().any() || !self.commands.is_empty() {
             true => self.commands.push_back(BlockedSend { command, space }),
             false => self.hold(BlockedSend { command, space }),
         }
@@ -244,7 +243,12 @@ impl BlockedSends {
             match kept.space.request.fails_at {
                 Some(at) if at <= now && may_execute => timed_out.push(kept),
                 Some(at) => {
-                    wire.keep_alive.check_at(at.max(now.plus(TIMEOUT_CHECK_MS)));
+                    wire.liveness.check_at(
+                        scope
+                            .cx
+                            .clocks
+                            .to_steady(at.max(now.plus(TIMEOUT_CHECK_MS))),
+                    );
                     self.commands.push_back(kept);
                 }
                 None => self.commands.push_back(kept),
@@ -264,7 +268,7 @@ impl BlockedSends {
         consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Option<(BlockedSend, bool)> {
-        while !scope.shared.alarms.any()
+        while !scope.alarms().any()
             && !scope.wire.waiting.is_blocked()
             && !scope.wire.waiting.is_retrying()
             && !scope.wire.lifecycle.is_closing()

@@ -92,7 +92,7 @@ impl SendSpace {
         consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> SpaceVerdict {
-        let (request, alarms) = (&mut self.request, scope.shared.alarms);
+        let (request, alarms) = (&mut self.request, scope.alarms());
         let (verdict, advisories) = match alarms.any() {
             true => scope.jms.judge_alarm(request, alarms),
             false => scope.jms.judge_limits(request, scope.session, scope.cx),
@@ -111,7 +111,10 @@ impl SendSpace {
             consumers.advise(advisory, scope);
         }
         if let SpaceVerdict::Wait(Some(until)) = verdict {
-            scope.wire.keep_alive.check_at(until);
+            scope
+                .wire
+                .liveness
+                .check_at(scope.cx.clocks.to_steady(until));
         }
         verdict
     }

@@ -59,8 +59,9 @@ impl StompConnection {
         self.decoder.limits.log_in(settings.accepted_frame_bytes());
         // Both sides get as much time again for the network.
         let (interval_ms, silence_ms) = (beats.sends_ms / 2, beats.wants_ms.saturating_mul(2));
-        let keep_alive = &mut scope.wire.keep_alive;
-        keep_alive.start_heart_beats(interval_ms, silence_ms, scope.cx.now);
+        scope.wire.keep_alive.silence_ms_max = silence_ms;
+        let now = scope.cx.steady_now();
+        scope.wire.liveness.start(now, interval_ms, silence_ms);
         // Clients choose their own dialect by this header.
         let server = format!("ActiveMQ/{}", settings.provider_version);
         let request = frame.header("request-id").or(frame.header("receipt"));

@@ -24,14 +24,14 @@ impl OpenwireScope<'_, '_> {
             OpenwireCommand::MessageDispatch(dispatch) => {
                 // Messages have ways of their own, so this ends a browse.
                 let number = dispatch.consumer_id.as_ref().map_or(0, |id| id.value);
-                self.wire.keep_alive.count_output(self.cx.now);
+                self.wire.liveness.count_output(self.cx);
                 let out = self.cx.connections.out(self.session);
                 self.wire.stomp().write_browse_end(number, out);
             }
             OpenwireCommand::KeepAliveInfo(_) => {
                 let out = self.cx.connections.out(self.session);
                 out.extend_from_slice(HEART_BEAT);
-                self.wire.keep_alive.count_output(self.cx.now);
+                self.wire.liveness.count_output(self.cx);
             }
             OpenwireCommand::ShutdownInfo(_) => self.write_error("The server stops", None),
             // The others answer commands or options that no frame leads to.
@@ -78,7 +78,7 @@ impl OpenwireScope<'_, '_> {
     }
 
     pub(super) fn start_frame(&mut self, command: StompCommand) -> StompWriter<'_> {
-        self.wire.keep_alive.count_output(self.cx.now);
+        self.wire.liveness.count_output(self.cx);
         let version = self.wire.stomp().version;
         StompWriter::new(command, version, self.cx.connections.out(self.session))
     }

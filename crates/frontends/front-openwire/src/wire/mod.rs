@@ -10,8 +10,8 @@ pub(crate) mod token;
 pub(crate) mod waiting;
 
 use broker::counters::ClientCounters;
-use broker::id::Millis;
 use gateway::frontend::{Peer, Protocol};
+use gateway::shell::Liveness;
 
 use crate::network::NetworkPeer;
 use crate::stomp::StompOutput;
@@ -27,19 +27,22 @@ pub(crate) struct ClientWire {
     pub stomp: Option<Box<StompOutput>>,
     /// Set if the peer is a broker.
     pub network: Option<Box<NetworkPeer>>,
+    /// Its timer also ends pulls that have timed out, and checks blocked sends.
+    pub liveness: Liveness,
     pub keep_alive: KeepAlive,
     pub waiting: WaitingCommand,
     pub counters: ClientCounters,
 }
 
 impl ClientWire {
-    pub fn new(peer: &Peer, network: Option<Box<NetworkPeer>>, now: Millis) -> ClientWire {
+    pub fn new(peer: &Peer, network: Option<Box<NetworkPeer>>) -> ClientWire {
         ClientWire {
             lifecycle: OpenwireLifecycle::default(),
             codec: OpenwireCodec::new(),
             stomp: (peer.protocol == Protocol::Stomp).then(Box::default),
             network,
-            keep_alive: KeepAlive::new(now),
+            liveness: Liveness::default(),
+            keep_alive: KeepAlive::default(),
             waiting: WaitingCommand::default(),
             counters: ClientCounters::default(),
         }

@@ -5,6 +5,7 @@ use openwire::{
     BrokerInfo, OpenwireCommand, ShutdownInfo, WireFormatInfo, WireFormatOptions, negotiate,
 };
 
+use super::keep_alive::KeepAlive;
 use super::lifecycle::OpenwirePhase;
 use super::scope::OpenwireScope;
 use crate::limits::HANDSHAKE_MS;
@@ -13,9 +14,7 @@ impl OpenwireScope<'_, '_> {
     /// Sends the server's options and limits the time of the handshake.
     pub fn open(&mut self) {
         self.shared.sequence.restart(self.cx.now);
-        self.wire
-            .keep_alive
-            .check_at(self.cx.now.plus(HANDSHAKE_MS));
+        self.wire.liveness.check_in(HANDSHAKE_MS, self.cx);
         if self.wire.stomp.is_none() {
             let info = self.shared.options.to_info();
             self.send(&OpenwireCommand::WireFormatInfo(info));
@@ -34,7 +33,8 @@ impl OpenwireScope<'_, '_> {
         let agreed = negotiate(&self.shared.options, &theirs);
         self.wire.codec.negotiated(&agreed);
         self.wire.lifecycle.enter(OpenwirePhase::Connecting);
-        self.wire.keep_alive.start(&agreed, self.cx.now);
+        let now = self.cx.steady_now();
+        self.wire.keep_alive = KeepAlive::start(&agreed, &mut self.wire.liveness, now);
         // The broker that has accepted the connection speaks first.
         if self.wire.is_dialled() {
             return;

@@ -10,8 +10,9 @@ use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
 use declarations::forbidden::Forbidden;
 use gateway::expiry::EXPIRED;
-use gateway::frontend::{CloseMode, Context};
+use gateway::frontend::{Alarms, CloseMode, Context};
 use gateway::guard::{PermittedCommand, SessionCommand};
+use gateway::shell::Shell;
 use jms::JmsState;
 use openwire::{
     BaseCommand, ConnectionError, ExceptionClass, ExceptionResponse, OpenwireCommand, Response,
@@ -22,7 +23,7 @@ use super::token::OpenwireToken;
 use super::waiting::{CommandProgress, CommandResult};
 use crate::connection::OpenwireConnection;
 use crate::connection::client::OpenwireClientInfo;
-use crate::connection::connections::{CoordinatorScope, OpenwireConnections};
+use crate::connection::connections::{CoordinatorScope, ServedConnection};
 use crate::coordinator::{OpenwireCoordinator, ProtocolCounters};
 
 pub(crate) struct OpenwireScope<'a, 'c> {
@@ -33,15 +34,19 @@ pub(crate) struct OpenwireScope<'a, 'c> {
     pub shared: &'a mut OpenwireCoordinator,
     pub jms: &'a mut JmsState,
     /// All connections but the current one.
-    pub others: &'a mut OpenwireConnections,
+    pub others: &'a mut Shell<ServedConnection>,
 }
 
 impl OpenwireScope<'_, '_> {
+    pub fn alarms(&self) -> Alarms {
+        self.others.state.alarms
+    }
+
     pub fn send(&mut self, command: &OpenwireCommand<'_>) {
         if self.wire.stomp.is_some() {
             return self.send_stomp(command);
         }
-        self.wire.keep_alive.count_output(self.cx.now);
+        self.wire.liveness.count_output(self.cx);
         let out = self.cx.connections.out(self.session);
         // Cannot fail: all names are bounded, and exception texts are truncated.
         let _ = self.wire.codec.encoder.encode(command, out);
@@ -216,7 +221,7 @@ impl OpenwireScope<'_, '_> {
         (self.jms).authorize_first_use(place, self.client.rights(), self.cx)
     }
 
-    /// Runs `work` on another connection, as [`CoordinatorScope::with_other`] allows it.
+    /// Runs `work` on another connection.
     pub fn with_other(
         &mut self,
         session: SessionId,

@@ -5,6 +5,9 @@
 use crate::clock::SteadyTime;
 use crate::frontend::Context;
 
+/// In the year 2527. Peers choose their intervals, and no timer may overflow a clock of the system.
+const NEVER: SteadyTime = SteadyTime(1 << 44);
+
 #[derive(Default)]
 pub struct Liveness {
     pub timer: Option<SteadyTime>,
@@ -24,9 +27,16 @@ pub enum LivenessCheck {
 }
 
 impl Liveness {
+    /// Begins with the time limit of the handshake.
+    pub fn new(handshake_ms: u64, cx: &Context<'_>) -> Liveness {
+        let mut liveness = Liveness::default();
+        liveness.check_in(handshake_ms, cx);
+        liveness
+    }
+
     /// Makes the timer due at this time or earlier.
     pub fn check_at(&mut self, at: SteadyTime) {
-        self.timer = Some(self.timer.map_or(at, |known| known.min(at)));
+        self.timer = Some(self.timer.unwrap_or(NEVER).min(at));
     }
 
     /// Makes the timer due after `ms` or earlier.
@@ -73,6 +83,11 @@ impl Liveness {
         }
         check
     }
+}
+
+/// Rounds a timer up to 100 ms, so that those of many connections share one turn.
+pub fn coarse(at: SteadyTime) -> SteadyTime {
+    SteadyTime(at.0.next_multiple_of(100))
 }
 
 #[cfg(test)]

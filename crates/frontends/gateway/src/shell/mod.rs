@@ -32,7 +32,7 @@ mod state;
 mod table;
 
 pub use input_gate::InputGate;
-pub use liveness::{Liveness, LivenessCheck};
+pub use liveness::{Liveness, LivenessCheck, coarse};
 pub use service::{Connection, Revocation, Service};
 pub use signal::{CloseReason, Signal};
 pub use state::ShellState;

@@ -1,0 +1,67 @@
+//! What the shell reads of a connection, and how the connection reacts to its signals.
+
+use std::sync::Arc;
+
+use broker::id::NamespaceId;
+use gateway::clock::SteadyTime;
+use gateway::frontend::CloseMode;
+use gateway::report::ConsumerReport;
+use gateway::shell::{CloseReason, Connection, Signal};
+
+use super::OpenwireConnection;
+use super::connections::ServedConnection;
+use super::report::consumer;
+use crate::wire::scope::OpenwireScope;
+
+impl OpenwireConnection {
+    #[inline]
+    pub fn signal(&mut self, signal: Signal<'_>, scope: &mut OpenwireScope<'_, '_>) {
+        match signal {
+            Signal::ShowedLife => scope.wire.liveness.count_input(scope.cx),
+            Signal::LoginFinished(result) => self.login_finished(result, scope),
+            Signal::RightsDecided => self.rights_decided(scope),
+            Signal::RightsChanged => unreachable!("consumers are kept"),
+            Signal::Timer => self.on_timer(scope),
+            Signal::BatchEnd => self.finish_batch(scope),
+            Signal::Unblocked => self.resume_blocked(scope),
+            Signal::Close(CloseReason::Expired) => scope.end_for_expiry(),
+            Signal::Close(CloseReason::Stopping) => scope.shut_down(),
+            Signal::Close(reason) => {
+                let reason = reason.to_string();
+                scope.explain_close(&reason);
+                let connections = &mut scope.cx.connections;
+                connections.set_end_reason(scope.session, &reason);
+                connections.close(scope.session, CloseMode::AfterFlush);
+            }
+            Signal::Closed => self.closed(scope),
+        }
+    }
+}
+
+impl Connection for ServedConnection {
+    fn namespace(&self) -> Option<NamespaceId> {
+        None
+    }
+
+    fn user(&self) -> Option<&Arc<str>> {
+        self.client.user_id()
+    }
+
+    fn timer(&self) -> Option<SteadyTime> {
+        self.wire.liveness.timer
+    }
+
+    fn has_work(&self) -> bool {
+        self.connection.consumers.is_touched()
+    }
+
+    fn is_blocked(&self) -> bool {
+        !self.connection.blocked_sends.is_empty()
+    }
+
+    fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport> {
+        let connection = &self.connection;
+        let demands = (connection.forwarder.iter()).flat_map(|it| it.consumer_reports());
+        connection.consumers.iter().map(consumer).chain(demands)
+    }
+}
