@@ -23,12 +23,10 @@ mod io_threads;
 mod jolokia;
 mod keys;
 mod limits;
-mod list;
 mod listeners;
 pub mod logins;
 mod mistake;
 mod mqtt;
-pub mod networks;
 mod openwire;
 pub mod password;
 mod password_rule;
@@ -54,6 +52,7 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use settings::list;
 use toml::{Table, Value};
 
 pub use amqp::{AmqpConfig, RABBITMQ_VERSION};
@@ -82,12 +81,13 @@ pub use password_rule::PasswordRule;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
 pub use replication::{NEEDS_SECRET, ReplicationConfig, ReplicationRole};
 pub use rocketmq::{DelayLevels, NameServerTls, RocketmqConfig};
+pub use settings::{CertLoginFrom, CertLoginSanType, StorePassword, networks};
 pub use shared_store::SharedStore;
 pub use sources::ConfigSources;
 pub use stomp::StompConfig;
 pub use stream::StreamConfig;
 pub use timeline::TimelineConfig;
-pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsCipher, TlsConfig, TlsVersion};
+pub use tls::{TlsCipher, TlsConfig, TlsVersion};
 pub use user::{PasswordConfig, PermissionConfig, SecretKey, UserConfig};
 pub use vhost::{DefaultQueueType, VhostConfig};
 

@@ -5,6 +5,7 @@ mod suites;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use settings::{CertLoginFrom, CertLoginSanType, StorePassword};
 
 use super::list::{one_or_more, optional, optional_texts, texts};
 use super::listeners::PerListener;
@@ -51,45 +52,6 @@ pub struct TlsConfig {
     pub cert_login_san_type: CertLoginSanType,
     /// Which of several alternative names of that type; the first is 0.
     pub cert_login_san_index: usize,
-}
-
-/// It is neither logged nor shown among the settings.
-#[derive(Clone, PartialEq, Eq, Hash, Deserialize)]
-#[serde(transparent)]
-pub struct StorePassword(pub String);
-
-impl std::fmt::Debug for StorePassword {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("StorePassword(…)")
-    }
-}
-
-impl Serialize for StorePassword {
-    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str("…")
-    }
-}
-
-/// The part of a client certificate that is the name of the user.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-pub enum CertLoginFrom {
-    #[default]
-    #[serde(rename = "distinguished_name")]
-    Subject,
-    #[serde(rename = "common_name")]
-    CommonName,
-    #[serde(rename = "subject_alternative_name")]
-    Alternative,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum CertLoginSanType {
-    #[default]
-    Dns,
-    Ip,
-    Email,
-    Uri,
 }
 
 impl TlsConfig {

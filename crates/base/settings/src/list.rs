@@ -14,7 +14,7 @@ enum OneOrMore {
 }
 
 /// Reads a list, or a comma-separated text from an environment variable or a flag.
-pub(super) fn one_or_more<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
+pub fn one_or_more<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
     D: Deserializer<'de>,
     T: FromStr<Err: Display>,
@@ -35,7 +35,7 @@ where
 }
 
 /// Like [`one_or_more`], for a key that may be absent.
-pub(super) fn optional<'de, D, T>(deserializer: D) -> Result<Option<Vec<T>>, D::Error>
+pub fn optional<'de, D, T>(deserializer: D) -> Result<Option<Vec<T>>, D::Error>
 where
     D: Deserializer<'de>,
     T: FromStr<Err: Display>,
@@ -44,11 +44,11 @@ where
 }
 
 /// Writes a list as [`one_or_more`] reads it.
-pub(super) fn texts<T: Display, S: Serializer>(values: &[T], to: S) -> Result<S::Ok, S::Error> {
+pub fn texts<T: Display, S: Serializer>(values: &[T], to: S) -> Result<S::Ok, S::Error> {
     to.collect_seq(values.iter().map(ToString::to_string))
 }
 
-pub(super) fn optional_texts<T: Display, S: Serializer>(
+pub fn optional_texts<T: Display, S: Serializer>(
     values: &Option<Vec<T>>,
     to: S,
 ) -> Result<S::Ok, S::Error> {

@@ -28,7 +28,7 @@ impl Network {
     }
 
     /// The IPv4 network, for one of IPv4-mapped addresses.
-    pub(crate) fn to_canonical(self) -> Network {
+    pub fn to_canonical(self) -> Network {
         let (first, bits) = self.prefix();
         let mapped = (first.to_canonical() != first).then(|| bits.checked_sub(96));
         let mapped = mapped
