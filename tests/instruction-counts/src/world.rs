@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use broker::command_batch::CommandBatch;
 use broker::counters::ClientCounters;
@@ -15,10 +16,11 @@ use broker::properties::Properties;
 use broker::record::Record;
 use broker::topology::{NamespaceAccess, Topology, TopologyLimits, TopologyScope};
 use gateway::access::{Access, Credentials, Denied, User};
-use gateway::dial::{Dialler, Endpoint};
+use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::{AccessControl, ConnectionBuffers, Engine, EventLoop};
 use gateway::frontend::{Alarms, CloseMode, Connections, Frontend, FrontendKind, Peer, Protocol};
 use gateway::frontends::Frontends;
+use gateway::output_budget::OutputBudget;
 use store::{LogEntryBuilder, LogShard, RecordSlot, Term};
 
 use crate::BATCH;
@@ -316,7 +318,32 @@ impl Records for ConversationLog {
     }
 }
 
+/// Its cost is in the counts, so it has no table and no limits, unlike the connections of the tests.
 impl Connections for ConversationConnection {
+    fn check_dial(&self, _: &Endpoint) -> Result<(), DialFailure> {
+        Ok(())
+    }
+
+    fn set_authenticated(&mut self, _: SessionId) {}
+
+    fn set_namespace(&mut self, _: SessionId, _: NamespaceId, _: u64) -> bool {
+        true
+    }
+
+    fn set_user(&mut self, _: SessionId, _: &Arc<str>, _: u64) -> bool {
+        true
+    }
+
+    fn connection_counts(&self, _: NamespaceId, _: &Arc<str>) -> [u64; 2] {
+        [0, 0]
+    }
+
+    fn expect_frame(&mut self, _: SessionId, _: usize) {}
+
+    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
+        None
+    }
+
     fn out(&mut self, _session: SessionId) -> &mut Vec<u8> {
         &mut self.out
     }
@@ -350,6 +377,16 @@ impl Connections for ConversationConnection {
 }
 
 impl ConnectionBuffers for ConversationConnection {
+    fn relieve(&mut self, _: &mut CommandBatch) {}
+
+    fn output_budget(&self) -> Option<&OutputBudget> {
+        None
+    }
+
+    fn measure_unsent(&mut self, _: SessionId) -> Option<usize> {
+        None
+    }
+
     fn take_resumed(&mut self) -> Vec<SessionId> {
         let has_input = std::mem::take(&mut self.has_input);
         has_input.then_some(self.session).into_iter().collect()

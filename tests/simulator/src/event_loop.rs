@@ -17,12 +17,12 @@ use gateway::frontend::{Frontend, Protocol};
 use gateway::frontends::Frontends;
 use jms::SharedJms;
 use store::{LogIndex, Rng};
+use testbed::harness_connections::HarnessConnections;
 
 use super::access::SimAccess;
-use super::frontends::pipes::SimPipes;
 use super::node::InjectedBug;
 
-pub(crate) type SimEventLoop = EventLoop<SimEngine, SimPipes, SimAccess>;
+pub(crate) type SimEventLoop = EventLoop<SimEngine, HarnessConnections, SimAccess>;
 
 /// The server's engine. It never begins a checkpoint by itself: the scenario does.
 pub(crate) struct SimEngine {
@@ -80,7 +80,7 @@ pub(crate) fn event_loop(engine: BrokerEngine, frontends: Frontends, now: Millis
         entropy += 1;
         entropy
     };
-    let (pipes, access) = (SimPipes::default(), SimAccess);
+    let (pipes, access) = (HarnessConnections::with_latency(), SimAccess);
     let mut event_loop = EventLoop::new(engine, pipes, frontends, access, count);
     event_loop.now = now;
     event_loop

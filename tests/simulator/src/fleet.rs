@@ -4,7 +4,6 @@
 //! because it measures the resident memory. Of times it takes only the shortest of many, which a busy machine does
 //! not change.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::process::Command;
@@ -14,9 +13,8 @@ use std::time::{Duration, Instant};
 use broker::id::SessionId;
 use engine::{BrokerEngine, EngineSettings};
 use front_mqtt::{MqttFrontend, MqttSettings};
-use gateway::dial::{Dialler, Endpoint};
-use gateway::event_loop::{ConnectionBuffers, EventLoop};
-use gateway::frontend::{Alarms, CloseMode, Connections, Frontend, Peer, Protocol};
+use gateway::event_loop::EventLoop;
+use gateway::frontend::{Alarms, Frontend, Peer, Protocol};
 use gateway::frontends::Frontends;
 use jms::SharedJms;
 use mqtt::{
@@ -24,6 +22,7 @@ use mqtt::{
     MqttSubscriptionOptions, MqttVersion, Qos,
 };
 use store::{CheckedStore, NodeId, SimDisk, StoreOptions};
+use testbed::harness_connections::HarnessConnections;
 
 use super::access::SimAccess;
 use super::event_loop::SimEngine;
@@ -41,59 +40,7 @@ const BYTES_PER_CONNECTION_MAX: u64 = 7 << 10;
 const DELIVERIES_PER_TURN_MAX: usize = 2 * 1024;
 const TOPIC: &str = "fleet/all";
 
-/// Like the server's sockets, and unlike the pipes of the scenarios, an idle connection has no entry.
-#[derive(Default)]
-struct FleetSockets {
-    unread: BTreeMap<SessionId, Vec<u8>>,
-    resumed: Vec<SessionId>,
-    out: BTreeMap<SessionId, Vec<u8>>,
-}
-
-impl Connections for FleetSockets {
-    fn out(&mut self, session: SessionId) -> &mut Vec<u8> {
-        self.out.entry(session).or_default()
-    }
-
-    fn dial(&mut self, _: Dialler, _: &Endpoint) -> SessionId {
-        unreachable!("MQTT does not dial")
-    }
-
-    fn unsent(&self, _: SessionId) -> usize {
-        0
-    }
-
-    fn close(&mut self, session: SessionId, _: CloseMode) {
-        panic!("{session:?} is closed: {:?}", self.out.get(&session));
-    }
-
-    fn resume(&mut self, session: SessionId) {
-        self.resumed.push(session);
-    }
-
-    fn pause_reading(&mut self, _: SessionId) {}
-
-    fn resume_reading(&mut self, session: SessionId) {
-        self.resume(session);
-    }
-}
-
-impl ConnectionBuffers for FleetSockets {
-    fn take_resumed(&mut self) -> Vec<SessionId> {
-        std::mem::take(&mut self.resumed)
-    }
-
-    fn take_unread(&mut self, session: SessionId) -> Vec<u8> {
-        self.unread.remove(&session).unwrap_or_default()
-    }
-
-    fn keep_unread(&mut self, session: SessionId, mut bytes: Vec<u8>, consumed: usize) {
-        if consumed < bytes.len() {
-            self.unread.insert(session, bytes.split_off(consumed));
-        }
-    }
-}
-
-struct SimFleet(EventLoop<SimEngine, FleetSockets, SimAccess>);
+struct SimFleet(EventLoop<SimEngine, HarnessConnections, SimAccess>);
 
 impl SimFleet {
     fn new() -> SimFleet {
@@ -107,7 +54,10 @@ impl SimFleet {
         };
         let frontend = MqttFrontend::new(MqttSettings::default(), SharedJms::default());
         let frontends = [(Protocol::Mqtt, Box::new(frontend) as Box<dyn Frontend>)];
-        let (sockets, frontends) = (FleetSockets::default(), Frontends::from_iter(frontends));
+        let (sockets, frontends) = (
+            HarnessConnections::default(),
+            Frontends::from_iter(frontends),
+        );
         let mut fleet = SimFleet(EventLoop::new(engine, sockets, frontends, SimAccess, || 1));
         fleet.0.now = START;
         fleet
@@ -127,7 +77,7 @@ impl SimFleet {
             idle_turns = if has_worked { 0 } else { idle_turns + 1 };
             self.0.engine.store_mut().step();
             let mut receivers = Vec::new();
-            for (session, bytes) in std::mem::take(&mut self.0.connections.out) {
+            for (session, bytes) in self.0.connections.take_output() {
                 let mut rest = &bytes[..];
                 while let Some((packet, length)) = decoder.decode(rest).unwrap() {
                     receivers.extend(is_wanted(&packet).then_some(session));
@@ -147,6 +97,8 @@ impl SimFleet {
         act(&mut client).expect("it has room");
         let (protocol, address) = (Protocol::Mqtt, SocketAddr::from(([127, 0, 0, 1], 1883)));
         let (session, remote, local) = (protocol.session(number + 1), address, address);
+        let connection = self.0.connections.open(session);
+        (connection.inbox, connection.has_input) = (std::mem::take(client.output()), true);
         self.0.opened(
             session,
             Peer {
@@ -155,9 +107,6 @@ impl SimFleet {
                 local,
             },
         );
-        let sockets = &mut self.0.connections;
-        sockets.keep_unread(session, std::mem::take(client.output()), 0);
-        sockets.resume(session);
     }
 
     /// Returns the resident bytes that each of these clients has added.
@@ -182,7 +131,7 @@ impl SimFleet {
             began.elapsed()
         };
         let shortest = (0..IDLE_TURNS).map(time).min();
-        assert!(self.0.connections.out.is_empty());
+        assert!(self.0.connections.take_output().is_empty());
         shortest.expect("there are turns")
     }
 }
@@ -226,6 +175,7 @@ fn idle_connections_cost_only_their_memory() {
     receivers.sort();
     let all = (1..=size).map(|number| Protocol::Mqtt.session(number));
     assert!(all.eq(receivers), "each client gets the message once");
+    assert!(fleet.0.connections.each().all(|it| it.closing.is_none()));
     let most = turns.iter().map(Vec::len).max().unwrap_or(0);
     println!("at most {most} deliveries in each of {} turns", turns.len());
     assert!(most <= DELIVERIES_PER_TURN_MAX);

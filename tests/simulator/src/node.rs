@@ -14,6 +14,7 @@ use gateway::frontend::Alarms;
 use gateway::frontends::Frontends;
 use gateway::internal_event::InternalEvent;
 use store::{CheckedStore, CrashLoss, Rng, SimDisk, StoreOptions};
+use testbed::harness_connections::{HarnessConnection, HarnessConnections};
 
 use super::access::SimAccess;
 use super::cluster::{ClusterLayout, SimCluster};
@@ -21,7 +22,6 @@ use super::counters::SimCounters;
 use super::event_loop::{SimEngine, SimEventLoop};
 use super::failure::{SimFailure, SimResult};
 use super::follower::SimFollower;
-use super::frontends::pipes::{SimPipe, SimPipes};
 use super::small_limits::{set_small_limits, set_small_spill, small_options, small_settings};
 
 /// Start time.
@@ -273,7 +273,7 @@ impl SimNode {
         self.turn()?;
         for _ in 0..TURNS_MAX {
             let pipes = self.event_loop().connections.each();
-            pipes.for_each(SimPipe::transfer_all);
+            pipes.for_each(HarnessConnection::transfer_all);
             self.disk_works();
             if self.engine().node().has_deferred_work() {
                 self.now = self.now.plus(1);
@@ -372,7 +372,7 @@ impl SimNode {
                 let identity = self.engine().identity();
                 let frontends = (self.new_frontends)(identity);
                 let event_loop = self.event_loop();
-                event_loop.connections = SimPipes::default();
+                event_loop.connections = HarnessConnections::with_latency();
                 event_loop.begin_lead(frontends);
                 self.generation += 1;
                 return Ok(());
@@ -438,7 +438,7 @@ impl SimNode {
                     };
                     self.event_loop = Some(EventLoop::new(
                         engine,
-                        SimPipes::default(),
+                        HarnessConnections::with_latency(),
                         frontends,
                         SimAccess,
                         move || entropy.next_u64(),

@@ -24,7 +24,8 @@ use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use gateway::dial::{DialFailure, DialFailureKind, Endpoint};
 use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::{
-    Alarms, CloseMode, Frontend, Peer, ProcessMemory, Protocol, StompDialect, TlsIdentity,
+    Alarms, CloseMode, Frontend, FrontendKind, Peer, ProcessMemory, Protocol, StompDialect,
+    TlsIdentity,
 };
 use gateway::operated::MovedOffsets;
 use gateway::refused_change::RefusedChange;
@@ -240,7 +241,7 @@ impl GatewayHarness {
         to: SocketAddr,
     ) -> SessionId {
         let connections = &mut self.event_loop.connections;
-        connections.0.insert(session, HarnessConnection::default());
+        connections.open(session);
         let peer = Peer {
             protocol,
             remote: SocketAddr::from((from, 50_000)),
@@ -253,7 +254,7 @@ impl GatewayHarness {
 
     /// The dials since the last call.
     pub fn take_dials(&mut self) -> Vec<(SessionId, Endpoint)> {
-        self.event_loop.connections.2.take()
+        self.event_loop.connections.take_dials()
     }
 
     /// Ends a dial with a connection, or with a failure.
@@ -261,7 +262,7 @@ impl GatewayHarness {
         match outcome {
             Ok(peer) => self.event_loop.opened(session, peer),
             Err(failure) => {
-                self.event_loop.connections.0.remove(&session);
+                self.event_loop.connections.remove(session);
                 self.event_loop.dial_failed(session, failure);
             }
         }
@@ -288,6 +289,11 @@ impl GatewayHarness {
             .broker_name
     }
 
+    pub fn install_bridges(&mut self, bridges: Box<dyn Frontend>) {
+        let frontends = &mut self.event_loop.frontends;
+        frontends.insert(FrontendKind::Bridges, bridges, NamespaceId::DEFAULT);
+    }
+
     pub fn link_reports(&mut self) -> Vec<LinkStatus> {
         let frontends = self.event_loop.frontends.each();
         frontends
@@ -308,7 +314,7 @@ impl GatewayHarness {
 
     /// The lines of the operator's log that are no warnings.
     pub fn take_info_lines(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.event_loop.connections.3)
+        std::mem::take(&mut self.event_loop.connections.info_lines)
     }
 
     /// The status of a queue in the default namespace.
@@ -372,7 +378,7 @@ impl GatewayHarness {
 
     /// What the front ends have reported for the audit log since the last call.
     pub fn take_refused_changes(&mut self) -> Vec<RefusedChange> {
-        let connections = self.event_loop.connections.0.values_mut();
+        let connections = self.event_loop.connections.each();
         connections
             .flat_map(|one| std::mem::take(&mut one.refused_changes))
             .collect()
@@ -394,12 +400,12 @@ impl GatewayHarness {
     }
 
     pub fn connection(&self, session: SessionId) -> Option<&HarnessConnection> {
-        self.event_loop.connections.0.get(&session)
+        self.event_loop.connections.get(session)
     }
 
     /// Closes the connection from the peer's side.
     pub fn disconnect(&mut self, session: SessionId) {
-        self.event_loop.connections.0.remove(&session);
+        self.event_loop.connections.remove(session);
         self.event_loop.closed(session);
         self.run();
     }
@@ -483,7 +489,7 @@ impl GatewayHarness {
     }
 
     pub fn memory_measured(&mut self, memory: ProcessMemory) {
-        let budget = &mut self.event_loop.connections.4;
+        let budget = &mut self.event_loop.connections.budget;
         budget.follow_memory_limit(memory.bytes_max);
         self.event_loop.memory_measured(memory);
     }
@@ -657,7 +663,7 @@ impl GatewayHarness {
     pub fn read_turn(&mut self, ms: u64) {
         let event_loop = &mut self.event_loop;
         event_loop.now = event_loop.now.plus(ms);
-        let sessions: Vec<SessionId> = event_loop.connections.0.keys().copied().collect();
+        let sessions: Vec<SessionId> = event_loop.connections.sessions();
         for session in sessions {
             let bytes_max = event_loop.read_bytes_max(session).unwrap_or(0);
             let connection = event_loop.connections.of(session).expect("connected");
@@ -689,7 +695,7 @@ impl GatewayHarness {
         let is_due = |it: &GatewayHarness| {
             it.event_loop
                 .frontends
-                .deadline()
+                .deadline(it.event_loop.clocks)
                 .is_some_and(|at| at <= it.now())
         };
         let mut turns = 0;

@@ -132,17 +132,13 @@ pub trait ConnectionBuffers: Connections {
     fn keep_unread(&mut self, session: SessionId, bytes: Vec<u8>, consumed: usize);
 
     /// Called between two rounds. May send what is too large to keep, and pause deliveries.
-    fn relieve(&mut self, _commands: &mut CommandBatch) {}
+    fn relieve(&mut self, commands: &mut CommandBatch);
 
     /// See [`Connections::output_budget_mut`].
-    fn output_budget(&self) -> Option<&OutputBudget> {
-        None
-    }
+    fn output_budget(&self) -> Option<&OutputBudget>;
 
     /// The latest number of unsent bytes, for the budget. `None`: the session has no connection that will send them.
-    fn measure_unsent(&mut self, _session: SessionId) -> Option<usize> {
-        None
-    }
+    fn measure_unsent(&mut self, session: SessionId) -> Option<usize>;
 
     /// Tries soon to write to a socket that has not become writable, to see whether its peer has taken bytes.
     fn offer_output(&mut self, _session: SessionId) {}
@@ -178,7 +174,7 @@ pub struct EventLoop<E, C, A> {
     pub flow_watch: FlowWatch,
     pub frontends: Frontends,
     pub access: A,
-    clocks: Clocks,
+    pub clocks: Clocks,
     alarms: Alarms,
     decisions: Decisions,
     shares: InputShares,

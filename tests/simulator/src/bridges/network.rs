@@ -8,9 +8,10 @@ use broker::id::SessionId;
 use gateway::dial::DialFailureKind;
 use gateway::frontend::Peer;
 use store::Rng;
+use testbed::harness_connections::HarnessConnection;
 
-use super::super::frontends::pipes::SimPipe;
 use super::super::node::SimNode;
+use crate::frontends::pipes::InPieces;
 
 /// The beginning of a `basic.ack` on channel 1. Its tag and the flag `multiple` follow.
 const ACK: [u8; 11] = [1, 0, 1, 0, 0, 0, 13, 0, 60, 0, 80];
@@ -24,7 +25,7 @@ struct WireEnd {
 }
 
 impl WireEnd {
-    fn pipe(self, brokers: &mut [SimNode; 2]) -> Option<&mut SimPipe> {
+    fn pipe(self, brokers: &mut [SimNode; 2]) -> Option<&mut HarnessConnection> {
         let node = &mut brokers[self.broker];
         let is_current = node.generation == self.generation;
         node.event_loop()
@@ -128,7 +129,7 @@ impl SimWires {
     }
 
     fn connect(&mut self, brokers: &mut [SimNode; 2]) {
-        for (dialled, endpoint) in brokers[0].event_loop().connections.2.take() {
+        for (dialled, endpoint) in brokers[0].event_loop().connections.take_dials() {
             let event_loop = brokers[0].event_loop();
             if event_loop
                 .connections

@@ -7,9 +7,9 @@ use cluster::MemberKind;
 use engine::EngineRole;
 use gateway::event_loop::Engine as _;
 use store::CrashLoss;
+use testbed::harness_connections::HarnessConnections;
 
 use super::super::failure::{SimResult, ensure};
-use super::super::frontends::pipes::SimPipes;
 use super::machine::SimMachine;
 use super::{MEMBERS, RECOVERY_MAX, SimCluster, T};
 
@@ -118,7 +118,7 @@ impl SimCluster {
             self.counters.count("lead lost");
             // A lead that has not noticed its end keeps no client.
             let stale = self.event_loop();
-            stale.connections = SimPipes::default();
+            stale.connections = HarnessConnections::with_latency();
         }
         if self.has_no_faults {
             // Injected faults of disks may be pending or unnoticed.

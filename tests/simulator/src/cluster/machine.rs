@@ -9,10 +9,10 @@ use engine::{BrokerEngine, EngineError, EngineRole, EngineSettings, SHARD};
 use gateway::event_loop::EventLoop;
 use gateway::frontends::Frontends;
 use store::{CheckedStore, CrashLoss, LogTime, Rng, SimDisk, StoreOptions};
+use testbed::harness_connections::HarnessConnections;
 
 use super::super::access::SimAccess;
 use super::super::event_loop::{SimEngine, SimEventLoop};
-use super::super::frontends::pipes::SimPipes;
 use super::super::node::InjectedBug;
 use super::super::small_limits::{set_small_spill, small_options, small_settings};
 use super::T;
@@ -160,7 +160,7 @@ impl SimMachine {
         let mut entropy = Rng(rng.next_u64());
         self.process = Some(EventLoop::new(
             engine,
-            SimPipes::default(),
+            HarnessConnections::with_latency(),
             Frontends::default(),
             SimAccess,
             move || entropy.next_u64(),

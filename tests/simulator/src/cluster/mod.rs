@@ -36,11 +36,11 @@ use cluster::{JoinAnewReason, MemberKind, Standing};
 use engine::{EngineError, LeadChange, SHARD};
 use gateway::frontend::Alarms;
 use store::{LogIndex, Rng};
+use testbed::harness_connections::HarnessConnections;
 
 use super::counters::SimCounters;
 use super::event_loop::SimEventLoop;
 use super::failure::{SimFailure, SimResult, ensure};
-use super::frontends::pipes::SimPipes;
 use super::node::{InjectedBug, NewFrontends};
 use super::small_limits::set_small_limits;
 use checks::{ClusterChecks, check_leases};
@@ -399,7 +399,7 @@ impl SimCluster {
         self.checks.compare(at, &process.engine)?;
         let is_sliced = self.rng.below(2) == 0;
         set_small_limits(process.engine.node_mut(), is_sliced, &mut self.rng);
-        process.connections = SimPipes::default();
+        process.connections = HarnessConnections::with_latency();
         process.begin_lead((self.new_frontends)(process.engine.identity()));
         self.counters.count("lead");
         self.lose_clients(self.has_clients)

@@ -16,13 +16,14 @@ use gateway::frontend::{FrontendKind, Peer, Protocol};
 use gateway::frontends::Frontends;
 use jms::SharedJms;
 use store::Rng;
+use testbed::harness_connections::HarnessConnection;
 
 use super::super::failure::SimResult;
 use super::super::node::{InjectedBug, NewFrontends, SimNode, SimSetup};
 use super::super::scenario::SCENARIO_SESSION;
 use super::message::ScenarioQueue;
-use super::pipes::SimPipe;
 use crate::event_loop::frontends;
+use crate::frontends::pipes::InPieces;
 
 /// The virtual host of all clients.
 pub(super) const VHOST: &str = "shared";
@@ -163,7 +164,7 @@ impl SimHarness {
     }
 
     /// The pipe of a connected session.
-    pub fn pipe(&mut self, session: SessionId) -> Option<&mut SimPipe> {
+    pub fn pipe(&mut self, session: SessionId) -> Option<&mut HarnessConnection> {
         self.node.event_loop().connections.of(session)
     }
 
@@ -186,7 +187,11 @@ impl SimHarness {
 
     /// Closes all pipes. Returns a random part of the unread bytes.
     pub fn take_final_output(&mut self, rng: &mut Rng) -> BTreeMap<SessionId, Vec<u8>> {
-        self.node.event_loop().connections.take_final_output(rng)
+        let connections = &mut self.node.event_loop().connections;
+        let sessions = connections.sessions().into_iter();
+        sessions
+            .filter_map(|it| Some((it, connections.remove(it)?.receive(rng))))
+            .collect()
     }
 
     /// The process or the machine crashes and restarts.

@@ -25,6 +25,7 @@ use super::rocketmq::SimRocketmqClient;
 use super::rocketmq_recalls::{self, SimRecallClient};
 use super::stomp::SimStompClient;
 use super::stream::{self, SharedStreamJudges, SimStreamClient};
+use crate::frontends::pipes::InPieces;
 
 const STEPS: u64 = 250;
 /// A step of three members costs more.

@@ -14,6 +14,7 @@ use super::super::node::SimNode;
 use super::{
     GROUPS, STRICT, SimLeaseAnswer, SimLeaseClient, SimLeaseRequest, TAGGED, TOPIC, body_of, tag_of,
 };
+use crate::frontends::pipes::InPieces;
 
 #[derive(Default)]
 pub(super) struct SimPopClient {

@@ -14,7 +14,6 @@
 mod backoff;
 mod discovery;
 mod endpoint;
-mod recorded;
 mod tls_options;
 
 use std::fmt;
@@ -26,7 +25,6 @@ use crate::frontend::Protocol;
 pub use backoff::Backoff;
 pub use discovery::{DiscoveryRole, MulticastGroup};
 pub use endpoint::Endpoint;
-pub use recorded::RecordedDials;
 pub use tls_options::{EndpointTls, HandshakeOptions, TlsVersionChoice};
 
 /// The kinds of sessions that follow those of [`Protocol::session`].

@@ -23,6 +23,8 @@ pub const UNAUTHENTICATED_UNSENT_BYTES_MAX: usize = 1024;
 pub const CLOSED_BY_CLIENT: &str = "closed by the client";
 
 /// The connections as a front end sees them. Calls for a closed session do nothing.
+///
+/// A method that enforces a limit has no default, so that no implementation can skip the limit by omission.
 pub trait Connections {
     /// The buffer of bytes to send; append to it.
     fn out(&mut self, session: SessionId) -> &mut Vec<u8>;
@@ -40,9 +42,7 @@ pub trait Connections {
     /// Writes a line to the operator's log that is no warning.
     fn log_info(&mut self, _line: &str) {}
     /// Fails if the settings forbid the endpoint, whatever its name resolves to.
-    fn check_dial(&self, _endpoint: &Endpoint) -> Result<(), DialFailure> {
-        Ok(())
-    }
+    fn check_dial(&self, endpoint: &Endpoint) -> Result<(), DialFailure>;
     /// Why the server has ended a dialled connection: TLS has failed, or new settings forbid it. Known
     /// only during `closed`.
     fn loss_reason(&self, _session: SessionId) -> Option<&str> {
@@ -60,26 +60,20 @@ pub trait Connections {
     /// while nothing is unsent: see [`UNAUTHENTICATED_BYTES_MAX`]. Connections without a socket
     /// ignore this. Called again when the session restarts after
     /// [`Command::End`](broker::command_batch::Command::End).
-    fn set_authenticated(&mut self, _session: SessionId) {}
+    fn set_authenticated(&mut self, session: SessionId);
     /// Assigns a connection to a namespace, unless that has `connections_max` others. Returns whether
-    /// it is assigned. Connections without a socket are not counted.
+    /// it is assigned.
     fn set_namespace(
         &mut self,
-        _session: SessionId,
-        _namespace: NamespaceId,
-        _connections_max: u64,
-    ) -> bool {
-        true
-    }
+        session: SessionId,
+        namespace: NamespaceId,
+        connections_max: u64,
+    ) -> bool;
     /// Counts a connection for the id of a user, unless that has `connections_max` others. Returns whether it
     /// is counted. Later users of the same connection are not counted.
-    fn set_user(&mut self, _session: SessionId, _user: &Arc<str>, _connections_max: u64) -> bool {
-        true
-    }
+    fn set_user(&mut self, session: SessionId, user: &Arc<str>, connections_max: u64) -> bool;
     /// How many connections are assigned to a namespace, and how many are counted for a user.
-    fn connection_counts(&self, _namespace: NamespaceId, _user: &Arc<str>) -> [u64; 2] {
-        [0, 0]
-    }
+    fn connection_counts(&self, namespace: NamespaceId, user: &Arc<str>) -> [u64; 2];
     /// Sets the user and the client's own name for the operator's log. Called once.
     fn set_client(&mut self, _session: SessionId, _user: &User, _client: &str) {}
     /// Sets why the connection ends, for the operator's log. The first reason counts.
@@ -113,13 +107,11 @@ pub trait Connections {
     }
     /// Lets an unauthenticated connection buffer one frame of this size, which carries the
     /// credentials.
-    fn expect_frame(&mut self, _session: SessionId, _bytes: usize) {}
+    fn expect_frame(&mut self, session: SessionId, bytes: usize);
     /// Number of unsent bytes.
     fn unsent(&self, session: SessionId) -> usize;
     /// `None` if the output of all connections has no bound.
-    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
-        None
-    }
+    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget>;
     /// Closes the connection. The front end always gets `closed` afterwards.
     fn close(&mut self, session: SessionId, closing: CloseMode);
     /// Offers the bytes again that `received` left over while it waited for an answer.

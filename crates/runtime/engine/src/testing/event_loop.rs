@@ -1,20 +1,25 @@
 //! The server's event loop without front ends. Tests push commands and read its internal events.
 
-use broker::id::{Millis, SessionId};
+use broker::id::Millis;
 use broker::topology::Topology;
 use gateway::access::{Access, Credentials, Denied, User};
-use gateway::dial::{Dialler, Endpoint};
-use gateway::event_loop::{AccessControl, ConnectionBuffers, EventLoop};
-use gateway::frontend::{CloseMode, Connections, Peer};
+use gateway::event_loop::{AccessControl, EventLoop};
+use gateway::frontend::Peer;
 use gateway::frontends::Frontends;
+use testbed::harness_connections::HarnessConnections;
 
 use crate::BrokerEngine;
 
-pub(crate) type TestEventLoop = EventLoop<BrokerEngine, NoConnections, NoLogins>;
+pub(crate) type TestEventLoop = EventLoop<BrokerEngine, HarnessConnections, NoLogins>;
 
 pub(crate) fn event_loop(engine: BrokerEngine, now: Millis) -> TestEventLoop {
-    let mut event_loop =
-        EventLoop::new(engine, NoConnections, Frontends::default(), NoLogins, || 0);
+    let mut event_loop = EventLoop::new(
+        engine,
+        HarnessConnections::default(),
+        Frontends::default(),
+        NoLogins,
+        || 0,
+    );
     event_loop.now = now;
     event_loop
 }
@@ -39,40 +44,4 @@ impl Access for NoLogins {
     fn has_signing_users(&self) -> bool {
         false
     }
-}
-
-pub(crate) struct NoConnections;
-
-impl Connections for NoConnections {
-    fn out(&mut self, _: SessionId) -> &mut Vec<u8> {
-        unreachable!("only front ends write")
-    }
-
-    fn dial(&mut self, _: Dialler, _: &Endpoint) -> SessionId {
-        unreachable!("only front ends dial")
-    }
-
-    fn unsent(&self, _: SessionId) -> usize {
-        0
-    }
-
-    fn close(&mut self, _: SessionId, _: CloseMode) {}
-
-    fn resume(&mut self, _: SessionId) {}
-
-    fn pause_reading(&mut self, _: SessionId) {}
-
-    fn resume_reading(&mut self, _: SessionId) {}
-}
-
-impl ConnectionBuffers for NoConnections {
-    fn take_resumed(&mut self) -> Vec<SessionId> {
-        Vec::new()
-    }
-
-    fn take_unread(&mut self, _: SessionId) -> Vec<u8> {
-        Vec::new()
-    }
-
-    fn keep_unread(&mut self, _: SessionId, _: Vec<u8>, _: usize) {}
 }
