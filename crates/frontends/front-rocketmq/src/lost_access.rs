@@ -9,13 +9,11 @@
 use std::collections::BTreeSet;
 
 use broker::topology::TopologyFact;
-use declarations::rocketmq::error::RocketmqError;
 use gateway::access::locked_out;
 use gateway::frontend::Context;
 use gateway::guard::SessionCommand;
 use gateway::resume::Interruption;
 use gateway::shell::{CloseReason, Service};
-use remoting::ResponseCode;
 
 use crate::{RocketmqFrontend, resume};
 
@@ -33,7 +31,6 @@ impl RocketmqFrontend {
             return;
         };
         let sessions = BTreeSet::from_iter(sessions);
-        let refused = RocketmqError::new(ResponseCode::NoPermission, reason.to_string());
         for (responder, kind) in self.take_polls(&sessions) {
             let connection = self.shell.get(responder.session);
             let signer = connection.and_then(|it| it.caller.identity.user_of(responder.identity));
@@ -42,7 +39,7 @@ impl RocketmqFrontend {
             {
                 resume::answer(responder, kind, Interruption::Closing, cx);
             } else {
-                responder.refuse(&refused, cx);
+                resume::forbid(responder, kind, &reason.to_string(), cx);
             }
         }
         // The sockets close later. Until then, the broker would still lease messages to these pops.

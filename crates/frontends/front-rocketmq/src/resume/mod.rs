@@ -85,6 +85,16 @@ struct InterruptedRequest {
 }
 
 impl InterruptedRequest {
+    /// `None` if the client expects no response.
+    fn of(responder: Responder, kind: InterruptedKind) -> Option<InterruptedRequest> {
+        (!responder.oneway).then_some(InterruptedRequest {
+            kind,
+            opaque: responder.opaque,
+            serialization: responder.serialization,
+            version: responder.claimed_version,
+        })
+    }
+
     fn answer(self, why: Interruption, out: &mut Vec<u8>) {
         use InterruptedKind as Kind;
         let code = match (why, self.kind) {
@@ -101,6 +111,11 @@ impl InterruptedRequest {
                 "the connection closes: the request may or may not have taken effect"
             }
         };
+        self.write(code, remark, out);
+    }
+
+    fn write(self, code: ResponseCode, remark: &str, out: &mut Vec<u8>) {
+        use InterruptedKind as Kind;
         let prefix = Prefix::response_to(code, self.opaque, self.serialization, self.version);
         let writer = FrameWriter::begin(out, prefix.remark(remark));
         // Clients decode the header fields before they check the code.
@@ -138,14 +153,16 @@ pub fn answer(
     why: Interruption,
     cx: &mut Context<'_>,
 ) {
-    let request = InterruptedRequest {
-        kind,
-        opaque: responder.opaque,
-        serialization: responder.serialization,
-        version: responder.claimed_version,
-    };
-    if !responder.oneway {
+    if let Some(request) = InterruptedRequest::of(responder, kind) {
         request.answer(why, cx.connections.out(responder.session));
+    }
+}
+
+/// Answers a waiting request with "no permission".
+pub fn forbid(responder: Responder, kind: InterruptedKind, remark: &str, cx: &mut Context<'_>) {
+    if let Some(request) = InterruptedRequest::of(responder, kind) {
+        let out = cx.connections.out(responder.session);
+        request.write(ResponseCode::NoPermission, remark, out);
     }
 }
 
