@@ -10,7 +10,7 @@ pub(crate) mod broker_stats;
 pub(crate) mod controller;
 pub(crate) mod lookup;
 pub(crate) mod query;
-pub(crate) mod queue_question;
+pub(crate) mod queue_survey;
 pub(crate) mod runtime;
 pub(crate) mod stats;
 pub(crate) mod surveys;

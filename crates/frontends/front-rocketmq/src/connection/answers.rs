@@ -6,7 +6,7 @@ use broker::refusal::Refusal;
 use gateway::frontend::Context;
 
 use super::{Responder, RocketmqConnection, RocketmqScope, grpc};
-use crate::admin::{lookup, query, stats};
+use crate::admin::{lookup, query};
 use crate::clients::calls::CallPurpose;
 use crate::clients::consumer_info;
 use crate::consume::{offset, reset};
@@ -43,7 +43,7 @@ impl RocketmqConnection {
             RequestContinuation::Pull(_)
             | RequestContinuation::Pop(_)
             | RequestContinuation::Offset(_)
-            | RequestContinuation::Stats(_)
+            | RequestContinuation::Queues(_)
             | RequestContinuation::Reset(_)
             | RequestContinuation::Moved(_)
             | RequestContinuation::Direct(_)
@@ -83,8 +83,8 @@ impl RocketmqConnection {
             RequestContinuation::Offset(asked) => {
                 offset::offset_answered(caller, responder, asked, result, scope)
             }
-            RequestContinuation::Stats(stats) => {
-                stats::stats_answered(caller, responder, *stats, scope)
+            RequestContinuation::Queues(survey) => {
+                responder.refuse_if_failed(survey.advance(caller, responder, scope), scope.cx)
             }
             RequestContinuation::Reset(reset) => {
                 reset::offsets_found(caller, responder, *reset, scope)
@@ -123,11 +123,13 @@ impl RocketmqConnection {
             RequestContinuation::Pull(pull) => self
                 .consumer
                 .pulled(caller, responder, *pull, result, scope),
-            RequestContinuation::Stats(stats) => {
-                stats::stats_answered(caller, responder, *stats, scope)
+            RequestContinuation::Queues(survey) => {
+                responder.refuse_if_failed(survey.advance(caller, responder, scope), scope.cx)
             }
             RequestContinuation::Tool(tool) => {
-                tools::tool_read(&mut self.producer, caller, responder, *tool, result, scope)
+                if let tools::ToolRequest::Entries(query) = *tool {
+                    query.respond(responder, result, scope.cx);
+                }
             }
             RequestContinuation::DeadLetter(group, position) => {
                 grpc::dead_letter_read(responder, (group, position), result, scope)

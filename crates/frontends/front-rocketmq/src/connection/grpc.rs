@@ -17,7 +17,7 @@ use remoting::header::Header;
 use remoting::{CommandRef, ResponseCode};
 
 use super::{Request, Responder, RocketmqCaller, RocketmqScope};
-use crate::admin::queue_question::read_one;
+use crate::admin::queue_survey::read_one;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;

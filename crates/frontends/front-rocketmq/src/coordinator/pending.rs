@@ -14,7 +14,7 @@ use declarations::rocketmq::error::RocketmqError;
 use super::request_shares::RequestShares;
 use super::token_map;
 use super::token_map::TokenMap;
-use crate::admin::{lookup, query, stats};
+use crate::admin::{lookup, query, queue_survey};
 use crate::clients::calls::{CallOutcome, CallPurpose};
 use crate::clients::consumer_info;
 use crate::connection::Responder;
@@ -52,7 +52,7 @@ pub enum RequestContinuation {
     Pull(Box<pull::PullRequest>),
     Pop(PopContinuation),
     Offset(offset::OffsetQuery),
-    Stats(Box<stats::StatsRequest>),
+    Queues(Box<queue_survey::QueueSurvey>),
     Reset(Box<reset::OffsetReset>),
     /// Offsets were moved and are being stored.
     Moved(Box<reset::StoredReset>),
@@ -103,10 +103,10 @@ impl RocketmqContinuation {
 
     /// Whether it is a step of one of the [`surveys`](crate::admin::surveys), or of another request of a tool.
     fn is_survey(&self) -> bool {
-        use RequestContinuation::{Moved, Reset, Stats, Tool};
+        use RequestContinuation::{Moved, Queues, Reset, Tool};
         matches!(
             self,
-            RocketmqContinuation::Request(Stats(_) | Reset(_) | Moved(_) | Tool(_))
+            RocketmqContinuation::Request(Queues(_) | Reset(_) | Moved(_) | Tool(_))
         )
     }
 
@@ -135,14 +135,11 @@ impl RocketmqContinuation {
         result: &Result<CommandAnswer, Refusal>,
     ) -> bool {
         match self {
-            RocketmqContinuation::Request(RequestContinuation::Stats(stats)) => {
-                stats.is_complete_with(part, result)
+            RocketmqContinuation::Request(RequestContinuation::Queues(survey)) => {
+                survey.is_complete_with(part, result)
             }
             RocketmqContinuation::Request(RequestContinuation::Reset(reset)) => {
                 reset.is_complete_with(part, result)
-            }
-            RocketmqContinuation::Request(RequestContinuation::Tool(tool)) => {
-                tool.is_complete_with(part, result)
             }
             RocketmqContinuation::Shared(SharedContinuation::Client(CallPurpose::Reply(reply))) => {
                 reply.is_complete_unstored()
@@ -301,11 +298,8 @@ impl PendingRequests {
         time: impl FnOnce() -> Option<Millis>,
     ) -> Option<PendingRequest> {
         self.take_if(token, |continuation| match continuation {
-            RocketmqContinuation::Request(RequestContinuation::Stats(stats)) => {
-                stats.is_complete_with_time(token_map::part(token), time())
-            }
-            RocketmqContinuation::Request(RequestContinuation::Tool(tool)) => {
-                tool.is_complete_with_time(token_map::part(token), time())
+            RocketmqContinuation::Request(RequestContinuation::Queues(survey)) => {
+                survey.is_complete_with_time(token_map::part(token), time())
             }
             RocketmqContinuation::Request(_) | RocketmqContinuation::Shared(_) => true,
         })

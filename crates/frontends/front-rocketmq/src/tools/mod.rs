@@ -19,8 +19,7 @@ pub(crate) mod queues;
 mod setting_keys;
 mod state;
 
-use broker::event::{CommandAnswer, ReadResult};
-use broker::id::Millis;
+use broker::event::CommandAnswer;
 use broker::refusal::Refusal;
 use declarations::rocketmq::changed_settings::PARAMETER;
 use declarations::rocketmq::error::RocketmqError;
@@ -33,7 +32,7 @@ use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::produce::RocketmqProducer;
 use offsets::OffsetSurvey;
-use queues::{EntriesQuery, QueueSurvey};
+use queues::EntriesQuery;
 
 pub use changed_settings::{SettingsEdit, properties_text};
 pub use forbidden::FOLDER as FORBIDDEN_FOLDER;
@@ -47,7 +46,6 @@ pub use state::ToolState;
 #[derive(Debug)]
 pub enum ToolRequest {
     Offsets(OffsetSurvey),
-    Queues(QueueSurvey),
     Entries(EntriesQuery),
     /// Waits for the time of the oldest message.
     Runtime,
@@ -63,28 +61,6 @@ impl From<ToolRequest> for RequestContinuation {
     }
 }
 
-impl ToolRequest {
-    /// Records the result of a command; returns whether it was the last answer.
-    pub fn is_complete_with(
-        &mut self,
-        part: usize,
-        result: &Result<CommandAnswer, Refusal>,
-    ) -> bool {
-        let ToolRequest::Queues(survey) = self else {
-            return true;
-        };
-        survey.is_complete_with(part, result)
-    }
-
-    /// The same for a read; `time` is that of its first message.
-    pub fn is_complete_with_time(&mut self, part: usize, time: Option<Millis>) -> bool {
-        let ToolRequest::Queues(survey) = self else {
-            return true;
-        };
-        survey.is_complete_with_time(part, time)
-    }
-}
-
 pub fn tool_answered(
     producer: &mut RocketmqProducer,
     caller: &RocketmqCaller,
@@ -94,9 +70,6 @@ pub fn tool_answered(
     scope: &mut RocketmqScope<'_, '_>,
 ) {
     let continued = match (request, result) {
-        (ToolRequest::Queues(survey), _) => {
-            queues::continue_queues(caller, responder, survey, scope)
-        }
         (ToolRequest::Resume, result) => {
             maintenance::resume_found(producer, caller, responder, result, scope)
         }
@@ -112,27 +85,6 @@ pub fn tool_answered(
     };
     if let Err(RequestError::Refused(refused)) = continued {
         responder.refuse(&refused, scope.cx);
-    }
-}
-
-pub fn tool_read(
-    producer: &mut RocketmqProducer,
-    caller: &RocketmqCaller,
-    responder: Responder,
-    request: ToolRequest,
-    result: &ReadResult,
-    scope: &mut RocketmqScope<'_, '_>,
-) {
-    match request {
-        ToolRequest::Entries(query) => query.respond(responder, result, scope.cx),
-        other => tool_answered(
-            producer,
-            caller,
-            responder,
-            other,
-            Ok(CommandAnswer::Done),
-            scope,
-        ),
     }
 }
 

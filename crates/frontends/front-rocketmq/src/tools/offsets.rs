@@ -21,8 +21,9 @@ use remoting::header::admin::BrokerConsumeStats;
 use remoting::header::client::Group;
 use remoting::header::offset::{CloneGroupOffset, CorrectionOffset};
 
-use super::queues::{QueueSurvey, QueuesPurpose, ROWS_MAX, SurveyedQueue};
-use super::{ToolRequest, queues};
+use super::ToolRequest;
+use super::queues::ROWS_MAX;
+use crate::admin::queue_survey::{QueueSurvey, SurveyPurpose, SurveyedQueue};
 use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
@@ -191,12 +192,8 @@ fn offsets_listed(
         OffsetsPurpose::Progress { only_ordered } => {
             found.retain(|key, _| is_subscribed(key));
             let rows = progress_rows(caller, &found, only_ordered, scope)?;
-            return queues::continue_queues(
-                caller,
-                responder,
-                QueueSurvey::new(QueuesPurpose::Progress, rows),
-                scope,
-            );
+            let survey = QueueSurvey::new(SurveyPurpose::Progress, rows);
+            return Ok(survey.advance(caller, responder, scope)?);
         }
         OffsetsPurpose::Clone {
             to,
@@ -236,10 +233,8 @@ fn progress_rows(
             if rows.len() + partitions.write as usize > ROWS_MAX {
                 return Err(RocketmqError::busy("queues in one request"));
             }
-            rows.extend((0..partitions.write).map(|number| {
-                let partition = PartitionId::new(address.id, caller.broker_group, number);
-                SurveyedQueue::new(group, name, partition)
-            }));
+            let queues = SurveyedQueue::all(group, address, caller.broker_group, partitions.write);
+            rows.extend(queues);
         }
     }
     Ok(rows)
