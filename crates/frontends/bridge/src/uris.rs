@@ -31,8 +31,12 @@ pub fn idle_options(uri: &BridgeUri) -> impl Iterator<Item = &str> {
         .filter(|name| is_tuning(name))
 }
 
-/// One URI or a list of them, under `key`.
-pub(crate) fn parse_uris(key: &str, value: &Value) -> Result<Vec<BridgeUri>, String> {
+/// One URI or a list of them, under `key`. `check` has the rules of the protocol.
+pub(crate) fn parse_uris(
+    key: &str,
+    value: &Value,
+    check: impl Fn(&BridgeUri) -> Result<(), String>,
+) -> Result<Vec<BridgeUri>, String> {
     let listed = match value {
         Value::Array(listed) => listed.as_slice(),
         single => std::slice::from_ref(single),
@@ -44,15 +48,15 @@ pub(crate) fn parse_uris(key: &str, value: &Value) -> Result<Vec<BridgeUri>, Str
         None => Err(format!("{key} should be a URI or a list of URIs")),
         Some(parsed) => parsed.map_err(|error| format!("{key} is not a valid URI: {error}")),
     };
-    listed.iter().map(parse).collect()
+    let uris = listed.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+    let checked = uris.iter().try_for_each(check);
+    checked.map_err(|reason| format!("{key} is not a valid URI: {reason}"))?;
+    Ok(uris)
 }
 
 /// The same for ends that are local or speak AMQP, with their options checked.
 pub(crate) fn amqp_uris(key: &str, value: &Value) -> Result<Vec<BridgeUri>, String> {
-    let uris = parse_uris(key, value)?;
-    let checked = uris.iter().try_for_each(check_amqp);
-    checked.map_err(|reason| format!("{key} is not a valid URI: {reason}"))?;
-    Ok(uris)
+    parse_uris(key, value, check_amqp)
 }
 
 fn check_amqp(uri: &BridgeUri) -> Result<(), String> {

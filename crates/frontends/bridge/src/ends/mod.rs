@@ -23,7 +23,7 @@ use gateway::dial::Endpoint;
 use crate::end::LinkFault;
 
 pub(crate) use self::amqp10::{Amqp10Remote, Amqp10Source, Amqp10Target, ShovelAnnotations};
-pub use self::openwire::{JmsDestination, OpenwireSource, OpenwireTarget};
+pub use self::openwire::{OpenwireSource, OpenwireTarget};
 pub(crate) use self::openwire::{SubscriptionTakeover, mqtt_session};
 pub(crate) use self::stream::StreamOffset;
 pub use bookmark::SourceIdentity;

@@ -3,23 +3,13 @@
 use declarations::rabbitmq::parameter::cluster_name;
 use gateway::bridges::BridgeUri;
 use gateway::frontend::Context;
-use serde_json::Value;
 
 use super::definition::{EndDefinition, EndProtocol};
 use super::keys::Keys;
 use super::plan::ShovelPlan;
 use crate::end::{EndResult, LinkFault};
 use crate::ends::{Amqp10Remote, Amqp10Source, Amqp10Target, ShovelAnnotations};
-use crate::uris::{needs_allow_list, parse_uris};
-
-pub(super) fn uris(key: &str, value: &Value) -> Result<Vec<BridgeUri>, String> {
-    let uris = parse_uris(key, value)?;
-    let checked = uris
-        .iter()
-        .try_for_each(|uri| Amqp10Remote::of(uri, "").map(drop));
-    checked.map_err(|reason| format!("{key} is not a valid URI: {reason}"))?;
-    Ok(uris)
-}
+use crate::uris::needs_allow_list;
 
 /// RabbitMQ 4.2 takes these keys without effect. Only empty ones are accepted.
 pub(super) fn refuse_replacements(

@@ -6,9 +6,10 @@ use serde_json::Value;
 use super::keys::Keys;
 use super::properties::PublishProperties;
 use super::{amqp10_ends, mirror, other_ends};
+use crate::ends::Amqp10Remote;
 use crate::plan::LinkAckMode;
 use crate::route::TargetRoute;
-use crate::uris::amqp_uris;
+use crate::uris::{amqp_uris, parse_uris};
 
 const PREFETCH: u64 = 1000;
 const RECONNECT_DELAY_S: f64 = 5.0;
@@ -192,9 +193,11 @@ impl EndDefinition {
             protocol,
             uris: match protocol {
                 EndProtocol::Amqp | EndProtocol::Local => amqp_uris(&key("uri"), uris)?,
-                EndProtocol::Amqp10 => amqp10_ends::uris(&key("uri"), uris)?,
+                EndProtocol::Amqp10 => {
+                    parse_uris(&key("uri"), uris, |it| Amqp10Remote::of(it, "").map(drop))?
+                }
                 EndProtocol::Openwire | EndProtocol::Rocketmq => {
-                    other_ends::uris(&key("uri"), uris, protocol)?
+                    parse_uris(&key("uri"), uris, |it| other_ends::check_uri(it, protocol))?
                 }
             },
             // RabbitMQ's console sends an empty name for none.

@@ -8,14 +8,15 @@ use declarations::rocketmq::topic::declare_topic;
 use gateway::bridges::BridgeUri;
 use gateway::dial::Endpoint;
 use gateway::frontend::{Context, Protocol};
+use openwire::Destination;
 
 use super::definition::{EndDefinition, EndProtocol, vhost_of};
 use super::plan::ShovelPlan;
 use crate::calls::Calls;
 use crate::end::{EndResult, LinkFault, Source, Target};
 use crate::ends::{
-    IdleEnd, JmsDestination, MirrorSource, OpenwireSource, OpenwireTarget, OriginalStream,
-    PartitionSource, RemotePeer, RocketmqSource, RocketmqTarget, SourceIdentity, StreamCopySource,
+    IdleEnd, MirrorSource, OpenwireSource, OpenwireTarget, OriginalStream, PartitionSource,
+    RemotePeer, RocketmqSource, RocketmqTarget, SourceIdentity, StreamCopySource,
 };
 use crate::local::{LocalSource, LocalTarget, MigrationTarget};
 use crate::remote::AmqpStreamSource;
@@ -212,10 +213,10 @@ fn namespace(vhost: &str, cx: &Context<'_>) -> EndResult<NamespaceId> {
     found.ok_or_else(|| LinkFault(format!("no vhost '{vhost}'")))
 }
 
-fn jms_destination(end: &EndDefinition) -> JmsDestination {
+fn jms_destination(end: &EndDefinition) -> Destination {
     match &end.topic {
-        Some(topic) => JmsDestination::Topic(topic.clone()),
-        None => JmsDestination::Queue(end.queue.clone().unwrap_or_default()),
+        Some(topic) => Destination::topic(topic.clone()),
+        None => Destination::queue(end.queue.clone().unwrap_or_default()),
     }
 }
 

@@ -10,14 +10,13 @@ use broker::topology::Topology;
 use declarations::activemq::names::{SubscriptionQueue, TOPICS};
 use declarations::activemq::takeover::queue_declaration;
 use declarations::mqtt_queues::client_id_of;
+use openwire::Destination;
 
 use super::definition::{EndProtocol, ShovelDefinition};
 use crate::calls::Calls;
 use crate::end::Source;
 use crate::ends::mqtt_session::{mqtt_subscription, session_declaration};
-use crate::ends::{
-    JmsDestination, OpenwireSource, RemotePeer, SourceIdentity, SubscriptionTakeover,
-};
+use crate::ends::{OpenwireSource, RemotePeer, SourceIdentity, SubscriptionTakeover};
 
 /// That of ActiveMQ's own bridges with `decreaseNetworkConsumerPriority`. Consumers at the source come first.
 const PRIORITY: i8 = -5;
@@ -81,7 +80,7 @@ impl JmsMigration<'_> {
     pub fn source(
         &self,
         peer: RemotePeer,
-        destination: JmsDestination,
+        destination: Destination,
         identity: SourceIdentity,
         namespace: NamespaceId,
     ) -> Box<dyn Source> {

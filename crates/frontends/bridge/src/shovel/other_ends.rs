@@ -3,24 +3,12 @@
 use declarations::rocketmq::topic::is_legal as is_legal_name;
 use gateway::bridges::{BridgeUri, UriScheme};
 use gateway::dial::EndpointTls;
-use serde_json::Value;
 
 use super::definition::{DeleteAfter, EndDefinition, EndProtocol, ShovelDefinition};
-use crate::uris::{endpoint, is_tuning, parse_uris};
+use crate::uris::{endpoint, is_tuning};
 
-/// The URIs of an OpenWire or RocketMQ end.
-pub(super) fn uris(
-    key: &str,
-    value: &Value,
-    protocol: EndProtocol,
-) -> Result<Vec<BridgeUri>, String> {
-    let uris = parse_uris(key, value)?;
-    let checked = uris.iter().try_for_each(|uri| check_uri(uri, protocol));
-    checked.map_err(|reason| format!("{key} is not a valid URI: {reason}"))?;
-    Ok(uris)
-}
-
-fn check_uri(uri: &BridgeUri, protocol: EndProtocol) -> Result<(), String> {
+/// Checks a URI of an OpenWire or RocketMQ end.
+pub(super) fn check_uri(uri: &BridgeUri, protocol: EndProtocol) -> Result<(), String> {
     let (schemes, names) = match protocol == EndProtocol::Openwire {
         true => ([UriScheme::Tcp, UriScheme::Ssl], "tcp:// or ssl://"),
         false => (
@@ -170,11 +158,9 @@ impl ShovelDefinition {
 #[cfg(test)]
 mod tests {
     use broker::topology::Action;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use crate::shovel::check;
-
-    use super::*;
 
     /// Keys of one end, without their prefix.
     fn end(protocol: &str, kind: &str) -> Value {

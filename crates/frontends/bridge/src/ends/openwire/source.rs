@@ -19,7 +19,6 @@ use openwire::{
     RemoveSubscriptionInfo, Throwable, encode_canonical,
 };
 
-use super::JmsDestination;
 use super::connection::BrokerConnection;
 use crate::end::{EndResult, EndState, LinkEnd, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
@@ -46,7 +45,7 @@ pub struct OpenwireSource {
     pub(crate) priority: i8,
     /// The source takes no message, and is ready when the broker has no such subscription any more.
     pub(crate) only_unsubscribes: bool,
-    destination: JmsDestination,
+    destination: Destination,
     /// Client id and name of the subscription to a topic.
     subscription: Option<String>,
     /// The bridge has named the subscription itself, and removes it when it is deleted.
@@ -69,11 +68,11 @@ impl OpenwireSource {
     /// `subscription` is for a topic. Without it, the source has a subscription of its own.
     pub fn new(
         peer: RemotePeer,
-        destination: JmsDestination,
+        destination: Destination,
         subscription: Option<String>,
         identity: SourceIdentity,
     ) -> OpenwireSource {
-        let is_topic = matches!(destination, JmsDestination::Topic(_));
+        let is_topic = destination.kind.is_topic();
         OpenwireSource {
             connection: BrokerConnection::new(peer),
             priority: 0,
@@ -95,7 +94,7 @@ impl OpenwireSource {
 
     fn consume(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         let info = ConsumerInfo {
-            destination: Some(self.destination.to_wire()),
+            destination: Some(self.destination.clone()),
             priority: self.priority,
             subscription_name: self.subscription.as_deref().map(Into::into),
             ..ConsumerInfo::default()

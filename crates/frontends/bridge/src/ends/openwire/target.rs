@@ -19,7 +19,6 @@ use openwire::{
 };
 use sha2::{Digest, Sha256};
 
-use super::JmsDestination;
 use super::connection::BrokerConnection;
 use crate::end::{EndResult, EndState, LinkEnd, MessageNumber, Target};
 use crate::end_context::EndContext;
@@ -50,10 +49,10 @@ pub struct OpenwireTarget {
 }
 
 impl OpenwireTarget {
-    pub fn new(peer: RemotePeer, destination: &JmsDestination) -> OpenwireTarget {
+    pub fn new(peer: RemotePeer, destination: &Destination) -> OpenwireTarget {
         OpenwireTarget {
             connection: BrokerConnection::new(peer),
-            destination: destination.to_wire(),
+            destination: destination.clone(),
             origin: ProducerId::default(),
             label: String::new(),
             producer: ProducerId::default(),
@@ -68,7 +67,7 @@ impl OpenwireTarget {
     pub(crate) fn for_login(peer: RemotePeer) -> OpenwireTarget {
         OpenwireTarget {
             only_logs_in: true,
-            ..OpenwireTarget::new(peer, &JmsDestination::Queue(String::new()))
+            ..OpenwireTarget::new(peer, &Destination::queue(String::new()))
         }
     }
 

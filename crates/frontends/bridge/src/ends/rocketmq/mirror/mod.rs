@@ -25,9 +25,7 @@ use remoting::{CommandRef, RequestCode, ResponseCode};
 
 use super::brokers::{BrokerQueues, PeerReply, TopicBrokers, TopicUse};
 use super::expired::{end_of_expired, is_stray};
-use crate::end::{
-    EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt, Target,
-};
+use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
 use crate::transport::Transport;
