@@ -303,8 +303,11 @@ impl Service for OpenwireFrontend {
         }
     }
 
-    fn next_tick(&self, _: Clocks) -> Option<Millis> {
-        let all = [self.jms.state().deadline(), self.shared.networks.deadline()];
+    fn next_tick(&self, clocks: Clocks) -> Option<Millis> {
+        let all = [
+            self.jms.state().deadline(),
+            self.shared.networks.deadline(clocks),
+        ];
         all.into_iter().flatten().min()
     }
 

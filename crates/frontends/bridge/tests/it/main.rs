@@ -1,5 +1,6 @@
-//! The parts of bridges that need no broker. Links run in the simulation of `engine`, and in `conformance`.
+//! The parts of bridges that need no second broker. Whole links run in `simulator` and in `conformance`.
 
 mod amqp_client;
+mod clock;
 mod fuzz_corpus;
 mod shovel_definitions;

@@ -9,6 +9,7 @@ use declarations::activemq::destination::DestinationName;
 use gateway::bridges::{
     BridgeUri, LinkId, LinkKind, LinkOrder, LinkState, LinkStatus, OrderOutcome, is_network_paused,
 };
+use gateway::clock::{Clocks, SteadyTime};
 use gateway::dial::{Backoff, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{CloseMode, Context, Protocol};
 use openwire::ConsumerInfo;
@@ -29,7 +30,7 @@ pub(crate) struct Networks {
     pub(super) links: BTreeMap<LinkId, NetworkLink>,
     sessions: BTreeMap<SessionId, LinkId>,
     /// No link is due before.
-    next_due: Option<Millis>,
+    next_due: Option<SteadyTime>,
     /// By sender, with the time of its last message.
     received: BTreeMap<Arc<str>, (Millis, RecentKeys)>,
     /// The messages of each queue that peers have confirmed.
@@ -55,7 +56,7 @@ struct Dialling {
     current: usize,
     backoff: Backoff,
     /// The next attempt, or the end of the handshake.
-    due: Option<Millis>,
+    due: Option<SteadyTime>,
     is_restarting: bool,
 }
 
@@ -105,10 +106,10 @@ impl Networks {
         }
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self, clocks: Clocks) -> Option<Millis> {
         match self.must_check {
             true => Some(Millis(0)),
-            false => self.next_due.into_iter().chain(self.local.next_sweep).min(),
+            false => clocks.earliest(self.next_due, self.local.next_sweep),
         }
     }
 
@@ -172,7 +173,7 @@ impl Networks {
             endpoints: endpoints.to_vec(),
             current: 0,
             backoff: Backoff::up_to(connector.first_delay_ms, connector.delay_ms_max),
-            due: Some(cx.now),
+            due: Some(cx.steady_now()),
             is_restarting: false,
         };
         self.links
@@ -190,7 +191,7 @@ impl Networks {
                         .for_each(|list| self.add_link(&connector, list, cx));
                 }
             }
-        } else if self.next_due.is_none_or(|at| at > cx.now) {
+        } else if self.next_due.is_none_or(|at| at > cx.steady_now()) {
             return;
         }
         for (id, link) in &mut self.links {
@@ -199,7 +200,7 @@ impl Networks {
             };
             let is_paused = is_network_paused(cx.topology, &id.bridge);
             let was_paused = link.status.state == LinkState::Paused;
-            let is_due = dialling.due.take_if(|at| *at <= cx.now).is_some();
+            let is_due = dialling.due.take_if(|at| *at <= cx.steady_now()).is_some();
             match link.session {
                 Some(_) if is_paused => link.close("the connector is paused", cx),
                 Some(_) if is_due => link.close("the peer has not answered in time", cx),
@@ -216,7 +217,7 @@ impl Networks {
                     let scheme = if endpoint.tls.is_some() { "ssl" } else { "tcp" };
                     link.status.target.uri =
                         BridgeUri::parse(&format!("{scheme}://{endpoint}")).ok();
-                    dialling.due = Some(cx.now.plus(HANDSHAKE_MS));
+                    dialling.due = Some(cx.steady_now().plus(HANDSHAKE_MS));
                     (link.session, link.status.next_attempt) = (Some(session), None);
                     link.enter(LinkState::Starting, cx.now);
                     self.sessions.insert(session, id.clone());
@@ -319,13 +320,11 @@ impl Networks {
             false => (dialling.current + 1) % dialling.endpoints.len(),
         };
         let due = match std::mem::take(&mut dialling.is_restarting) || dialling.current > 0 {
-            true => cx.now,
-            false => {
-                let due = dialling.backoff.failed(cx.steady_now(), (cx.entropy)());
-                cx.clocks.to_broker(due)
-            }
+            true => cx.steady_now(),
+            false => dialling.backoff.failed(cx.steady_now(), (cx.entropy)()),
         };
-        (dialling.due, link.status.next_attempt, link.session) = (Some(due), Some(due), None);
+        (dialling.due, link.session) = (Some(due), None);
+        link.status.next_attempt = Some(cx.clocks.to_broker(due));
         link.status.counters.reconnects += 1;
         link.enter(LinkState::Retrying, cx.now);
         self.must_check = true;
@@ -360,7 +359,7 @@ impl Networks {
         if let Some(dialling) = &mut link.dialling {
             dialling.backoff.reset();
             dialling.is_restarting = link.session.is_some();
-            dialling.due = link.session.is_none().then_some(cx.now);
+            dialling.due = link.session.is_none().then_some(cx.steady_now());
         }
         link.close("an operator has restarted the bridge", cx);
         self.must_check = true;
