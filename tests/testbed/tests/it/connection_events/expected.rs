@@ -142,8 +142,8 @@ const ROCKETMQ: Expected = Expected {
     alarm: DuringAlarm::IsRefused(
         "SystemBusy \"[PC_SYNCHRONIZED]broker busy, start flow control for a while\"",
     ),
-    login_s: 130,
-    silence_s: 130,
+    login_s: 120,
+    silence_s: 120,
     silence: "",
     stop: "",
 };
