@@ -112,7 +112,7 @@ impl AmqpConnection {
                     channel.counters.methods.fetched_nothing += 1;
                 }
                 if let AmqpContinuation::Get { queue_type, .. } = pending.continuation {
-                    let delivered = scope.shared.delivered(queue_type);
+                    let delivered = scope.shared.traffic.delivered(queue_type);
                     delivered.methods.fetched_nothing += 1;
                 }
                 self.send(channel, &Method::BasicGetEmpty, scope);

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use amqp::{SaslMechanism, Table, TableRef};
+use amqp::{SaslMechanism, TableRef};
 use broker::id::SessionId;
 use broker::topology::Topology;
 use declarations::rabbitmq::error::AmqpError;
-use declarations::rabbitmq::observation::address_headers;
 use gateway::access::User;
 use gateway::frontend::Peer;
 use gateway::guard::Rights;
@@ -89,19 +88,8 @@ impl AmqpClientInfo {
         self.capabilities
     }
 
-    /// RabbitMQ's name of the connection: both addresses.
-    pub fn connection_name(&self) -> String {
-        let Peer { remote, local, .. } = &self.peer;
-        format!("{remote} -> {local}")
-    }
-
     pub fn provided_name(&self) -> &str {
         &self.provided_name
-    }
-
-    /// The addresses, as in RabbitMQ's events.
-    pub fn address_headers(&self) -> Table {
-        address_headers(self.peer.remote, self.peer.local, "{0,9,1}")
     }
 
     pub fn properties(&self) -> &[u8] {

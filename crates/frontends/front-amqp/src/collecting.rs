@@ -118,7 +118,7 @@ impl AmqpConnection {
                 let out = scope.cx.connections.out(self.session);
                 let confirmed = confirms.write(ChannelNumber(number), out);
                 channel.counters.confirmed += confirmed;
-                scope.shared.counters.confirmed += confirmed;
+                scope.shared.traffic.published.confirmed += confirmed;
             }
         }
     }

@@ -359,8 +359,8 @@ impl AmqpConnection {
         scope.shared.opened.channels_opened += 1;
         self.channels.open(number);
         self.send(number, &Method::ChannelOpenOk, scope);
-        let headers = |connection: &AmqpConnection| connection.channel_headers(number);
-        self.announce("channel.created", headers, scope);
+        let mut observer = scope.observer(self.session);
+        observer.event("channel.created", || self.channel_headers(number));
         Ok(())
     }
 

@@ -67,7 +67,7 @@ impl AmqpConnection {
             return self.release_unseen(delivery, scope);
         };
         let is_held = consumer.count_delivery();
-        let delivered = scope.shared.delivered(consumer.queue_type);
+        let delivered = scope.shared.traffic.delivered(consumer.queue_type);
         for counters in [
             &mut consumer.counters,
             &mut channel.counters.deliveries,
@@ -101,7 +101,7 @@ impl AmqpConnection {
         let record = record.as_ref().expect(VALIDATED);
         let out = scope.cx.connections.out(self.session);
         write(consumer, tag, record, out);
-        if scope.shell.traced.contains(&self.namespace) {
+        if scope.shell.is_traced(scope.cx) {
             self.trace_delivery(number, delivery, record, scope);
         }
     }
@@ -119,7 +119,7 @@ impl AmqpConnection {
             return self.release_unseen(delivery, scope);
         };
         let queue_type = scope.queue_type(delivery.queue);
-        let delivered = scope.shared.delivered(queue_type);
+        let delivered = scope.shared.traffic.delivered(queue_type);
         let counters = [&mut channel.counters, delivered];
         let tag = match pending.continuation {
             AmqpContinuation::Get {
@@ -165,7 +165,7 @@ impl AmqpConnection {
                 frame_max,
             );
         });
-        if scope.shell.traced.contains(&self.namespace) {
+        if scope.shell.is_traced(scope.cx) {
             self.trace_delivery(number, delivery, &record, scope);
         }
     }

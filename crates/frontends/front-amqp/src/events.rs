@@ -7,13 +7,14 @@ use amqp::Table;
 use broker::id::{QueueId, SessionId};
 use broker::topology::{Topology, TopologyFact};
 use declarations::predeclared::EVENTS;
-use declarations::rabbitmq::observation::ObservedMessage;
 use gateway::frontend::Alarms;
+use gateway::observation::Observer;
 
 use crate::connection::{AmqpConnection, AmqpScope};
 use crate::consumer::AmqpConsumer;
 use crate::topology_events;
 
+pub(crate) const PROTOCOL: &str = "{0,9,1}";
 pub(crate) const CONSUMER_CREATED: &str = "consumer.created";
 /// The session of events that no client causes.
 const NO_SESSION: SessionId = SessionId(0);
@@ -26,7 +27,12 @@ pub(crate) struct KnownTopology {
     topology: Option<Topology>,
 }
 
-impl AmqpScope<'_, '_> {
+impl<'c> AmqpScope<'_, 'c> {
+    pub fn observer(&mut self, session: SessionId) -> Observer<'_, 'c> {
+        let routing = &mut self.shared.routing;
+        self.shell.observer(session, routing, self.cx)
+    }
+
     /// Called in each round, after the changes of the last one were announced.
     pub fn remember_topology(&mut self) {
         let version = self.cx.topology.version();
@@ -47,7 +53,7 @@ impl AmqpScope<'_, '_> {
         let before = self.shared.known.topology.as_ref();
         let node = &self.shared.settings.node_name;
         for (key, headers) in topology_events::of(fact, self.cx.topology, before, node) {
-            self.publish_event(NO_SESSION, key, headers);
+            self.observer(NO_SESSION).event(key, || headers);
         }
     }
 
@@ -67,7 +73,7 @@ impl AmqpScope<'_, '_> {
             };
             let node = self.shared.settings.node_name.as_str();
             let headers = Table::new().with("source", source).with("node", node);
-            self.publish_event(NO_SESSION, key, headers);
+            self.observer(NO_SESSION).event(key, || headers);
         }
     }
 
@@ -78,55 +84,21 @@ impl AmqpScope<'_, '_> {
         let queue = queue.or_else(|| known?.queue_by_id(id));
         queue.map_or_else(String::new, |queue| queue.spec.name.to_string())
     }
-
-    fn publish_event(&mut self, session: SessionId, key: &str, headers: Table) {
-        self.publish_observed(session, ObservedMessage::event(key, headers, self.cx.now));
-    }
-
-    pub fn publish_observed(&mut self, session: SessionId, message: Option<ObservedMessage<'_>>) {
-        let (alarms, routing) = (self.shell.alarms, &mut self.shared.routing);
-        if let Some(message) = message {
-            let routing = (&mut routing.cache, &mut routing.chooser);
-            self.cx.publish_observed(session, &message, routing, alarms);
-        }
-    }
 }
 
 impl AmqpConnection {
-    /// Publishes an event about this connection. `headers` is called only if somebody gets it.
-    pub fn announce(
-        &self,
-        key: &str,
-        headers: impl FnOnce(&AmqpConnection) -> Table,
-        scope: &mut AmqpScope<'_, '_>,
-    ) {
-        if scope.cx.is_observed(EVENTS) {
-            scope.publish_event(self.session, key, headers(self));
-        }
-    }
-
-    /// The headers of events about a login.
-    pub fn login_headers(&self, mechanism: &str) -> Table {
-        self.client
-            .address_headers()
-            .with("auth_mechanism", mechanism)
-            .with("connection_name", self.client.connection_name())
-            .with("connection_type", "network")
-            .with("name", self.client.user_name())
-    }
-
-    pub fn connection_headers(&self) -> Table {
-        self.client
-            .address_headers()
-            .with("channel_max", i64::from(self.tuning.channel_max))
-            .with("frame_max", i64::from(self.tuning.frame_max.octets()))
-            .with("timeout", i64::from(self.tuning.heartbeat_s))
-            .with("name", self.client.connection_name())
-            .with("type", "network")
-            .with("user", self.client.user_name())
-            .with("user_provided_name", self.client.provided_name())
-            .with("user_who_performed_action", self.client.user_name())
-            .with("vhost", &*self.vhost)
+    pub fn announce_connection(&self, scope: &mut AmqpScope<'_, '_>) {
+        let (client, mut observer) = (&self.client, scope.observer(self.session));
+        observer.event("connection.created", || {
+            client
+                .peer()
+                .event_headers(PROTOCOL, client.user_name(), &self.vhost)
+                .with("channel_max", i64::from(self.tuning.channel_max))
+                .with("frame_max", i64::from(self.tuning.frame_max.octets()))
+                .with("timeout", i64::from(self.tuning.heartbeat_s))
+                .with("type", "network")
+                .with("user_provided_name", client.provided_name())
+        });
     }
 
     /// The session ends, with all its channels.
@@ -139,9 +111,11 @@ impl AmqpConnection {
             self.announce_channel_closed(number, scope);
         }
         let headers = Table::new()
-            .with("name", self.client.connection_name())
+            .with("name", self.client.peer().connection_name())
             .with("user_provided_name", self.client.provided_name());
-        scope.publish_event(self.session, "connection.closed", headers);
+        scope
+            .observer(self.session)
+            .event("connection.closed", || headers);
     }
 
     /// A channel is closed, with its consumers.
@@ -158,11 +132,13 @@ impl AmqpConnection {
         }
         let headers = self.channel_headers(number);
         let headers = headers.with("consumer_count", consumer_count);
-        scope.publish_event(self.session, "channel.closed", headers);
+        scope
+            .observer(self.session)
+            .event("channel.closed", || headers);
     }
 
     pub fn channel_headers(&self, number: u16) -> Table {
-        let name = format!("{} ({number})", self.client.connection_name());
+        let name = format!("{} ({number})", self.client.peer().connection_name());
         Table::new()
             .with("name", name)
             .with("number", i64::from(number))
@@ -191,6 +167,6 @@ impl AmqpConnection {
                 .with("ack_required", consumer.is_manual())
                 .with("prefetch_count", i64::from(prefetch));
         }
-        scope.publish_event(self.session, key, headers);
+        scope.observer(self.session).event(key, || headers);
     }
 }

@@ -4,11 +4,11 @@
 //!
 //! Caveat: messages from and to clients of other protocols are not copied.
 
-use amqp::{BasicProperties, Table};
+use amqp::BasicProperties;
 use broker::event::Delivery;
 use broker::record::{Envelope, Record};
 use declarations::predeclared::TRACE;
-use declarations::rabbitmq::observation::{ObservedMessage, routed_queues, trace_headers};
+use declarations::rabbitmq::observation::{routed_queues, trace_headers};
 use formats::amqp::rendering::{self, AddedHeaders};
 
 use crate::connection::{AmqpConnection, AmqpScope};
@@ -23,18 +23,15 @@ impl AmqpConnection {
         body: &[u8],
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        if !scope.cx.is_observed(TRACE) {
-            return;
-        }
         let queues = routed_queues(&scope.shared.routing.destinations, scope.cx.topology);
         let headers = trace_headers(envelope, properties, &scope.shared.settings.node_name)
             .with("vhost", &*self.vhost)
-            .with("connection", self.client.connection_name())
+            .with("connection", self.client.peer().connection_name())
             .with("channel", i32::from(channel))
             .with("user", self.client.user_name())
             .with("routed_queues", queues);
         let key = format!("publish.{}", envelope.address);
-        self.send_trace(&key, &headers, body, scope);
+        scope.observer(self.session).trace(&key, &headers, body);
     }
 
     /// Copies a message to the client.
@@ -45,7 +42,7 @@ impl AmqpConnection {
         record: &Record<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        if !scope.cx.is_observed(TRACE) || record.envelope.address == TRACE {
+        if record.envelope.address == TRACE {
             return;
         }
         let queue = scope.cx.topology.queue_by_id(delivery.queue);
@@ -57,16 +54,11 @@ impl AmqpConnection {
             let headers = trace_headers(&record.envelope, &properties, node)
                 .with("redelivered", i32::from(delivery.redelivered))
                 .with("vhost", &*self.vhost)
-                .with("connection", self.client.connection_name())
+                .with("connection", self.client.peer().connection_name())
                 .with("channel", i32::from(channel))
                 .with("user", self.client.user_name());
-            self.send_trace(&format!("deliver.{queue}"), &headers, body, scope);
+            let key = format!("deliver.{queue}");
+            scope.observer(self.session).trace(&key, &headers, body);
         });
-    }
-
-    fn send_trace(&self, key: &str, headers: &Table, body: &[u8], scope: &mut AmqpScope<'_, '_>) {
-        let place = (scope.cx.names.namespace(), key);
-        let message = ObservedMessage::trace(place, headers, body, scope.cx.now);
-        scope.publish_observed(self.session, message);
     }
 }

@@ -12,6 +12,7 @@ use gateway::shell::Liveness;
 
 use crate::client::{AwaitedLogin, ChallengedClient, client_name};
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
+use crate::events::PROTOCOL;
 
 const LOCALES: &[u8] = b"en_US";
 
@@ -102,7 +103,7 @@ impl AmqpConnection {
                 self.enter(AmqpConnectionPhase::Running);
                 self.start_heartbeats(scope);
                 self.send(0, &Method::ConnectionOpenOk, scope);
-                self.announce("connection.created", Self::connection_headers, scope);
+                self.announce_connection(scope);
                 Ok(())
             }
             (AmqpConnectionPhase::Running, Method::ConnectionUpdateSecret { new_secret, .. }) => {
@@ -290,15 +291,9 @@ impl AmqpConnection {
             scope.cx.connections.set_client(self.session, &user, client);
             self.client.set_user(user, self.session, mechanism);
         });
-        let key = match login {
-            Ok(()) => "user.authentication.success",
-            Err(_) => "user.authentication.failure",
-        };
-        self.announce(
-            key,
-            |connection| connection.login_headers(mechanism.name()),
-            scope,
-        );
+        let user = self.client.user().map(User::name);
+        let mut observer = scope.observer(self.session);
+        observer.login(self.client.peer(), PROTOCOL, Some(mechanism.name()), user);
         match login {
             Ok(()) => {
                 scope.cx.connections.set_authenticated(self.session);

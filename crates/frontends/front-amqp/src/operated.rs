@@ -15,14 +15,10 @@ impl OperatedFrontend for AmqpFrontend {
 
     fn counters(&self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
         if protocol == Protocol::Stomp {
-            let (clients, producers) = self.shared.stomp_counters();
-            return (clients, producers.into());
+            let (clients, traffic) = self.shared.other_traffic.report();
+            return (clients, traffic.producers.into());
         }
-        let traffic = TrafficReport {
-            producers: self.shared.producer_counters,
-            deliveries: self.shared.deliveries().collect(),
-        };
-        (self.shared.total(), traffic)
+        self.shared.traffic.report()
     }
 
     fn address_counters(&self, address: AddressId) -> AddressCounters {

@@ -28,7 +28,7 @@ use crate::connection::{AmqpConnection, AmqpScope};
 use crate::token::AmqpToken;
 
 /// A message whose destinations are in
-/// [`Routing::destinations`](crate::coordinator::Routing::destinations). With none, it has no route.
+/// [`Routing::destinations`](gateway::routing::Routing::destinations). With none, it has no route.
 pub(crate) struct RoutedMessage<'a> {
     pub envelope: &'a Envelope<'a>,
     pub permit: SendPermit,
@@ -167,12 +167,12 @@ impl AmqpConnection {
             .chooser
             .add_destinations(route, topology, None, order, &mut routing.destinations);
         let others = route.others.clone();
-        if scope.shell.traced.contains(&self.namespace) {
+        if scope.shell.is_traced(scope.cx) {
             self.trace_publish(number, &envelope, &properties, content.body, scope);
         }
-        let routing = &mut scope.shared.routing;
+        let cache = &mut scope.shared.routing.cache;
         let is_held = !others.holds().is_empty()
-            && (!mandatory || routing.has_destination(topology, &address, &envelope, &view));
+            && (!mandatory || cache.has_destination(topology, &address, &envelope.keys(), &view));
         let message = RoutedMessage {
             envelope: &envelope,
             permit,
@@ -220,13 +220,13 @@ impl AmqpConnection {
             .channels
             .find(number)
             .is_some_and(|c| c.is_confirming());
-        let producers = &mut scope.shared.producer_counters;
+        let producers = &mut scope.shared.traffic.producers;
         producers.publish(message.body.len(), awaits_confirm);
         producers.destinations += scope.shared.routing.destinations.len() as u64;
         let (mut holds, mut token) = (message.others.holds(), None);
         if message.is_routed(&scope.shared.routing.destinations) {
             let bytes = message.properties.len() + message.body.len();
-            scope.shared.counters.publish(bytes);
+            scope.shared.traffic.published.publish(bytes);
             token = self.register_publish(number, message.mandatory, bytes);
         } else {
             self.unroutable(number, message, scope);
@@ -323,7 +323,7 @@ impl AmqpConnection {
         }
         let bytes = message.properties.len() + message.body.len();
         let unroutable = ClientCounters::unroutable(bytes, is_returned);
-        scope.shared.counters.add(&unroutable);
+        scope.shared.traffic.published.add(&unroutable);
         let Some(channel) = self.channels.find(number) else {
             return;
         };
@@ -367,7 +367,7 @@ impl AmqpConnection {
             && let Some(record) = scope.cx.record(message)
         {
             open.counters.returned += 1;
-            scope.shared.counters.returned += 1;
+            scope.shared.traffic.published.returned += 1;
             let place = (record.envelope.address, record.envelope.key);
             rendering::with_native(&record, |properties, body| {
                 self.return_message(ChannelNumber(channel), place, properties, body, scope);

@@ -23,7 +23,7 @@ impl AmqpScope<'_, '_> {
     /// Counts acknowledged messages of a queue.
     pub fn count_acknowledged(&mut self, queue: QueueId, messages: u64) {
         let queue_type = self.queue_type(queue);
-        let delivered = self.shared.delivered(queue_type);
+        let delivered = self.shared.traffic.delivered(queue_type);
         delivered.deliveries.acknowledged += messages;
     }
 }

@@ -4,7 +4,6 @@ use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, SessionId};
 use broker::shared_table::{SharedTable, TableRelease};
-use broker::topology::QueueType;
 use gateway::frontend::{Context, Protocol};
 use gateway::operated::{FrontendTable, OperatedFrontend};
 use gateway::report::{AmqpSessionReport, ConnectionReport, TrafficReport};
@@ -53,16 +52,7 @@ impl Amqp10Frontend {
 
 impl OperatedFrontend for Amqp10Frontend {
     fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
-        let shared = &self.shared;
-        let mut total = shared.published;
-        shared.delivered.iter().for_each(|more| total.add(more));
-        let deliveries =
-            QueueType::ALL.map(|queue_type| (queue_type, shared.delivered[queue_type as usize]));
-        let traffic = TrafficReport {
-            producers: shared.producers,
-            deliveries: deliveries.into(),
-        };
-        (total, traffic)
+        self.shared.traffic.report()
     }
 
     fn address_counters(&self, address: AddressId) -> AddressCounters {

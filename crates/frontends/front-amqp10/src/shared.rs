@@ -3,23 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use broker::counters::{ClientCounters, ProducerCounters};
 use broker::id::{QueueId, SessionId};
-use broker::topology::QueueType;
 use broker::user_shares::{ClaimedShares, UserShares};
 use gateway::limited_counts::LimitedCounts;
+use gateway::report::Traffic;
+use gateway::routing::Routing;
 use jms::SharedJms;
 
 use crate::activemq::queue_set::QueueFollowers;
 use crate::activemq::space::SpaceTimers;
 use crate::client::LinkNumber;
-use crate::incoming::publish::Amqp10Routing;
 use crate::settings::{Amqp10Settings, USER_LINKS_MAX};
 
 pub(crate) struct Amqp10Shared {
     pub settings: Amqp10Settings,
     pub jms: SharedJms,
-    pub routing: Amqp10Routing,
+    pub routing: Routing,
     pub user_sessions: LimitedCounts<Arc<str>>,
     /// Connections that have entered a virtual host.
     pub open_connections: usize,
@@ -29,11 +28,7 @@ pub(crate) struct Amqp10Shared {
     pub queue_senders: QueueSenders,
     pub queue_followers: QueueFollowers,
     pub space_timers: SpaceTimers,
-    /// Messages from all clients, including closed ones.
-    pub published: ClientCounters,
-    pub producers: ProducerCounters,
-    /// Messages to them, by type of the queue.
-    pub delivered: [ClientCounters; QueueType::ALL.len()],
+    pub traffic: Traffic,
     /// The rewritten sections of the current delivery; kept to reuse its memory.
     pub head: Vec<u8>,
 }
@@ -43,7 +38,7 @@ impl Amqp10Shared {
         Amqp10Shared {
             settings,
             jms,
-            routing: Amqp10Routing::default(),
+            routing: Routing::default(),
             user_sessions: LimitedCounts::default(),
             open_connections: 0,
             links: ClaimedShares::new(USER_LINKS_MAX),
@@ -51,9 +46,7 @@ impl Amqp10Shared {
             queue_senders: QueueSenders::default(),
             queue_followers: QueueFollowers::new(),
             space_timers: SpaceTimers::default(),
-            published: ClientCounters::default(),
-            producers: ProducerCounters::default(),
-            delivered: Default::default(),
+            traffic: Traffic::default(),
             head: Vec::new(),
         }
     }

@@ -142,8 +142,8 @@ impl MqttConnection {
             let write =
                 |id, out: &mut Vec<u8>| message.write(&MqttDeliveryHead { id, ..head }, out);
             self.send_publish(delivery, terms, write, scope);
-            if self.is_traced(scope) {
-                self.trace_delivery(delivery, &record, scope);
+            if scope.shell.is_traced(scope.cx) {
+                self.tracer(scope).delivery(delivery, &record);
             }
         }
         scope.shared.subscription_ids = ids;

@@ -252,7 +252,7 @@ impl MqttConnection {
             cx.commands
                 .push(self.session, SessionCommand::Barrier { token });
         }
-        if self.is_traced(scope) {
+        if scope.shell.is_traced(scope.cx) {
             self.trace_publish(publish, scope);
         }
         Ok(outcome)

@@ -38,20 +38,12 @@ impl OperatedFrontend for MqttFrontend {
 
     fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
         let total = self.shared.traffic;
-        let delivered = ClientCounters {
-            deliveries: total.deliveries,
-            methods: total.methods,
-            ..ClientCounters::default()
-        };
-        let traffic = TrafficReport {
-            producers: self.shared.router.producers,
-            deliveries: vec![(QueueType::Classic, delivered)],
-        };
-        (total, traffic)
+        let traffic = TrafficReport::from(self.shared.router.producers);
+        (total, traffic.with_deliveries(QueueType::Classic, &total))
     }
 
     fn address_counters(&self, address: AddressId) -> AddressCounters {
-        self.shared.router.cache.counters(address)
+        self.shared.router.routing.cache.counters(address)
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {

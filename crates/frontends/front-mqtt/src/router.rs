@@ -3,22 +3,20 @@
 use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::counters::ProducerCounters;
 use broker::id::{SessionId, Token};
-use broker::topology::{Address, Overflow, RouteCache, Topology};
+use broker::topology::{Address, Overflow, Topology};
 use formats::mqtt::stored::ReceivedMqtt;
 use formats::mqtt::topics::TopicMapping;
-use formats::partition::{Order, PartitionChooser, tag_hash};
+use formats::partition::{Order, tag_hash};
 use gateway::frontend::Context;
 use gateway::guard::{PermittedExtras, SendPermit};
+use gateway::routing::Routing;
 use mqtt::MqttPublish;
 
-/// The cache is keyed by the version of the topology, so nothing must be invalidated.
 #[derive(Default)]
 pub(crate) struct MqttRouter {
-    pub cache: RouteCache,
+    pub routing: Routing,
     pub producers: ProducerCounters,
-    pub chooser: PartitionChooser,
-    /// The destinations and the stored head of the current message; kept to reuse their memory.
-    pub destinations: Vec<Destination>,
+    /// The stored head of the current message; kept to reuse its memory.
     head: Vec<u8>,
 }
 
@@ -59,26 +57,29 @@ impl MqttRouter {
         let mut envelope = received.envelope(&exchange.spec.name, message.key, cx.now);
         envelope.namespace = exchange.spec.namespace;
         let view = received.view(&envelope);
-        let route = self.cache.route(cx.topology, exchange, message.key, &view);
-        self.destinations.clear();
+        let Routing {
+            cache,
+            chooser,
+            destinations,
+        } = &mut self.routing;
+        let route = cache.route(cx.topology, exchange, message.key, &view);
+        destinations.clear();
         // The messages of a topic keep their order in a partition, too.
         let order = Order::Key(message.key);
-        self.chooser
-            .add_destinations(route, cx.topology, None, order, &mut self.destinations);
+        chooser.add_destinations(route, cx.topology, None, order, destinations);
         self.producers
             .publish(message.publish.payload.len(), message.token.is_some());
-        self.producers.destinations += self.destinations.len() as u64;
+        self.producers.destinations += destinations.len() as u64;
 
         // A refused message is sent again, so it must have no effect. Only a transaction is refused as a whole.
         let holds = route.others.holds();
-        let effects = self.destinations.len() + holds.len() + usize::from(message.publish.retain);
+        let effects = destinations.len() + holds.len() + usize::from(message.publish.retain);
         let may_refuse = |destination| may_refuse(destination, cx.topology);
-        let commit =
-            (message.token).filter(|_| effects > 1 && self.destinations.iter().any(may_refuse));
+        let commit = (message.token).filter(|_| effects > 1 && destinations.iter().any(may_refuse));
         let publish = PublishCommand {
             token: message.token.filter(|_| commit.is_none()),
             envelope: &envelope,
-            destinations: &self.destinations,
+            destinations,
             tag_hash: match route.partitioned.is_empty() {
                 true => 0,
                 false => tag_hash(message.key),
@@ -88,11 +89,8 @@ impl MqttRouter {
         };
         let (permit, native) = (message.permit, received.native());
         let outcome = RoutingOutcome {
-            has_route: self.destinations.len() > route.others.histories().len()
-                || !holds.is_empty(),
-            is_submitted: message.extras.is_some()
-                || !self.destinations.is_empty()
-                || !holds.is_empty(),
+            has_route: destinations.len() > route.others.histories().len() || !holds.is_empty(),
+            is_submitted: message.extras.is_some() || !destinations.is_empty() || !holds.is_empty(),
         };
         let commands = &mut cx.commands;
         if commit.is_some() {

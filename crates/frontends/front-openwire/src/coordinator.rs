@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::command_batch::Destination;
 use broker::counters::{ClientCounters, ProducerCounters};
 use broker::id::{Millis, SessionId};
-use broker::topology::RouteCache;
 use declarations::activemq::destination::DestinationName;
-use formats::partition::PartitionChooser;
 use gateway::frontend::{DiskUsage, ProcessMemory};
+use gateway::routing::Routing;
 use jms::ConsumerKey;
 use openwire::{DestinationInfo, MessageId, ProducerId, WireFormatOptions};
 
@@ -38,7 +36,7 @@ pub(crate) struct OpenwireCoordinator {
     /// Consumers that attach to matching queues created later.
     pub followers: BTreeSet<(SessionId, ConsumerKey)>,
     pub sequence: DispatchSequence,
-    pub routing: OpenwireRouting,
+    pub routing: Routing,
     /// The record of the current message; kept to reuse its memory.
     pub record_buffer: Vec<u8>,
     pub disk: Option<DiskUsage>,
@@ -53,15 +51,6 @@ pub(crate) struct OpenwireCoordinator {
 pub(crate) struct ProtocolCounters {
     pub clients: ClientCounters,
     pub producers: ProducerCounters,
-}
-
-/// Routing state. The cache is keyed by the topology version, so nothing must be invalidated.
-#[derive(Default)]
-pub(crate) struct OpenwireRouting {
-    pub cache: RouteCache,
-    pub chooser: PartitionChooser,
-    /// The destinations of the current message; kept to reuse its memory.
-    pub destinations: Vec<Destination>,
 }
 
 impl OpenwireCoordinator {
@@ -88,7 +77,7 @@ impl OpenwireCoordinator {
             foreign_clients: ForeignClients::default(),
             followers: BTreeSet::new(),
             sequence: DispatchSequence::default(),
-            routing: OpenwireRouting::default(),
+            routing: Routing::default(),
             record_buffer: Vec::new(),
             disk: None,
             memory: ProcessMemory::default(),

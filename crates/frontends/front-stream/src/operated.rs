@@ -41,16 +41,8 @@ impl OperatedFrontend for StreamFrontend {
 
     fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
         let total = self.shared.traffic;
-        let delivered = ClientCounters {
-            deliveries: total.deliveries,
-            methods: total.methods,
-            ..ClientCounters::default()
-        };
-        let traffic = TrafficReport {
-            producers: self.shared.producers,
-            deliveries: vec![(QueueType::Stream, delivered)],
-        };
-        (total, traffic)
+        let traffic = TrafficReport::from(self.shared.producers);
+        (total, traffic.with_deliveries(QueueType::Stream, &total))
     }
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
@@ -72,7 +64,7 @@ impl OperatedFrontend for StreamFrontend {
                 channel_max: 0,
                 frame_max: terms.frame_bytes_max,
                 heartbeat_s: terms.heartbeat_s.try_into().unwrap_or(u16::MAX),
-                mechanism: terms.mechanism.map_or("", |it| it.name()),
+                mechanism: connection.mechanism(),
                 client_properties: terms.client_properties.clone(),
             }),
             container: None,

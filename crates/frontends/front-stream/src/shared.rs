@@ -6,9 +6,8 @@ use std::sync::Arc;
 use broker::counters::{ClientCounters, ProducerCounters};
 use broker::id::{QueueId, SessionId};
 use broker::map::IdMap;
-use broker::topology::RouteCache;
-use formats::partition::PartitionChooser;
 use gateway::frontend::Context;
+use gateway::routing::Routing;
 use gateway::shell::ShellState;
 use gateway::stream_report::StreamCounters;
 
@@ -39,7 +38,7 @@ pub(crate) struct StreamShared {
     pub producers: ProducerCounters,
     pub counters: StreamCounters,
     /// For events.
-    pub routing: (RouteCache, PartitionChooser),
+    pub routing: Routing,
     /// The ids of one confirm; kept to reuse its memory.
     pub confirmed_ids: Vec<u64>,
 }

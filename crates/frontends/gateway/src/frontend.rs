@@ -97,6 +97,11 @@ pub struct Peer {
 }
 
 impl Peer {
+    /// RabbitMQ's name of the connection: both addresses.
+    pub fn connection_name(&self) -> String {
+        format!("{} -> {}", self.remote, self.local)
+    }
+
     pub fn is_loopback(&self) -> bool {
         self.remote.ip().to_canonical().is_loopback()
     }

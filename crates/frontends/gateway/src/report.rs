@@ -29,7 +29,46 @@ pub struct TrafficReport {
     pub deliveries: Vec<(QueueType, ClientCounters)>,
 }
 
+/// Counts the messages of all connections of a protocol, including closed ones.
+#[derive(Default)]
+pub struct Traffic {
+    /// Messages from clients.
+    pub published: ClientCounters,
+    pub producers: ProducerCounters,
+    /// Messages to clients, by type of the queue.
+    delivered: [ClientCounters; QueueType::ALL.len()],
+}
+
+impl Traffic {
+    #[inline]
+    pub fn delivered(&mut self, queue_type: QueueType) -> &mut ClientCounters {
+        &mut self.delivered[queue_type as usize]
+    }
+
+    /// The sum of both directions, and the details.
+    pub fn report(&self) -> (ClientCounters, TrafficReport) {
+        let (mut total, mut report) = (self.published, TrafficReport::from(self.producers));
+        for queue_type in QueueType::ALL {
+            let delivered = self.delivered[queue_type as usize];
+            total.add(&delivered);
+            report.deliveries.push((queue_type, delivered));
+        }
+        (total, report)
+    }
+}
+
 impl TrafficReport {
+    /// For a protocol whose deliveries all count for one type of queue.
+    pub fn with_deliveries(mut self, queue_type: QueueType, total: &ClientCounters) -> Self {
+        let delivered = ClientCounters {
+            deliveries: total.deliveries,
+            methods: total.methods,
+            ..ClientCounters::default()
+        };
+        self.deliveries.push((queue_type, delivered));
+        self
+    }
+
     pub(crate) fn add_producers(&mut self, more: &ProducerCounters) {
         let own = &mut self.producers;
         own.awaiting_confirm += more.awaiting_confirm;

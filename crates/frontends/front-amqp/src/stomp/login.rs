@@ -235,11 +235,7 @@ fn enter(
     entered.map_err(|error| format!("{denied}: {}", error.text(vhost)))?;
     scope.cx.connections.set_authenticated(conn.session);
     conn.enter(AmqpConnectionPhase::Running);
-    conn.announce(
-        "connection.created",
-        AmqpConnection::connection_headers,
-        scope,
-    );
+    conn.announce_connection(scope);
     call(Method::ChannelOpen, conn, scope);
     Ok(())
 }

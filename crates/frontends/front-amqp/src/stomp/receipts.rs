@@ -82,7 +82,7 @@ impl StompAdapter {
             if is_stored {
                 let confirmed = u64::from(command == StompCommand::Send);
                 channel.counters.confirmed += confirmed;
-                scope.shared.counters.confirmed += confirmed;
+                scope.shared.traffic.published.confirmed += confirmed;
                 self.write_receipt(&id, conn, scope);
             } else {
                 let detail = "The server has refused the message: a queue or the disk is full";

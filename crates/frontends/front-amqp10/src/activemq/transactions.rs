@@ -495,7 +495,7 @@ fn count_committed(
     scope: &mut Amqp10Scope<'_, '_>,
 ) {
     scope.client.counters.confirmed += confirmed;
-    scope.shared.published.confirmed += confirmed;
+    scope.shared.traffic.published.confirmed += confirmed;
     for it in outcomes
         .iter()
         .filter(|it| it.committed == DeliveryOutcome::Accept)
@@ -503,7 +503,10 @@ fn count_committed(
         let count = it.positions.len() as u64;
         scope.client.counters.deliveries.acknowledged += count;
         if let Some(queue) = scope.cx.topology.queue_by_id(it.queue) {
-            scope.shared.delivered[queue.spec.queue_type as usize]
+            scope
+                .shared
+                .traffic
+                .delivered(queue.spec.queue_type)
                 .deliveries
                 .acknowledged += count;
         }

@@ -3,10 +3,10 @@
 use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::counters::ClientCounters;
 use broker::record::Envelope;
-use broker::topology::{Address, OtherTargets, RouteCache};
+use broker::topology::{Address, OtherTargets};
 use declarations::rabbitmq::error::AmqpError;
 use formats::amqp10::received::ReceivedAmqp10;
-use formats::partition::{Order, PartitionChooser, tag_hash};
+use formats::partition::{Order, tag_hash};
 use gateway::guard::SendPermit;
 use gateway::sender::MessageSender;
 
@@ -14,16 +14,7 @@ use super::{TransferReceipt, TransferVerdict};
 use crate::error::Amqp10Error;
 use crate::scope::Amqp10Scope;
 
-/// Caches are keyed by the version of the topology, so nothing must be invalidated.
-#[derive(Default)]
-pub(crate) struct Amqp10Routing {
-    pub cache: RouteCache,
-    pub chooser: PartitionChooser,
-    /// The destinations of the current message; kept to reuse its memory.
-    pub destinations: Vec<Destination>,
-}
-
-/// A message whose destinations are in [`Amqp10Routing::destinations`].
+/// A message whose destinations are in [`gateway::routing::Routing::destinations`].
 pub(crate) struct RoutedTransfer<'a> {
     pub message: &'a ReceivedAmqp10<'a>,
     pub envelope: &'a Envelope<'a>,
@@ -90,7 +81,9 @@ impl<'a> RoutedTransfer<'a> {
         let native = self.message.native();
         let token = receipt.token().filter(|_| self.has_route);
         if self.has_route || !scope.shared.routing.destinations.is_empty() {
-            if !scope.client.accepted.is_empty() && depends_on_settlements(scope) {
+            if !scope.client.accepted.is_empty()
+                && (scope.shared.routing).depends_on_settlements(scope.cx.topology)
+            {
                 scope.flush_accepted();
             }
             let publish = PublishCommand {
@@ -121,17 +114,18 @@ impl<'a> RoutedTransfer<'a> {
 
     /// Traces and counts the message.
     pub fn observe(&self, receipt: TransferReceipt, scope: &mut Amqp10Scope<'_, '_>) {
-        if scope.is_traced() {
+        if scope.shell.is_traced(scope.cx) {
             scope.trace_publish(receipt.link, self);
         }
         let native = self.message.native();
         let bytes = native[0].len() + native[1].len();
         let shared = &mut *scope.shared;
         shared
+            .traffic
             .producers
             .publish(self.message.body_bytes(), !receipt.is_settled);
-        shared.producers.destinations += shared.routing.destinations.len() as u64;
-        for counters in [&mut shared.published, &mut scope.client.counters] {
+        shared.traffic.producers.destinations += shared.routing.destinations.len() as u64;
+        for counters in [&mut shared.traffic.published, &mut scope.client.counters] {
             match self.has_route {
                 true => counters.publish(bytes),
                 false => counters.add(&ClientCounters::unroutable(bytes, !receipt.is_settled)),
@@ -143,18 +137,6 @@ impl<'a> RoutedTransfer<'a> {
 /// See [`RoutedTransfer::has_route`].
 pub(crate) fn has_route(destinations: &[Destination], others: &OtherTargets) -> bool {
     destinations.len() > others.histories().len() || !others.holds().is_empty()
-}
-
-/// Whether earlier settlements decide if the current message is a duplicate.
-fn depends_on_settlements(scope: &Amqp10Scope<'_, '_>) -> bool {
-    scope.shared.routing.destinations.iter().any(|to| match to {
-        Destination::Queue(id) => scope
-            .cx
-            .topology
-            .queue_by_id(*id)
-            .is_some_and(|queue| queue.forgets_settled()),
-        Destination::Partition(_) | Destination::Timer(_) => false,
-    })
 }
 
 pub(crate) fn check_user_id(

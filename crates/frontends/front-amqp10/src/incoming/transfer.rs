@@ -134,7 +134,7 @@ impl Amqp10Session {
                     }
                 }
                 scope.client.counters.confirmed += 1;
-                scope.shared.published.confirmed += 1;
+                scope.shared.traffic.published.confirmed += 1;
             }
             TransferVerdict::Released => {
                 let mode = self.count_verdict(handle, id);

@@ -88,8 +88,8 @@ impl Amqp10Session {
             .is_none_or(|it| it.ack_mode == AckMode::Manual);
         let transfer = OutgoingTransfer::new(handle, link.sends_settled, is_held.then_some(sent));
         self.send_transfer(transfer, [&head, &rest], scope);
-        if scope.is_traced() {
-            scope.trace_delivery(self.channel, delivery, &record);
+        if scope.shell.is_traced(scope.cx) {
+            scope.tracer(self.channel).delivery(delivery, &record);
         }
 
         if head.capacity() <= HEAD_BYTES_KEPT {
@@ -142,7 +142,7 @@ impl OutgoingLink {
         let (ack_mode, queue_type) = consumer.unwrap_or((AckMode::Manual, QueueType::Classic));
         let is_settled = self.sends_settled || ack_mode != AckMode::Manual;
         if !ack_mode.browses() {
-            let of_type = &mut scope.shared.delivered[queue_type as usize];
+            let of_type = scope.shared.traffic.delivered(queue_type);
             for counters in [of_type, &mut scope.client.counters] {
                 counters.deliveries.count(delivery);
                 counters.deliveries.acknowledged += u64::from(is_settled);

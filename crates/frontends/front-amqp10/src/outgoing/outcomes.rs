@@ -76,7 +76,10 @@ impl Amqp10Session {
             link.counters.acknowledged += 1;
             scope.client.counters.deliveries.acknowledged += 1;
             let queue_type = link.consumer.as_ref().map(|it| it.queue_type);
-            scope.shared.delivered[queue_type.unwrap_or_default() as usize]
+            scope
+                .shared
+                .traffic
+                .delivered(queue_type.unwrap_or_default())
                 .deliveries
                 .acknowledged += 1;
         });

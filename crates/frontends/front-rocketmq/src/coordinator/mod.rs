@@ -11,15 +11,13 @@ pub(crate) mod user_turns;
 
 use std::sync::Arc;
 
-use broker::command_batch::Destination;
 use broker::id::{MessageRef, Millis, PartitionId, Position, Token};
-use broker::topology::RouteCache;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::group::GroupConfigs;
 use declarations::rocketmq::topic;
-use formats::partition::PartitionChooser;
 use gateway::clock::Clocks;
 use gateway::frontend::{Context, DiskUsage};
+use gateway::routing::Routing;
 use gateway::serving::SlaveProgress;
 
 use crate::acl::AclChanges;
@@ -75,20 +73,11 @@ pub(crate) struct RocketmqCoordinator {
     pub queries: QueryReaders,
     pub tools: ToolState,
     pub soft_state: SoftState,
-    pub routing: RocketmqRouting,
+    pub routing: Routing,
     pub buffers: MessageBuffers,
     pub disk: Option<DiskUsage>,
     pub traffic: GroupTraffic,
     pub log_lines: Vec<String>,
-}
-
-/// Routing state. Caches are keyed by the topology version, so nothing must be invalidated.
-#[derive(Default)]
-pub(crate) struct RocketmqRouting {
-    pub cache: RouteCache,
-    pub chooser: PartitionChooser,
-    /// The destinations of the current message; kept to reuse its memory.
-    pub destinations: Vec<Destination>,
 }
 
 /// Buffers for the current message; kept to reuse their memory.
@@ -126,7 +115,7 @@ impl RocketmqCoordinator {
             queries: QueryReaders::default(),
             tools: ToolState::default(),
             soft_state: SoftState::default(),
-            routing: RocketmqRouting::default(),
+            routing: Routing::default(),
             buffers: MessageBuffers::default(),
             disk: None,
             log_lines: Vec::new(),

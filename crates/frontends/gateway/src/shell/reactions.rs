@@ -100,6 +100,8 @@ impl<S: Service> Frontend for S {
                 && at <= cx.steady_now()
             {
                 send(self, session, Signal::Timer, cx);
+                let is_moved = || !self.shell().indexes.timers.contains(&(at, session));
+                debug_assert!(at == cx.steady_now() || is_moved(), "a timer stays due");
             } else if let Some(session) = indexes.unreviewed.pop_first() {
                 send(self, session, Signal::RightsChanged, cx);
             } else {

@@ -2,10 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::id::NamespaceId;
+use broker::id::{NamespaceId, SessionId};
+use declarations::predeclared::TRACE;
 
 use crate::clock::SteadyTime;
 use crate::frontend::{Alarms, Context};
+use crate::observation::Observer;
+use crate::routing::Routing;
 
 /// The log gets one warning about each subject in this time.
 const LOG_PAUSE_MS: u64 = 10_000;
@@ -14,7 +17,7 @@ const LOG_PAUSE_MS: u64 = 10_000;
 pub struct ShellState {
     pub alarms: Alarms,
     /// The namespaces whose messages are copied to the firehose.
-    pub traced: BTreeSet<NamespaceId>,
+    pub(super) traced: BTreeSet<NamespaceId>,
     pub is_stopping: bool,
     pub(super) log_lines: Vec<String>,
     /// For each subject: when the next warning is allowed, and how many were left out.
@@ -22,6 +25,26 @@ pub struct ShellState {
 }
 
 impl ShellState {
+    /// Whether the messages of the current connection must be copied to the firehose.
+    #[inline]
+    pub fn is_traced(&self, cx: &Context<'_>) -> bool {
+        self.traced.contains(&cx.names.namespace()) && cx.is_observed(TRACE)
+    }
+
+    pub fn observer<'a, 'c>(
+        &self,
+        session: SessionId,
+        routing: &'a mut Routing,
+        cx: &'a mut Context<'c>,
+    ) -> Observer<'a, 'c> {
+        Observer {
+            cx,
+            routing,
+            alarms: self.alarms,
+            session,
+        }
+    }
+
     /// Writes to the operator's log, at a limited rate. `subject` completes "warnings about …".
     pub fn warn(&mut self, subject: &'static str, cx: &Context<'_>, line: impl FnOnce() -> String) {
         let (next, left_out) = self.log_pauses.entry(subject).or_default();

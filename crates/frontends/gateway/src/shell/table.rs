@@ -198,3 +198,85 @@ fn replace<K: Ord + Clone>(
     }
     index.extend(key.map(|key| (key, session)));
 }
+
+#[cfg(test)]
+mod tests {
+    use broker::id::NamespaceId;
+
+    use super::*;
+    use crate::report::ConsumerReport;
+
+    struct Client {
+        user: Arc<str>,
+        timer: u64,
+        lingers: bool,
+    }
+
+    impl Connection for Client {
+        fn namespace(&self) -> Option<NamespaceId> {
+            None
+        }
+
+        fn user(&self) -> Option<&Arc<str>> {
+            Some(&self.user)
+        }
+
+        fn timer(&self) -> Option<SteadyTime> {
+            Some(SteadyTime(self.timer))
+        }
+
+        fn has_work(&self) -> bool {
+            true
+        }
+
+        fn is_blocked(&self) -> bool {
+            true
+        }
+
+        fn lingers(&self) -> bool {
+            self.lingers
+        }
+
+        fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport> {
+            std::iter::empty()
+        }
+    }
+
+    const SESSION: SessionId = SessionId(1);
+
+    /// Returns whether the connection stays.
+    fn change(shell: &mut Shell<Client>, work: impl FnOnce(&mut Client)) -> bool {
+        let slot = shell.slots.get_mut(&SESSION).unwrap();
+        work(&mut slot.connection);
+        shell.indexes.update(SESSION, slot, &shell.state)
+    }
+
+    #[test]
+    fn the_indexes_follow_a_connection_and_end_with_it() {
+        let mut shell = Shell::default();
+        shell.insert(
+            SESSION,
+            Client {
+                user: "ann".into(),
+                timer: 5,
+                lingers: true,
+            },
+        );
+        assert_eq!(shell.of_user("ann", |_| true), [SESSION]);
+        assert!(shell.indexes.blocked.is_empty());
+
+        shell.state.alarms.disk = true;
+        change(&mut shell, |it| (it.user, it.timer) = ("anne".into(), 9));
+        assert!(shell.of_user("ann", |_| true).is_empty());
+        assert_eq!(shell.of_user("anne", |_| true), [SESSION]);
+        assert_eq!(shell.indexes.timers, [(SteadyTime(9), SESSION)].into());
+        assert_eq!(shell.indexes.blocked, [SESSION].into());
+        assert_eq!(shell.indexes.unfinished, [SESSION]);
+
+        shell.socket_closed(SESSION);
+        assert!(change(&mut shell, |_| ()));
+        assert!(!change(&mut shell, |it| it.lingers = false));
+        let left = &shell.indexes;
+        assert!(left.timers.is_empty() && left.users.is_empty() && left.blocked.is_empty());
+    }
+}
