@@ -227,19 +227,15 @@ mod tests {
             "/",
             "4294967295",
         ];
-        let mut seed = 1u64;
-        let mut random = |bound: u64| {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (seed >> 33) % bound
-        };
+        let mut rng = support::Rng::congruential(1, 1);
         let mut accepted = 0;
         for _ in 0..2000 {
-            let expression = [(); 5].map(|()| PARTS[random(14) as usize]).join(" ");
+            let expression = [(); 5].map(|()| PARTS[rng.below(14) as usize]).join(" ");
             let rule = CronRule {
                 expression: &expression,
                 time_zone: "America/Santiago",
             };
-            let after = Millis(1_800_000_000_000 + random(1 << 30) * 100);
+            let after = Millis(1_800_000_000_000 + rng.below(1 << 30) * 100);
             if spelled_out(&expression).is_ok() {
                 let next = time_after(rule, after).unwrap();
                 assert!(

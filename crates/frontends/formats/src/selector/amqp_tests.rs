@@ -165,18 +165,16 @@ fn invalid_expressions_are_refused() {
 fn random_expressions_obey_the_laws_of_logic() {
     const OPERANDS: [&str; 9] = ["i", "f", "t", "s", "absent", "0", "'é'", "UTC()", "0xFF"];
     const OPERATORS: [&str; 10] = ["+", "*", "/", "%", "=", "<", "AND", "OR", "IN", "NOT IN"];
-    let mut state = 1_u64;
-    let mut below = |bound: usize| {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (state >> 33) as usize % bound
-    };
+    let mut rng = support::Rng::new(1);
     let truth = |text: &str| truth_of(parse_amqp_sql(text).unwrap());
     for _ in 0..300 {
         let [a, b] = [(); 2].map(|()| {
-            (0..below(4)).fold(OPERANDS[below(9)].to_owned(), |left, _| {
-                format!("({left} {} ({}))", OPERATORS[below(10)], OPERANDS[below(9)])
+            (0..below(4)).fold(OPERANDS[rng.index(9)].to_owned(), |left, _| {
+                format!(
+                    "({left} {} ({}))",
+                    OPERATORS[rng.index(10)],
+                    OPERANDS[rng.index(9)]
+                )
             })
         });
         let both = format!("NOT ({a} AND {b})");
@@ -185,7 +183,7 @@ fn random_expressions_obey_the_laws_of_logic() {
             truth(&format!("NOT {a} OR NOT {b}")),
             "{both}"
         );
-        let cut = &both[..both.floor_char_boundary(below(both.len()))];
+        let cut = &both[..both.floor_char_boundary(rng.index(both.len()))];
         assert!(
             parse_amqp_sql(cut).is_err_and(|refused| refused.at <= cut.len()) || cut.len() <= 2,
             "{cut}"

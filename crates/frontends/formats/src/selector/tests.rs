@@ -268,18 +268,13 @@ fn random_selectors_stay_within_the_limits() {
         ("s + ", " + s"),
         ("", "--1"),
     ];
-    let (mut state, mut accepted, mut too_large) = (1_u64, 0, 0);
-    let mut below = |bound: usize| {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (state >> 33) as usize % bound
-    };
+    let (mut accepted, mut too_large) = (0, 0);
+    let mut rng = support::Rng::congruential(1, 1);
     for _ in 0..300 {
-        let kinds = [below(AROUND.len()), below(AROUND.len())];
+        let kinds = [rng.index(AROUND.len()), rng.index(AROUND.len())];
         let mut text = "s".to_owned();
         for _ in 0..below(60) {
-            let (before, after) = AROUND[kinds[below(2)]];
+            let (before, after) = AROUND[kinds[rng.index(2)]];
             text = format!("{before}{text}{after}");
         }
         text += " = 1";

@@ -331,25 +331,19 @@ fn parents_are_read_as_w3c_says() {
 
 #[test]
 fn random_parents_round_trip_and_no_other_text_has_their_meaning() {
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut random = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state
-    };
+    let mut rng = support::Rng::new(1);
     for _ in 0..5000 {
         let parent = TraceParent {
-            trace_id: (u128::from(random()) * u128::from(random())).to_be_bytes(),
-            parent_id: random().to_be_bytes(),
-            flags: random() as u8,
+            trace_id: (u128::from(rng.next_u64()) * u128::from(rng.next_u64())).to_be_bytes(),
+            parent_id: rng.next_u64().to_be_bytes(),
+            flags: rng.next_u64() as u8,
         };
         let mut text = parent.to_string().into_bytes();
         assert_eq!(TraceParent::parse(&text), Some(parent));
-        let [before, after] = [(); 2].map(|()| vec![b'1'; random() as usize % 40]);
+        let [before, after] = [(); 2].map(|()| vec![b'1'; rng.next_u64() as usize % 40]);
         let within = [before, text.clone(), after].concat();
         assert_eq!(TraceParent::seems_sampled_in(&within), parent.is_sampled());
-        text[2 + random() as usize % 53] = random() as u8;
+        text[2 + rng.next_u64() as usize % 53] = rng.next_u64() as u8;
         if let Some(changed) = TraceParent::parse(&text) {
             assert_eq!(changed.to_string().as_bytes(), text);
         }
