@@ -60,7 +60,7 @@ use gateway::resume::Interruption;
 use gateway::serving::{ServingNodes, SlaveProgress};
 use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
 
-use connection::{RocketmqConnection, RocketmqScope};
+use connection::{ConnectionParts, RocketmqConnection, RocketmqScope};
 use coordinator::RocketmqCoordinator;
 use coordinator::creation::{ChangeWaiter, SETUP_SESSION};
 use coordinator::pending::RocketmqContinuation;
@@ -104,11 +104,20 @@ impl RocketmqFrontend {
         &mut self,
         session: SessionId,
         cx: &mut Context<'_>,
-        work: impl FnOnce(&mut RocketmqConnection, &mut RocketmqScope<'_, '_>) -> T,
+        work: impl FnOnce(&mut ConnectionParts, &mut RocketmqScope<'_, '_>) -> T,
     ) -> Option<T> {
         self.shell.with(session, cx, |connection, state, cx| {
             let (shared, alarms) = (&mut self.shared, state.alarms);
-            work(connection, &mut RocketmqScope { cx, shared, alarms })
+            let RocketmqConnection { caller, parts } = connection;
+            work(
+                parts,
+                &mut RocketmqScope {
+                    cx,
+                    caller,
+                    shared,
+                    alarms,
+                },
+            )
         })
     }
 
@@ -128,7 +137,7 @@ impl RocketmqFrontend {
         match request.continuation {
             RocketmqContinuation::Request(continuation) => {
                 self.with(responder.session, cx, |connection, scope| {
-                    connection.caller.continue_request(responder);
+                    scope.caller.continue_request(responder);
                     connection.done(responder, continuation, result, scope);
                 });
             }
@@ -151,7 +160,7 @@ impl RocketmqFrontend {
                 ChangeWaiter::Retry(deferred) => {
                     let refused = refused.clone();
                     self.with(deferred.responder.session, cx, |connection, scope| {
-                        connection.caller.continue_request(deferred.responder);
+                        scope.caller.continue_request(deferred.responder);
                         connection.resume(deferred, &change.wanted.key, refused, scope);
                     });
                 }
@@ -298,7 +307,7 @@ impl Service for RocketmqFrontend {
                 match request.continuation {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
-                            connection.caller.select_broker_group(responder);
+                            scope.caller.select_broker_group(responder);
                             connection.stored(responder, continuation, message, at, scope);
                         });
                     }
@@ -329,7 +338,7 @@ impl Service for RocketmqFrontend {
                 match request.continuation {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
-                            connection.caller.continue_request(responder);
+                            scope.caller.continue_request(responder);
                             connection.read(responder, continuation, &result, scope);
                         });
                     }

@@ -17,7 +17,7 @@ use super::policy::{NO_SUBJECT, PolicyEdit, SUBJECT_PREFIX};
 use super::user::{UserEdit, UserFields};
 use super::{policy, user};
 use crate::clients::heartbeat::unreadable;
-use crate::connection::{Request, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
 /// In 4.9, the numbers 209, 210 and 211 say that request 50, 51 or 53 has failed.
@@ -30,19 +30,18 @@ const LISTED_ENTRIES_MAX: usize = 100_000;
 
 /// Requests 50 to 54, and 3001 to 3010.
 pub fn access_control(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let permit = caller.require_administrator(scope)?;
+    let permit = scope.require_administrator()?;
     // Users count for all protocols and virtual hosts, which an anonymous network does not open.
-    if caller.identity.is_remote_stranger(scope.cx) {
+    if scope.caller.identity.is_remote_stranger(scope.cx) {
         let remark =
             "no permission: from another machine, this request needs the keys of an administrator";
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
     }
     if request.code == RequestCode::GetBrokerClusterAclInfo {
-        accounts_version(caller, request, scope);
+        accounts_version(request, scope);
         return Ok(());
     }
     let Some((kind, name)) = refused_change(request) else {
@@ -76,16 +75,12 @@ pub fn access_control(
         kind,
         code,
     };
-    let by = scope.shared.connections.user(caller.session);
+    let by = scope.shared.connections.user(scope.caller.session);
     Ok(scope.shared.acl.add(request, by, scope.cx)?)
 }
 
 /// Request 52. The counter grows with each change of users or permissions while the server runs.
-fn accounts_version(
-    caller: &RocketmqCaller,
-    request: &Request<'_>,
-    scope: &mut RocketmqScope<'_, '_>,
-) {
+fn accounts_version(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) {
     let version = to_vec(&DataVersion {
         counter: scope.cx.topology.access_version().cast_signed(),
         timestamp: scope.cx.now.0.cast_signed(),
@@ -95,8 +90,8 @@ fn accounts_version(
     let header = AclInfoResponse {
         all_acl_file_version: Some(format!("{{\"users\":{version}}}").into()),
         version,
-        broker_name: settings.broker_name(caller.broker_group).into(),
-        broker_addr: caller.host.to_string().into(),
+        broker_name: settings.broker_name(scope.caller.broker_group).into(),
+        broker_addr: scope.caller.host.to_string().into(),
         cluster_name: (&*settings.cluster).into(),
     };
     request.responder.fields(&header, scope.cx);

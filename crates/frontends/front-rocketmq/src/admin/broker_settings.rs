@@ -16,11 +16,10 @@ use crate::tools;
 
 /// Request 26: the settings as Java properties, sorted by name.
 pub fn broker_settings(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let text = tools::properties_text(&broker_properties(caller, scope.shared));
+    let text = tools::properties_text(&broker_properties(scope.caller, scope.shared));
     let version = to_vec(&DataVersion::default());
     let header = BrokerConfigResponse {
         version: Some(String::from_utf8_lossy(&version)),

@@ -12,19 +12,18 @@ use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::admin::ViewBrokerStats;
 
-use crate::connection::{Request, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::traffic::topics::{MessageHistory, TrafficTotals};
 
 /// Request 315: a statistic.
 pub fn broker_stats(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ViewBrokerStats::parse(&request.command.ext)?;
     let (name, key) = (&*header.stats_name, &*header.stats_key);
-    let Some(history) = find_stats(caller, name, key, scope)? else {
+    let Some(history) = find_stats(name, key, scope)? else {
         // Tools take this as 0.
         let remark = format!("The stats <{name}> <{key}> not exist");
         return Err(RocketmqError::new(ResponseCode::SystemError, remark).into());
@@ -38,24 +37,23 @@ pub fn broker_stats(
 
 /// `None` if the statistic does not exist, or has counted nothing.
 fn find_stats<'s>(
-    caller: &RocketmqCaller,
     name: &str,
     key: &str,
     scope: &'s RocketmqScope<'_, '_>,
 ) -> Result<Option<&'s MessageHistory>, RocketmqError> {
-    let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
+    let traffic = &scope.shared.traffic.of(scope.caller.broker_group).topics;
     let is_cluster = *scope.shared.settings.cluster == *key;
     let history = match name {
         "TOPIC_PUT_NUMS" | "TOPIC_PUT_SIZE" => {
-            let topic = find_topic(caller, key, scope)?;
+            let topic = find_topic(key, scope)?;
             topic.and_then(|topic| traffic.sent.get(&topic))
         }
         "GROUP_GET_NUMS" | "GROUP_GET_SIZE" => {
-            let group = find_group_in_topic(caller, key, scope)?;
+            let group = find_group_in_topic(key, scope)?;
             group.and_then(|group| traffic.pulled.get(&group))
         }
         "SNDBCK_PUT_NUMS" => {
-            let group = find_group_in_topic(caller, key, scope)?;
+            let group = find_group_in_topic(key, scope)?;
             group.and_then(|group| traffic.sent_back.get(&group))
         }
         "BROKER_PUT_NUMS" if is_cluster => Some(&traffic.all_sent),
@@ -66,11 +64,10 @@ fn find_stats<'s>(
 }
 
 fn find_topic(
-    caller: &RocketmqCaller,
     name: &str,
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<Option<AddressId>, RocketmqError> {
-    caller.authorize(Action::Read, Resource::Address(name), scope)?;
+    scope.authorize(Action::Read, Resource::Address(name))?;
     match topic::find(scope.cx.names, name) {
         TopicLookup::Topic(topic, _) => Ok(Some(topic.id)),
         TopicLookup::Taken | TopicLookup::Absent => Ok(None),
@@ -79,15 +76,14 @@ fn find_topic(
 
 /// The key is `topic@group`.
 fn find_group_in_topic(
-    caller: &RocketmqCaller,
     key: &str,
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<Option<(AddressId, ConsumerGroupId)>, RocketmqError> {
     let Some((topic, group)) = key.split_once('@') else {
         return Ok(None);
     };
-    caller.authorize(Action::Read, Resource::Group(group), scope)?;
-    let topic = find_topic(caller, topic, scope)?;
+    scope.authorize(Action::Read, Resource::Group(group))?;
+    let topic = find_topic(topic, scope)?;
     let group = scope.cx.names.group(group);
     Ok(topic.zip(group.map(|group| group.id)))
 }

@@ -43,14 +43,13 @@ struct GroupReplica<'n> {
 
 /// Request 907: the state of the dialled node. A client that has not dialled a node gets the leader's.
 pub fn ha_status(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    caller.require_administrator(scope)?;
-    let mut replicas = replicas(caller, caller.broker_group, scope.shared);
+    scope.require_administrator()?;
+    let mut replicas = replicas(scope.caller, scope.caller.broker_group, scope.shared);
     let serving = &scope.shared.groups.serving;
-    let mut dialled = serving.dialled(caller.identity.peer());
+    let mut dialled = serving.dialled(scope.caller.identity.peer());
     dialled = dialled.filter(|at| !replicas[*at].node.is_leader);
     if let Some(role) = &serving.role {
         let partners = role.partners.iter().map(|node| GroupReplica {
@@ -101,11 +100,10 @@ pub fn ha_status(
 /// Request 1005: the address for the other requests of a controller. It is the dialled one, unless this is
 /// only a name server: that names the master of its one broker.
 pub fn controller_metadata(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    caller.require_administrator(scope)?;
+    scope.require_administrator()?;
     if scope.shared.settings.name_server_only {
         let remark = "the brokers elect their master themselves, and not exactly one is registered here: give -a the \
             address of the broker";
@@ -125,9 +123,9 @@ pub fn controller_metadata(
         request.responder.fields(&header, scope.cx);
         return Ok(());
     }
-    let replicas = replicas(caller, caller.broker_group, scope.shared);
-    let mut dialled = caller.host;
-    dialled.set_port(caller.identity.peer().local.port());
+    let replicas = replicas(scope.caller, scope.caller.broker_group, scope.shared);
+    let mut dialled = scope.caller.host;
+    dialled.set_port(scope.caller.identity.peer().local.port());
     let header = ControllerMetadataResponse {
         group: (&*scope.shared.settings.cluster).into(),
         controller_leader_id: leader_of(&replicas)?.node.name.as_str().into(),
@@ -140,11 +138,10 @@ pub fn controller_metadata(
 
 /// Request 1006: the replicas of the named groups. Unknown names are skipped, as in Apache.
 pub fn sync_state(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    caller.require_administrator(scope)?;
+    scope.require_administrator()?;
     let names: Vec<String> = request.body()?;
     let shared = &*scope.shared;
     let mut replicas_info_table = BTreeMap::new();
@@ -153,7 +150,7 @@ pub fn sync_state(
         if names.iter().all(|wanted| wanted != name) {
             continue;
         }
-        let replicas = replicas(caller, group, shared);
+        let replicas = replicas(scope.caller, group, shared);
         let leader = leader_of(&replicas)?;
         let identities = |is_in_sync: bool| {
             let found = replicas
@@ -179,11 +176,10 @@ pub fn sync_state(
 
 /// Request 1002: hands the lead to the node that has this id in the named group.
 pub fn elect_master(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    caller.require_administrator(scope)?;
+    scope.require_administrator()?;
     let header = ElectMaster::parse(&request.command.ext)?;
     let shared = &*scope.shared;
     let group = shared.groups.named(&header.broker_name, &shared.settings);
@@ -196,7 +192,7 @@ pub fn elect_master(
             RocketmqError::new(ResponseCode::ControllerBrokerNeedToBeRegistered, remark).into(),
         );
     };
-    let replicas = replicas(caller, group, shared);
+    let replicas = replicas(scope.caller, group, shared);
     let chosen = successor(&replicas, header.broker_id, shared)?;
     let members = replicas.iter().map(|it| (it.id, it.address.clone()));
     let in_sync = replicas.iter().filter(|it| it.node.is_in_sync);
@@ -217,7 +213,7 @@ pub fn elect_master(
     request
         .responder
         .fields_and_bytes(&response, &body, scope.cx);
-    let (name, user) = (chosen.node.name.clone(), caller.identity.user_name());
+    let (name, user) = (chosen.node.name.clone(), scope.caller.identity.user_name());
     let line = format!("user \"{user}\" hands the lead to {name} with electMaster");
     scope.shared.add_log_line(line);
     let due = scope.cx.now.plus(HANDOVER_DELAY_MS);

@@ -11,7 +11,7 @@ use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::pull::ViewMessageById;
 
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
@@ -41,7 +41,6 @@ pub fn view(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<
 }
 
 pub fn lookup_answered(
-    caller: &RocketmqCaller,
     responder: Responder,
     view: MessageLookup,
     result: Result<CommandAnswer, Refusal>,
@@ -57,16 +56,13 @@ pub fn lookup_answered(
             let continuation = RequestContinuation::View(view);
             scope.fetch(message, responder, continuation)
         }
-        (Ok(CommandAnswer::Message(_)), Some(places)) => {
-            show(caller, responder, message, &places, scope)
-        }
+        (Ok(CommandAnswer::Message(_)), Some(places)) => show(responder, message, &places, scope),
         (Ok(_) | Err(_), _) => Err(no_message(message.as_u64() as i64)),
     };
     responder.refuse_if_failed(next, scope.cx);
 }
 
 fn show(
-    caller: &RocketmqCaller,
     responder: Responder,
     message: MessageRef,
     places: &[FoundMessage],
@@ -77,7 +73,10 @@ fn show(
     let Some((bytes, record)) = record else {
         return Err(no_message(message.as_u64() as i64));
     };
-    caller.rights().check_message(message, places, scope.cx)?;
+    scope
+        .caller
+        .rights()
+        .check_message(message, places, scope.cx)?;
     let topic = record.envelope.address;
     let is_sent_to = |found: &&FoundMessage| {
         let address = scope.cx.topology.address_by_id(found.partition.address);
@@ -88,7 +87,7 @@ fn show(
     let chosen = record.envelope.partition.unwrap_or(0);
     let number = found.map_or(chosen, |found| found.partition.number);
     // The store host names the broker of the message, whichever was asked.
-    let (shared, peer) = (&*scope.shared, caller.identity.peer());
+    let (shared, peer) = (&*scope.shared, scope.caller.identity.peer());
     let host = shared
         .groups
         .host_for(BrokerGroup::of(number), peer, &shared.settings);
@@ -97,7 +96,7 @@ fn show(
         queue_id: topic::queue_id(number),
         queue_offset: found.map_or(0, |found| found.position.0) as i64,
         message,
-        host: host.unwrap_or(caller.host),
+        host: host.unwrap_or(scope.caller.host),
         own_host: scope.shared.settings.own_host(),
     };
     let mut body = Vec::with_capacity(bytes.len());

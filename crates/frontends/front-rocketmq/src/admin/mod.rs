@@ -37,19 +37,17 @@ const PERMISSIONS: i32 = 15;
 
 /// Request 17: create or change a topic.
 pub fn update_topic(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = CreateTopic::parse(&request.command.ext)?;
-    let wanted = wanted_topic(caller, &header, request.responder, scope)?;
+    let wanted = wanted_topic(&header, request.responder, scope)?;
     scope.request_change(wanted, request.responder);
     Ok(())
 }
 
 /// Checks the configuration of a topic, and returns the change that sets it.
 pub fn wanted_topic(
-    caller: &RocketmqCaller,
     header: &CreateTopic<'_>,
     responder: Responder,
     scope: &mut RocketmqScope<'_, '_>,
@@ -57,11 +55,11 @@ pub fn wanted_topic(
     if let Some(fault) = topic::name_error(&header.topic) {
         return Err(RocketmqError::invalid(responder.version, fault).into());
     }
-    let permit = caller.permit_changes(Resource::Address(&header.topic), scope)?;
+    let permit = scope.permit_changes(Resource::Address(&header.topic))?;
     if topic::is_system(scope.cx.names, &header.topic) {
         return Err(conflict(responder.version, &header.topic).into());
     }
-    let known = match caller.topic(&header.topic, scope) {
+    let known = match scope.topic(&header.topic) {
         TopicLookup::Topic(_, partitions) => Some(partitions),
         TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
         TopicLookup::Absent => None,
@@ -101,7 +99,7 @@ pub fn wanted_topic(
         system: false,
         attributes: extras.encode(),
     };
-    let change = topic_change(caller, &header.topic, TopicEdit::Set(partitions));
+    let change = topic_change(scope.caller, &header.topic, TopicEdit::Set(partitions));
     let key = format!("update {}", header.topic).into();
     Ok(PermittedChange::new(key, change, permit))
 }
@@ -114,7 +112,6 @@ fn topic_change(caller: &RocketmqCaller, name: &str, edit: TopicEdit) -> WantedC
 /// Request 215: delete a topic in this broker group. Its consumer offsets are deleted with its last
 /// group: a new topic of the same name is another address.
 pub fn delete_topic(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -125,13 +122,13 @@ pub fn delete_topic(
             RocketmqError::invalid(responder.version, "The specified topic is blank.").into(),
         );
     }
-    let permit = caller.permit_changes(Resource::Address(&header.topic), scope)?;
+    let permit = scope.permit_changes(Resource::Address(&header.topic))?;
     if topic::is_system(scope.cx.names, &header.topic) {
         return Err(conflict(responder.version, &header.topic).into());
     }
-    match caller.topic(&header.topic, scope) {
+    match scope.topic(&header.topic) {
         TopicLookup::Topic(..) => {
-            let change = topic_change(caller, &header.topic, TopicEdit::Delete);
+            let change = topic_change(scope.caller, &header.topic, TopicEdit::Delete);
             let key = format!("delete {}", header.topic).into();
             scope.request_change(PermittedChange::new(key, change, permit), responder);
             Ok(())
@@ -147,17 +144,17 @@ pub fn delete_topic(
 
 /// Request 351: the configuration of a topic.
 pub fn topic_config(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = Topic::parse(&request.command.ext)?;
     if !topic::is_system(scope.cx.names, &header.topic) {
-        caller
+        scope
+            .caller
             .rights()
             .check_listed(Resource::Address(&header.topic), scope.cx)?;
     }
-    match caller.topic(&header.topic, scope) {
+    match scope.topic(&header.topic) {
         TopicLookup::Topic(_, partitions) => {
             request.answer(&topic::config(&header.topic, partitions), scope)
         }
@@ -170,20 +167,18 @@ pub fn topic_config(
 
 /// Request 200: create or change a consumer group.
 pub fn update_group(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let responder = request.responder;
     let config: SubscriptionGroupConfig = request.body()?;
-    let wanted = wanted_group(caller, config, responder, scope)?;
+    let wanted = wanted_group(config, responder, scope)?;
     scope.request_change(wanted, responder);
     Ok(())
 }
 
 /// Checks the configuration of a group, and returns the change that sets it.
 pub fn wanted_group(
-    caller: &RocketmqCaller,
     config: SubscriptionGroupConfig,
     responder: Responder,
     scope: &mut RocketmqScope<'_, '_>,
@@ -193,7 +188,7 @@ pub fn wanted_group(
                       allowing only ^[%|a-zA-Z0-9_-]+$";
         return Err(RocketmqError::invalid(responder.version, remark).into());
     }
-    let permit = caller.permit_changes(Resource::Group(&config.group_name), scope)?;
+    let permit = scope.permit_changes(Resource::Group(&config.group_name))?;
     // RocketMQ 5.3 supports no group attributes.
     if let Some(key) = config.attributes.keys().next() {
         let remark = format!("unsupported key: {}", key.trim_start_matches(['+', '-']));
@@ -209,13 +204,12 @@ pub fn wanted_group(
 /// Request 207: delete a consumer group. Its offsets are kept unless `cleanOffset` is set, which the tools
 /// of RocketMQ 4.9 call `removeOffset`.
 pub fn delete_group(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = DeleteSubscriptionGroup::parse(&request.command.ext)?;
     let responder = request.responder;
-    let permit = caller.permit_changes(Resource::Group(&header.group_name), scope)?;
+    let permit = scope.permit_changes(Resource::Group(&header.group_name))?;
     if *header.group_name == *group::TRANSACTION_GROUP {
         let remark = format!("group[{}] belongs to the broker", group::TRANSACTION_GROUP);
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
@@ -233,12 +227,12 @@ pub fn delete_group(
 
 /// Request 352: the configuration of a group.
 pub fn group_config(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = Group::parse(&request.command.ext)?;
-    caller
+    scope
+        .caller
         .rights()
         .check_listed(Resource::Group(&header.group), scope.cx)?;
     let group = scope.group(&header.group)?;

@@ -22,7 +22,7 @@ use remoting::header::Header;
 use remoting::header::pull::{QueryMessage, QueryMessageResponse, index_type};
 use remoting::message::{RemotingRecord as Stored, UniqueKey};
 
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
@@ -80,14 +80,10 @@ impl QueryReaders {
 }
 
 /// Request 12: find messages by key.
-pub fn query(
-    caller: &RocketmqCaller,
-    request: &Request<'_>,
-    scope: &mut RocketmqScope<'_, '_>,
-) -> Result<(), RequestError> {
+pub fn query(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {
     let responder = request.responder;
     let header = QueryMessage::parse(&request.command.ext)?;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
     let Topic::Topic(address, _) = topic::find(scope.cx.names, &header.topic) else {
         answer_no_match(responder, None, scope.cx);
         return Ok(());
@@ -112,7 +108,7 @@ pub fn query(
     let named = header.key.parse().ok();
     let query = MessageQuery {
         topic: address.id,
-        broker_group: caller.broker_group,
+        broker_group: scope.caller.broker_group,
         kind,
         word: (&*header.key).into(),
         named: named.and_then(|key: UniqueKey| message_of_key(&key)),
@@ -120,7 +116,7 @@ pub fn query(
     };
     let continuation = RequestContinuation::Query(Box::new(query));
     let command = |token| Command::Search { token, search };
-    scope.search_log(caller.rights(), responder, continuation, command)?;
+    scope.search_log(None, responder, continuation, command)?;
     Ok(())
 }
 

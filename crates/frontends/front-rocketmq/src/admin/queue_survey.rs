@@ -16,7 +16,7 @@ use gateway::frontend::Context;
 use remoting::body::{ConsumeTimeSpan, MessageQueue, OffsetWrapper, to_vec};
 
 use super::stats;
-use crate::connection::{Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Responder, RocketmqScope};
 use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::token_map;
 use crate::tools::queues;
@@ -151,7 +151,6 @@ impl QueueSurvey {
     /// Asks the questions of the next step. If there are none, it answers the request.
     pub fn advance(
         mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
@@ -161,7 +160,7 @@ impl QueueSurvey {
             Some((_, Question::Time(..))) => Vec::new(),
         };
         if self.asked.is_empty() {
-            responder.body(&self.body(caller, scope), scope.cx);
+            responder.body(&self.body(scope), scope.cx);
             return Ok(());
         }
         self.unanswered = self.asked.len();
@@ -172,7 +171,7 @@ impl QueueSurvey {
             parts.map(move |(at, (queue, it))| it.command(token_map::with_part(token, at), queue))
         };
         let continuation = RequestContinuation::Queues(Box::new(self));
-        scope.ask_broker_all(caller.rights(), responder, continuation, commands)
+        scope.ask_broker_all(responder, continuation, commands)
     }
 
     /// Records an answer; returns whether it was the last of its step.
@@ -239,9 +238,9 @@ impl QueueSurvey {
         questions
     }
 
-    fn body(&self, caller: &RocketmqCaller, scope: &RocketmqScope<'_, '_>) -> Vec<u8> {
+    fn body(&self, scope: &RocketmqScope<'_, '_>) -> Vec<u8> {
         let rows = &self.rows;
-        let broker = scope.shared.settings.broker_name(caller.broker_group);
+        let broker = scope.shared.settings.broker_name(scope.caller.broker_group);
         match self.purpose {
             SurveyPurpose::Topic { rate } => stats::topic_body(rows, broker, rate),
             SurveyPurpose::Group { rate, names_topics } => {
@@ -254,7 +253,7 @@ impl QueueSurvey {
             }
             SurveyPurpose::Consumers(ref topic) => stats::consumers_body(rows, topic, scope),
             SurveyPurpose::TimeSpans => queues::time_spans_body(rows, broker, scope.cx.now),
-            SurveyPurpose::Progress => queues::progress_body(caller, rows, broker, scope),
+            SurveyPurpose::Progress => queues::progress_body(rows, broker, scope),
         }
     }
 }

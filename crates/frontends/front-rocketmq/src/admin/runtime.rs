@@ -10,7 +10,7 @@ use broker::command_batch::Command;
 use broker::id::{BrokerGroup, MessageRef, Millis};
 use remoting::body::{KvTable, to_vec};
 
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::IN_FLIGHT_MAX;
@@ -36,23 +36,21 @@ const PUT_TIMES: [&str; 13] = [
 
 /// Request 28: runtime statistics.
 pub fn runtime_info(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let question = |token| Command::OldestTime { token };
     let continuation = ToolRequest::Runtime.into();
-    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, question)?)
+    Ok(scope.ask_broker(request.responder, continuation, question)?)
 }
 
 /// Answers request 28. `oldest` is when the oldest message was stored.
 pub fn send_runtime_info(
-    caller: &RocketmqCaller,
     responder: Responder,
     oldest: Option<Millis>,
     scope: &mut RocketmqScope<'_, '_>,
 ) {
-    let (group, now) = (caller.broker_group, scope.cx.now);
+    let (group, now) = (scope.caller.broker_group, scope.cx.now);
     scope.shared.traffic.of_mut(group).advance(now);
     let mut table = scope.shared.runtime_table(group, now);
     let oldest = oldest.map_or(-1, |time| time.0 as i64);

@@ -22,35 +22,34 @@ use crate::coordinator::token_map::PARTS_MAX;
 
 /// Request 202: the bounds of a topic's queues.
 pub fn topic_stats(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = Topic::parse(&request.command.ext)?;
     let responder = request.responder;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
-    let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) else {
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
+    let traffic = &scope.shared.traffic.of(scope.caller.broker_group).topics;
+    let TopicLookup::Topic(address, partitions) = scope.topic(&header.topic) else {
         let remark = format!("topic[{}] not exist", header.topic);
         return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
     };
     let count = partitions.read.max(partitions.write);
-    let rows = SurveyedQueue::all(&Arc::default(), address, caller.broker_group, count).collect();
+    let rows =
+        SurveyedQueue::all(&Arc::default(), address, scope.caller.broker_group, count).collect();
     let rate = traffic.sent_rate(address.id, scope.cx.now);
-    Ok(QueueSurvey::new(SurveyPurpose::Topic { rate }, rows).advance(caller, responder, scope)?)
+    Ok(QueueSurvey::new(SurveyPurpose::Topic { rate }, rows).advance(responder, scope)?)
 }
 
 /// Request 208: the offsets of a group in the named topics, or in all topics where it has one.
 /// While the group is online, only subscribed topics.
 pub fn consume_stats(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ConsumeStatsOf::parse(&request.command.ext)?;
     let responder = request.responder;
     let name: &str = &header.consumer_group;
-    caller.authorize(Action::Read, Resource::Group(name), scope)?;
+    scope.authorize(Action::Read, Resource::Group(name))?;
     let named: Vec<String> = [header.topic.as_deref(), header.topic_list.as_deref()]
         .into_iter()
         .flatten()
@@ -69,46 +68,45 @@ pub fn consume_stats(
     let mut topics = if names_topics {
         named
     } else {
-        topic::all_in(scope.cx.names, caller.broker_group)
+        topic::all_in(scope.cx.names, scope.caller.broker_group)
             .filter(|(_, partitions)| !partitions.system)
             .map(|(address, _)| address.spec.name.to_string())
             .collect()
     };
-    let may_read = |topic: &str| caller.may_read(Resource::Address(topic), scope);
+    let may_read = |topic: &str| scope.may_read(Resource::Address(topic));
     topics.retain(|topic| wants(topic) && may_read(topic));
     let mut rows = Vec::new();
     let mut rate = 0.0;
     if let Some(group) = scope.cx.names.group(name) {
-        let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
+        let traffic = &scope.shared.traffic.of(scope.caller.broker_group).topics;
         for topic in topics {
-            if let TopicLookup::Topic(address, partitions) = caller.topic(&topic, scope) {
-                add_rows(caller, &mut rows, group, address, partitions.read)?;
+            if let TopicLookup::Topic(address, partitions) = scope.topic(&topic) {
+                add_rows(scope.caller, &mut rows, group, address, partitions.read)?;
                 rate += traffic.pulled_rate(address.id, group.id, scope.cx.now);
             }
         }
     }
     let purpose = SurveyPurpose::Group { rate, names_topics };
-    Ok(QueueSurvey::new(purpose, rows).advance(caller, responder, scope)?)
+    Ok(QueueSurvey::new(purpose, rows).advance(responder, scope)?)
 }
 
 /// Request 300: the groups that have subscribed to a topic or have an offset in it.
 pub fn consumers_of_topic(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = Topic::parse(&request.command.ext)?;
     let responder = request.responder;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
     let mut rows = Vec::new();
-    if let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) {
-        let may_read = |name: &str| caller.may_read(Resource::Group(name), scope);
+    if let TopicLookup::Topic(address, partitions) = scope.topic(&header.topic) {
+        let may_read = |name: &str| scope.may_read(Resource::Group(name));
         for group in scope.cx.names.groups().filter(|it| may_read(&it.spec.name)) {
-            add_rows(caller, &mut rows, group, address, partitions.read)?;
+            add_rows(scope.caller, &mut rows, group, address, partitions.read)?;
         }
     }
     let purpose = SurveyPurpose::Consumers(header.topic.into());
-    Ok(QueueSurvey::new(purpose, rows).advance(caller, responder, scope)?)
+    Ok(QueueSurvey::new(purpose, rows).advance(responder, scope)?)
 }
 
 fn add_rows(

@@ -159,7 +159,7 @@ impl RocketmqFrontend {
         for request in shared.surveys.take_next(is_in_progress) {
             let responder = request.responder;
             self.with(responder.session, cx, |connection, scope| {
-                connection.caller.select_broker_group(responder);
+                scope.caller.select_broker_group(responder);
                 connection.resume(request, "", None, scope);
             });
             // A survey that is answered at once has no command that would cause another round.

@@ -22,7 +22,7 @@ use remoting::{RequestCode, ResponseCode, Version};
 
 use super::calls::{CallOrigin, CallOutcome, CallPurpose};
 use super::{RocketmqClients, once_each};
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::{RequestContinuation, SharedContinuation};
@@ -106,26 +106,24 @@ pub struct DirectConsume {
 
 /// Request 307: the running state of a consumer.
 pub fn running_info(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ConsumerRunningInfo::parse(&request.command.ext)?;
     let responder = request.responder;
     let group: &str = &header.consumer_group;
-    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(group))?;
     let session = member(group, &header.client_id, &scope.shared.clients)?;
     let forward = ForwardedCall {
         group: group.into(),
         client_id: header.client_id.as_ref().into(),
     };
     let call = (request.code, &header, &[][..]);
-    forward_call(caller, responder, (session, forward), call, scope)?;
+    forward_call(responder, (session, forward), call, scope)?;
     Ok(())
 }
 
 fn forward_call<'h>(
-    caller: &RocketmqCaller,
     responder: Responder,
     (session, forward): (SessionId, ForwardedCall),
     (code, header, body): (RequestCode, &impl Header<'h>, &[u8]),
@@ -136,7 +134,7 @@ fn forward_call<'h>(
     let shared = &mut scope.shared;
     let origin = CallOrigin {
         token,
-        user: caller.identity.user_name(),
+        user: scope.caller.identity.user_name(),
     };
     let called = shared.call_client(session, origin, code, header, body, scope.cx);
     if called.is_err() {
@@ -147,14 +145,13 @@ fn forward_call<'h>(
 
 /// Request 309: let a client consume one message. The message is fetched first.
 pub fn consume_directly(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ConsumeMessageDirectly::parse(&request.command.ext)?;
     let responder = request.responder;
     let group: &str = &header.consumer_group;
-    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(group))?;
     let client_id = header.client_id.as_deref().unwrap_or_default();
     let session = member(group, client_id, &scope.shared.clients)?;
     let id = header.msg_id.as_deref().unwrap_or_default();
@@ -184,7 +181,6 @@ pub fn consume_directly(
 /// The message was fetched: send it to the client. Or its positions were looked up, because of a
 /// missing permission on the exchange to which it was sent.
 pub fn consume_found(
-    caller: &RocketmqCaller,
     responder: Responder,
     mut direct: DirectConsume,
     result: Result<CommandAnswer, Refusal>,
@@ -198,7 +194,8 @@ pub fn consume_found(
     let called = match result {
         Ok(CommandAnswer::Message(_))
             if !direct.is_readable
-                && caller
+                && scope
+                    .caller
                     .rights()
                     .check_message(message, &[], scope.cx)
                     .is_err() =>
@@ -207,23 +204,23 @@ pub fn consume_found(
             scope.locate(message, responder, continuation)
         }
         Ok(CommandAnswer::Found(places)) => {
-            let authorized = caller.rights().check_message(message, &places, scope.cx);
+            let authorized = scope
+                .caller
+                .rights()
+                .check_message(message, &places, scope.cx);
             direct.is_readable = authorized.is_ok();
             let continuation = RequestContinuation::Direct(Box::new(direct));
             authorized
                 .map_err(RocketmqError::from)
                 .and_then(|()| scope.fetch(message, responder, continuation))
         }
-        Ok(CommandAnswer::Message(message)) => {
-            send_direct(caller, responder, direct, message, &id, scope)
-        }
+        Ok(CommandAnswer::Message(message)) => send_direct(responder, direct, message, &id, scope),
         Ok(_) | Err(_) => Err(no_message(&id)),
     };
     responder.refuse_if_failed(called, scope.cx);
 }
 
 fn send_direct(
-    caller: &RocketmqCaller,
     responder: Responder,
     direct: DirectConsume,
     message: MessageRef,
@@ -258,19 +255,18 @@ fn send_direct(
         client_id: direct.client_id,
     };
     let call = (RequestCode::ConsumeMessageDirectly, &header, &body[..]);
-    forward_call(caller, responder, (direct.session, forward), call, scope)
+    forward_call(responder, (direct.session, forward), call, scope)
 }
 
 /// Request 223: the offsets of one client, or of all members of the group.
 pub fn consumer_status(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ConsumerStatus::parse(&request.command.ext)?;
     let responder = request.responder;
     let group: &str = &header.group;
-    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(group))?;
     let named = header.client_addr.as_deref().unwrap_or_default();
     let members = scope.shared.clients.consumer_group(group).ok_or_else(|| {
         let remark = format!("No Any Consumer online in the consumer group: [{group}]");
@@ -304,7 +300,7 @@ pub fn consumer_status(
         let shared = &mut scope.shared;
         let origin = CallOrigin {
             token,
-            user: caller.identity.user_name(),
+            user: scope.caller.identity.user_name(),
         };
         let called = shared.call_client(session, origin, code, &question, &[], scope.cx);
         // Members that cannot be asked are left out, like those that do not respond.

@@ -25,7 +25,6 @@ use crate::coordinator::creation::{Prerequisite, RequestError};
 
 /// Request 34: heartbeat. Answered when the groups and their retry topics exist.
 pub fn heartbeat(
-    caller: &mut RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -37,18 +36,19 @@ pub fn heartbeat(
         .map_err(RocketmqError::busy)?;
     let mut accepted = Vec::with_capacity(heartbeat.consumer_data_set.len());
     for data in &heartbeat.consumer_data_set {
-        if prepare_group(caller, request, data, scope)? {
+        if prepare_group(request, data, scope)? {
             accepted.push(data);
         }
     }
-    caller
+    scope
+        .caller
         .identity
-        .log_client(caller.session, &heartbeat.client_id, scope.cx);
+        .log_client(scope.caller.session, &heartbeat.client_id, scope.cx);
     let client = RocketmqClient {
         id: heartbeat.client_id.as_str().into(),
-        user: caller.identity.user().cloned(),
-        address: caller.identity.peer().remote,
-        broker: caller.identity.peer().local,
+        user: scope.caller.identity.user().cloned(),
+        address: scope.caller.identity.peer().remote,
+        broker: scope.caller.identity.peer().local,
         language: responder.language,
         version: responder.version,
         last_heartbeat: scope.cx.steady_now(),
@@ -86,14 +86,13 @@ pub fn heartbeat(
 /// Creates a consumer group and its retry topic if needed; returns whether the client can join.
 /// A group that cannot be created is skipped, as in Apache.
 fn prepare_group(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     data: &ConsumerData,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<bool, RequestError> {
     let name = &data.group_name;
     let resource = Resource::Group(name);
-    if caller.authorize(Action::Read, resource, scope).is_err() {
+    if scope.authorize(Action::Read, resource).is_err() {
         return Ok(false);
     }
     if request.refusal_of(&format!("group {name}")).is_some() {
@@ -108,9 +107,9 @@ fn prepare_group(
     let retry = format!("{}{name}", topic::RETRY_PREFIX);
     let queues = u32::try_from(config.retry_queue_nums).unwrap_or(0);
     if queues > 0
-        && let TopicLookup::Absent = caller.topic(&retry, scope)
+        && let TopicLookup::Absent = scope.topic(&retry)
     {
-        let (group, groups) = (caller.broker_group, &scope.shared.groups);
+        let (group, groups) = (scope.caller.broker_group, &scope.shared.groups);
         let prerequisite =
             Prerequisite::topic(&retry, group, groups, queues, topic::READ | topic::WRITE);
         if request.refusal_of(&prerequisite.key).is_none() {
@@ -149,12 +148,11 @@ pub fn check_client(
 
 /// Request 38: the client ids of a group, sorted so that every member gets the same order.
 pub fn consumer_list(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ConsumerGroup::parse(&request.command.ext)?;
-    caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(&header.consumer_group))?;
     let clients = &scope.shared.clients;
     let consumer_id_list = clients.member_ids(&header.consumer_group).ok_or_else(|| {
         let remark = format!("no consumer for this group, {}", header.consumer_group);
@@ -165,12 +163,11 @@ pub fn consumer_list(
 
 /// Request 203: the members of a consumer group.
 pub fn consumer_connections(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ConsumerGroup::parse(&request.command.ext)?;
-    caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(&header.consumer_group))?;
     let clients = &scope.shared.clients;
     let group = clients
         .consumer_group(&header.consumer_group)
@@ -199,7 +196,6 @@ fn sees_client(caller: &RocketmqCaller, client: &RocketmqClient, cx: &Context<'_
 
 /// Request 204: the members of a producer group.
 pub fn producer_connections(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -207,14 +203,18 @@ pub fn producer_connections(
     let clients = &scope.shared.clients;
     let members = clients
         .producer_group(&header.producer_group)
-        .filter(|members| members.values().any(|it| sees_client(caller, it, scope.cx)))
+        .filter(|members| {
+            members
+                .values()
+                .any(|it| sees_client(scope.caller, it, scope.cx))
+        })
         .ok_or_else(|| {
             let remark = format!("the producer group[{}] not exist", header.producer_group);
             RocketmqError::new(ResponseCode::SystemError, remark)
         })?;
     let body = ProducerConnection {
         connection_set: once_each(members)
-            .filter(|(_, it)| sees_client(caller, it, scope.cx))
+            .filter(|(_, it)| sees_client(scope.caller, it, scope.cx))
             .map(shown)
             .collect(),
     };
@@ -223,7 +223,6 @@ pub fn producer_connections(
 
 /// Request 328: all producers by group.
 pub fn all_producers(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -236,7 +235,7 @@ pub fn all_producers(
     };
     let groups = scope.shared.clients.producer_groups();
     let groups = groups.filter_map(|(name, members)| {
-        let members = once_each(members).filter(|(_, it)| sees_client(caller, it, scope.cx));
+        let members = once_each(members).filter(|(_, it)| sees_client(scope.caller, it, scope.cx));
         let members = Vec::from_iter(members.map(|(_, client)| info(client)));
         (!members.is_empty()).then(|| (name.to_owned(), members))
     });
@@ -248,12 +247,11 @@ pub fn all_producers(
 
 /// Request 41: lock queues.
 pub fn lock_queues(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let body: LockBatchBody = request.body()?;
-    caller.authorize(Action::Read, Resource::Group(&body.consumer_group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(&body.consumer_group))?;
     let LockBatchBody {
         client_id,
         consumer_group,
@@ -262,7 +260,7 @@ pub fn lock_queues(
     } = body;
     let client = LockClient {
         id: &client_id,
-        user: &caller.identity.user_name(),
+        user: &scope.caller.identity.user_name(),
     };
     let held = mq_set
         .into_iter()
@@ -270,7 +268,7 @@ pub fn lock_queues(
             scope.shared.locks.lock(
                 &consumer_group,
                 &mq.topic,
-                (caller.broker_group, mq.queue_id),
+                (scope.caller.broker_group, mq.queue_id),
                 client,
                 scope.cx.steady_now(),
             )
@@ -286,17 +284,16 @@ pub fn lock_queues(
 
 /// Request 42: unlock queues.
 pub fn unlock_queues(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let body: LockBatchBody = request.body()?;
-    caller.authorize(Action::Read, Resource::Group(&body.consumer_group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(&body.consumer_group))?;
     for mq in &body.mq_set {
         scope.shared.locks.unlock(
             &body.consumer_group,
             &mq.topic,
-            (caller.broker_group, mq.queue_id),
+            (scope.caller.broker_group, mq.queue_id),
             &body.client_id,
         );
     }

@@ -5,7 +5,7 @@ use broker::id::{MessageRef, PartitionId, Position};
 use broker::refusal::Refusal;
 use gateway::frontend::Context;
 
-use super::{Responder, RocketmqConnection, RocketmqScope, grpc};
+use super::{ConnectionParts, Responder, RocketmqScope, grpc};
 use crate::admin::{lookup, query};
 use crate::clients::calls::CallPurpose;
 use crate::clients::consumer_info;
@@ -15,7 +15,7 @@ use crate::coordinator::pending::{RequestContinuation, SharedContinuation};
 use crate::produce::{batch, recall, send};
 use crate::tools;
 
-impl RocketmqConnection {
+impl ConnectionParts {
     /// The message is stored, or all messages of the request.
     pub fn stored(
         &mut self,
@@ -25,15 +25,14 @@ impl RocketmqConnection {
         at: Option<(PartitionId, Position)>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        let caller = &self.caller;
         match continuation {
             RequestContinuation::Send(sent) => {
-                self.producer.count_confirmed(caller, 1, scope);
-                send::sent(caller, responder, sent, message, at, scope);
+                self.producer.count_confirmed(1, scope);
+                send::sent(responder, sent, message, at, scope);
             }
             RequestContinuation::Batch(batch) => {
-                self.producer.count_confirmed(caller, batch.len(), scope);
-                batch::sent_batch(caller, responder, &batch, message, scope);
+                self.producer.count_confirmed(batch.len(), scope);
+                batch::sent_batch(responder, &batch, message, scope);
             }
             RequestContinuation::SentBack => match scope.shared.check_sent_back(message) {
                 Ok(()) => responder.done(scope.cx),
@@ -63,7 +62,6 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        let caller = &self.caller;
         match continuation {
             RequestContinuation::Send(_)
             | RequestContinuation::Batch(_)
@@ -77,35 +75,35 @@ impl RocketmqConnection {
             RequestContinuation::Recall(unique) => {
                 recall::answer(responder, &unique, result, scope.cx)
             }
-            RequestContinuation::Pop(pop) => self
-                .consumer
-                .pop_answered(caller, responder, pop, result, scope),
+            RequestContinuation::Pop(pop) => {
+                self.consumer.pop_answered(responder, pop, result, scope)
+            }
             RequestContinuation::Offset(asked) => {
-                offset::offset_answered(caller, responder, asked, result, scope)
+                offset::offset_answered(responder, asked, result, scope)
             }
             RequestContinuation::Queues(survey) => {
-                responder.refuse_if_failed(survey.advance(caller, responder, scope), scope.cx)
+                responder.refuse_if_failed(survey.advance(responder, scope), scope.cx)
             }
             RequestContinuation::Reset(reset) => {
-                reset::offsets_found(caller, responder, *reset, scope)
+                responder.refuse_if_failed(reset::move_offsets(responder, *reset, scope), scope.cx)
             }
             RequestContinuation::Moved(moved) => reset::offsets_moved(responder, &moved, scope),
             RequestContinuation::Direct(direct) => {
-                consumer_info::consume_found(caller, responder, *direct, result, scope)
+                consumer_info::consume_found(responder, *direct, result, scope)
             }
             RequestContinuation::SendBack(send_back) => {
                 let waits = self
                     .producer
-                    .original_found(caller, responder, *send_back, result, scope);
+                    .original_found(responder, *send_back, result, scope);
                 if let Some((prerequisite, deferred)) = waits {
                     self.defer(prerequisite, deferred, scope);
                 }
             }
             RequestContinuation::View(view) => {
-                lookup::lookup_answered(caller, responder, *view, result, scope)
+                lookup::lookup_answered(responder, *view, result, scope)
             }
             RequestContinuation::Tool(tool) => {
-                tools::tool_answered(&mut self.producer, caller, responder, *tool, result, scope)
+                tools::tool_answered(&mut self.producer, responder, *tool, result, scope)
             }
             RequestContinuation::Query(query) => query::queried(responder, *query, result, scope),
         }
@@ -118,13 +116,12 @@ impl RocketmqConnection {
         result: &ReadResult,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        let caller = &self.caller;
         match continuation {
-            RequestContinuation::Pull(pull) => self
-                .consumer
-                .pulled(caller, responder, *pull, result, scope),
+            RequestContinuation::Pull(pull) => {
+                self.consumer.pulled(responder, *pull, result, scope)
+            }
             RequestContinuation::Queues(survey) => {
-                responder.refuse_if_failed(survey.advance(caller, responder, scope), scope.cx)
+                responder.refuse_if_failed(survey.advance(responder, scope), scope.cx)
             }
             RequestContinuation::Tool(tool) => {
                 if let tools::ToolRequest::Entries(query) = *tool {

@@ -59,33 +59,6 @@ impl RocketmqCaller {
         self.identity.rights()
     }
 
-    /// A topic with its queues in the caller's broker group.
-    #[inline]
-    pub fn topic<'c>(&self, name: &str, scope: &RocketmqScope<'_, 'c>) -> TopicLookup<'c> {
-        topic::find_in(scope.cx.names, name, self.broker_group)
-    }
-
-    pub fn partition(
-        &self,
-        topic: &str,
-        queue_id: i32,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Option<PartitionId> {
-        topic::partition_in(scope.cx.names, topic, self.broker_group, queue_id)
-    }
-
-    pub fn may_read(&self, resource: Resource<'_>, scope: &RocketmqScope<'_, '_>) -> bool {
-        self.rights().permits(Action::Read, resource, scope.cx)
-    }
-
-    pub fn permit_changes(
-        &self,
-        resource: Resource<'_>,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<ChangePermit, RocketmqError> {
-        Ok(self.rights().permit_changes_of(resource, scope.cx)?)
-    }
-
     /// Whether lists show a topic to the user of the current request. All clients need the broker's own topics.
     pub fn sees_topic(&self, name: &str, cx: &Context<'_>) -> bool {
         self.rights().may_list(Resource::Address(name), cx) || topic::is_system(cx.names, name)
@@ -111,17 +84,37 @@ impl RocketmqCaller {
             self.broker_group = BrokerGroup(grpc::broker_group_of(responder.opaque).into());
         }
     }
+}
+
+/// Looks names up and checks rights for the current request.
+impl<'c> RocketmqScope<'_, 'c> {
+    /// A topic with its queues in the caller's broker group.
+    #[inline]
+    pub fn topic(&self, name: &str) -> TopicLookup<'c> {
+        topic::find_in(self.cx.names, name, self.caller.broker_group)
+    }
+
+    pub fn partition(&self, topic: &str, queue_id: i32) -> Option<PartitionId> {
+        topic::partition_in(self.cx.names, topic, self.caller.broker_group, queue_id)
+    }
+
+    pub fn may_read(&self, resource: Resource<'_>) -> bool {
+        self.caller
+            .rights()
+            .permits(Action::Read, resource, self.cx)
+    }
+
+    pub fn permit_changes(&self, resource: Resource<'_>) -> Result<ChangePermit, RocketmqError> {
+        Ok(self.caller.rights().permit_changes_of(resource, self.cx)?)
+    }
 
     /// Checks the credentials of a request.
-    pub fn authenticate(
-        &mut self,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let last_signer = self.identity.current().signer;
-        let was_known = self.identity.is_authenticated();
-        self.identity
-            .authenticate(command, scope.cx.access)
+    pub fn authenticate(&mut self, command: &CommandRef<'_>) -> Result<(), RocketmqError> {
+        let last_signer = self.caller.identity.current().signer;
+        let was_known = self.caller.identity.is_authenticated();
+        self.caller
+            .identity
+            .authenticate(command, self.cx.access)
             .map_err(|denied| {
                 let remark = if command.access_key().is_none() {
                     "no AccessKey in the request: clients from this address need credentials"
@@ -130,61 +123,58 @@ impl RocketmqCaller {
                 };
                 RocketmqError::new(ResponseCode::NoPermission, denied.explain(remark))
             })?;
-        self.identity
-            .log_unnamed_client(self.session, command, scope.cx);
+        self.caller
+            .identity
+            .log_unnamed_client(self.caller.session, command, self.cx);
         if !was_known {
-            scope.cx.connections.set_authenticated(self.session);
+            self.cx.connections.set_authenticated(self.caller.session);
         }
-        if (self.entered_as.is_none() || self.identity.current().signer != last_signer)
-            && let Some(user) = self.identity.user()
+        if (self.caller.entered_as.is_none()
+            || self.caller.identity.current().signer != last_signer)
+            && let Some(user) = self.caller.identity.user()
         {
-            scope.shared.connections.add_user(self.session, user.id());
+            self.shared
+                .connections
+                .add_user(self.caller.session, user.id());
         }
         // A connection above the limit stays open: its requests succeed when another one is closed.
-        if self.entered_as.is_none()
-            && let Some(user) = self.identity.user()
+        if self.caller.entered_as.is_none()
+            && let Some(user) = self.caller.identity.user()
         {
-            scope
-                .cx
-                .enter_own_namespace(self.session, user)
+            self.cx
+                .enter_own_namespace(self.caller.session, user)
                 .map_err(entry_error)?;
-            scope.shared.connections.set_user(self.session, user.id());
-            scope.shared.pending.set_user(self.session, user.id());
-            self.entered_as = Some(Arc::clone(user.id()));
+            self.shared
+                .connections
+                .set_user(self.caller.session, user.id());
+            self.shared.pending.set_user(self.caller.session, user.id());
+            self.caller.entered_as = Some(Arc::clone(user.id()));
         }
-        self.check_admission(scope)
+        self.check_admission()
     }
 
     /// Checks that the current request's user may still enter the namespace.
-    pub fn check_admission(&self, scope: &RocketmqScope<'_, '_>) -> Result<(), RocketmqError> {
-        match self.identity.has_refused_signer(scope.cx) {
+    pub fn check_admission(&self) -> Result<(), RocketmqError> {
+        match self.caller.identity.has_refused_signer(self.cx) {
             true => Err(entry_error(EntryRefusal::NoPermission)),
             false => Ok(()),
         }
     }
 
     /// Checks a permission of the current request's user.
-    pub fn authorize(
-        &self,
-        action: Action,
-        resource: Resource<'_>,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        Ok(self.rights().check(action, resource, scope.cx)?)
+    pub fn authorize(&self, action: Action, resource: Resource<'_>) -> Result<(), RocketmqError> {
+        Ok(self.caller.rights().check(action, resource, self.cx)?)
     }
 
-    pub fn require_administrator(
-        &self,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<ChangePermit, RocketmqError> {
+    pub fn require_administrator(&self) -> Result<ChangePermit, RocketmqError> {
         let remark = "no permission: this request needs a user with the tag administrator";
-        let permit = self.rights().permit_administration(scope.cx);
+        let permit = self.caller.rights().permit_administration(self.cx);
         permit.ok_or_else(|| RocketmqError::new(ResponseCode::NoPermission, remark))
     }
 
     /// Whether the client does not read its answers.
-    pub fn has_backlog(&self, scope: &RocketmqScope<'_, '_>) -> bool {
-        scope.cx.connections.unsent(self.session) > UNSENT_BYTES_MAX
+    pub fn has_backlog(&self) -> bool {
+        self.cx.connections.unsent(self.caller.session) > UNSENT_BYTES_MAX
     }
 }
 

@@ -3,7 +3,7 @@
 
 use declarations::rocketmq::error::RocketmqError;
 
-use super::{Responder, RocketmqConnection, RocketmqScope};
+use super::{ConnectionParts, Responder, RocketmqScope};
 use crate::coordinator::creation::{ChangeWaiter, Prerequisite};
 use crate::produce::retry;
 use crate::produce::retry::SendBack;
@@ -61,7 +61,7 @@ impl DeferredQuota {
     }
 }
 
-impl RocketmqConnection {
+impl ConnectionParts {
     /// Defers a request until its prerequisite exists.
     pub fn defer(
         &mut self,
@@ -78,9 +78,9 @@ impl RocketmqConnection {
             deferred.responder.refuse(&refused, scope.cx);
             return;
         }
-        let user = scope.shared.connections.user(self.caller.session);
+        let user = scope.shared.connections.user(scope.caller.session);
         let room = scope.shared.changes.check_room(&prerequisite.key, &user);
-        match room.and_then(|()| Ok(prerequisite.for_user(self.caller.rights(), scope.cx)?)) {
+        match room.and_then(|()| Ok(prerequisite.for_user(scope.caller.rights(), scope.cx)?)) {
             Ok(permit) => {
                 let waiter = ChangeWaiter::Retry(deferred);
                 let changes = &mut scope.shared.changes;

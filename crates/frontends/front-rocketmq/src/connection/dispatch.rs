@@ -6,7 +6,7 @@ use remoting::json::Json;
 use remoting::{CommandRef, RemotingDecoder, RequestCode, ResponseCode};
 
 use super::deferred::{DeferredPayload, DeferredRequest};
-use super::{Responder, RocketmqConnection, RocketmqScope, grpc, refused_change};
+use super::{ConnectionParts, Responder, RocketmqScope, grpc, refused_change};
 use crate::admin::surveys::is_survey;
 use crate::admin::{broker_settings, broker_stats, controller, lookup, query, runtime, stats};
 use crate::clients::{consumer_info, heartbeat};
@@ -57,7 +57,7 @@ impl Request<'_> {
     }
 }
 
-impl RocketmqConnection {
+impl ConnectionParts {
     /// Handles one frame of the client.
     pub fn handle_command(
         &mut self,
@@ -68,13 +68,14 @@ impl RocketmqConnection {
         if command.is_response() {
             scope
                 .shared
-                .client_answered(self.caller.session, command, scope.cx);
+                .client_answered(scope.caller.session, command, scope.cx);
             return;
         }
-        let responder = Responder::new(self.caller.session, command, scope.shared.settings.version);
-        self.caller.select_broker_group(responder);
-        if scope.shared.settings.has_foreign_peers() || self.caller.is_trusted_broker {
-            match registry::take_for_registry(&mut self.caller, responder, frame, command, scope) {
+        let responder =
+            Responder::new(scope.caller.session, command, scope.shared.settings.version);
+        scope.caller.select_broker_group(responder);
+        if scope.shared.settings.has_foreign_peers() || scope.caller.is_trusted_broker {
+            match registry::take_for_registry(responder, frame, command, scope) {
                 RegistryVerdict::Taken => return,
                 RegistryVerdict::Public => {
                     return self.execute(responder, frame, command, Vec::new(), scope);
@@ -82,16 +83,16 @@ impl RocketmqConnection {
                 RegistryVerdict::Ordinary => {}
             }
         }
-        if let Err(refused) = self.caller.authenticate(command, scope) {
+        if let Err(refused) = scope.authenticate(command) {
             match command.request_code() {
                 Some(RequestCode::GetRouteInfoByTopic) => {
-                    route::route_to_refusal(&self.caller, responder, command, scope)
+                    route::route_to_refusal(responder, command, scope)
                 }
                 Some(_) | None => responder.refuse(&refused, scope.cx),
             }
             return;
         }
-        if self.caller.broker_group.0 >= scope.shared.groups.count() {
+        if scope.caller.broker_group.0 >= scope.shared.groups.count() {
             let remark =
                 "the broker group of this port is not in effect: see broker.groups of all nodes";
             let refused = RocketmqError::new(ResponseCode::ServiceNotAvailable, remark);
@@ -112,7 +113,7 @@ impl RocketmqConnection {
         // Authenticate again, since other users may have signed requests on this connection
         // meanwhile.
         if let Ok(Some((_, command))) = RemotingDecoder::default().feed(frame) {
-            match self.caller.authenticate(&command, scope) {
+            match scope.authenticate(&command) {
                 Ok(()) => self.execute_in_turn(responder, frame, &command, refused, scope),
                 Err(denied) => responder.refuse(&denied, scope.cx),
             }
@@ -130,9 +131,9 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let shared = &mut *scope.shared;
-        let user = || shared.connections.user(self.caller.session);
+        let user = || shared.connections.user(scope.caller.session);
         if !command.request_code().is_some_and(is_survey)
-            || shared.surveys.try_begin(user(), self.caller.session)
+            || shared.surveys.try_begin(user(), scope.caller.session)
         {
             return self.execute(responder, frame, command, refused, scope);
         }
@@ -141,7 +142,7 @@ impl RocketmqConnection {
             payload: DeferredPayload::Frame(frame.to_vec()),
             refused,
         };
-        let user = shared.connections.user(self.caller.session);
+        let user = shared.connections.user(scope.caller.session);
         if let Err(refused) = shared.surveys.delay(request, user, &mut self.deferred) {
             responder.refuse(&refused, scope.cx);
         }
@@ -156,11 +157,11 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let responder = Responder {
-            identity: self.caller.identity.current(),
+            identity: scope.caller.identity.current(),
             ..responder
         };
         let result = match command.request_code() {
-            Some(code) if is_survey(code) && self.caller.has_backlog(scope) => {
+            Some(code) if is_survey(code) && scope.has_backlog() => {
                 Err(RocketmqError::busy("unsent bytes on this connection").into())
             }
             Some(code) => {
@@ -176,9 +177,9 @@ impl RocketmqConnection {
                 }
                 result
             }
-            None if self.caller.identity.is_grpc => match command.code {
+            None if scope.caller.identity.is_grpc => match command.code {
                 remoting::grpc::CANCEL_POP => self.consumer.cancel_pop(responder, command, scope),
-                _ => grpc::describe(&mut self.caller, responder, command, scope),
+                _ => grpc::describe(responder, command, scope),
             },
             None => Err(unsupported(command.code).into()),
         };
@@ -207,17 +208,16 @@ impl RocketmqConnection {
         {
             return Err(refused.into());
         }
-        let caller = &mut self.caller;
         match request.code {
             Code::SendMessage | Code::SendMessageV2 | Code::SendBatchMessage => {
-                let result = self.producer.send(caller, request, scope);
+                let result = self.producer.send(request, scope);
                 if let Err(RequestError::Refused(_)) = &result {
-                    let traffic = scope.shared.traffic.of_mut(caller.broker_group);
+                    let traffic = scope.shared.traffic.of_mut(scope.caller.broker_group);
                     traffic.put_failed(scope.cx.now);
                 }
                 result
             }
-            Code::PullMessage | Code::LitePullMessage => pull::pull(caller, request, scope),
+            Code::PullMessage | Code::LitePullMessage => pull::pull(request, scope),
             Code::PopMessage
             | Code::AckMessage
             | Code::BatchAckMessage
@@ -227,50 +227,44 @@ impl RocketmqConnection {
             | Code::PollingInfo
             | Code::PopRollback
             | Code::SetMessageRequestMode
-            | Code::GetAllMessageRequestMode => self.consumer.dispatch_pop(caller, request, scope),
+            | Code::GetAllMessageRequestMode => self.consumer.dispatch_pop(request, scope),
             Code::ViewMessageById => lookup::view(request, scope),
-            Code::QueryMessage => query::query(caller, request, scope),
-            Code::ConsumerSendMsgBack => retry::send_back(caller, request, scope),
-            Code::RecallMessage => recall::recall(caller, request, scope),
-            Code::EndTransaction => transaction::end_transaction(caller, request, scope),
+            Code::QueryMessage => query::query(request, scope),
+            Code::ConsumerSendMsgBack => retry::send_back(request, scope),
+            Code::RecallMessage => recall::recall(request, scope),
+            Code::EndTransaction => transaction::end_transaction(request, scope),
             Code::SendReplyMessage | Code::SendReplyMessageV2 => {
-                self.producer.send_reply(caller, request, scope)
+                self.producer.send_reply(request, scope)
             }
 
-            Code::QueryConsumerOffset => offset::query_offset(caller, request, scope),
-            Code::UpdateConsumerOffset => offset::update_offset(caller, request, scope),
-            Code::SearchOffsetByTimestamp => offset::search_offset(caller, request, scope),
-            Code::InvokeBrokerToResetOffset => reset::reset_offsets(caller, request, scope),
+            Code::QueryConsumerOffset => offset::query_offset(request, scope),
+            Code::UpdateConsumerOffset => offset::update_offset(request, scope),
+            Code::SearchOffsetByTimestamp => offset::search_offset(request, scope),
+            Code::InvokeBrokerToResetOffset => reset::reset_offsets(request, scope),
             Code::GetMaxOffset | Code::GetMinOffset | Code::GetEarliestMsgStoreTime => {
-                offset::end_offset(caller, request, scope)
+                offset::end_offset(request, scope)
             }
 
             Code::HeartBeat => {
                 self.replay.note(request.command);
-                heartbeat::heartbeat(caller, request, scope)
+                heartbeat::heartbeat(request, scope)
             }
             Code::UnregisterClient => {
                 self.replay.note(request.command);
                 heartbeat::unregister(request, scope)
             }
             Code::CheckClientConfig => heartbeat::check_client(request, scope),
-            Code::GetConsumerListByGroup => heartbeat::consumer_list(caller, request, scope),
-            Code::GetConsumerConnectionList => {
-                heartbeat::consumer_connections(caller, request, scope)
-            }
-            Code::GetProducerConnectionList => {
-                heartbeat::producer_connections(caller, request, scope)
-            }
-            Code::GetAllProducerInfo => heartbeat::all_producers(caller, request, scope),
-            Code::GetConsumerRunningInfo => consumer_info::running_info(caller, request, scope),
-            Code::ConsumeMessageDirectly => consumer_info::consume_directly(caller, request, scope),
-            Code::InvokeBrokerToGetConsumerStatus => {
-                consumer_info::consumer_status(caller, request, scope)
-            }
-            Code::QueryTopicConsumeByWho => stats::consumers_of_topic(caller, request, scope),
-            Code::QueryAssignment => assignment::query_assignment(caller, request, scope),
-            Code::LockBatchMq => heartbeat::lock_queues(caller, request, scope),
-            Code::UnlockBatchMq => heartbeat::unlock_queues(caller, request, scope),
+            Code::GetConsumerListByGroup => heartbeat::consumer_list(request, scope),
+            Code::GetConsumerConnectionList => heartbeat::consumer_connections(request, scope),
+            Code::GetProducerConnectionList => heartbeat::producer_connections(request, scope),
+            Code::GetAllProducerInfo => heartbeat::all_producers(request, scope),
+            Code::GetConsumerRunningInfo => consumer_info::running_info(request, scope),
+            Code::ConsumeMessageDirectly => consumer_info::consume_directly(request, scope),
+            Code::InvokeBrokerToGetConsumerStatus => consumer_info::consumer_status(request, scope),
+            Code::QueryTopicConsumeByWho => stats::consumers_of_topic(request, scope),
+            Code::QueryAssignment => assignment::query_assignment(request, scope),
+            Code::LockBatchMq => heartbeat::lock_queues(request, scope),
+            Code::UnlockBatchMq => heartbeat::unlock_queues(request, scope),
 
             Code::UpdateAndCreateAclConfig
             | Code::DeleteAclConfig
@@ -286,10 +280,10 @@ impl RocketmqConnection {
             | Code::AuthUpdateAcl
             | Code::AuthDeleteAcl
             | Code::AuthGetAcl
-            | Code::AuthListAcl => acl::access_control(caller, request, scope),
+            | Code::AuthListAcl => acl::access_control(request, scope),
 
-            Code::GetRouteInfoByTopic => route::route_of(caller, request, scope),
-            Code::GetBrokerClusterInfo => route::cluster_info(caller, request, scope),
+            Code::GetRouteInfoByTopic => route::route_of(request, scope),
+            Code::GetBrokerClusterInfo => route::cluster_info(request, scope),
             Code::GetAllTopicListFromNameServer if !scope.shared.settings.has_all_topic_list => {
                 Err(RocketmqError::new(ResponseCode::SystemError, "disable").into())
             }
@@ -302,78 +296,68 @@ impl RocketmqConnection {
                 Err(RocketmqError::new(ResponseCode::SystemError, "disable").into())
             }
             Code::GetAllTopicListFromNameServer | Code::GetTopicsByCluster => {
-                route::topic_list(caller, request, scope)
+                route::topic_list(request, scope)
             }
             Code::GetSystemTopicListFromNameServer | Code::GetSystemTopicListFromBroker => {
-                route::system_topics(caller, request, scope)
+                route::system_topics(request, scope)
             }
             // The requests of allowed brokers do not get here.
             Code::RegisterBroker
             | Code::UnregisterBroker
             | Code::QueryDataVersion
-            | Code::BrokerHeartbeat => {
-                Err(registry::stranger(caller, request.command, scope).into())
-            }
-            Code::PutKvConfig => key_values::put_entry(caller, request, scope),
-            Code::DeleteKvConfig => key_values::delete_entry(caller, request, scope),
+            | Code::BrokerHeartbeat => Err(registry::stranger(request.command, scope).into()),
+            Code::PutKvConfig => key_values::put_entry(request, scope),
+            Code::DeleteKvConfig => key_values::delete_entry(request, scope),
             Code::GetKvConfig => key_values::entry(request, scope),
-            Code::GetKvListByNamespace => key_values::entries(caller, request, scope),
-            Code::GetNameServerConfig => {
-                changed_settings::name_server_settings(caller, request, scope)
-            }
+            Code::GetKvListByNamespace => key_values::entries(request, scope),
+            Code::GetNameServerConfig => changed_settings::name_server_settings(request, scope),
             Code::UpdateNameServerConfig | Code::UpdateBrokerConfig => {
-                changed_settings::update_settings(caller, request, scope)
+                changed_settings::update_settings(request, scope)
             }
             Code::WipeWritePermOfBroker | Code::AddWritePermOfBroker => {
-                changed_settings::set_write_permission(caller, request, scope)
+                changed_settings::set_write_permission(request, scope)
             }
             Code::GetUnitTopicList
             | Code::GetHasUnitSubTopicList
-            | Code::GetHasUnitSubUnunitTopicList => key_values::unit_topics(caller, request, scope),
+            | Code::GetHasUnitSubUnunitTopicList => key_values::unit_topics(request, scope),
             // Routes contain no deleted topics, so there is nothing to do.
             Code::DeleteTopicInNameServer => request.done(scope),
 
-            Code::UpdateAndCreateTopic => admin::update_topic(caller, request, scope),
-            Code::DeleteTopicInBroker => admin::delete_topic(caller, request, scope),
-            Code::GetAllTopicConfig => lists::all_topics(caller, request, scope),
-            Code::GetTopicConfig => admin::topic_config(caller, request, scope),
-            Code::UpdateAndCreateSubscriptionGroup => admin::update_group(caller, request, scope),
-            Code::DeleteSubscriptionGroup => admin::delete_group(caller, request, scope),
-            Code::GetAllSubscriptionGroupConfig => lists::all_groups(caller, request, scope),
-            Code::GetSubscriptionGroupConfig => admin::group_config(caller, request, scope),
-            Code::GetTopicStatsInfo => stats::topic_stats(caller, request, scope),
-            Code::GetConsumeStats => stats::consume_stats(caller, request, scope),
-            Code::GetBrokerRuntimeInfo => runtime::runtime_info(caller, request, scope),
-            Code::ViewBrokerStatsData => broker_stats::broker_stats(caller, request, scope),
-            Code::GetBrokerConfig => broker_settings::broker_settings(caller, request, scope),
+            Code::UpdateAndCreateTopic => admin::update_topic(request, scope),
+            Code::DeleteTopicInBroker => admin::delete_topic(request, scope),
+            Code::GetAllTopicConfig => lists::all_topics(request, scope),
+            Code::GetTopicConfig => admin::topic_config(request, scope),
+            Code::UpdateAndCreateSubscriptionGroup => admin::update_group(request, scope),
+            Code::DeleteSubscriptionGroup => admin::delete_group(request, scope),
+            Code::GetAllSubscriptionGroupConfig => lists::all_groups(request, scope),
+            Code::GetSubscriptionGroupConfig => admin::group_config(request, scope),
+            Code::GetTopicStatsInfo => stats::topic_stats(request, scope),
+            Code::GetConsumeStats => stats::consume_stats(request, scope),
+            Code::GetBrokerRuntimeInfo => runtime::runtime_info(request, scope),
+            Code::ViewBrokerStatsData => broker_stats::broker_stats(request, scope),
+            Code::GetBrokerConfig => broker_settings::broker_settings(request, scope),
 
-            Code::UpdateAndCreateTopicList => lists::update_topics(caller, request, scope),
-            Code::UpdateAndCreateSubscriptionGroupList => {
-                lists::update_groups(caller, request, scope)
-            }
-            Code::UpdateAndGetGroupForbidden => forbidden::forbid_topic(caller, request, scope),
+            Code::UpdateAndCreateTopicList => lists::update_topics(request, scope),
+            Code::UpdateAndCreateSubscriptionGroupList => lists::update_groups(request, scope),
+            Code::UpdateAndGetGroupForbidden => forbidden::forbid_topic(request, scope),
             Code::GetAllConsumerOffset
             | Code::GetBrokerConsumeStats
             | Code::QueryTopicsByConsumer
             | Code::QueryCorrectionOffset
-            | Code::CloneGroupOffset => offsets::survey_offsets(caller, request, scope),
-            Code::QueryConsumeTimeSpan => queues::time_spans(caller, request, scope),
-            Code::QueryConsumeQueue => queues::queue_entries(caller, request, scope),
-            Code::QuerySubscriptionByConsumer => {
-                maintenance::subscription_of(caller, request, scope)
-            }
+            | Code::CloneGroupOffset => offsets::survey_offsets(request, scope),
+            Code::QueryConsumeTimeSpan => queues::time_spans(request, scope),
+            Code::QueryConsumeQueue => queues::queue_entries(request, scope),
+            Code::QuerySubscriptionByConsumer => maintenance::subscription_of(request, scope),
             Code::GetAllDelayOffset => maintenance::delay_offsets(request, scope),
             Code::CleanExpiredConsumeQueue
             | Code::CleanUnusedTopic
-            | Code::DeleteExpiredCommitLog => maintenance::clean(caller, request, scope),
-            Code::ResumeCheckHalfMessage => maintenance::resume_checks(caller, request, scope),
+            | Code::DeleteExpiredCommitLog => maintenance::clean(request, scope),
+            Code::ResumeCheckHalfMessage => maintenance::resume_checks(request, scope),
 
-            Code::GetBrokerHaStatus => controller::ha_status(caller, request, scope),
-            Code::ControllerGetMetadataInfo => {
-                controller::controller_metadata(caller, request, scope)
-            }
-            Code::ControllerGetSyncStateData => controller::sync_state(caller, request, scope),
-            Code::ControllerElectMaster => controller::elect_master(caller, request, scope),
+            Code::GetBrokerHaStatus => controller::ha_status(request, scope),
+            Code::ControllerGetMetadataInfo => controller::controller_metadata(request, scope),
+            Code::ControllerGetSyncStateData => controller::sync_state(request, scope),
+            Code::ControllerElectMaster => controller::elect_master(request, scope),
 
             Code::CheckTransactionState
             | Code::NotifyConsumerIdsChanged

@@ -16,7 +16,7 @@ use remoting::grpc::{GrpcDeadLetter, GrpcDescribe, GrpcPlacement};
 use remoting::header::Header;
 use remoting::{CommandRef, ResponseCode};
 
-use super::{Request, Responder, RocketmqCaller, RocketmqScope};
+use super::{Request, Responder, RocketmqScope};
 use crate::admin::queue_survey::read_one;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{RequestError, find};
@@ -26,25 +26,24 @@ use crate::produce::retry::SendBack;
 
 /// Request 36. It names the message as a lease does, and needs no retry topic.
 pub fn dead_letter_leased(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = GrpcDeadLetter::parse(&request.command.ext)?;
-    caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) else {
+    scope.authorize(Action::Read, Resource::Group(&header.group))?;
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
+    let TopicLookup::Topic(address, partitions) = scope.topic(&header.topic) else {
         return Err(RocketmqError::no_topic(&header.topic).into());
     };
     let number = u32::try_from(header.queue_id).ok();
     let number = number.filter(|number| *number < partitions.read);
     let offset = u64::try_from(header.queue_offset).ok().map(Position);
     let (number, offset) = number.zip(offset).ok_or_else(no_leased_message)?;
-    let partition = PartitionId::new(address.id, caller.broker_group, number);
+    let partition = PartitionId::new(address.id, scope.caller.broker_group, number);
     let read = read_one(partition, offset);
     let continuation = RequestContinuation::DeadLetter(header.group.as_ref().into(), offset);
     let command = |token| Command::Read { token, read };
-    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, command)?)
+    Ok(scope.ask_broker(request.responder, continuation, command)?)
 }
 
 pub fn dead_letter_read(
@@ -64,27 +63,27 @@ pub fn dead_letter_read(
 
 /// [`remoting::grpc::DESCRIBE`]. Without a topic and a group, it only checks the credentials.
 pub fn describe(
-    caller: &mut RocketmqCaller,
     responder: Responder,
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = GrpcDescribe::parse(&command.ext)?;
-    caller
+    scope
+        .caller
         .identity
-        .log_client(caller.session, &header.client_id, scope.cx);
+        .log_client(scope.caller.session, &header.client_id, scope.cx);
     let (groups, settings) = (&scope.shared.groups, &scope.shared.settings);
     let names = groups.all().map(|group| settings.broker_name(group));
     let mut description = GrpcDescription {
         body_bytes_max: settings.message_bytes_max as i32,
         broker_names: names.map(str::to_owned).collect(),
-        user: caller.identity.user_name().to_string(),
+        user: scope.caller.identity.user_name().to_string(),
         ..GrpcDescription::default()
     };
     if let Some(name) = &header.topic {
-        caller
-            .authorize(Action::Write, Resource::Address(name), scope)
-            .or_else(|_| caller.authorize(Action::Read, Resource::Address(name), scope))?;
+        scope
+            .authorize(Action::Write, Resource::Address(name))
+            .or_else(|_| scope.authorize(Action::Read, Resource::Address(name)))?;
         let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
         description.message_type = only_type(partitions).map(str::to_owned);
         let queues = routed(address, scope.shared).map(|(group, partitions, perm)| QueueData {
@@ -97,7 +96,7 @@ pub fn describe(
         description.queues = queues.collect();
     }
     if let Some(name) = &header.group {
-        caller.authorize(Action::Read, Resource::Group(name), scope)?;
+        scope.authorize(Action::Read, Resource::Group(name))?;
         let auto_create = scope.shared.settings.auto_create_groups;
         let group = find(scope.cx.names, name, auto_create)?;
         description.group = from_slice(&group.spec.config).unwrap_or_default();
@@ -108,7 +107,6 @@ pub fn describe(
 
 /// Selects the broker group of a sent message, and returns its queue there.
 pub fn choose_queue(
-    caller: &mut RocketmqCaller,
     request: &Request<'_>,
     name: &str,
     scope: &mut RocketmqScope<'_, '_>,
@@ -134,7 +132,7 @@ pub fn choose_queue(
     };
     for (group, queues) in writable() {
         if number < queues {
-            caller.broker_group = group;
+            scope.caller.broker_group = group;
             return Ok(number as i32);
         }
         number -= queues;

@@ -7,7 +7,7 @@ use gateway::shell::{Liveness, LivenessCheck};
 use remoting::CommandRef;
 use remoting::frame::{RemotingDecoder, RemotingLimits};
 
-use super::{RocketmqCaller, RocketmqScope};
+use super::RocketmqScope;
 use crate::registry;
 
 /// Maximum frame size of an unauthenticated peer, unless users can sign requests.
@@ -53,17 +53,19 @@ impl RocketmqInput {
     pub fn next_frame<'f>(
         &mut self,
         rest: &'f [u8],
-        caller: &RocketmqCaller,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Option<(usize, CommandRef<'f>)> {
         self.liveness.count_input(scope.cx);
-        let (session, is_authenticated) = (caller.session, caller.identity.is_authenticated());
+        let (session, is_authenticated) = (
+            scope.caller.session,
+            scope.caller.identity.is_authenticated(),
+        );
         let unsent = || scope.cx.connections.unsent(session);
         // The rest is offered again when the output is sent.
         if self.is_closing || !is_authenticated && unsent() > UNAUTHENTICATED_UNSENT_BYTES_MAX {
             return None;
         }
-        if caller.identity.user().is_none()
+        if scope.caller.identity.user().is_none()
             && !rest.is_empty()
             && unsent() > STRANGER_UNSENT_BYTES_MAX
         {
@@ -79,7 +81,7 @@ impl RocketmqInput {
             }
             // The protocol has no error response for an unreadable frame.
             Err(error) => {
-                registry::refuse_large_registration(caller, rest, scope);
+                registry::refuse_large_registration(rest, scope);
                 self.close(session, &error.to_string(), scope.cx);
             }
         }

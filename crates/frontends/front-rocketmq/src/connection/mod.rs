@@ -2,7 +2,7 @@
 //! by their code, [`answers`] when the broker has answered, and [`deferred`] when a topic or a group exists.
 //!
 //! The [`RocketmqProducer`] and the [`RocketmqConsumer`] handle the requests that change their state. All others are
-//! functions in the file of their subject, which get the [`RocketmqCaller`] if they need it.
+//! functions in the file of their subject. All of them get a [`RocketmqScope`], which has the [`RocketmqCaller`].
 
 mod answers;
 mod caller;
@@ -23,7 +23,7 @@ use broker::topology::ConsumerGroup;
 use declarations::rocketmq::error::RocketmqError;
 use gateway::clock::SteadyTime;
 use gateway::frontend::{Alarms, Context, Peer};
-use gateway::guard::{Exception, PermitSource, PermittedCommand, Rights};
+use gateway::guard::{Exception, PermitSource, PermittedCommand};
 use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport};
 use gateway::shell::{CloseReason, Connection, Signal};
 
@@ -50,6 +50,7 @@ pub(crate) const LOOKUPS_MAX: usize = KeySearch::WAITING_MAX / 2;
 /// What a connection may use during a call.
 pub(crate) struct RocketmqScope<'a, 'c> {
     pub cx: &'a mut Context<'c>,
+    pub caller: &'a mut RocketmqCaller,
     pub shared: &'a mut RocketmqCoordinator,
     /// While an alarm is raised, sends are refused.
     pub alarms: Alarms,
@@ -70,7 +71,7 @@ impl<'c> RocketmqScope<'_, 'c> {
         continuation: RequestContinuation,
     ) -> Result<(), RocketmqError> {
         let find = |token| Command::Find { token, message };
-        self.ask_broker(Exception::CheckedAnswer, responder, continuation, find)
+        self.ask_unchecked(responder, continuation, find)
     }
 
     /// Like [`RocketmqScope::fetch`], for the positions of a message in its queues.
@@ -81,18 +82,35 @@ impl<'c> RocketmqScope<'_, 'c> {
         continuation: RequestContinuation,
     ) -> Result<(), RocketmqError> {
         let locate = |token| Command::Locate { token, message };
-        self.search_log(Exception::CheckedAnswer, responder, continuation, locate)
+        self.search_log(
+            Some(Exception::CheckedAnswer),
+            responder,
+            continuation,
+            locate,
+        )
     }
 
-    /// Sends a command to the broker. The request continues when it is answered.
-    pub fn ask_broker<'r>(
+    /// Sends a command to the broker, with the caller's rights. The request continues when it is answered.
+    pub fn ask_broker(
         &mut self,
-        source: impl Into<PermitSource<'r>>,
         responder: Responder,
         continuation: RequestContinuation,
         command: impl FnOnce(Token) -> Command,
     ) -> Result<(), RocketmqError> {
-        let (_, command) = self.permit(source.into(), responder, continuation, command)?;
+        let (_, command) = self.permit(None, responder, continuation, command)?;
+        self.cx.commands.push(responder.session, command);
+        Ok(())
+    }
+
+    /// Like [`RocketmqScope::ask_broker`], but the continuation must check the right to see the answer.
+    pub fn ask_unchecked(
+        &mut self,
+        responder: Responder,
+        continuation: RequestContinuation,
+        command: impl FnOnce(Token) -> Command,
+    ) -> Result<(), RocketmqError> {
+        let exception = Some(Exception::CheckedAnswer);
+        let (_, command) = self.permit(exception, responder, continuation, command)?;
         self.cx.commands.push(responder.session, command);
         Ok(())
     }
@@ -100,7 +118,6 @@ impl<'c> RocketmqScope<'_, 'c> {
     /// Like [`RocketmqScope::ask_broker`], for a request with several commands. It gives all of them or none.
     pub fn ask_broker_all<C: IntoIterator<Item = Command>>(
         &mut self,
-        rights: &Rights,
         responder: Responder,
         continuation: RequestContinuation,
         commands: impl FnOnce(Token) -> C,
@@ -108,7 +125,7 @@ impl<'c> RocketmqScope<'_, 'c> {
         let token = self.shared.pending.add(responder, continuation)?;
         let commands = commands(token)
             .into_iter()
-            .map(|it| rights.permit(it, self.cx));
+            .map(|it| self.caller.rights().permit(it, self.cx));
         let commands = commands.collect::<Result<Vec<_>, _>>();
         for command in commands.inspect_err(|_| drop(self.shared.pending.take(token)))? {
             self.cx.commands.push(responder.session, command);
@@ -117,9 +134,9 @@ impl<'c> RocketmqScope<'_, 'c> {
     }
 
     /// Like [`RocketmqScope::ask_broker`], for a command that searches the log.
-    pub fn search_log<'r>(
+    pub fn search_log(
         &mut self,
-        source: impl Into<PermitSource<'r>>,
+        exception: Option<Exception>,
         responder: Responder,
         continuation: RequestContinuation,
         command: impl FnOnce(Token) -> Command,
@@ -128,21 +145,23 @@ impl<'c> RocketmqScope<'_, 'c> {
         if !self.shared.lookups.has_room(&user, LOOKUPS_MAX) {
             return Err(RocketmqError::busy("searches"));
         }
-        let (token, command) = self.permit(source.into(), responder, continuation, command)?;
+        let (token, command) = self.permit(exception, responder, continuation, command)?;
         self.shared.lookups.take(token, responder.session, user);
         self.cx.commands.push(responder.session, command);
         Ok(())
     }
 
-    /// Registers a request, unless its command is forbidden. The caller must give that command.
+    /// Registers a request, unless its command is forbidden. That command must be given next. Without an
+    /// `exception`, it needs the caller's rights.
     pub fn permit(
         &mut self,
-        source: PermitSource<'_>,
+        exception: Option<Exception>,
         responder: Responder,
         continuation: RequestContinuation,
         command: impl FnOnce(Token) -> Command,
     ) -> Result<(Token, PermittedCommand), RocketmqError> {
         let token = self.shared.pending.add(responder, continuation)?;
+        let source = exception.map_or(self.caller.rights().into(), PermitSource::from);
         let command = source.permit(command(token), self.cx);
         Ok((
             token,
@@ -153,6 +172,11 @@ impl<'c> RocketmqScope<'_, 'c> {
 
 pub(crate) struct RocketmqConnection {
     pub caller: RocketmqCaller,
+    pub parts: ConnectionParts,
+}
+
+/// The parts of a connection that handle requests. They get its caller through the scope.
+pub(crate) struct ConnectionParts {
     pub input: RocketmqInput,
     pub replay: HeartbeatReplay,
     deferred: DeferredQuota,
@@ -177,8 +201,7 @@ impl RocketmqConnection {
         if is_broker || shared.settings.name_server_only {
             caller.identity.admit();
         }
-        RocketmqConnection {
-            caller,
+        let parts = ConnectionParts {
             input: match takes_large_frames {
                 true => RocketmqInput::new(cx.steady_now()),
                 false => RocketmqInput::with_small_frames(cx.steady_now()),
@@ -187,14 +210,36 @@ impl RocketmqConnection {
             deferred: DeferredQuota::default(),
             producer: RocketmqProducer::default(),
             consumer: RocketmqConsumer::default(),
-        }
+        };
+        RocketmqConnection { caller, parts }
     }
 
+    pub fn report(&self) -> ConnectionReport {
+        let state = match self.parts.input.is_closing() {
+            true => ConnectionState::Closing,
+            false if self.caller.identity.is_authenticated() => ConnectionState::Running,
+            false => ConnectionState::Opening,
+        };
+        ConnectionReport {
+            state,
+            counters: ClientCounters {
+                deliveries: self.parts.consumer.deliveries(),
+                ..self.parts.producer.counters()
+            },
+            channels: Vec::new(),
+            consumers: 0,
+            amqp: None,
+            container: None,
+        }
+    }
+}
+
+impl ConnectionParts {
     /// Processes input from the front; returns the number of bytes processed.
     pub fn receive(&mut self, bytes: &[u8], scope: &mut RocketmqScope<'_, '_>) -> usize {
         let mut rest = bytes;
         while !scope.cx.is_turn_over()
-            && let Some((size, command)) = self.input.next_frame(rest, &self.caller, scope)
+            && let Some((size, command)) = self.input.next_frame(rest, scope)
         {
             let frame;
             (frame, rest) = rest.split_at(size);
@@ -207,39 +252,20 @@ impl RocketmqConnection {
     }
 
     pub fn on_signal(&mut self, signal: Signal<'_>, scope: &mut RocketmqScope<'_, '_>) {
-        let session = self.caller.session;
+        let session = scope.caller.session;
         match signal {
             Signal::ShowedLife => self.input.liveness.count_input(scope.cx),
             Signal::Timer => self.input.close_if_idle(session, scope.cx),
             // The protocol has no farewell, and the server closes the socket.
             Signal::Close(CloseReason::Stopping) => {}
             Signal::Close(reason) => self.input.close(session, &reason.to_string(), scope.cx),
-            Signal::Closed => scope.shared.close(&self.caller, scope.cx),
+            Signal::Closed => scope.shared.close(scope.caller, scope.cx),
             // A connection never waits for a login, a backend or the end of an alarm.
             Signal::LoginFinished(_)
             | Signal::RightsDecided
             | Signal::RightsChanged
             | Signal::BatchEnd
             | Signal::Unblocked => {}
-        }
-    }
-
-    pub fn report(&self) -> ConnectionReport {
-        let state = match self.input.is_closing() {
-            true => ConnectionState::Closing,
-            false if self.caller.identity.is_authenticated() => ConnectionState::Running,
-            false => ConnectionState::Opening,
-        };
-        ConnectionReport {
-            state,
-            counters: ClientCounters {
-                deliveries: self.consumer.deliveries(),
-                ..self.producer.counters()
-            },
-            channels: Vec::new(),
-            consumers: 0,
-            amqp: None,
-            container: None,
         }
     }
 }
@@ -254,7 +280,7 @@ impl Connection for RocketmqConnection {
     }
 
     fn timer(&self) -> Option<SteadyTime> {
-        self.input.liveness.timer
+        self.parts.input.liveness.timer
     }
 
     fn has_work(&self) -> bool {

@@ -48,11 +48,7 @@ impl Responder {
 
     /// Success without content.
     pub fn done(&self, cx: &mut Context<'_>) {
-        if !self.oneway {
-            let out = cx.connections.out(self.session);
-            // A header without fields always fits.
-            let _ = FrameWriter::begin(out, self.prefix(ResponseCode::Success)).finish();
-        }
+        self.write(self.prefix(ResponseCode::Success), cx, |it| it.finish());
     }
 
     pub fn refuse(&self, refused: &RocketmqError, cx: &mut Context<'_>) {
@@ -72,9 +68,17 @@ impl Responder {
         }
     }
 
+    /// Sends the response that `finish` completes, or an error if it does not fit a frame.
     #[inline]
-    fn refuse_if_unwritten(&self, written: Result<usize, FrameError>, cx: &mut Context<'_>) {
-        if let Err(error) = written {
+    fn write(
+        &self,
+        prefix: Prefix<'_>,
+        cx: &mut Context<'_>,
+        finish: impl FnOnce(FrameWriter<'_, '_>) -> Result<usize, FrameError>,
+    ) {
+        if !self.oneway
+            && let Err(error) = finish(FrameWriter::begin(cx.connections.out(self.session), prefix))
+        {
             let remark = error.to_string();
             self.refuse(&RocketmqError::new(ResponseCode::SystemError, remark), cx);
         }
@@ -82,17 +86,12 @@ impl Responder {
 
     /// Forwards the response of another client.
     pub fn relay(&self, answer: &CommandRef<'_>, cx: &mut Context<'_>) {
-        if self.oneway {
-            return;
-        }
         let prefix = Prefix {
             code: answer.code,
             remark: answer.remark.as_deref(),
             ..self.prefix(ResponseCode::Success)
         };
-        let written =
-            FrameWriter::begin(cx.connections.out(self.session), prefix).finish_with(answer.body);
-        self.refuse_if_unwritten(written, cx);
+        self.write(prefix, cx, |it| it.finish_with(answer.body));
     }
 
     /// Success with header fields.
@@ -108,28 +107,17 @@ impl Responder {
         header: &impl Header<'h>,
         cx: &mut Context<'_>,
     ) {
-        if self.oneway {
-            return;
-        }
         let prefix = Prefix {
             remark,
             ..self.prefix(code)
         };
-        let written = FrameWriter::begin(cx.connections.out(self.session), prefix)
-            .header(header)
-            .finish();
-        self.refuse_if_unwritten(written, cx);
+        self.write(prefix, cx, |it| it.header(header).finish());
     }
 
     /// Success with a body.
     pub fn body(&self, body: &[u8], cx: &mut Context<'_>) {
-        if self.oneway {
-            return;
-        }
         let prefix = self.prefix(ResponseCode::Success);
-        let written =
-            FrameWriter::begin(cx.connections.out(self.session), prefix).finish_with(body);
-        self.refuse_if_unwritten(written, cx);
+        self.write(prefix, cx, |it| it.finish_with(body));
     }
 
     /// Success with header fields and a body.
@@ -151,21 +139,16 @@ impl Responder {
         cx: &mut Context<'_>,
         append: impl FnOnce(&mut Vec<u8>, &dyn broker::event::Records),
     ) {
-        if self.oneway {
-            return;
-        }
         let prefix = Prefix {
             remark,
             ..self.prefix(ResponseCode::Success)
         };
         let records = cx.records;
-        let written = FrameWriter::begin(cx.connections.out(self.session), prefix)
-            .header(header)
-            .body()
-            .and_then(|mut body| {
+        self.write(prefix, cx, |it| {
+            it.header(header).body().and_then(|mut body| {
                 append(body.buffer(), records);
                 body.finish()
-            });
-        self.refuse_if_unwritten(written, cx);
+            })
+        });
     }
 }

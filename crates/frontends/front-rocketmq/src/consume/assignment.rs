@@ -13,7 +13,7 @@ use remoting::body::{
 
 use super::pop::modes;
 use crate::clients::RocketmqClients;
-use crate::connection::{Request, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
 /// How queues are distributed. The result depends only on sorted lists, so it is the same for every
@@ -55,13 +55,12 @@ fn averagely(queues: u32, member: u32, members: u32) -> Range<u32> {
 
 /// Request 400: assign queues. Without a list in the answer, the client keeps its queues.
 pub fn query_assignment(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let body: QueryAssignmentBody = request.body()?;
     let resource = Resource::Group(&body.consumer_group);
-    caller.authorize(Action::Read, resource, scope)?;
+    scope.authorize(Action::Read, resource)?;
     let queues = readable_queues(&body.topic, scope);
     let shares = modes::pop_shares(scope.cx.names, &body.topic, &body.consumer_group);
     let assignment = |(broker, queue_id): (&str, i32)| MessageQueueAssignment {

@@ -94,10 +94,9 @@ impl RocketmqFrontend {
         let pops = self.shared.pending.pops();
         let concerned = Vec::from_iter(pops.filter(|(_, _, source)| changed.contains(*source)));
         for (take, responder, source) in concerned {
-            self.with(responder.session, cx, |connection, scope| {
-                let caller = &mut connection.caller;
-                caller.continue_request(responder);
-                if current_source(caller, responder, source, scope) != Ok(source) {
+            self.with(responder.session, cx, |_, scope| {
+                scope.caller.continue_request(responder);
+                if current_source(responder, source, scope) != Ok(source) {
                     let cancel = SessionCommand::CancelTake { take, source };
                     scope.cx.commands.push(responder.session, cancel);
                 }

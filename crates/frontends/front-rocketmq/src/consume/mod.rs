@@ -25,7 +25,7 @@ use broker::command_batch::LeaseSource;
 use broker::counters::DeliveryCounters;
 use broker::id::Token;
 
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::RocketmqScope;
 
 /// The part of a connection that answers pulls and pops, and counts their messages.
 #[derive(Default)]
@@ -41,13 +41,8 @@ impl RocketmqConsumer {
     }
 
     /// Counts an answered pull.
-    fn count_pull(
-        &mut self,
-        caller: &RocketmqCaller,
-        messages: usize,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let traffic = scope.shared.traffic.of_mut(caller.broker_group);
+    fn count_pull(&mut self, messages: usize, scope: &mut RocketmqScope<'_, '_>) {
+        let traffic = scope.shared.traffic.of_mut(scope.caller.broker_group);
         traffic.pulled(messages, scope.cx.now);
         self.deliveries.delivered += messages as u64;
     }
@@ -55,12 +50,11 @@ impl RocketmqConsumer {
     /// Counts messages of POP consumers that were delivered again, or acknowledged.
     fn count_receipts(
         &mut self,
-        caller: &RocketmqCaller,
         redelivered: u64,
         acknowledged: u64,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        let traffic = scope.shared.traffic.of_mut(caller.broker_group);
+        let traffic = scope.shared.traffic.of_mut(scope.caller.broker_group);
         for counters in [traffic.deliveries_at(scope.cx.now), &mut self.deliveries] {
             counters.redelivered += redelivered;
             counters.acknowledged += acknowledged;

@@ -7,7 +7,7 @@ use broker::refusal::Refusal;
 use declarations::forbidden::Forbidden;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
-use declarations::rocketmq::topic::{self, TopicLookup};
+use declarations::rocketmq::topic::TopicLookup;
 use gateway::access::Action;
 use remoting::RequestCode;
 use remoting::header::Header;
@@ -16,7 +16,7 @@ use remoting::header::offset::{
     UpdateConsumerOffset,
 };
 
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 
@@ -44,7 +44,6 @@ pub enum OffsetQuery {
 }
 
 fn ask_bounds(
-    caller: &RocketmqCaller,
     responder: Responder,
     asked: OffsetQuery,
     partition: PartitionId,
@@ -52,20 +51,19 @@ fn ask_bounds(
 ) -> Result<(), RocketmqError> {
     let continuation = RequestContinuation::Offset(asked);
     let command = |token| Command::Bounds { token, partition };
-    scope.ask_broker(caller.rights(), responder, continuation, command)?;
+    scope.ask_broker(responder, continuation, command)?;
     Ok(())
 }
 
 /// Request 14: the offset of a group.
 pub fn query_offset(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = QueryConsumerOffset::parse(&request.command.ext)?;
     let responder = request.responder;
-    caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
-    let partition = caller.partition(&header.topic, header.queue_id, scope);
+    scope.authorize(Action::Read, Resource::Group(&header.consumer_group))?;
+    let partition = scope.partition(&header.topic, header.queue_id);
     let zero_if_none = header.set_zero_if_not_found != Some(false);
     let Some(partition) = partition else {
         if !zero_if_none {
@@ -81,19 +79,16 @@ pub fn query_offset(
                 partition,
                 zero_if_none,
             };
-            scope.ask_broker(
-                caller.rights(),
-                responder,
-                RequestContinuation::Offset(asked),
-                |token| Command::Cursor {
+            scope.ask_broker(responder, RequestContinuation::Offset(asked), |token| {
+                Command::Cursor {
                     token,
                     group,
                     partition,
-                },
-            )?;
+                }
+            })?;
         }
         None if zero_if_none => {
-            ask_bounds(caller, responder, OffsetQuery::Start, partition, scope)?;
+            ask_bounds(responder, OffsetQuery::Start, partition, scope)?;
         }
         None => return Err(RocketmqError::not_set_to_zero().into()),
     }
@@ -102,7 +97,6 @@ pub fn query_offset(
 
 /// Stores the offset reported by a consumer.
 pub fn set_cursor(
-    caller: &RocketmqCaller,
     group: ConsumerGroupId,
     partition: PartitionId,
     offset: Position,
@@ -113,29 +107,24 @@ pub fn set_cursor(
         partition,
         offset,
     };
-    let command = caller.rights().permit(command, scope.cx)?;
+    let command = scope.caller.rights().permit(command, scope.cx)?;
     if scope.shared.resets.accept(group, partition, offset) {
-        scope.cx.commands.push(caller.session, command);
+        scope.cx.commands.push(scope.caller.session, command);
     }
     Ok(())
 }
 
 /// Request 15: store the offset of a group.
 pub fn update_offset(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = UpdateConsumerOffset::parse(&request.command.ext)?;
     let responder = request.responder;
-    caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(&header.consumer_group))?;
     let group = find(scope.cx.names, &header.consumer_group, false)?;
-    let (group, names) = (group.id, scope.cx.names);
-    let (address, partitions) = match topic::find_in(names, &header.topic, caller.broker_group) {
-        TopicLookup::Topic(address, partitions) => (address.id, partitions),
-        TopicLookup::Taken | TopicLookup::Absent => {
-            return Err(RocketmqError::no_topic(&header.topic).into());
-        }
+    let TopicLookup::Topic(address, partitions) = scope.topic(&header.topic) else {
+        return Err(RocketmqError::no_topic(&header.topic).into());
     };
     let number = u32::try_from(header.queue_id)
         .ok()
@@ -148,27 +137,26 @@ pub fn update_offset(
         );
         return Err(RocketmqError::invalid(responder.version, remark).into());
     };
-    let partition = PartitionId::new(address, caller.broker_group, number);
-    set_cursor(caller, group, partition, Position(offset), scope)?;
+    let partition = PartitionId::new(address.id, scope.caller.broker_group, number);
+    set_cursor(group.id, partition, Position(offset), scope)?;
     // Answer after the offset is stored: the client may query it next.
     if !responder.oneway {
         let continuation = RequestContinuation::Offset(OffsetQuery::Stored);
         let command = |token| Command::Barrier { token };
-        scope.ask_broker(caller.rights(), responder, continuation, command)?;
+        scope.ask_broker(responder, continuation, command)?;
     }
     Ok(())
 }
 
 /// Request 29: the offset at a time.
 pub fn search_offset(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = SearchOffset::parse(&request.command.ext)?;
     let responder = request.responder;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let Some(partition) = caller.partition(&header.topic, header.queue_id, scope) else {
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
+    let Some(partition) = scope.partition(&header.topic, header.queue_id) else {
         responder.fields(&OffsetResponse { offset: 0 }, scope.cx);
         return Ok(());
     };
@@ -178,7 +166,6 @@ pub fn search_offset(
         Some(_) | None => OffsetBoundary::Lower,
     };
     scope.ask_broker(
-        caller.rights(),
         responder,
         RequestContinuation::Offset(OffsetQuery::ByTime),
         |token| Command::OffsetAt {
@@ -193,20 +180,19 @@ pub fn search_offset(
 
 /// Requests 30, 31 and 32: last offset, first offset, time of the first message.
 pub fn end_offset(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = QueueOfTopic::parse(&request.command.ext)?;
     let responder = request.responder;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
     let asked = match request.code {
         RequestCode::GetMaxOffset => OffsetQuery::Max,
         RequestCode::GetEarliestMsgStoreTime => OffsetQuery::Earliest,
         _ => OffsetQuery::Min,
     };
-    match caller.partition(&header.topic, header.queue_id, scope) {
-        Some(partition) => ask_bounds(caller, responder, asked, partition, scope)?,
+    match scope.partition(&header.topic, header.queue_id) {
+        Some(partition) => ask_bounds(responder, asked, partition, scope)?,
         None if request.code == RequestCode::GetEarliestMsgStoreTime => {
             responder.fields(&TimestampResponse { timestamp: -1 }, scope.cx);
         }
@@ -216,7 +202,6 @@ pub fn end_offset(
 }
 
 pub fn offset_answered(
-    caller: &RocketmqCaller,
     responder: Responder,
     asked: OffsetQuery,
     result: Result<CommandAnswer, Refusal>,
@@ -243,7 +228,7 @@ pub fn offset_answered(
             },
             CommandAnswer::Offset(None),
         ) => {
-            let result = ask_bounds(caller, responder, OffsetQuery::Start, partition, scope);
+            let result = ask_bounds(responder, OffsetQuery::Start, partition, scope);
             responder.refuse_if_failed(result, scope.cx);
         }
         (OffsetQuery::Start, CommandAnswer::Bounds(bounds))

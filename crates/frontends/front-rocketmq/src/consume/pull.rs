@@ -19,7 +19,7 @@ use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
 use super::selection::Selection;
 use super::{RocketmqConsumer, delivery, offset, pop, selection};
 use crate::clients::RocketmqClients;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::connection::{Request, Responder, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::slaves;
@@ -68,7 +68,6 @@ impl PullRequest {
     /// A pull needs what a pop of its queue needs.
     fn check_again(
         &self,
-        caller: &RocketmqCaller,
         responder: Responder,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
@@ -77,7 +76,7 @@ impl PullRequest {
             first: self.partition,
             any_of: None,
         };
-        pop::current_source(caller, responder, source, scope).map(drop)
+        pop::current_source(responder, source, scope).map(drop)
     }
 
     /// Whether the group's subscription has changed since the pull began.
@@ -93,7 +92,6 @@ impl PullRequest {
 impl RocketmqConsumer {
     pub fn pulled(
         &mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         mut pull: PullRequest,
         result: &ReadResult,
@@ -102,7 +100,7 @@ impl RocketmqConsumer {
         let changes = scope.shared.consumer_changes.count;
         if std::mem::replace(&mut pull.changes_seen, changes) != changes
             && pull.is_held
-            && let Err(refused) = pull.check_again(caller, responder, scope)
+            && let Err(refused) = pull.check_again(responder, scope)
         {
             return refuse(responder, &refused, scope.cx);
         }
@@ -113,7 +111,7 @@ impl RocketmqConsumer {
                 next: pull.began,
                 ..result.clone()
             };
-            return self.answer_pull(caller, responder, &pull, &again, scope);
+            return self.answer_pull(responder, &pull, &again, scope);
         }
         let may_wait = pull.hold_until.is_some_and(|until| until > scope.cx.now);
         let waits = match result.outcome {
@@ -127,31 +125,33 @@ impl RocketmqConsumer {
         // again.
         if waits && !(pull.is_held && result.outcome != ReadOutcome::NoneMatched) {
             let is_counted = scope.shared.pending.count() >= UNCOUNTED_MAX;
-            let user = is_counted.then(|| scope.shared.connections.user(caller.session));
+            let user = is_counted.then(|| scope.shared.connections.user(scope.caller.session));
             if let Some(user) = &user
                 && !scope.shared.held_pulls.has_room(user, HELD_MAX)
             {
-                return self.answer_pull(caller, responder, &pull, result, scope);
+                return self.answer_pull(responder, &pull, result, scope);
             }
             if result.outcome == ReadOutcome::NoneMatched {
                 pull.offset = result.next;
             }
             pull.is_held = true;
-            match (start_read(caller, responder, pull, scope), user) {
+            match (start_read(responder, pull, scope), user) {
                 (Ok(token), Some(user)) => {
-                    scope.shared.held_pulls.take(token, caller.session, user)
+                    scope
+                        .shared
+                        .held_pulls
+                        .take(token, scope.caller.session, user)
                 }
                 (Ok(_), None) => {}
                 (Err(refused), _) => refuse(responder, &refused, scope.cx),
             }
             return;
         }
-        self.answer_pull(caller, responder, &pull, result, scope);
+        self.answer_pull(responder, &pull, result, scope);
     }
 
     fn answer_pull(
         &mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         pull: &PullRequest,
         result: &ReadResult,
@@ -159,7 +159,7 @@ impl RocketmqConsumer {
     ) {
         use ResponseCode::{PullNotFound, PullOffsetMoved, PullRetryImmediately, Success};
         let (messages, omitted) = fitting_messages(responder.session, result, scope.cx);
-        self.count_pull(caller, messages.len(), scope);
+        self.count_pull(messages.len(), scope);
         let bounds = &result.bounds;
         if scope.shared.is_slave() && pull.offset > bounds.next {
             return refuse(responder, &slaves::lacks_offset(), scope.cx);
@@ -207,7 +207,7 @@ impl RocketmqConsumer {
         let lag = bounds.next.0.saturating_sub(next.0);
         let pace = &mut scope.shared.catch_up;
         pace.pulled(reader, count, lag, scope.cx.steady_now());
-        let (host, own_host) = (caller.host, scope.shared.settings.own_host());
+        let (host, own_host) = (scope.caller.host, scope.shared.settings.own_host());
         let mut bytes = 0;
         responder.fields_and_body(Some(remark), &header, scope.cx, |out, records| {
             let start = out.len();
@@ -226,7 +226,7 @@ impl RocketmqConsumer {
             }
             bytes = out.len() - start;
         });
-        let traffic = scope.shared.traffic.of_mut(caller.broker_group);
+        let traffic = scope.shared.traffic.of_mut(scope.caller.broker_group);
         traffic.topics.add_pulled(
             pull.partition.address,
             pull.group,
@@ -253,12 +253,8 @@ fn fitting_messages<'r>(
     (messages, omitted.map(|(position, _)| *position))
 }
 
-pub fn pull(
-    caller: &RocketmqCaller,
-    request: &Request<'_>,
-    scope: &mut RocketmqScope<'_, '_>,
-) -> Result<(), RequestError> {
-    match start_pull(caller, request, scope) {
+pub fn pull(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {
+    match start_pull(request, scope) {
         // Clients decode the header fields before they check the code.
         Err(RequestError::Refused(refused)) => {
             refuse(request.responder, &refused, scope.cx);
@@ -269,24 +265,23 @@ pub fn pull(
 }
 
 fn start_pull(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let responder = request.responder;
     let header = PullMessage::parse(&request.command.ext)?;
     let group_name: &str = &header.consumer_group;
-    caller.authorize(Action::Read, Resource::Group(group_name), scope)?;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    scope.authorize(Action::Read, Resource::Group(group_name))?;
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
     let group = scope.group(group_name)?;
     let tools = &scope.shared.tools;
-    tools.check_readable(caller.broker_group, group.id, &header.topic)?;
+    tools.check_readable(scope.caller.broker_group, group.id, &header.topic)?;
     let config = scope.shared.configs.of(group);
     if !config.consume_enable {
         let remark = format!("subscription group no permission, {group_name}");
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
     }
-    let (address, partitions) = match caller.topic(&header.topic, scope) {
+    let (address, partitions) = match scope.topic(&header.topic) {
         TopicLookup::Topic(address, partitions) => (address, partitions),
         TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
         TopicLookup::Absent => return Err(RocketmqError::no_topic(&header.topic).into()),
@@ -307,14 +302,17 @@ fn start_pull(
         config.consume_broadcast_enable,
         &scope.shared.clients,
     )?;
-    let partition = PartitionId::new(address.id, caller.broker_group, number);
-    scope.shared.clients.note_pull(group_name, caller.session);
+    let partition = PartitionId::new(address.id, scope.caller.broker_group, number);
+    scope
+        .shared
+        .clients
+        .note_pull(group_name, scope.caller.session);
     let readers = &mut scope.shared.readers;
-    readers.pulled(group.id, partition, caller.session);
+    readers.pulled(group.id, partition, scope.caller.session);
     if header.sys_flag & pull_flag::COMMIT_OFFSET != 0
         && let Ok(offset) = u64::try_from(header.commit_offset)
     {
-        offset::set_cursor(caller, group.id, partition, Position(offset), scope)?;
+        offset::set_cursor(group.id, partition, Position(offset), scope)?;
     }
     let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
     let resets = &mut scope.shared.resets;
@@ -350,12 +348,11 @@ fn start_pull(
         topic_sys_flag: topic::TopicExtras::of(partitions).sys_flag,
         group_sys_flag: config.group_sys_flag,
     };
-    start_read(caller, responder, pull, scope)?;
+    start_read(responder, pull, scope)?;
     Ok(())
 }
 
 fn start_read(
-    caller: &RocketmqCaller,
     responder: Responder,
     pull: PullRequest,
     scope: &mut RocketmqScope<'_, '_>,
@@ -377,7 +374,7 @@ fn start_read(
     let reader = (pull.group, pull.partition);
     let continuation = RequestContinuation::Pull(Box::new(pull));
     let read = |token| Command::Read { token, read };
-    let (token, read) = scope.permit(caller.rights().into(), responder, continuation, read)?;
+    let (token, read) = scope.permit(None, responder, continuation, read)?;
     let pace = &mut scope.shared.catch_up;
     pace.read(reader, responder.session, token, read, scope.cx);
     Ok(token)

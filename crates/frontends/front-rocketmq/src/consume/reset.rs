@@ -25,7 +25,7 @@ use remoting::header::offset::{ResetClientOffset, ResetOffset};
 use remoting::{Language, RequestCode, ResponseCode};
 
 use crate::clients::once_each;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::{RocketmqCoordinator, token_map};
@@ -203,16 +203,15 @@ pub struct StoredReset {
 
 /// Request 222: reset the offsets of a group.
 pub fn reset_offsets(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ResetOffset::parse(&request.command.ext)?;
     let responder = request.responder;
     let name: &str = &header.group;
-    caller.authorize(Action::Read, Resource::Group(name), scope)?;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) else {
+    scope.authorize(Action::Read, Resource::Group(name))?;
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
+    let TopicLookup::Topic(address, partitions) = scope.topic(&header.topic) else {
         let remark = format!("Topic {} does not exist", header.topic);
         return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
     };
@@ -235,7 +234,7 @@ pub fn reset_offsets(
     };
     let rows: Vec<ResetRow> = numbers
         .map(|number| ResetRow {
-            queue: PartitionId::new(address.id, caller.broker_group, number),
+            queue: PartitionId::new(address.id, scope.caller.broker_group, number),
             bounds: PartitionBounds::default(),
             at_time: Position(0),
             cursor: None,
@@ -251,13 +250,12 @@ pub fn reset_offsets(
         unanswered: rows.len() * 2,
         rows,
     };
-    find_offsets(caller, responder, reset, scope)?;
+    find_offsets(responder, reset, scope)?;
     Ok(())
 }
 
 /// Queries the bounds of each queue, and the group's offsets.
 fn find_offsets(
-    caller: &RocketmqCaller,
     responder: Responder,
     reset: OffsetReset,
     scope: &mut RocketmqScope<'_, '_>,
@@ -295,21 +293,11 @@ fn find_offsets(
             .enumerate()
             .flat_map(move |it| questions(token, it))
     };
-    scope.ask_broker_all(caller.rights(), responder, continuation, commands)
+    scope.ask_broker_all(responder, continuation, commands)
 }
 
 /// Moves the offsets once all bounds are known.
-pub fn offsets_found(
-    caller: &RocketmqCaller,
-    responder: Responder,
-    reset: OffsetReset,
-    scope: &mut RocketmqScope<'_, '_>,
-) {
-    responder.refuse_if_failed(move_offsets(caller, responder, reset, scope), scope.cx);
-}
-
-fn move_offsets(
-    caller: &RocketmqCaller,
+pub fn move_offsets(
     responder: Responder,
     reset: OffsetReset,
     scope: &mut RocketmqScope<'_, '_>,
@@ -325,14 +313,14 @@ fn move_offsets(
             partition: *partition,
             offset: *offset,
         };
-        caller.rights().permit(command, scope.cx)
+        scope.caller.rights().permit(command, scope.cx)
     };
     let cursors = moved
         .offsets
         .iter()
         .map(set_cursor)
         .collect::<Result<Vec<_>, _>>()?;
-    let user = scope.shared.connections.user(caller.session);
+    let user = scope.shared.connections.user(scope.caller.session);
     scope
         .shared
         .expect_offsets(reset.group, &moved, &user, scope.cx.steady_now())?;
@@ -346,7 +334,7 @@ fn move_offsets(
     };
     let continuation = RequestContinuation::Moved(Box::new(stored));
     let command = |token| Command::Barrier { token };
-    scope.ask_broker(caller.rights(), responder, continuation, command)?;
+    scope.ask_broker(responder, continuation, command)?;
     Ok(())
 }
 

@@ -19,7 +19,7 @@ use super::send::check_size;
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::unique::InlineKey;
 use super::{RocketmqProducer, storing};
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::token_map;
@@ -62,7 +62,6 @@ impl PendingBatch {
 impl RocketmqProducer {
     pub fn send_batch(
         &mut self,
-        caller: &RocketmqCaller,
         request: &Request<'_>,
         header: &SendMessage<'_>,
         (address, permit): (&Address, SendPermit),
@@ -125,16 +124,20 @@ impl RocketmqProducer {
                 flag: item.flag,
                 sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
                 born_timestamp: header.born_timestamp,
-                reconsume_times: storing::reconsume_times(caller, header),
+                reconsume_times: storing::reconsume_times(scope.caller, header),
                 body: item.body,
                 properties: &properties,
                 system_properties: system,
             };
             let unique = scope.shared.unique_of(&system, scope.cx);
             let added = broker_properties(&settings, &system, &unique);
-            if let Err(refused) =
-                storing::encode(caller, &draft, added.as_slice(), scope.cx.now, &mut native)
-            {
+            if let Err(refused) = storing::encode(
+                scope.caller,
+                &draft,
+                added.as_slice(),
+                scope.cx.now,
+                &mut native,
+            ) {
                 // Items already stored remain, as after a crash within a batch.
                 scope.shared.buffers.record = native;
                 if let Some(token) = token {
@@ -156,7 +159,6 @@ impl RocketmqProducer {
 }
 
 pub fn sent_batch(
-    caller: &RocketmqCaller,
     responder: Responder,
     batch: &PendingBatch,
     last: MessageRef,
@@ -165,7 +167,7 @@ pub fn sent_batch(
     scope.shared.buffers.message_id.clear();
     for (at, message) in batch.messages.iter().flatten().enumerate() {
         let comma = if at == 0 { "" } else { "," };
-        let id = caller.offset_id(*message);
+        let id = scope.caller.offset_id(*message);
         let _ = write!(scope.shared.buffers.message_id, "{comma}{id}");
     }
     let header = SendMessageResponse {

@@ -21,7 +21,7 @@ mod unique;
 use broker::counters::ClientCounters;
 use broker::id::{AddressId, PartitionId};
 
-use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::connection::RocketmqScope;
 
 /// The part of a connection that stores messages, and counts them.
 #[derive(Default)]
@@ -38,26 +38,20 @@ impl RocketmqProducer {
     /// Counts a half message from this producer. It is stored in `half_topic`.
     fn count_half_message(
         &mut self,
-        caller: &RocketmqCaller,
         half_topic: AddressId,
         native: &[u8],
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let traffic = &mut scope.shared.traffic;
-        let user = || scope.shared.connections.user(caller.session);
-        let counted = PartitionId::new(half_topic, caller.broker_group, 0);
+        let user = || scope.shared.connections.user(scope.caller.session);
+        let counted = PartitionId::new(half_topic, scope.caller.broker_group, 0);
         traffic.put(counted, native, 1, false, scope.cx.now, user);
         self.counters.publish(native.len());
     }
 
     /// Counts messages that are stored, of which the producer is informed.
-    pub fn count_confirmed(
-        &mut self,
-        caller: &RocketmqCaller,
-        messages: usize,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let traffic = scope.shared.traffic.of_mut(caller.broker_group);
+    pub fn count_confirmed(&mut self, messages: usize, scope: &mut RocketmqScope<'_, '_>) {
+        let traffic = scope.shared.traffic.of_mut(scope.caller.broker_group);
         traffic.confirmed(messages);
         self.counters.confirmed += messages as u64;
     }

@@ -19,7 +19,7 @@ use remoting::header::send::{RecallMessage, RecallMessageResponse};
 
 use super::message::tick_before;
 use super::storing::REGION;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 
@@ -63,14 +63,13 @@ impl<'a> RecallHandle<'a> {
 
 /// Request 370. The errors have Apache's texts and order.
 pub fn recall(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = RecallMessage::parse(&request.command.ext)?;
     let (name, names) = (&*header.topic, scope.cx.names);
-    caller.authorize(Action::Write, Resource::Address(name), scope)?;
-    let lookup = topic::find_in(names, name, caller.broker_group);
+    scope.authorize(Action::Write, Resource::Address(name))?;
+    let lookup = topic::find_in(names, name, scope.caller.broker_group);
     if !matches!(lookup, TopicLookup::Topic(..)) {
         let remark = format!("recall failed, the topic[{name}] not exist");
         return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
@@ -81,7 +80,7 @@ pub fn recall(
     if handle.topic != name {
         return Err(illegal("recall failed, topic not match").into());
     }
-    if handle.broker != scope.shared.settings.broker_name(caller.broker_group) {
+    if handle.broker != scope.shared.settings.broker_name(scope.caller.broker_group) {
         return Err(illegal("recall failed, broker service not available").into());
     }
     // A consumer may write to the topic of its retries, but none of them has a handle.
@@ -95,11 +94,12 @@ pub fn recall(
     let due = tick_before(handle.time);
     let continuation = RequestContinuation::Recall(handle.unique.into());
     let token = scope.shared.pending.add(request.responder, continuation)?;
-    let command = caller
+    let command = scope
+        .caller
         .rights()
         .permit_recall(token, (name, handle.unique, due), scope.cx);
     let command = command.inspect_err(|_| drop(scope.shared.pending.take(token)))?;
-    scope.cx.commands.push(caller.session, command);
+    scope.cx.commands.push(scope.caller.session, command);
     Ok(())
 }
 

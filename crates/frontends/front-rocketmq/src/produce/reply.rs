@@ -18,7 +18,7 @@ use super::send::check_size;
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::{RocketmqProducer, send, storing};
 use crate::clients::calls::{CallOrigin, CallOutcome, CallPurpose};
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::SharedContinuation;
@@ -90,17 +90,17 @@ impl PendingReply {
 impl RocketmqProducer {
     pub fn send_reply(
         &mut self,
-        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let responder = request.responder;
         let header = SendMessage::parse_as(request.code, &request.command.ext)?;
-        let permit = send::check_topic(caller, request, &header.topic, scope)?;
-        let target = scope
-            .shared
-            .target_of(request, &header, caller.broker_group, scope.cx)?;
-        let permit = send::permit_for(caller, &target, permit, scope)?;
+        let permit = send::check_topic(request, &header.topic, scope)?;
+        let target =
+            scope
+                .shared
+                .target_of(request, &header, scope.caller.broker_group, scope.cx)?;
+        let permit = send::permit_for(&target, permit, scope)?;
         let partition = scope.shared.partition_of(&target)?;
         let properties = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, properties, &scope.shared.settings)?;
@@ -122,7 +122,7 @@ impl RocketmqProducer {
         };
         let what = SharedContinuation::Client(CallPurpose::Reply(Box::new(reply)));
         let token = scope.shared.pending.add(responder, what)?;
-        if let Err(refused) = push_reply(caller, request, &header, session, token, scope) {
+        if let Err(refused) = push_reply(request, &header, session, token, scope) {
             scope.shared.pending.take(token);
             return Err(refused.into());
         }
@@ -136,18 +136,17 @@ impl RocketmqProducer {
             flag: header.flag,
             sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
             born_timestamp: header.born_timestamp,
-            reconsume_times: storing::reconsume_times(caller, &header),
+            reconsume_times: storing::reconsume_times(scope.caller, &header),
             body: request.command.body,
             properties,
             system_properties: system,
         };
-        self.store_reply(caller, &draft, token, scope);
+        self.store_reply(&draft, token, scope);
         Ok(())
     }
 
     fn store_reply(
         &mut self,
-        caller: &RocketmqCaller,
         draft: &MessageDraft<'_>,
         token: Token,
         scope: &mut RocketmqScope<'_, '_>,
@@ -156,7 +155,13 @@ impl RocketmqProducer {
         let settings = std::sync::Arc::clone(&scope.shared.settings);
         let added = broker_properties(&settings, &draft.system_properties, &unique);
         let mut native = std::mem::take(&mut scope.shared.buffers.record);
-        let encoded = storing::encode(caller, draft, added.as_slice(), scope.cx.now, &mut native);
+        let encoded = storing::encode(
+            scope.caller,
+            draft,
+            added.as_slice(),
+            scope.cx.now,
+            &mut native,
+        );
         if encoded.is_ok() && !scope.alarms.any() {
             self.store(
                 &draft.store_target(DeliveryTime::Now),
@@ -173,7 +178,6 @@ impl RocketmqProducer {
 
 /// Sends request 326 to the producer.
 fn push_reply(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     header: &SendMessage<'_>,
     session: SessionId,
@@ -183,7 +187,7 @@ fn push_reply(
     let given = header.properties.as_deref().unwrap_or_default();
     let properties = with_property(given, name::PUSH_REPLY_TIME, &scope.cx.now.0.to_string());
     let store_host = scope.shared.connections.host(session);
-    let born_host = caller.identity.peer().remote;
+    let born_host = scope.caller.identity.peer().remote;
     let pushed = PushReplyMessage {
         producer_group: (&*header.producer_group).into(),
         topic: (&*header.topic).into(),
@@ -196,7 +200,7 @@ fn push_reply(
         properties: Some(properties.into()),
         reconsume_times: header
             .reconsume_times
-            .map(|_| storing::reconsume_times(caller, header)),
+            .map(|_| storing::reconsume_times(scope.caller, header)),
         unit_mode: header.unit_mode,
         born_host: born_host.to_string().into(),
         store_host: store_host.to_string().into(),
@@ -207,7 +211,7 @@ fn push_reply(
         session,
         CallOrigin {
             token,
-            user: caller.identity.user_name(),
+            user: scope.caller.identity.user_name(),
         },
         code,
         &pushed,

@@ -25,7 +25,7 @@ use super::message::{DeliveryTime, SystemProperties, delay_ms};
 use super::retry_limit::{FIRST_LEVEL, retries_max};
 use super::storing::StoreTarget;
 use crate::connection::deferred::{DeferredPayload, DeferredRequest};
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope, grpc};
+use crate::connection::{Request, Responder, RocketmqScope, grpc};
 use crate::consume::delivery;
 use crate::coordinator::creation::{Prerequisite, RequestError};
 use crate::coordinator::pending::RequestContinuation;
@@ -60,7 +60,6 @@ impl RocketmqProducer {
     /// exchange to which it was sent. Returns the request if it must wait for a topic.
     pub fn original_found(
         &mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         mut send_back: SendBack,
         result: Result<CommandAnswer, Refusal>,
@@ -70,7 +69,8 @@ impl RocketmqProducer {
         let stop = match result {
             Ok(CommandAnswer::Message(_))
                 if !send_back.is_readable
-                    && caller
+                    && scope
+                        .caller
                         .rights()
                         .check_message(message, &[], scope.cx)
                         .is_err() =>
@@ -80,14 +80,17 @@ impl RocketmqProducer {
                 asked.map_err(RequestError::from)
             }
             Ok(CommandAnswer::Found(places)) => {
-                let authorized = caller.rights().check_message(message, &places, scope.cx);
+                let authorized = scope
+                    .caller
+                    .rights()
+                    .check_message(message, &places, scope.cx);
                 send_back.is_readable = authorized.is_ok();
                 let asked = authorized
                     .map_err(RocketmqError::from)
                     .and_then(|()| find_original(responder, send_back.clone(), scope));
                 asked.map_err(RequestError::from)
             }
-            Ok(CommandAnswer::Message(_)) => self.store_back(caller, responder, &send_back, scope),
+            Ok(CommandAnswer::Message(_)) => self.store_back(responder, &send_back, scope),
             Ok(_) | Err(_) => Err(unreadable(send_back.message.as_u64() as i64).into()),
         };
         match stop {
@@ -107,7 +110,6 @@ impl RocketmqProducer {
 
     fn store_back(
         &mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         send_back: &SendBack,
         scope: &mut RocketmqScope<'_, '_>,
@@ -122,7 +124,7 @@ impl RocketmqProducer {
             queue_id: topic::queue_id(record.envelope.partition.unwrap_or(0)),
             queue_offset: 0,
             message: send_back.message,
-            host: caller.host,
+            host: scope.caller.host,
             own_host: scope.shared.settings.own_host(),
         };
         let mut seen = Vec::with_capacity(bytes.len());
@@ -134,15 +136,19 @@ impl RocketmqProducer {
         let (address, partitions) = if is_dead {
             scope
                 .shared
-                .dead_letters_of(&send_back.group, caller.broker_group, scope.cx)?
+                .dead_letters_of(&send_back.group, scope.caller.broker_group, scope.cx)?
         } else {
             scope
                 .shared
-                .retries_of(&send_back.group, 1, caller.broker_group, scope.cx)?
+                .retries_of(&send_back.group, 1, scope.caller.broker_group, scope.cx)?
         };
         let target: &str = &address.spec.name;
         let chooser = &mut scope.shared.routing.chooser;
-        let partition = chooser.choose(address.id, (caller.broker_group, partitions), Order::Free);
+        let partition = chooser.choose(
+            address.id,
+            (scope.caller.broker_group, partitions),
+            Order::Free,
+        );
         let partition = partition.ok_or_else(|| RocketmqError::no_topic(target))?;
         let level = match send_back.delay_level {
             _ if is_dead => 0,
@@ -155,7 +161,7 @@ impl RocketmqProducer {
         let due = delay.map_or(DeliveryTime::Now, |delay| {
             DeliveryTime::Delayed(scope.cx.now.plus(delay))
         });
-        let origin_id = caller.offset_id(send_back.message).to_string();
+        let origin_id = scope.caller.offset_id(send_back.message).to_string();
         let properties = returned_properties(
             &original,
             &origin_id,
@@ -170,7 +176,7 @@ impl RocketmqProducer {
             queue_offset: 0,
             physical_offset: 0,
             store_timestamp: scope.cx.now.0 as i64,
-            store_host: caller.host,
+            store_host: scope.caller.host,
             reconsume_times: reconsumes.saturating_add(1),
             prepared_transaction_offset: 0,
             properties: &properties,
@@ -183,7 +189,7 @@ impl RocketmqProducer {
         let system = SystemProperties::of(&properties);
         let store_target = StoreTarget {
             session: responder.session,
-            permit: caller.rights().permit_return(target, scope.cx)?,
+            permit: scope.caller.rights().permit_return(target, scope.cx)?,
             address,
             partition,
             key: system.key(),
@@ -198,22 +204,21 @@ impl RocketmqProducer {
             Some(scope.shared.pending.add(responder, continuation)?)
         };
         self.store(&store_target, token, &native, scope);
-        count_sent_back(&original, &send_back.group, native.len(), caller, scope);
+        count_sent_back(&original, &send_back.group, native.len(), scope);
         Ok(())
     }
 }
 
 pub fn send_back(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    if caller.identity.is_grpc {
-        return grpc::dead_letter_leased(caller, request, scope);
+    if scope.caller.identity.is_grpc {
+        return grpc::dead_letter_leased(request, scope);
     }
     let header = ConsumerSendMsgBack::parse(&request.command.ext)?;
     let responder = request.responder;
-    caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(&header.group))?;
     let group = scope.group(&header.group)?;
     let config = scope.shared.configs.of(group);
     let Some(queues) = u32::try_from(config.retry_queue_nums)
@@ -225,7 +230,7 @@ pub fn send_back(
     };
     scope
         .shared
-        .retries_of(&header.group, queues, caller.broker_group, scope.cx)?;
+        .retries_of(&header.group, queues, scope.caller.broker_group, scope.cx)?;
     let message = u64::try_from(header.offset)
         .ok()
         .and_then(MessageRef::from_u64);
@@ -322,15 +327,18 @@ fn count_sent_back(
     original: &Stored<'_>,
     group: &str,
     bytes: usize,
-    caller: &RocketmqCaller,
     scope: &mut RocketmqScope<'_, '_>,
 ) {
     let first = RemotingProperties::new(original.properties).get(name::RETRY_TOPIC);
     let names = scope.cx.names;
     let topic = topic::find(names, first.unwrap_or(original.topic));
     if let (TopicLookup::Topic(topic, _), Some(group)) = (topic, names.group(group)) {
-        let user = || scope.shared.connections.user(caller.session);
-        let topics = &mut scope.shared.traffic.of_mut(caller.broker_group).topics;
+        let user = || scope.shared.connections.user(scope.caller.session);
+        let topics = &mut scope
+            .shared
+            .traffic
+            .of_mut(scope.caller.broker_group)
+            .topics;
         topics.add_sent_back(topic.id, group.id, bytes, scope.cx.now, user);
     }
 }

@@ -27,7 +27,7 @@ use super::send_target::{SendTarget, is_batch};
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::unique::InlineKey;
 use super::{RocketmqProducer, storing};
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope, grpc};
+use crate::connection::{Request, Responder, RocketmqScope, grpc};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::settings::RocketmqSettings;
@@ -58,15 +58,14 @@ impl PendingSend {
 impl RocketmqProducer {
     pub fn send(
         &mut self,
-        caller: &mut RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let responder = request.responder;
         let mut header = SendMessage::parse_as(request.code, &request.command.ext)?;
-        let permit = check_topic(caller, request, &header.topic, scope)?;
-        if caller.identity.is_grpc {
-            header.queue_id = grpc::choose_queue(caller, request, &header.topic, scope)?;
+        let permit = check_topic(request, &header.topic, scope)?;
+        if scope.caller.identity.is_grpc {
+            header.queue_id = grpc::choose_queue(request, &header.topic, scope)?;
         }
         // A retry finishes the consumption of a message, so it is allowed during an alarm.
         if !header.topic.starts_with(topic::RETRY_PREFIX)
@@ -74,20 +73,14 @@ impl RocketmqProducer {
         {
             return Err(refused.into());
         }
-        let target = scope
-            .shared
-            .target_of(request, &header, caller.broker_group, scope.cx)?;
-        let permit = permit_for(caller, &target, permit, scope)?;
+        let target =
+            scope
+                .shared
+                .target_of(request, &header, scope.caller.broker_group, scope.cx)?;
+        let permit = permit_for(&target, permit, scope)?;
         let partition = scope.shared.partition_of(&target)?;
         if is_batch(request, &header) {
-            return self.send_batch(
-                caller,
-                request,
-                &header,
-                (target.address, permit),
-                partition,
-                scope,
-            );
+            return self.send_batch(request, &header, (target.address, permit), partition, scope);
         }
         let given = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, given, &scope.shared.settings)?;
@@ -105,7 +98,7 @@ impl RocketmqProducer {
             flag: header.flag,
             sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
             born_timestamp: header.born_timestamp,
-            reconsume_times: storing::reconsume_times(caller, &header),
+            reconsume_times: storing::reconsume_times(scope.caller, &header),
             body: request.command.body,
             properties: cleaned.as_deref().unwrap_or(given),
             system_properties: system,
@@ -114,16 +107,15 @@ impl RocketmqProducer {
         let is_returned =
             target.is_dead_letter || draft.reconsume_times > 0 && system.delay_level() > 0;
         if system.is_half && !is_returned {
-            self.send_half(caller, &draft, scope)?;
+            self.send_half(&draft, scope)?;
         } else {
-            self.send_plain(caller, &draft, scope)?;
+            self.send_plain(&draft, scope)?;
         }
         Ok(())
     }
 
     fn send_plain(
         &mut self,
-        caller: &RocketmqCaller,
         draft: &MessageDraft<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
@@ -145,7 +137,7 @@ impl RocketmqProducer {
                     added.push(name::TIMER_OUT_MS, &timer_out);
                     let handle = RecallHandle {
                         topic: draft.topic,
-                        broker: settings.broker_name(caller.broker_group),
+                        broker: settings.broker_name(scope.caller.broker_group),
                         time: at.plus(1),
                         unique,
                     };
@@ -158,7 +150,13 @@ impl RocketmqProducer {
             }
         }
         let mut native = std::mem::take(&mut scope.shared.buffers.record);
-        let encoded = storing::encode(caller, draft, added.as_slice(), scope.cx.now, &mut native);
+        let encoded = storing::encode(
+            scope.caller,
+            draft,
+            added.as_slice(),
+            scope.cx.now,
+            &mut native,
+        );
         let result = encoded.and_then(|()| {
             let token = if draft.responder.oneway {
                 None
@@ -184,14 +182,13 @@ impl RocketmqProducer {
     /// form for delivery.
     pub fn send_half(
         &mut self,
-        caller: &RocketmqCaller,
         draft: &MessageDraft<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let TopicLookup::Topic(half_topic, _) = topic::find(scope.cx.names, topic::HALF) else {
             return Err(RocketmqError::no_topic(topic::HALF).into());
         };
-        let user = caller.identity.user_name();
+        let user = scope.caller.identity.user_name();
         scope.shared.halves.check_room(&user)?;
         let unique = scope.shared.unique_of(&draft.system_properties, scope.cx);
         let unique = draft.system_properties.unique.unwrap_or(&unique);
@@ -199,7 +196,13 @@ impl RocketmqProducer {
         let mut added = broker_properties(&settings, &draft.system_properties, unique);
         added.push(name::TRANSACTION_ID, unique);
         let mut native = std::mem::take(&mut scope.shared.buffers.record);
-        let encoded = storing::encode(caller, draft, added.as_slice(), scope.cx.now, &mut native);
+        let encoded = storing::encode(
+            scope.caller,
+            draft,
+            added.as_slice(),
+            scope.cx.now,
+            &mut native,
+        );
         let half = HalfMessage::new(
             draft.topic,
             &draft.system_properties,
@@ -242,7 +245,7 @@ impl RocketmqProducer {
                 producer: None,
                 if_deleted: IfDeleted::Notify,
             };
-            self.count_half_message(caller, half_topic.id, &native, scope);
+            self.count_half_message(half_topic.id, &native, scope);
             let (commands, permit) = (
                 &mut scope.cx.commands,
                 Exception::HalfMessages.permit_send(),
@@ -257,7 +260,6 @@ impl RocketmqProducer {
 
 /// Checks the permission to send to a topic, and its name.
 pub fn check_topic(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     name: &str,
     scope: &RocketmqScope<'_, '_>,
@@ -269,19 +271,19 @@ pub fn check_topic(
         let remark = format!("Sending message to topic[{name}] is forbidden.");
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark));
     }
-    Ok(caller.rights().permit_topic_send(name, scope.cx)?)
+    Ok(scope.caller.rights().permit_topic_send(name, scope.cx)?)
 }
 
 /// `named` is the permit for the topic that the request names. A retry may go to the dead letters instead.
 #[inline]
 pub fn permit_for(
-    caller: &RocketmqCaller,
     target: &SendTarget<'_>,
     named: SendPermit,
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<SendPermit, Forbidden> {
     match target.is_dead_letter {
-        true => caller
+        true => scope
+            .caller
             .rights()
             .permit_return(&target.address.spec.name, scope.cx),
         false => Ok(named),
@@ -290,7 +292,6 @@ pub fn permit_for(
 
 /// The message is stored: send its id and offset.
 pub fn sent(
-    caller: &RocketmqCaller,
     responder: Responder,
     sent: PendingSend,
     message: MessageRef,
@@ -303,7 +304,7 @@ pub fn sent(
     let _ = write!(
         scope.shared.buffers.message_id,
         "{}",
-        caller.offset_id(message)
+        scope.caller.offset_id(message)
     );
     let header = SendMessageResponse {
         msg_id: scope.shared.buffers.message_id.as_str().into(),

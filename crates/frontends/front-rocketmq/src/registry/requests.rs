@@ -46,7 +46,6 @@ pub fn is_allowed_broker(caller: &RocketmqCaller, settings: &RocketmqSettings) -
 
 /// Takes a request before it is authenticated, if foreign brokers or name servers matter to it.
 pub fn take_for_registry(
-    caller: &mut RocketmqCaller,
     responder: Responder,
     frame: &[u8],
     command: &CommandRef<'_>,
@@ -58,7 +57,7 @@ pub fn take_for_registry(
     };
     let (settings, brokers) = (&scope.shared.settings, &scope.shared.registry.brokers);
     let is_alone = settings.name_server_only;
-    let is_allowed = || is_allowed_broker(caller, settings);
+    let is_allowed = || is_allowed_broker(scope.caller, settings);
     let names_foreign = || {
         let name = command.ext.get("brokerName");
         is_alone || name.is_some_and(|name| brokers.has(&name))
@@ -71,34 +70,36 @@ pub fn take_for_registry(
         | Code::RegisterTopicInNameServer
             if is_allowed() =>
         {
-            serve_broker(caller, code, responder, command, scope)
+            serve_broker(code, responder, command, scope)
         }
-        Code::RegisterBroker | Code::UnregisterBroker => Err(stranger(caller, command, scope)),
-        Code::RegisterTopicInNameServer if is_alone => Err(stranger(caller, command, scope)),
+        Code::RegisterBroker | Code::UnregisterBroker => Err(stranger(command, scope)),
+        Code::RegisterTopicInNameServer if is_alone => Err(stranger(command, scope)),
         Code::GetBrokerMemberGroup if is_allowed() || names_foreign() => {
             if is_own_name(&command.ext.get("brokerName").unwrap_or_default(), settings) {
                 return RegistryVerdict::Ordinary;
             }
-            foreign_members(caller, responder, command, scope)
+            foreign_members(responder, command, scope)
         }
         Code::WipeWritePermOfBroker | Code::AddWritePermOfBroker if names_foreign() => {
-            change_foreign_permissions(caller, code, responder, command, scope)
+            change_foreign_permissions(code, responder, command, scope)
         }
-        Code::DeleteTopicInNameServer => delete_foreign_topic(caller, responder, command, scope),
+        Code::DeleteTopicInNameServer => delete_foreign_topic(responder, command, scope),
         // Nobody would get the list.
         _ if is_list(code) && command.is_oneway() => Ok(()),
         _ if is_public(code, settings) || is_list(code) && is_allowed() => {
             // A client may have the credentials of a foreign broker.
             if command.access_key().is_some() && !is_alone {
-                let _ = caller.authenticate(command, scope);
+                let _ = scope.authenticate(command);
             }
             return RegistryVerdict::Public;
         }
         // A broker reads the list before it registers.
-        _ if is_alone && is_list(code) => match scope.cx.access.anonymous(caller.identity.peer()) {
-            Some(_) => return RegistryVerdict::Public,
-            None => Err(stranger(caller, command, scope)),
-        },
+        _ if is_alone && is_list(code) => {
+            match scope.cx.access.anonymous(scope.caller.identity.peer()) {
+                Some(_) => return RegistryVerdict::Public,
+                None => Err(stranger(command, scope)),
+            }
+        }
         // It may stand in for a controller.
         Code::ControllerGetMetadataInfo => return RegistryVerdict::Ordinary,
         _ if is_alone && !is_for_name_server(code) => {
@@ -106,7 +107,7 @@ pub fn take_for_registry(
             let code = ResponseCode::RequestCodeNotSupported;
             Err(RocketmqError::new(code, remark))
         }
-        Code::QueryAssignment => match awaits_route(caller, responder, frame, command, scope) {
+        Code::QueryAssignment => match awaits_route(responder, frame, command, scope) {
             true => Ok(()),
             false => return RegistryVerdict::Ordinary,
         },
@@ -119,26 +120,22 @@ pub fn take_for_registry(
 }
 
 /// The refusal of a peer that is not among the allowed brokers.
-pub fn stranger(
-    caller: &RocketmqCaller,
-    command: &CommandRef<'_>,
-    scope: &mut RocketmqScope<'_, '_>,
-) -> RocketmqError {
-    let ip = caller.identity.peer().remote.ip().to_canonical();
+pub fn stranger(command: &CommandRef<'_>, scope: &mut RocketmqScope<'_, '_>) -> RocketmqError {
+    let ip = scope.caller.identity.peer().remote.ip().to_canonical();
     let remark = format!("{ip} is not in rocketmq.allowed_brokers of this name server");
-    let denied = scope.cx.access.admit_broker(caller.identity.peer()).err();
+    let denied = scope
+        .cx
+        .access
+        .admit_broker(scope.caller.identity.peer())
+        .err();
     let remark = denied.unwrap_or_default().explain(&remark);
     let error = RocketmqError::new(ResponseCode::NoPermission, remark);
-    report_refusal(caller, command, &error, scope);
+    report_refusal(command, &error, scope);
     error
 }
 
 /// Answers a stranger's registration that is larger than its frames may be, if `input` has its header.
-pub fn refuse_large_registration(
-    caller: &RocketmqCaller,
-    input: &[u8],
-    scope: &mut RocketmqScope<'_, '_>,
-) {
+pub fn refuse_large_registration(input: &[u8], scope: &mut RocketmqScope<'_, '_>) {
     let Some([_, _, _, _, _, high, middle, low]) = input.first_chunk().copied() else {
         return;
     };
@@ -150,16 +147,15 @@ pub fn refuse_large_registration(
     if let Ok(Some((_, command))) = RemotingDecoder::default().feed(&frame)
         && command.request_code() == Some(RequestCode::RegisterBroker)
         && !command.is_response()
-        && !is_allowed_broker(caller, &scope.shared.settings)
+        && !is_allowed_broker(scope.caller, &scope.shared.settings)
     {
-        let error = stranger(caller, &command, scope);
+        let error = stranger(&command, scope);
         let version = scope.shared.settings.version;
-        Responder::new(caller.session, &command, version).refuse(&error, scope.cx);
+        Responder::new(scope.caller.session, &command, version).refuse(&error, scope.cx);
     }
 }
 
 fn report_refusal(
-    caller: &RocketmqCaller,
     command: &CommandRef<'_>,
     error: &RocketmqError,
     scope: &mut RocketmqScope<'_, '_>,
@@ -180,12 +176,14 @@ fn report_refusal(
     scope.shared.add_log_line(line);
     let kind = ChangeKind::RegisterBroker;
     let refused = RefusedChange { kind, name, reason };
-    scope.cx.connections.change_refused(caller.session, refused);
+    scope
+        .cx
+        .connections
+        .change_refused(scope.caller.session, refused);
 }
 
 /// The peer is an allowed broker.
 fn serve_broker(
-    caller: &RocketmqCaller,
     code: RequestCode,
     responder: Responder,
     command: &CommandRef<'_>,
@@ -194,8 +192,8 @@ fn serve_broker(
     let (brokers, now) = (&mut scope.shared.registry.brokers, scope.cx.steady_now());
     match code {
         RequestCode::RegisterBroker => {
-            let result = register_broker(caller, responder, command, scope);
-            return result.inspect_err(|error| report_refusal(caller, command, error, scope));
+            let result = register_broker(responder, command, scope);
+            return result.inspect_err(|error| report_refusal(command, error, scope));
         }
         RequestCode::UnregisterBroker => {
             let header = directory::UnregisterBroker::parse(&command.ext)?;
@@ -233,7 +231,6 @@ fn serve_broker(
 
 /// Request 103. A slave learns the addresses of its master.
 fn register_broker(
-    caller: &RocketmqCaller,
     responder: Responder,
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
@@ -250,7 +247,7 @@ fn register_broker(
             new.ha_address
         )
     });
-    let replaced = brokers.register(new, caller.session, scope.cx.steady_now());
+    let replaced = brokers.register(new, scope.caller.session, scope.cx.steady_now());
     let replaced = replaced.map_err(failure)?;
     if let Some(line) = line {
         // Guides look for Apache's words.
@@ -273,14 +270,13 @@ fn register_broker(
 
 /// Request 901.
 fn foreign_members(
-    caller: &mut RocketmqCaller,
     responder: Responder,
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
     let settings = &scope.shared.settings;
-    if !settings.name_server_only && !is_allowed_broker(caller, settings) {
-        caller.authenticate(command, scope)?;
+    if !settings.name_server_only && !is_allowed_broker(scope.caller, settings) {
+        scope.authenticate(command)?;
     }
     let header = directory::MemberGroup::parse(&command.ext)?;
     let broker_member_group = Some(MemberGroup {
@@ -297,16 +293,15 @@ fn foreign_members(
 
 /// Requests 205 and 327. They last until the broker registers changed topics.
 fn change_foreign_permissions(
-    caller: &mut RocketmqCaller,
     code: RequestCode,
     responder: Responder,
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
-    if !is_allowed_broker(caller, &scope.shared.settings) {
-        caller.authenticate(command, scope)?;
-        let checked = caller.require_administrator(scope);
-        checked.inspect_err(|error| report_refusal(caller, command, error, scope))?;
+    if !is_allowed_broker(scope.caller, &scope.shared.settings) {
+        scope.authenticate(command)?;
+        let checked = scope.require_administrator();
+        checked.inspect_err(|error| report_refusal(command, error, scope))?;
     }
     let name = directory::BrokerName::parse(&command.ext)?.broker_name;
     let brokers = &mut scope.shared.registry.brokers;
@@ -325,15 +320,14 @@ fn change_foreign_permissions(
 
 /// Request 216. The own routes contain no deleted topics.
 fn delete_foreign_topic(
-    caller: &mut RocketmqCaller,
     responder: Responder,
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
     let header = directory::DeleteTopic::parse(&command.ext)?;
-    if !is_allowed_broker(caller, &scope.shared.settings) {
-        caller.authenticate(command, scope)?;
-        caller.authorize(Action::Configure, Resource::Address(&header.topic), scope)?;
+    if !is_allowed_broker(scope.caller, &scope.shared.settings) {
+        scope.authenticate(command)?;
+        scope.authorize(Action::Configure, Resource::Address(&header.topic))?;
     }
     let cluster = header.cluster_name.as_deref().filter(|it| !it.is_empty());
     let brokers = &mut scope.shared.registry.brokers;
@@ -344,21 +338,19 @@ fn delete_foreign_topic(
 
 /// Whether a request 400 waits for the route of its topic. One that will be refused does not.
 fn awaits_route(
-    caller: &mut RocketmqCaller,
     responder: Responder,
     frame: &[u8],
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> bool {
-    if scope.shared.settings.name_servers.is_empty() || caller.authenticate(command, scope).is_err()
-    {
+    if scope.shared.settings.name_servers.is_empty() || scope.authenticate(command).is_err() {
         return false;
     }
     let Ok(body) = from_slice::<QueryAssignmentBody>(command.body) else {
         return false;
     };
     let group = Resource::Group(&body.consumer_group);
-    let may_ask = caller.authorize(Action::Read, group, scope).is_ok();
+    let may_ask = scope.authorize(Action::Read, group).is_ok();
     let routes = &mut scope.shared.registry.routes;
     may_ask
         && check_topic(&body.topic).is_ok()

@@ -20,20 +20,21 @@ use crate::tools;
 
 /// Request 105: the route of a topic.
 pub fn route_of(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = RouteInfo::parse(&request.command.ext)?;
     // Beside foreign brokers or name servers, routes are public.
-    if !scope.shared.settings.has_foreign_peers() && !caller.sees_topic(&header.topic, scope.cx) {
-        route_to_refusal(caller, request.responder, request.command, scope);
+    if !scope.shared.settings.has_foreign_peers()
+        && !scope.caller.sees_topic(&header.topic, scope.cx)
+    {
+        route_to_refusal(request.responder, request.command, scope);
         return Ok(());
     }
     let found = topic::find(scope.cx.names, &header.topic);
     let settings = &scope.shared.settings;
     let only = scope.shared.groups.only_group_of(&header.topic, settings);
-    let mut route = route(caller, scope.shared, |group| {
+    let mut route = route(scope.caller, scope.shared, |group| {
         let TopicLookup::Topic(address, _) = found else {
             return None;
         };
@@ -61,14 +62,13 @@ pub fn route_of(
 /// which then refuses its requests with the real reason. This route is the same for all topics
 /// and reveals nothing about them.
 pub fn route_to_refusal(
-    caller: &RocketmqCaller,
     responder: Responder,
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) {
     let partitions = topic::plain(1, topic::READ | topic::WRITE);
     let is_first = |group| group == BrokerGroup::FIRST;
-    let route = route(caller, scope.shared, |group| {
+    let route = route(scope.caller, scope.shared, |group| {
         is_first(group).then_some(Cow::Borrowed(&partitions))
     });
     send_route(responder, command, &route, scope.cx);
@@ -104,7 +104,6 @@ fn route<'p>(
 
 /// Request 106: the brokers of the cluster.
 pub fn cluster_info(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -112,7 +111,7 @@ pub fn cluster_info(
     let mut info = ClusterInfo::default();
     for RoutedGroup { data, .. } in shared
         .groups
-        .routed(caller.identity.peer(), &shared.settings)
+        .routed(scope.caller.identity.peer(), &shared.settings)
     {
         let brokers = info.cluster_addr_table.entry(data.cluster.clone());
         brokers.or_default().push(data.broker_name.clone());
@@ -126,7 +125,6 @@ pub fn cluster_info(
 
 /// Requests 206 and 224: all topics.
 pub fn topic_list(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -137,7 +135,7 @@ pub fn topic_list(
     let (cluster, settings) = (cluster.as_deref(), &scope.shared.settings);
     let is_ours = !settings.name_server_only && cluster.is_none_or(|it| *it == *settings.cluster);
     let topics = topic::all(scope.cx.names)
-        .filter(|(it, _)| is_ours && caller.sees_topic(&it.spec.name, scope.cx));
+        .filter(|(it, _)| is_ours && scope.caller.sees_topic(&it.spec.name, scope.cx));
     let mut topic_list = topics
         .map(|(address, _)| address.spec.name.to_string())
         .collect();
@@ -152,7 +150,6 @@ pub fn topic_list(
 
 /// Requests 304 and 305: system topics, which tools hide.
 pub fn system_topics(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -171,7 +168,7 @@ pub fn system_topics(
         foreign.add_names(&mut topic_list);
     }
     let broker_addr = match has_broker {
-        true => (!of_broker).then(|| caller.host.to_string()),
+        true => (!of_broker).then(|| scope.caller.host.to_string()),
         false => foreign.any_address(),
     };
     let body = TopicList {

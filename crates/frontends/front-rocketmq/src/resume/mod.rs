@@ -207,7 +207,7 @@ impl RocketmqFrontend {
                 continue;
             };
             let requests = open.remove(session).unwrap_or_default();
-            let replay = std::mem::take(&mut connection.replay.frames);
+            let replay = std::mem::take(&mut connection.parts.replay.frames);
             if replay.is_empty() && requests.iter().all(|it| it.1 == InterruptedKind::Other) {
                 continue;
             }

@@ -136,23 +136,21 @@ fn name_server_properties(
 
 /// Request 319.
 pub fn name_server_settings(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let text = properties_text(&name_server_properties(caller, scope.shared));
+    let text = properties_text(&name_server_properties(scope.caller, scope.shared));
     request.responder.body(text.as_bytes(), scope.cx);
     Ok(())
 }
 
 /// Requests 25 and 318.
 pub fn update_settings(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let permit = caller.require_administrator(scope)?;
-    let edit = settings_edit(caller, request, scope.shared).map_err(|reason| {
+    let permit = scope.require_administrator()?;
+    let edit = settings_edit(scope.caller, request, scope.shared).map_err(|reason| {
         RocketmqError::invalid(
             request.responder.version,
             format!("nothing was changed: {reason}"),
@@ -213,11 +211,10 @@ fn settings_edit(
 
 /// Requests 205 and 327. The answer has the number of the broker's topics.
 pub fn set_write_permission(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let permit = caller.require_administrator(scope)?;
+    let permit = scope.require_administrator()?;
     let header = BrokerName::parse(&request.command.ext)?;
     let group = scope
         .shared

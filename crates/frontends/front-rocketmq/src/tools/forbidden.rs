@@ -11,7 +11,7 @@ use remoting::header::Header;
 use remoting::header::client::GroupForbidden;
 
 use super::lists::ListedAnswer;
-use crate::connection::{Request, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError};
 
 pub const FOLDER: &str = "\0rocketmq.forbidden/";
@@ -28,25 +28,24 @@ pub fn parse(name: &str) -> Option<(ConsumerGroupId, &str)> {
 
 /// Request 353. Without `readable`, it only asks.
 pub fn forbid_topic(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = GroupForbidden::parse(&request.command.ext)?;
     let action = header.readable.map_or(Action::Read, |_| Action::Configure);
-    caller.authorize(action, Resource::Group(&header.group), scope)?;
+    scope.authorize(action, Resource::Group(&header.group))?;
     if let Some(fault) = topic::name_error(&header.topic) {
         return Err(RocketmqError::invalid(request.responder.version, fault).into());
     }
     let mut wanted = Vec::new();
     if let Some(is_readable) = header.readable {
-        let permit = caller.permit_changes(Resource::Group(&header.group), scope)?;
+        let permit = scope.permit_changes(Resource::Group(&header.group))?;
         let group = scope.group(&header.group)?;
         let name = parameter_name(group.id, &header.topic);
         let (key, name) = (name.as_str().into(), name.into());
         let change = match is_readable {
             true => TopologyChange::DeleteParameter { name },
-            false => scope.owned_parameter(caller.session, FOLDER, name, "")?,
+            false => scope.owned_parameter(scope.caller.session, FOLDER, name, "")?,
         };
         wanted.push(PermittedChange::new(key, change.into(), permit));
     }

@@ -11,7 +11,7 @@ use remoting::header::directory::{KvKey, KvNamespace, KvValue, PutKvConfig};
 use remoting::{RequestCode, ResponseCode};
 
 use super::owned_value;
-use crate::connection::{Request, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError};
 use crate::settings::RocketmqSettings;
 
@@ -58,20 +58,18 @@ fn no_entry(remark: String) -> RequestError {
 
 /// The order of a topic belongs to its configuration: `updateTopic` sets it, and `deleteTopic` deletes it.
 fn authorize_entry(
-    caller: &RocketmqCaller,
     namespace: &str,
     key: &str,
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<ChangePermit, RocketmqError> {
     match namespace {
-        ORDER_NAMESPACE => Ok(caller.permit_changes(Resource::Address(key), scope)?),
-        _ => caller.require_administrator(scope),
+        ORDER_NAMESPACE => Ok(scope.permit_changes(Resource::Address(key))?),
+        _ => scope.require_administrator(),
     }
 }
 
 /// Request 100.
 pub fn put_entry(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -80,7 +78,7 @@ pub fn put_entry(
         key,
         value,
     } = PutKvConfig::parse(&request.command.ext)?;
-    let permit = authorize_entry(caller, &namespace, &key, scope)?;
+    let permit = authorize_entry(&namespace, &key, scope)?;
     let invalid =
         |remark: String| Err(RocketmqError::invalid(request.responder.version, remark).into());
     if namespace.len() + key.len() > NAME_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
@@ -96,7 +94,7 @@ pub fn put_entry(
     let name = parameter_name(&namespace, &key);
     let (key, name) = (name.as_str().into(), name.into());
     let change = scope
-        .owned_parameter(caller.session, FOLDER, name, &value)?
+        .owned_parameter(scope.caller.session, FOLDER, name, &value)?
         .into();
     scope.request_change(PermittedChange::new(key, change, permit), request.responder);
     Ok(())
@@ -104,7 +102,6 @@ pub fn put_entry(
 
 /// Request 102.
 pub fn delete_entry(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -113,7 +110,7 @@ pub fn delete_entry(
     if scope.cx.topology.parameter(&name).is_none() {
         return request.done(scope);
     }
-    let permit = authorize_entry(caller, &header.namespace, &header.key, scope)?;
+    let permit = authorize_entry(&header.namespace, &header.key, scope)?;
     let (key, name) = (name.as_str().into(), name.into());
     let change = TopologyChange::DeleteParameter { name }.into();
     scope.request_change(PermittedChange::new(key, change, permit), request.responder);
@@ -136,14 +133,14 @@ pub fn entry(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result
 
 /// Request 219.
 pub fn entries(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let KvNamespace { namespace } = KvNamespace::parse(&request.command.ext)?;
     let prefix = parameter_name(&namespace, "");
     let found = scope.cx.topology.parameters_under(&prefix);
-    let is_shown = |key: &str| *namespace != *ORDER_NAMESPACE || caller.sees_topic(key, scope.cx);
+    let is_shown =
+        |key: &str| *namespace != *ORDER_NAMESPACE || scope.caller.sees_topic(key, scope.cx);
     let found = found.filter(|(name, _)| is_shown(&name[prefix.len()..]));
     let found = found.map(|(name, value)| {
         (
@@ -162,7 +159,6 @@ pub fn entries(
 
 /// Requests 311, 312 and 313: the topics with some bits in their system flag.
 pub fn unit_topics(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -173,7 +169,7 @@ pub fn unit_topics(
     };
     let topic_list = topic::all(scope.cx.names)
         .filter(|(_, partitions)| TopicExtras::of(partitions).sys_flag & mask == bits)
-        .filter(|(address, _)| caller.sees_topic(&address.spec.name, scope.cx))
+        .filter(|(address, _)| scope.caller.sees_topic(&address.spec.name, scope.cx))
         .map(|(address, _)| address.spec.name.to_string())
         .collect();
     let body = TopicList {

@@ -20,7 +20,7 @@ use remoting::header::directory::{AddWritePermResponse, WipeWritePermResponse};
 use remoting::header::topic::{AllTopicConfig, AllTopicConfigResponse, CreateTopic};
 
 use crate::admin;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::{ChangeWaiter, PermittedChange, RequestError};
 
 /// Topics or groups in one request that changes them.
@@ -188,7 +188,6 @@ fn page_of<'n>(
 
 /// Request 18. If one entry is invalid, none is applied.
 pub fn update_topics(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -198,7 +197,7 @@ pub fn update_topics(
     check_names(list.iter().map(|it| it.topic_name.as_str()), responder)?;
     let mut wanted = Vec::new();
     for config in &list {
-        let change = admin::wanted_topic(caller, &creation_of(config), responder, scope);
+        let change = admin::wanted_topic(&creation_of(config), responder, scope);
         wanted.push(change.map_err(|error| naming(&config.topic_name, error))?);
     }
     Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
@@ -206,7 +205,6 @@ pub fn update_topics(
 
 /// Request 225. If one entry is invalid, none is applied.
 pub fn update_groups(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -217,7 +215,7 @@ pub fn update_groups(
     let mut wanted = Vec::new();
     for config in list {
         let name = config.group_name.clone();
-        let change = admin::wanted_group(caller, config, responder, scope);
+        let change = admin::wanted_group(config, responder, scope);
         wanted.push(change.map_err(|error| naming(&name, error))?);
     }
     Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
@@ -225,14 +223,13 @@ pub fn update_groups(
 
 /// Request 21: the configurations of topics.
 pub fn all_topics(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = AllTopicConfig::parse(&request.command.ext)?;
-    let all = topic::all_in(scope.cx.names, caller.broker_group);
+    let all = topic::all_in(scope.cx.names, scope.caller.broker_group);
     let all: Vec<_> = all
-        .filter(|(it, _)| caller.sees_topic(&it.spec.name, scope.cx))
+        .filter(|(it, _)| scope.caller.sees_topic(&it.spec.name, scope.cx))
         .map(|(address, partitions)| (&*address.spec.name, partitions))
         .collect();
     let names = all.iter().map(|(name, _)| *name);
@@ -255,12 +252,16 @@ pub fn all_topics(
 
 /// Request 201: the configurations of groups.
 pub fn all_groups(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = AllSubscriptionGroups::parse(&request.command.ext)?;
-    let is_shown = |name: &str| caller.rights().may_list(Resource::Group(name), scope.cx);
+    let is_shown = |name: &str| {
+        scope
+            .caller
+            .rights()
+            .may_list(Resource::Group(name), scope.cx)
+    };
     let all = Vec::from_iter(scope.cx.names.groups().filter(|it| is_shown(&it.spec.name)));
     let names = all.iter().map(|group| &*group.spec.name);
     let (page, data_version) = page_of(names, (header.group_seq, header.max_group_num), scope.cx);

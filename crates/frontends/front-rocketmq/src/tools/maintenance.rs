@@ -17,7 +17,7 @@ use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{OffsetMessageId, RemotingRecord};
 
 use super::ToolRequest;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::produce::RocketmqProducer;
 use crate::produce::message::SystemProperties;
@@ -42,15 +42,11 @@ fn not_given_up() -> RocketmqError {
 
 /// Requests 306, 316 and 329. Nothing waits for them: retention runs with the broker's commands, at most once a
 /// second, and a queue loses its index with its messages or its topic.
-pub fn clean(
-    caller: &RocketmqCaller,
-    request: &Request<'_>,
-    scope: &mut RocketmqScope<'_, '_>,
-) -> Result<(), RequestError> {
-    caller.require_administrator(scope)?;
+pub fn clean(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {
+    scope.require_administrator()?;
     let question = |token| Command::Barrier { token };
     let continuation = ToolRequest::Durable.into();
-    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, question)?)
+    Ok(scope.ask_broker(request.responder, continuation, question)?)
 }
 
 /// Request 45. Delayed messages are kept by their due time, so no level has an offset.
@@ -67,12 +63,11 @@ pub fn delay_offsets(
 
 /// What the running members of a group have subscribed to.
 pub fn subscription(
-    caller: &RocketmqCaller,
     group: &str,
     topic: &str,
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<Option<SubscriptionData>, RocketmqError> {
-    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    scope.authorize(Action::Read, Resource::Group(group))?;
     let online = scope.shared.clients.consumer_group(group);
     Ok(online
         .and_then(|it| it.subscriptions.get(topic))
@@ -81,14 +76,13 @@ pub fn subscription(
 
 /// Request 345.
 pub fn subscription_of(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = GroupAndTopic::parse(&request.command.ext)?;
     let topic = header.topic.unwrap_or_default();
     let body = QuerySubscriptionResponse {
-        subscription_data: subscription(caller, &header.group, &topic, scope)?,
+        subscription_data: subscription(&header.group, &topic, scope)?,
         group: header.group.into(),
         topic: topic.into(),
     };
@@ -97,11 +91,10 @@ pub fn subscription_of(
 
 /// Request 323: makes a new half message of one that was checked too often.
 pub fn resume_checks(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    caller.require_administrator(scope)?;
+    scope.require_administrator()?;
     let id = request
         .command
         .ext
@@ -111,7 +104,7 @@ pub fn resume_checks(
     let message = message.ok_or_else(not_given_up)?;
     let question = |token| Command::Find { token, message };
     Ok(scope.search_log(
-        Exception::CheckedAnswer,
+        Some(Exception::CheckedAnswer),
         request.responder,
         ToolRequest::Resume.into(),
         question,
@@ -120,7 +113,6 @@ pub fn resume_checks(
 
 pub fn resume_found(
     producer: &mut RocketmqProducer,
-    caller: &RocketmqCaller,
     responder: Responder,
     result: Result<CommandAnswer, Refusal>,
     scope: &mut RocketmqScope<'_, '_>,
@@ -137,7 +129,7 @@ pub fn resume_found(
     let [target, queue] = stored
         .properties()
         .values([name::REAL_TOPIC, name::REAL_QUEUE_ID]);
-    let permit = caller.rights().permit_topic_send(target, scope.cx)?;
+    let permit = scope.caller.rights().permit_topic_send(target, scope.cx)?;
     if let Some(refused) = alarm_error(scope.alarms) {
         return Err(refused.into());
     }
@@ -145,7 +137,7 @@ pub fn resume_found(
         return Err(RocketmqError::no_topic(target).into());
     };
     let queue = queue.parse().map_err(|_| not_given_up())?;
-    let partition = topic::partition_in(names, target, caller.broker_group, queue);
+    let partition = topic::partition_in(names, target, scope.caller.broker_group, queue);
     let without = |text: String, key: &str| RemotingProperties::new(&text).without(key);
     let properties = ADDED_PROPERTIES
         .into_iter()
@@ -164,5 +156,5 @@ pub fn resume_found(
         properties: &properties,
         system_properties: SystemProperties::of(&properties),
     };
-    producer.send_half(caller, &draft, scope)
+    producer.send_half(&draft, scope)
 }

@@ -27,7 +27,7 @@ use gateway::refused_change::ChangeKind;
 use remoting::RequestCode;
 
 use crate::admin::runtime;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::produce::RocketmqProducer;
@@ -63,7 +63,6 @@ impl From<ToolRequest> for RequestContinuation {
 
 pub fn tool_answered(
     producer: &mut RocketmqProducer,
-    caller: &RocketmqCaller,
     responder: Responder,
     request: ToolRequest,
     result: Result<CommandAnswer, Refusal>,
@@ -71,14 +70,14 @@ pub fn tool_answered(
 ) {
     let continued = match (request, result) {
         (ToolRequest::Resume, result) => {
-            maintenance::resume_found(producer, caller, responder, result, scope)
+            maintenance::resume_found(producer, responder, result, scope)
         }
         (_, Err(refusal)) => Err(RocketmqError::from(&refusal).into()),
         (ToolRequest::Offsets(survey), Ok(CommandAnswer::Cursors(cursors))) => {
-            offsets::continue_offsets(caller, responder, survey, &cursors, scope)
+            offsets::continue_offsets(responder, survey, &cursors, scope)
         }
         (ToolRequest::Runtime, Ok(CommandAnswer::OldestTime(oldest))) => {
-            return runtime::send_runtime_info(caller, responder, oldest, scope);
+            return runtime::send_runtime_info(responder, oldest, scope);
         }
         // The others have no further kind of answer.
         (_, Ok(_)) => return responder.done(scope.cx),

@@ -13,7 +13,6 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::group;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
-use gateway::guard::Exception;
 use remoting::RequestCode;
 use remoting::body::{ConsumerOffsets, CorrectionOffsets, DataVersion, TopicList, to_vec};
 use remoting::header::Header;
@@ -24,7 +23,7 @@ use remoting::header::offset::{CloneGroupOffset, CorrectionOffset};
 use super::ToolRequest;
 use super::queues::ROWS_MAX;
 use crate::admin::queue_survey::{QueueSurvey, SurveyPurpose, SurveyedQueue};
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
 /// Offsets in one answer.
@@ -59,12 +58,11 @@ enum OffsetsPurpose {
 }
 
 pub fn survey_offsets(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let (fields, names) = (&request.command.ext, scope.cx.names);
-    let may_read = |name: &str| caller.authorize(Action::Read, Resource::Group(name), scope);
+    let may_read = |name: &str| scope.authorize(Action::Read, Resource::Group(name));
     let one = |name: &str| {
         may_read(name).map(|()| BTreeSet::from_iter(names.group(name).map(|it| it.id)))
     };
@@ -89,7 +87,7 @@ pub fn survey_offsets(
         }
         RequestCode::QueryCorrectionOffset => {
             let header = CorrectionOffset::parse(fields)?;
-            caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+            scope.authorize(Action::Read, Resource::Address(&header.topic))?;
             may_read(&header.compare_group)?;
             let groups = all_but(header.filter_groups.as_deref().unwrap_or_default());
             (OffsetsPurpose::Correction, groups, Some(header.topic))
@@ -120,34 +118,31 @@ pub fn survey_offsets(
     };
     let question = |token| Command::ListCursors { token, after: None };
     let continuation = ToolRequest::Offsets(survey).into();
-    let asked = scope.ask_broker(
-        Exception::CheckedAnswer,
-        request.responder,
-        continuation,
-        question,
-    );
+    let asked = scope.ask_unchecked(request.responder, continuation, question);
     Ok(asked?)
 }
 
 pub fn continue_offsets(
-    caller: &RocketmqCaller,
     responder: Responder,
     mut survey: OffsetSurvey,
     cursors: &[(PartitionId, ConsumerGroupId, Position)],
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let Some(&(partition, group, _)) = cursors.last() else {
-        return offsets_listed(caller, responder, survey, scope);
+        return offsets_listed(responder, survey, scope);
     };
     let after = Some((partition, group));
     let topology = scope.cx.topology;
     for &(partition, group, offset) in cursors {
-        if partition.broker_group() == caller.broker_group
+        if partition.broker_group() == scope.caller.broker_group
             && survey.groups.contains(&group)
             && let Some(group) = topology.group_by_id(group)
             && let Some(address) = topology.address_by_id(partition.address)
-            && address.spec.partitions_in(caller.broker_group).is_some()
-            && caller.may_read(Resource::Address(&address.spec.name), scope)
+            && address
+                .spec
+                .partitions_in(scope.caller.broker_group)
+                .is_some()
+            && scope.may_read(Resource::Address(&address.spec.name))
             && survey
                 .topic
                 .as_ref()
@@ -167,11 +162,10 @@ pub fn continue_offsets(
     }
     let question = |token| Command::ListCursors { token, after };
     let continuation = ToolRequest::Offsets(survey).into();
-    Ok(scope.ask_broker(Exception::CheckedAnswer, responder, continuation, question)?)
+    Ok(scope.ask_unchecked(responder, continuation, question)?)
 }
 
 fn offsets_listed(
-    caller: &RocketmqCaller,
     responder: Responder,
     survey: OffsetSurvey,
     scope: &mut RocketmqScope<'_, '_>,
@@ -185,15 +179,15 @@ fn offsets_listed(
     let body = match survey.purpose {
         OffsetsPurpose::All => all_offsets(&found),
         OffsetsPurpose::Topics => to_vec(&TopicList {
-            broker_addr: Some(caller.host.to_string()),
+            broker_addr: Some(scope.caller.host.to_string()),
             topic_list: found.keys().map(|(_, topic)| topic.to_string()).collect(),
         }),
         OffsetsPurpose::Correction => corrections(&found),
         OffsetsPurpose::Progress { only_ordered } => {
             found.retain(|key, _| is_subscribed(key));
-            let rows = progress_rows(caller, &found, only_ordered, scope)?;
+            let rows = progress_rows(&found, only_ordered, scope)?;
             let survey = QueueSurvey::new(SurveyPurpose::Progress, rows);
-            return Ok(survey.advance(caller, responder, scope)?);
+            return Ok(survey.advance(responder, scope)?);
         }
         OffsetsPurpose::Clone {
             to,
@@ -211,7 +205,7 @@ fn offsets_listed(
             });
             let commands = |token| copies.chain([Command::Barrier { token }]);
             let continuation = ToolRequest::Durable.into();
-            return Ok(scope.ask_broker_all(caller.rights(), responder, continuation, commands)?);
+            return Ok(scope.ask_broker_all(responder, continuation, commands)?);
         }
     };
     responder.body(&body, scope.cx);
@@ -220,20 +214,20 @@ fn offsets_listed(
 
 /// All queues of the topics in which a group has an offset.
 fn progress_rows(
-    caller: &RocketmqCaller,
     found: &OffsetTable,
     only_ordered: bool,
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<Vec<SurveyedQueue>, RocketmqError> {
     let mut rows = Vec::new();
     for (group, name) in found.keys() {
-        if let TopicLookup::Topic(address, partitions) = caller.topic(name, scope)
+        if let TopicLookup::Topic(address, partitions) = scope.topic(name)
             && (partitions.ordered || !only_ordered)
         {
             if rows.len() + partitions.write as usize > ROWS_MAX {
                 return Err(RocketmqError::busy("queues in one request"));
             }
-            let queues = SurveyedQueue::all(group, address, caller.broker_group, partitions.write);
+            let queues =
+                SurveyedQueue::all(group, address, scope.caller.broker_group, partitions.write);
             rows.extend(queues);
         }
     }

@@ -26,7 +26,7 @@ use crate::admin::queue_survey::{
     QueueSurvey, READS_MAX, SurveyPurpose, SurveyedQueue, TIMES, read_one,
 };
 use crate::admin::stats;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
 /// Queues in one answer; they fit a frame.
@@ -60,14 +60,13 @@ impl EntriesQuery {
 
 /// Request 303: how old the messages of a topic are, and how far a group is behind in time.
 pub fn time_spans(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = TimeSpanOf::parse(&request.command.ext)?;
-    caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
-    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-    let TopicLookup::Topic(address, partitions) = caller.topic(&header.topic, scope) else {
+    scope.authorize(Action::Read, Resource::Group(&header.group))?;
+    scope.authorize(Action::Read, Resource::Address(&header.topic))?;
+    let TopicLookup::Topic(address, partitions) = scope.topic(&header.topic) else {
         let remark = format!("topic[{}] not exist", header.topic);
         return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
     };
@@ -75,9 +74,9 @@ pub fn time_spans(
         return Err(RocketmqError::busy("queues in one request").into());
     }
     let group = Arc::from(&*header.group);
-    let rows = SurveyedQueue::all(&group, address, caller.broker_group, partitions.write);
+    let rows = SurveyedQueue::all(&group, address, scope.caller.broker_group, partitions.write);
     let survey = QueueSurvey::new(SurveyPurpose::TimeSpans, rows.collect());
-    Ok(survey.advance(caller, request.responder, scope)?)
+    Ok(survey.advance(request.responder, scope)?)
 }
 
 pub fn time_spans_body(rows: &[SurveyedQueue], broker: &str, now: Millis) -> Vec<u8> {
@@ -87,12 +86,11 @@ pub fn time_spans_body(rows: &[SurveyedQueue], broker: &str, now: Millis) -> Vec
 }
 
 pub fn progress_body(
-    caller: &RocketmqCaller,
     rows: &[SurveyedQueue],
     broker: &str,
     scope: &RocketmqScope<'_, '_>,
 ) -> Vec<u8> {
-    let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
+    let traffic = &scope.shared.traffic.of(scope.caller.broker_group).topics;
     let (mut groups, mut total_diff) = (BTreeMap::<String, Vec<ConsumeStats>>::new(), 0);
     let mut total_inflight_diff = 0;
     for rows in rows.chunk_by(|a, b| a.group == b.group && a.topic == b.topic) {
@@ -112,7 +110,7 @@ pub fn progress_body(
             .push(stats);
     }
     to_vec(&ConsumeStatsList {
-        broker_addr: Some(caller.host.to_string()),
+        broker_addr: Some(scope.caller.host.to_string()),
         consume_stats_list: groups
             .into_iter()
             .map(|row| BTreeMap::from([row]))
@@ -124,16 +122,15 @@ pub fn progress_body(
 
 /// Request 321: where the messages of a queue are in the log.
 pub fn queue_entries(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = QueryConsumeQueue::parse(&request.command.ext)?;
     let (name, queue_id) = (header.topic.as_deref().unwrap_or_default(), header.queue_id);
-    caller.authorize(Action::Read, Resource::Address(name), scope)?;
-    let partition = match (caller.topic(name, scope), u32::try_from(queue_id)) {
+    scope.authorize(Action::Read, Resource::Address(name))?;
+    let partition = match (scope.topic(name), u32::try_from(queue_id)) {
         (TopicLookup::Topic(address, it), Ok(number)) if number < it.read.max(it.write) => {
-            PartitionId::new(address.id, caller.broker_group, number)
+            PartitionId::new(address.id, scope.caller.broker_group, number)
         }
         (_, _) => {
             let remark = format!("{queue_id}@{name} is not exist!");
@@ -150,7 +147,7 @@ pub fn queue_entries(
     };
     let mut answer = QueryConsumeQueueResponse::default();
     if let Some(group) = header.consumer_group.as_deref() {
-        answer.subscription_data = maintenance::subscription(caller, group, name, scope)?;
+        answer.subscription_data = maintenance::subscription(group, name, scope)?;
         let is_offline = answer.subscription_data.is_none();
         answer.filter_data = is_offline.then(|| format!("{group}@{name} is not online!"));
     }
@@ -161,5 +158,5 @@ pub fn queue_entries(
     };
     let continuation = ToolRequest::Entries(EntriesQuery(answer)).into();
     let command = |token| Command::Read { token, read };
-    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, command)?)
+    Ok(scope.ask_broker(request.responder, continuation, command)?)
 }

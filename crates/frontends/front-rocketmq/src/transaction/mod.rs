@@ -32,7 +32,7 @@ use remoting::message::{RemotingRecord as Stored, sys_flag};
 use remoting::{Language, Opaque, ResponseCode, Serialization};
 
 use crate::connection::identity::RequestIdentity;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::SharedContinuation;
@@ -96,7 +96,6 @@ pub enum TransactionOutcome {
 
 /// Request 37: a producer's decision.
 pub fn end_transaction(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -113,7 +112,7 @@ pub fn end_transaction(
     };
     let position = Position(u64::try_from(header.tran_state_table_offset).unwrap_or(u64::MAX));
     if let Some(half) = scope.shared.halves.get(position) {
-        caller.authorize(Action::Write, Resource::Address(half.topic()), scope)?;
+        scope.authorize(Action::Write, Resource::Address(half.topic()))?;
     }
     let halves = &mut scope.shared.halves;
     // The system's time, because it is compared with a time of the producer.

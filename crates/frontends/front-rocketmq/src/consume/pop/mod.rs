@@ -19,7 +19,7 @@ use remoting::RequestCode;
 use remoting::header::pop::{NotificationResponse, PollingInfoResponse};
 
 use super::RocketmqConsumer;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use receipts::ReceiptRequest;
 use response::PopRequest;
@@ -63,25 +63,24 @@ impl PopContinuation {
 impl RocketmqConsumer {
     pub fn dispatch_pop(
         &mut self,
-        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let result = match request.code {
-            RequestCode::PopMessage => self.pop(caller, request, scope),
-            RequestCode::PeekMessage => self.peek(caller, request, scope),
-            RequestCode::AckMessage => return receipts::ack(caller, request, scope),
-            RequestCode::BatchAckMessage => return receipts::batch_ack(caller, request, scope),
+            RequestCode::PopMessage => self.pop(request, scope),
+            RequestCode::PeekMessage => self.peek(request, scope),
+            RequestCode::AckMessage => return receipts::ack(request, scope),
+            RequestCode::BatchAckMessage => return receipts::batch_ack(request, scope),
             RequestCode::ChangeMessageInvisibleTime => {
-                receipts::change_invisible_time(caller, request, scope)
+                receipts::change_invisible_time(request, scope)
             }
-            RequestCode::Notification => return self.notification(caller, request, scope),
-            RequestCode::PollingInfo => return take::polling_info(caller, request, scope),
+            RequestCode::Notification => return self.notification(request, scope),
+            RequestCode::PollingInfo => return take::polling_info(request, scope),
             RequestCode::SetMessageRequestMode => {
-                return modes::set_consume_mode(caller, request, scope);
+                return modes::set_consume_mode(request, scope);
             }
             RequestCode::GetAllMessageRequestMode => {
-                return modes::consume_modes(caller, request, scope);
+                return modes::consume_modes(request, scope);
             }
             // This request moves Apache's leases from one of its two stores to the other.
             RequestCode::PopRollback => {
@@ -100,14 +99,13 @@ impl RocketmqConsumer {
 
     pub fn pop_answered(
         &mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         continuation: PopContinuation,
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let cancellable = self.cancellable_pops.remove(&responder.opaque.0);
-        let is_awaited = cancellable.is_some() || !caller.identity.is_grpc;
+        let is_awaited = cancellable.is_some() || !scope.caller.identity.is_grpc;
         let result = result.map(|answer| match answer {
             CommandAnswer::Lease(answer) => answer,
             other => unreachable!("{other:?} answers no command about leases"),
@@ -120,7 +118,7 @@ impl RocketmqConsumer {
             && let Some(take) = continuation.waiting_take()
             && take.wait_until > Some(scope.cx.now)
         {
-            match current_source(caller, responder, take.source, scope) {
+            match current_source(responder, take.source, scope) {
                 Ok(source) if source == take.source => {}
                 Ok(source) => {
                     let take = LeaseTake {
@@ -128,9 +126,7 @@ impl RocketmqConsumer {
                         ..take.clone()
                     };
                     let continuation = continuation.with_source(source);
-                    if let Err(refused) =
-                        self.start_take(caller, responder, continuation, take, scope)
-                    {
+                    if let Err(refused) = self.start_take(responder, continuation, take, scope) {
                         response::refuse(responder, &refused, scope.cx);
                     }
                     return;
@@ -144,7 +140,7 @@ impl RocketmqConsumer {
         };
         match (continuation, result) {
             (PopContinuation::Take(pop), Ok(LeaseAnswer::Taken(taken))) => {
-                self.popped(caller, responder, &pop, &taken, scope);
+                self.popped(responder, &pop, &taken, scope);
             }
             (PopContinuation::Notification(_), Ok(LeaseAnswer::Taken(taken))) => {
                 responder.fields(&notified(taken.is_available, false), scope.cx);
@@ -157,7 +153,7 @@ impl RocketmqConsumer {
                 responder.fields(&PollingInfoResponse { polling_num }, scope.cx);
             }
             (PopContinuation::Receipt(asked), Ok(LeaseAnswer::Receipt(outcome))) => {
-                self.receipt_answered(caller, responder, asked, outcome, scope);
+                self.receipt_answered(responder, asked, outcome, scope);
             }
             (_, Err(refusal)) => response::refuse(responder, &response::error(&refusal), scope.cx),
             (continuation, Ok(answer)) => unreachable!("{answer:?} answers no {continuation:?}"),

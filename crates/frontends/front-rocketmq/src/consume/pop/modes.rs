@@ -15,7 +15,7 @@ use gateway::access::Action;
 use remoting::ResponseCode;
 use remoting::body::{AssignmentMode, MessageRequestModes, SetMessageRequestModeBody};
 
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError};
 use crate::tools::owned_value;
 
@@ -82,18 +82,18 @@ pub fn popped_queues(
 
 /// Request 401.
 pub fn set_consume_mode(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let body: SetMessageRequestModeBody = request.body()?;
     let (responder, names) = (request.responder, scope.cx.names);
-    let permit = caller.permit_changes(Resource::Group(&body.consumer_group), scope)?;
+    let permit = scope.permit_changes(Resource::Group(&body.consumer_group))?;
     if body.topic.starts_with(topic::RETRY_PREFIX) {
         let remark = "retry topic is not allowed to set mode";
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
     }
-    let TopicLookup::Topic(address, _) = topic::find_in(names, &body.topic, caller.broker_group)
+    let TopicLookup::Topic(address, _) =
+        topic::find_in(names, &body.topic, scope.caller.broker_group)
     else {
         return Err(RocketmqError::no_topic(&body.topic).into());
     };
@@ -121,7 +121,7 @@ pub fn set_consume_mode(
     let name = parameter_name(address.id, group.id).into();
     let value = format!("{} {}", mode.name(), body.pop_share_queue_num);
     let wanted = match mode {
-        AssignmentMode::Pop => scope.owned_parameter(caller.session, FOLDER, name, &value)?,
+        AssignmentMode::Pop => scope.owned_parameter(scope.caller.session, FOLDER, name, &value)?,
         AssignmentMode::Pull => TopologyChange::DeleteParameter { name },
     };
     change(wanted, responder, scope);
@@ -130,14 +130,13 @@ pub fn set_consume_mode(
 
 /// Request 402. It lists the groups that the user may read.
 pub fn consume_modes(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let mut modes = MessageRequestModes::default();
     for setting in all_modes(scope.cx.names.topology()).filter_map(|(_, setting)| setting) {
         let group = Resource::Group(&setting.consumer_group);
-        if caller.authorize(Action::Read, group, scope).is_ok() {
+        if scope.authorize(Action::Read, group).is_ok() {
             let of_topic = modes.message_request_mode_map.entry(setting.topic.clone());
             of_topic
                 .or_default()

@@ -18,7 +18,7 @@ use remoting::header::pop::{AckMessage, ChangeInvisibleTime, ChangeInvisibleTime
 use super::take::illegal_queue;
 use super::{ORDERED_REVIVE_QUEUE, PopContinuation, response};
 use crate::clients::heartbeat::unreadable;
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope};
 use crate::consume::RocketmqConsumer;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
@@ -91,7 +91,6 @@ pub(super) fn invisible_ms(asked: i64, responder: Responder) -> Result<u64, Rock
 impl RocketmqConsumer {
     pub fn receipt_answered(
         &mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         asked: ReceiptRequest,
         outcome: ReceiptOutcome,
@@ -100,16 +99,16 @@ impl RocketmqConsumer {
         use ReceiptOutcome::{NotLeased, Outside, Replaced, Valid};
         let refused = match (asked, outcome) {
             (ReceiptRequest::BatchAck { messages }, _) => {
-                self.count_receipts(caller, 0, messages.into(), scope);
+                self.count_receipts(0, messages.into(), scope);
                 return responder.done(scope.cx);
             }
             (_, Outside { first, next }) => {
                 let remark = format!("offset is illegal, store:{first}~{next}");
                 RocketmqError::new(ResponseCode::NoMessage, remark)
             }
-            (ReceiptRequest::Ack, Replaced) if caller.identity.is_grpc => dead_handle(),
+            (ReceiptRequest::Ack, Replaced) if scope.caller.identity.is_grpc => dead_handle(),
             (ReceiptRequest::Ack, Valid(_) | Replaced | NotLeased) => {
-                self.count_receipts(caller, 0, matches!(outcome, Valid(_)).into(), scope);
+                self.count_receipts(0, matches!(outcome, Valid(_)).into(), scope);
                 return responder.done(scope.cx);
             }
             (ReceiptRequest::Change { .. }, Replaced | NotLeased) => dead_handle(),
@@ -134,15 +133,14 @@ impl RocketmqConsumer {
 
 /// The group, if it exists, and the queue that a handle is for.
 fn leased_queue(
-    caller: &RocketmqCaller,
     (group, topic_name, queue): (&str, &str, i32),
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<(Option<ConsumerGroupId>, PartitionId), RocketmqError> {
-    caller.authorize(Action::Read, Resource::Group(group), scope)?;
-    caller.authorize(Action::Read, Resource::Address(topic_name), scope)?;
+    scope.authorize(Action::Read, Resource::Group(group))?;
+    scope.authorize(Action::Read, Resource::Address(topic_name))?;
     let names = scope.cx.names;
     let TopicLookup::Topic(address, partitions) =
-        topic::find_in(names, topic_name, caller.broker_group)
+        topic::find_in(names, topic_name, scope.caller.broker_group)
     else {
         return Err(RocketmqError::no_topic(topic_name));
     };
@@ -153,25 +151,21 @@ fn leased_queue(
         let remark = illegal_queue(queue, topic_name, partitions.read);
         return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));
     };
-    let partition = PartitionId::new(address.id, caller.broker_group, number);
+    let partition = PartitionId::new(address.id, scope.caller.broker_group, number);
     Ok((names.group(group).map(|group| group.id), partition))
 }
 
-pub fn ack(
-    caller: &RocketmqCaller,
-    request: &Request<'_>,
-    scope: &mut RocketmqScope<'_, '_>,
-) -> Result<(), RequestError> {
+pub fn ack(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {
     let header = AckMessage::parse(&request.command.ext)?;
     let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-    let (group, partition) = leased_queue(caller, named, scope)?;
+    let (group, partition) = leased_queue(named, scope)?;
     let handle = PopHandle::parse(&header.extra_info)?;
     let Some(group) = group else {
         return request.done(scope);
     };
     let receipt = handle.receipt(group, partition, header.offset);
     let asked = continuation(ReceiptRequest::Ack);
-    scope.ask_broker(caller.rights(), request.responder, asked, |token| {
+    scope.ask_broker(request.responder, asked, |token| {
         let token = Some(token);
         LeaseCommand::Acknowledge { token, receipt }.into()
     })?;
@@ -180,7 +174,6 @@ pub fn ack(
 
 /// As in Apache, acks for queues that do not exist are skipped. Any other fault refuses the whole request.
 pub fn batch_ack(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
@@ -205,7 +198,7 @@ pub fn batch_ack(
             ack.topic.as_str(),
             ack.queue_id,
         );
-        let (group, partition) = match leased_queue(caller, named, scope) {
+        let (group, partition) = match leased_queue(named, scope) {
             Ok((Some(group), partition)) => (group, partition),
             Err(refused) if refused.code == ResponseCode::NoPermission => {
                 return Err(refused.into());
@@ -243,18 +236,17 @@ pub fn batch_ack(
             LeaseCommand::Acknowledge { token, receipt }.into()
         })
     };
-    Ok(scope.ask_broker_all(caller.rights(), responder, asked, commands)?)
+    Ok(scope.ask_broker_all(responder, asked, commands)?)
 }
 
 /// With the field `keepHandle`, which Apache does not have, the old handle stays valid.
 pub fn change_invisible_time(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = ChangeInvisibleTime::parse(&request.command.ext)?;
     let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-    let (group, partition) = leased_queue(caller, named, scope)?;
+    let (group, partition) = leased_queue(named, scope)?;
     let handle = PopHandle::parse(&header.extra_info)?;
     let duration_ms = invisible_ms(header.invisible_time, request.responder)?;
     let receipt = handle.receipt(group.ok_or_else(dead_handle)?, partition, header.offset);
@@ -267,7 +259,7 @@ pub fn change_invisible_time(
         until,
         revive_queue,
     });
-    scope.ask_broker(caller.rights(), request.responder, asked, |token| {
+    scope.ask_broker(request.responder, asked, |token| {
         let command = LeaseCommand::Extend {
             token,
             receipt,

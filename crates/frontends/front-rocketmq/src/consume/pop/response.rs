@@ -18,7 +18,7 @@ use remoting::message::RemotingRecord;
 use remoting::message::properties::name;
 
 use super::ORDERED_REVIVE_QUEUE;
-use crate::connection::{Responder, RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::connection::{Responder, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::consume::{RocketmqConsumer, delivery};
 
 /// A pop or a peek in progress.
@@ -110,15 +110,14 @@ impl PopRequest {
 impl RocketmqConsumer {
     pub fn popped(
         &mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         pop: &PopRequest,
         taken: &TakeResult,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        let header = pop.header(taken, pop.is_ordered() || caller.identity.is_grpc);
+        let header = pop.header(taken, pop.is_ordered() || scope.caller.identity.is_grpc);
         if pop.invisible_ms().is_some() {
-            self.count_pull(caller, taken.messages.len(), scope);
+            self.count_pull(taken.messages.len(), scope);
         }
         if taken.messages.is_empty() {
             let code = match pop.invisible_ms() {
@@ -138,7 +137,7 @@ impl RocketmqConsumer {
         }
         let (settings, broker_group) =
             (&scope.shared.settings, pop.take.source.first.broker_group());
-        let (host, own_host) = (caller.host, settings.own_host());
+        let (host, own_host) = (scope.caller.host, settings.own_host());
         let (mut bytes, mut redelivered) = (0, 0);
         responder.fields_and_body(Some("FOUND"), &header, scope.cx, |out, _| {
             let body_start = out.len();
@@ -171,7 +170,7 @@ impl RocketmqConsumer {
             bytes = out.len() - body_start;
         });
         if pop.invisible_ms().is_some() {
-            self.count_receipts(caller, redelivered, 0, scope);
+            self.count_receipts(redelivered, 0, scope);
             let (shared, now) = (&mut *scope.shared, scope.cx.now);
             let user = || shared.connections.user(responder.session);
             let topics = &mut shared.traffic.of_mut(broker_group).topics;

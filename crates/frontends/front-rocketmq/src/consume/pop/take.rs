@@ -21,7 +21,7 @@ use remoting::header::pop::{Notification, PeekMessage, PollingInfo, PopMessage};
 use super::PopContinuation;
 use super::receipts::invisible_ms;
 use super::response::{PopRequest, deleted};
-use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::connection::{Request, Responder, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::consume::RocketmqConsumer;
 use crate::consume::offset::NEAR_MESSAGES_MAX;
 use crate::consume::pull::{BYTES_MAX, HELD_MAX, HOLD_MS_MAX, MESSAGES_MAX, UNCOUNTED_MAX};
@@ -39,7 +39,6 @@ const EARLY_MS: u64 = 50;
 impl RocketmqConsumer {
     pub fn pop(
         &mut self,
-        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
@@ -48,7 +47,7 @@ impl RocketmqConsumer {
         let messages_max = messages_max(header.max_msg_nums, responder)?;
         let duration_ms = invisible_ms(header.invisible_time, responder)?;
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (source, topic) = pop_source(caller, responder, named, scope)?;
+        let (source, topic) = pop_source(responder, named, scope)?;
         let born_time = broker_time(header.born_time, scope);
         let end = born_time.saturating_add(header.poll_time);
         if born_time != 0 && end.saturating_add(LATE_MS) < now.0 as i64 {
@@ -75,52 +74,38 @@ impl RocketmqConsumer {
             tags,
             filter,
             wait_until: poll_end(born_time, header.poll_time, now),
-            user: scope.shared.connections.user(caller.session),
+            user: scope.shared.connections.user(scope.caller.session),
             ..peek_of(source)
         };
         let pop = PopRequest::new(&take, topic);
-        Ok(self.start_take(
-            caller,
-            responder,
-            PopContinuation::Take(Box::new(pop)),
-            take,
-            scope,
-        )?)
+        Ok(self.start_take(responder, PopContinuation::Take(Box::new(pop)), take, scope)?)
     }
 
     pub fn peek(
         &mut self,
-        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = PeekMessage::parse(&request.command.ext)?;
         let responder = request.responder;
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (source, topic) = pop_source(caller, responder, named, scope)?;
+        let (source, topic) = pop_source(responder, named, scope)?;
         let take = LeaseTake {
             messages_max: messages_max(header.max_msg_nums.min(MESSAGES_MAX as i32), responder)?,
             ..peek_of(source)
         };
         let pop = PopRequest::new(&take, topic);
-        Ok(self.start_take(
-            caller,
-            responder,
-            PopContinuation::Take(Box::new(pop)),
-            take,
-            scope,
-        )?)
+        Ok(self.start_take(responder, PopContinuation::Take(Box::new(pop)), take, scope)?)
     }
 
     pub fn notification(
         &mut self,
-        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = Notification::parse(&request.command.ext)?;
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (source, _) = pop_source(caller, request.responder, named, scope)?;
+        let (source, _) = pop_source(request.responder, named, scope)?;
         let take = LeaseTake {
             mode: TakeMode::Watch,
             order: order(header.order, header.attempt_id.as_deref()),
@@ -132,7 +117,6 @@ impl RocketmqConsumer {
             ..peek_of(source)
         };
         Ok(self.start_take(
-            caller,
             request.responder,
             PopContinuation::Notification(Box::new(take.clone())),
             take,
@@ -159,7 +143,6 @@ impl RocketmqConsumer {
     /// Waiting pops count for their user like waiting pulls.
     pub(super) fn start_take(
         &mut self,
-        caller: &RocketmqCaller,
         responder: Responder,
         continuation: PopContinuation,
         mut take: LeaseTake,
@@ -169,12 +152,12 @@ impl RocketmqConsumer {
         if (scope.cx.connections.output_budget_mut()).is_some_and(|it| it.is_full()) {
             take.bytes_max = take.bytes_max.min(FREE_OUTPUT_BYTES as u32);
         }
-        if scope.cx.connections.unsent(caller.session) > UNSENT_BYTES_MAX {
+        if scope.cx.connections.unsent(scope.caller.session) > UNSENT_BYTES_MAX {
             return Err(RocketmqError::busy("unsent bytes on this connection"));
         }
         let shared = &*scope.shared;
         let is_counted = take.wait_until.is_some() && shared.pending.count() >= UNCOUNTED_MAX;
-        let user = is_counted.then(|| shared.connections.user(caller.session));
+        let user = is_counted.then(|| shared.connections.user(scope.caller.session));
         if user
             .as_ref()
             .is_some_and(|user| !shared.held_pulls.has_room(user, HELD_MAX))
@@ -184,16 +167,18 @@ impl RocketmqConsumer {
         }
         let (source, continuation) = (take.source, RequestContinuation::Pop(continuation));
         let take = |token| LeaseCommand::Take { token, take }.into();
-        let (token, command) =
-            scope.permit(caller.rights().into(), responder, continuation, take)?;
+        let (token, command) = scope.permit(None, responder, continuation, take)?;
         if let Some(user) = user {
-            scope.shared.held_pulls.take(token, caller.session, user);
+            scope
+                .shared
+                .held_pulls
+                .take(token, scope.caller.session, user);
         }
-        if caller.identity.is_grpc {
+        if scope.caller.identity.is_grpc {
             let pop = (token, source);
             self.cancellable_pops.insert(responder.opaque.0, pop);
         }
-        scope.cx.commands.push(caller.session, command);
+        scope.cx.commands.push(scope.caller.session, command);
         Ok(())
     }
 }
@@ -201,15 +186,14 @@ impl RocketmqConsumer {
 /// Checks that the group may consume the queue, or with a negative number all queues. Also returns the name of
 /// the topic.
 fn pop_source(
-    caller: &RocketmqCaller,
     responder: Responder,
     (group_name, topic_name, queue): (&str, &str, i32),
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(LeaseSource, Arc<str>), RequestError> {
-    caller.authorize(Action::Read, Resource::Group(group_name), scope)?;
-    caller.authorize(Action::Read, Resource::Address(topic_name), scope)?;
+    scope.authorize(Action::Read, Resource::Group(group_name))?;
+    scope.authorize(Action::Read, Resource::Address(topic_name))?;
     let names = scope.cx.names;
-    let (address, partitions) = match topic::find_in(names, topic_name, caller.broker_group) {
+    let (address, partitions) = match topic::find_in(names, topic_name, scope.caller.broker_group) {
         TopicLookup::Topic(address, partitions) => (address, partitions),
         TopicLookup::Taken => return Err(scope.shared.name_taken(topic_name).into()),
         TopicLookup::Absent => return Err(RocketmqError::no_topic(topic_name).into()),
@@ -225,14 +209,14 @@ fn pop_source(
     }
     let group = scope.group(group_name)?;
     let tools = &scope.shared.tools;
-    tools.check_readable(caller.broker_group, group.id, topic_name)?;
+    tools.check_readable(scope.caller.broker_group, group.id, topic_name)?;
     if !scope.shared.configs.of(group).consume_enable {
         let remark = format!("subscription group no permission, {group_name}");
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
     }
     let source = LeaseSource {
         group: group.id,
-        first: PartitionId::new(address.id, caller.broker_group, number.unwrap_or(0)),
+        first: PartitionId::new(address.id, scope.caller.broker_group, number.unwrap_or(0)),
         any_of: number.is_none().then_some(partitions.read),
     };
     Ok((source, Arc::clone(&address.spec.name)))
@@ -240,7 +224,6 @@ fn pop_source(
 
 /// What a request that waits for `source` would get if it arrived now.
 pub fn current_source(
-    caller: &RocketmqCaller,
     responder: Responder,
     source: LeaseSource,
     scope: &mut RocketmqScope<'_, '_>,
@@ -253,9 +236,8 @@ pub fn current_source(
     let queue = source
         .any_of
         .map_or(source.first.within_group() as i32, |_| -1);
-    caller.check_admission(scope)?;
+    scope.check_admission()?;
     match pop_source(
-        caller,
         responder,
         (&group.spec.name, &topic.spec.name, queue),
         scope,
@@ -267,16 +249,15 @@ pub fn current_source(
 }
 
 pub fn polling_info(
-    caller: &RocketmqCaller,
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = PollingInfo::parse(&request.command.ext)?;
     let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-    let (source, _) = pop_source(caller, request.responder, named, scope)?;
+    let (source, _) = pop_source(request.responder, named, scope)?;
     let continuation = RequestContinuation::Pop(PopContinuation::PollingInfo);
     let command = |token| LeaseCommand::CountWaiting { token, source }.into();
-    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, command)?)
+    Ok(scope.ask_broker(request.responder, continuation, command)?)
 }
 
 pub fn illegal_queue(queue: i32, topic: &str, count: u32) -> String {
