@@ -42,9 +42,17 @@ pub fn manager(node: &mut GatewayHarness) -> Amqp10Peer {
     peer
 }
 
-impl Amqp10Peer {
+pub trait Manager {
     /// `line` is like `GET /queues/q`. Returns the status and the text of an error, or the frames if there is more.
-    pub fn request(&mut self, node: &mut GatewayHarness, line: &str, fields: Fields<'_>) -> String {
+    fn request(&mut self, node: &mut GatewayHarness, line: &str, fields: Fields<'_>) -> String;
+    fn request_with(&mut self, node: &mut GatewayHarness, line: &str, body: Value<'_>) -> String;
+    fn declare(&mut self, node: &mut GatewayHarness, queue: &str, arguments: Fields<'_>);
+    fn response(&self) -> Value<'_>;
+    fn field(&self, name: &str) -> Value<'_>;
+}
+
+impl Manager for Amqp10Peer {
+    fn request(&mut self, node: &mut GatewayHarness, line: &str, fields: Fields<'_>) -> String {
         self.request_with(node, line, Value::Map(Map::of(&keyed(fields))))
     }
 
@@ -78,7 +86,7 @@ impl Amqp10Peer {
             .map_or(status.to_owned(), |text| format!("{status} {text}"))
     }
 
-    pub fn declare(&mut self, node: &mut GatewayHarness, queue: &str, arguments: Fields<'_>) {
+    fn declare(&mut self, node: &mut GatewayHarness, queue: &str, arguments: Fields<'_>) {
         let arguments = keyed(arguments);
         let fields = [("arguments", Value::Map(Map::of(&arguments)))];
         assert_eq!(

@@ -10,7 +10,7 @@ use testbed::amqp_client::AmqpTestClient;
 use testbed::amqp10_client::{Amqp10Peer, counts, credit, message_with, node, receiver, sender};
 use testbed::harness::GatewayHarness;
 
-use crate::management::{Fields, keyed, manager};
+use crate::management::{Fields, Manager, keyed, manager};
 
 const SQL: &str = "amqp:sql-filter";
 const QUORUM: (&str, Value<'static>) = ("x-queue-type", Value::String("quorum"));
