@@ -169,7 +169,7 @@ fn random_expressions_obey_the_laws_of_logic() {
     let truth = |text: &str| truth_of(parse_amqp_sql(text).unwrap());
     for _ in 0..300 {
         let [a, b] = [(); 2].map(|()| {
-            (0..below(4)).fold(OPERANDS[rng.index(9)].to_owned(), |left, _| {
+            (0..rng.index(4)).fold(OPERANDS[rng.index(9)].to_owned(), |left, _| {
                 format!(
                     "({left} {} ({}))",
                     OPERATORS[rng.index(10)],

@@ -273,7 +273,7 @@ fn random_selectors_stay_within_the_limits() {
     for _ in 0..300 {
         let kinds = [rng.index(AROUND.len()), rng.index(AROUND.len())];
         let mut text = "s".to_owned();
-        for _ in 0..below(60) {
+        for _ in 0..rng.index(60) {
             let (before, after) = AROUND[kinds[rng.index(2)]];
             text = format!("{before}{text}{after}");
         }
