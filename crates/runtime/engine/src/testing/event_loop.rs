@@ -1,25 +1,23 @@
 //! The server's event loop without front ends. Tests push commands and read its internal events.
 
-use broker::id::Millis;
+use std::sync::Arc;
+
+use broker::id::{Millis, NamespaceId, SessionId};
 use broker::topology::Topology;
 use gateway::access::{Access, Credentials, Denied, User};
-use gateway::event_loop::{AccessControl, EventLoop};
-use gateway::frontend::Peer;
+use gateway::dial::{DialFailure, Dialler, Endpoint};
+use gateway::event_loop::{AccessControl, ConnectionBuffers, EventLoop};
+use gateway::frontend::{CloseMode, Connections, Peer};
 use gateway::frontends::Frontends;
-use testbed::harness_connections::HarnessConnections;
+use gateway::output_budget::OutputBudget;
 
 use crate::BrokerEngine;
 
-pub(crate) type TestEventLoop = EventLoop<BrokerEngine, HarnessConnections, NoLogins>;
+pub(crate) type TestEventLoop = EventLoop<BrokerEngine, NoConnections, NoLogins>;
 
 pub(crate) fn event_loop(engine: BrokerEngine, now: Millis) -> TestEventLoop {
-    let mut event_loop = EventLoop::new(
-        engine,
-        HarnessConnections::default(),
-        Frontends::default(),
-        NoLogins,
-        || 0,
-    );
+    let mut event_loop =
+        EventLoop::new(engine, NoConnections, Frontends::default(), NoLogins, || 0);
     event_loop.now = now;
     event_loop
 }
@@ -44,4 +42,65 @@ impl Access for NoLogins {
     fn has_signing_users(&self) -> bool {
         false
     }
+}
+
+/// The connections of `testbed` would make these tests depend on the front ends.
+pub(crate) struct NoConnections;
+
+impl Connections for NoConnections {
+    fn out(&mut self, _: SessionId) -> &mut Vec<u8> {
+        unreachable!("only front ends write")
+    }
+
+    fn dial(&mut self, _: Dialler, _: &Endpoint) -> SessionId {
+        unreachable!("only front ends dial")
+    }
+
+    fn check_dial(&self, _: &Endpoint) -> Result<(), DialFailure> {
+        unreachable!("only front ends dial")
+    }
+
+    fn set_authenticated(&mut self, _: SessionId) {}
+
+    fn set_namespace(&mut self, _: SessionId, _: NamespaceId, _: u64) -> bool {
+        false
+    }
+
+    fn set_user(&mut self, _: SessionId, _: &Arc<str>, _: u64) -> bool {
+        false
+    }
+
+    fn connection_counts(&self, _: NamespaceId, _: &Arc<str>) -> [u64; 2] {
+        [0, 0]
+    }
+
+    fn expect_frame(&mut self, _: SessionId, _: usize) {}
+
+    fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
+        None
+    }
+
+    fn unsent(&self, _: SessionId) -> usize {
+        0
+    }
+
+    fn close(&mut self, _: SessionId, _: CloseMode) {}
+
+    fn resume(&mut self, _: SessionId) {}
+
+    fn pause_reading(&mut self, _: SessionId) {}
+
+    fn resume_reading(&mut self, _: SessionId) {}
+}
+
+impl ConnectionBuffers for NoConnections {
+    fn take_resumed(&mut self) -> Vec<SessionId> {
+        Vec::new()
+    }
+
+    fn take_unread(&mut self, _: SessionId) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn keep_unread(&mut self, _: SessionId, _: Vec<u8>, _: usize) {}
 }
