@@ -146,7 +146,7 @@ fn resident_bytes() -> u64 {
 #[test]
 fn idle_connections_cost_only_their_memory() {
     if std::env::var_os(ALONE_VARIABLE).is_none() {
-        let name = "testing::simulation::fleet::idle_connections_cost_only_their_memory";
+        let name = "fleet::idle_connections_cost_only_their_memory";
         let mut alone = Command::new(std::env::current_exe().unwrap());
         alone.args(["--exact", name, "--nocapture"]);
         let output = alone.env(ALONE_VARIABLE, "1").output().unwrap();
