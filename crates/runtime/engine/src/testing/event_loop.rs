@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use broker::command_batch::CommandBatch;
 use broker::id::{Millis, NamespaceId, SessionId};
 use broker::topology::Topology;
 use gateway::access::{Access, Credentials, Denied, User};
@@ -103,4 +104,14 @@ impl ConnectionBuffers for NoConnections {
     }
 
     fn keep_unread(&mut self, _: SessionId, _: Vec<u8>, _: usize) {}
+
+    fn relieve(&mut self, _: &mut CommandBatch) {}
+
+    fn output_budget(&self) -> Option<&OutputBudget> {
+        None
+    }
+
+    fn measure_unsent(&mut self, _: SessionId) -> Option<usize> {
+        None
+    }
 }
