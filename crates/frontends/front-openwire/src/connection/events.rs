@@ -63,7 +63,7 @@ impl OpenwireConnection {
             // The front end has taken these.
             Event::Deliver(_) | Event::Removed { .. } => {}
             // This front end reads no partitions and sets no timeouts; changes arrive through
-            // `topology_changed`.
+            // `on_topology`.
             Event::Read { .. } | Event::TimedOut { .. } | Event::Changed(_) => {}
             // It shows no annotations, drains no consumer and watches none.
             Event::Annotated { .. }
