@@ -282,7 +282,7 @@ fn stream_settings(config: &ServerConfig) -> StreamSettings {
 }
 
 /// 0 is no limit.
-fn limit(count: u64) -> usize {
+fn limit(count: usize) -> usize {
     match count {
         0 => usize::MAX,
         limit => limit as usize,

@@ -3,34 +3,24 @@
 use std::collections::HashSet;
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
+use settings::{Kind, list, section};
 
-use super::list::one_or_more;
 use super::{ConfigError, ListenersConfig};
 
-/// Names and address of this broker in routes for RocketMQ clients.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct BrokerConfig {
-    pub name: String,
-    /// The names of all broker groups, of which `name` is the first. Default: that one alone. Stored queues
-    /// belong to a position in this list, not to a name.
-    #[serde(deserialize_with = "one_or_more")]
-    pub groups: Vec<String>,
-    pub cluster: String,
-    /// The IP address in routes and in offset message ids. Default: the address that the client has
-    /// connected to.
-    pub advertised_host: Option<IpAddr>,
-}
-
-impl Default for BrokerConfig {
-    fn default() -> BrokerConfig {
-        BrokerConfig {
-            name: "broker-a".into(),
-            groups: Vec::new(),
-            cluster: "DefaultCluster".into(),
-            advertised_host: None,
-        }
+section! {
+    /// Names and address of this broker in routes for RocketMQ clients.
+    pub struct BrokerConfig {
+        /// Routes give the broker this name. A topic of that name exists, and outlasts a rename.
+        name: String = "broker-a".into(), shared;
+        /// The server has these [broker groups](../protocols/rocketmq.md), beginning with `broker.name`, and each has
+        /// its own [port](../operate/ports.md). Stored queues belong to a position in this list, not to a name.
+        #[serde(with = "list")]
+        groups: Vec<String>, kind(Kind::NAMES), unset("`broker.name`"), shared;
+        /// Routes give the broker's cluster this name. A topic of that name exists, and outlasts a rename.
+        cluster: String = "DefaultCluster".into(), shared;
+        /// Routes and message ids contain this IP address, and OpenWire clients are told it, too. In a cluster, it is
+        /// each node's own address, or that of a proxy.
+        advertised_host: Option<IpAddr>, unset("the address that the client has reached");
     }
 }
 

@@ -3,15 +3,14 @@
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use settings::{Kind, Setting, list, section};
 
-use super::list::{one_or_more, texts};
 use super::{ConfigError, DiscoveryRule, ListenHost, ListenersConfig, SecretKey};
 
 /// The port of a name without one.
@@ -23,45 +22,50 @@ pub(super) const NO_NODES: &str =
     "a cluster needs cluster.nodes: the names of its nodes, such as [\"a\", \"b\", \"c\"]";
 /// The limit of DNS.
 const HOST_BYTES_MAX: usize = 253;
-const RELAY_PORTS_MAX: u8 = 15;
-const ELECTION_TIMEOUTS_MS: RangeInclusive<u32> = 50..=60_000;
 
-/// The section `[cluster]`. In a configuration that was parsed, `advertise` and `secret_file` are set.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ClusterConfig {
-    /// The founders, if `advertise` is among them. Otherwise the nodes that this one asks to admit it.
-    /// Without any, the node is single until it joins another, or is joined.
-    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-    pub nodes: Vec<NodeAddress>,
-    /// In place of `nodes`.
-    pub discovery: Option<DiscoveryRule>,
-    /// The names that `discovery` begins with.
-    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-    pub seeds: Vec<NodeAddress>,
-    pub first_ordinal: u32,
-    /// `discovery` by DNS or ordinal founds no cluster from fewer nodes.
-    pub expected_nodes: Option<usize>,
-    /// This node's name, and how the others reach it.
-    pub advertise: Option<NodeAddress>,
-    /// Has the same content on all nodes.
-    pub secret_file: PathBuf,
-    /// In place of a secret: the links then admit only trusted networks.
-    pub group: Option<String>,
-    /// `RABBITMQ_ERLANG_COOKIE`, in place of the file.
-    #[serde(skip)]
-    pub cookie: Option<SecretKey>,
-    /// What this node joins as. A member keeps its role.
-    pub role: ConfiguredRole,
-    pub election_timeout_ms: u32,
-    /// Where the others connect, with the port of `advertise` if it has none. Default: all addresses.
-    pub listen: Option<ClusterListenAddress>,
-    /// So many ports behind that of `listen` also take relayed clients. Must be the same on all nodes.
-    pub relay_ports: u8,
-    /// Limits what this node sends to a new member that copies its files.
-    pub copy_bytes_per_second: u64,
-    /// Holds the machine version of the whole cluster back, so that nodes can return to an older program.
-    pub machine_version_max: Option<u32>,
+section! {
+    /// The section `[cluster]`. In a configuration that was parsed, `advertise` and `secret_file` are set.
+    pub struct ClusterConfig {
+        /// These nodes, each `HOST` or `HOST:PORT`, found the cluster. A node that is not listed asks them to admit it.
+        /// Without a list or a discovery, a node is single until it joins another, or is joined.
+        #[serde(with = "list")]
+        nodes: Vec<NodeAddress>, kind(Kind::ADDRESSES);
+        /// In place of `cluster.nodes`, this rule finds the nodes: `list`, `dns`, `ordinal`, or with `cluster.group`
+        /// also `name_servers`. The node's name and secret then default to RabbitMQ's.
+        discovery: Option<DiscoveryRule>;
+        /// A discovery by `list` or `dns` begins with these names.
+        #[serde(with = "list")]
+        seeds: Vec<NodeAddress>, kind(Kind::ADDRESSES);
+        /// In a discovery by `ordinal`, the first pod has this number.
+        first_ordinal: u32;
+        /// A discovery without a list waits for this many nodes before it founds a cluster.
+        expected_nodes: Option<usize>, range(1..=NODES_MAX as u64);
+        /// The other nodes connect to this node by this name. `hare@HOST` also sets its name in RabbitMQ's tools.
+        advertise: Option<NodeAddress>;
+        /// This file has the same random text of 16 to 4,096 bytes on all nodes.
+        secret_file: PathBuf;
+        /// This name takes the place of the secret. Nodes can then connect only from this machine and trusted networks.
+        group: Option<String>;
+        /// The node joins as a `voter`, as a `learner` with a copy but no vote, or as a `witness` with a vote but no
+        /// copy. A member keeps its role.
+        role: ConfiguredRole = ConfiguredRole::Voter;
+        /// The nodes elect a new leader when the present one has been silent this long.
+        election_timeout_ms: u32 = 1500, range(50..=60_000), unit("milliseconds");
+        /// The node listens for the other nodes at this address, by default with the port of `cluster.advertise`.
+        listen: Option<ClusterListenAddress>, unset("all addresses");
+        /// This many ports after that of `cluster.listen` also take relayed clients. All nodes need the same value.
+        relay_ports: u8, range(..=15);
+        /// The node copies its data to a new member at this rate, which
+        /// [changes while clients write](../decisions/member-space.md#copies).
+        copy_bytes_per_second: u64 = 64 << 20, range(1..), unit("bytes per second");
+        /// The cluster's [machine version](../operate/upgrade.md) does not rise above this one, so that nodes can
+        /// return to an older program.
+        machine_version_max: Option<u32>, range(1..);
+    }
+    computed {
+        /// `RABBITMQ_ERLANG_COOKIE`, in place of the file.
+        cookie: Option<SecretKey>;
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, Serialize)]
@@ -74,27 +78,7 @@ pub enum ConfiguredRole {
     Witness,
 }
 
-impl Default for ClusterConfig {
-    fn default() -> ClusterConfig {
-        ClusterConfig {
-            nodes: Vec::new(),
-            discovery: None,
-            seeds: Vec::new(),
-            first_ordinal: 0,
-            expected_nodes: None,
-            advertise: None,
-            secret_file: PathBuf::new(),
-            group: None,
-            cookie: None,
-            role: ConfiguredRole::Voter,
-            election_timeout_ms: 1500,
-            listen: None,
-            relay_ports: 0,
-            copy_bytes_per_second: 64 << 20,
-            machine_version_max: None,
-        }
-    }
-}
+impl Setting for ConfiguredRole {}
 
 impl ClusterConfig {
     /// This node's name: `host:port`.
@@ -189,25 +173,10 @@ impl ClusterConfig {
                     .into(),
             );
         }
-        if !ELECTION_TIMEOUTS_MS.contains(&self.election_timeout_ms) {
-            let (min, max) = ELECTION_TIMEOUTS_MS.into_inner();
-            return Err(format!(
-                "cluster.election_timeout_ms must be from {min} to {max}"
-            ));
-        }
-        let last_port = self.listen_port().checked_add(self.relay_ports.into());
-        if self.relay_ports > RELAY_PORTS_MAX || last_port.is_none() {
-            return Err(format!(
-                "cluster.relay_ports must be at most {RELAY_PORTS_MAX}, and the last port at most 65535"
-            ));
-        }
-        if self.copy_bytes_per_second == 0 {
-            return Err("cluster.copy_bytes_per_second must not be 0".into());
-        }
-        if self.machine_version_max == Some(0) {
-            return Err("cluster.machine_version_max must be at least 1".into());
-        }
         let port = self.listen_port();
+        if port.checked_add(self.relay_ports.into()).is_none() {
+            return Err("the last port of cluster.relay_ports must be at most 65535".into());
+        }
         match listeners.needed().find(|(_, other)| *other == port) {
             Some((name, _)) => Err(format!(
                 "listeners.{name} and the links of the cluster have the same port, {port}"
@@ -338,6 +307,8 @@ impl fmt::Display for ClusterListenAddress {
 
 macro_rules! written_as_text {
     ($($address:ty),+) => {$(
+        impl Setting for $address {}
+
         impl Serialize for $address {
             fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
                 to.collect_str(self)
@@ -479,7 +450,7 @@ mod tests {
             ("cluster.election_timeout_ms", "2s", "a whole number"),
             ("cluster.relay_ports", "16", "at most 15"),
             ("cluster.copy_bytes_per_second", "0", "must not be 0"),
-            ("cluster.machine_version_max", "0", "at least 1"),
+            ("cluster.machine_version_max", "0", "must not be 0"),
             (
                 "cluster.listen",
                 "0.0.0.0:5672",

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
-use serde::{Deserialize, Serialize};
+use settings::section;
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct DefinitionsConfig {
-    /// A definitions file in JSON, or a folder of them. It is imported at each start.
-    pub file: Option<PathBuf>,
-    /// Imports the file only if it has changed, so that later changes are kept.
-    pub skip_if_unchanged: bool,
+section! {
+    pub struct DefinitionsConfig {
+        /// At each start, the server imports this export of Troika or RabbitMQ, or a directory of exports.
+        file: Option<PathBuf>;
+        /// The server imports the file only if it has changed, so that later changes to the objects are kept.
+        skip_if_unchanged: bool;
+    }
 }

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use settings::Setting;
 use toml::{Table, Value};
 
 use crate::cluster::NODES_MAX;
@@ -27,6 +28,8 @@ pub enum DiscoveryRule {
     /// They have written their names at RocketMQ's name servers, under `cluster.group`.
     NameServers,
 }
+
+impl Setting for DiscoveryRule {}
 
 impl NodeAddress {
     /// The name before the `@`, as RabbitMQ's tools show it at the usual port.
@@ -82,14 +85,6 @@ impl ClusterConfig {
             let count = self.seeds.len();
             return Err(format!(
                 "cluster.seeds has {count} names; the limit is {NODES_MAX}"
-            ));
-        }
-        if self
-            .expected_nodes
-            .is_some_and(|count| !(1..=NODES_MAX).contains(&count))
-        {
-            return Err(format!(
-                "cluster.expected_nodes must be from 1 to {NODES_MAX}"
             ));
         }
         let has_ordinal = self.advertise.iter().any(|own| own.ordinal().is_some());

@@ -1,9 +1,10 @@
 //! The settings in use, and where each of them was set. Users and virtual hosts are no part of it.
 
 use serde_json::{Value, json};
+use settings::Kind;
 use toml::Table;
 
-use super::keys::{all_keys, is_set};
+use super::keys::{KEYS, all_keys, is_set};
 use super::{ConfigOrigin, ServerConfig, key_of_variable, renamed, secret_files};
 
 /// A key of the configuration in use.
@@ -36,25 +37,23 @@ impl ServerConfig {
         let mut values = serde_json::to_value(self).expect("plain data");
         values["activemq"]["file"] = json!(self.foreign.activemq_file);
         values["rocketmq"]["file"] = json!(self.foreign.rocketmq_file);
-        let trust = self.access.trust.iter().map(ToString::to_string);
-        values["access"]["trust"] = trust.collect();
         for name in &self.listeners.turned_off {
             values["listeners"][name.as_str()] = json!(false);
         }
         let chain = self.logins.chain();
         values["logins"]["backends"] = chain.iter().map(ToString::to_string).collect();
-        values["access"]["password_min_length"] = json!(self.access.password_min_length);
-        values["access"]["password_pattern"] = json!(self.access.password_pattern);
-        values["activemq"]["force_persistent"] = json!(self.activemq.force_persistent);
-        values["rocketmq"]["name_server_tls"] = json!(self.rocketmq.name_server_tls);
-        values["rocketmq"]["fixed_settings"] = json!(self.rocketmq.fixed_settings);
-        values["rocketmq"]["all_topic_list"] = json!(self.rocketmq.all_topic_list);
-        values["rocketmq"]["topic_list"] = json!(self.rocketmq.topic_list);
-        for (key, password) in self.bridges.tls.passwords() {
-            values["bridges"]["tls"][key] = json!(password.map(|_| "…"));
+        for key in KEYS.iter() {
+            let path = key.name.split('.');
+            let is_null = path.clone().fold(&values, |it, part| &it[part]).is_null();
+            let shown = if is_null && key.since.is_some() {
+                key.omitted.clone()
+            } else if !is_null && key.kind == Kind::Secret {
+                json!("…")
+            } else {
+                continue;
+            };
+            *path.fold(&mut values, |it, part| &mut it[part]) = shown;
         }
-        values["access"]["activemq_anonymous"] = json!(self.access.activemq_anonymous);
-        values["access"]["activemq_anonymous_group"] = json!(self.access.activemq_anonymous_group);
         values
     }
 

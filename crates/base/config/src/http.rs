@@ -5,27 +5,30 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use settings::{Setting, list, section};
 
 use super::ConfigError;
-use super::list::{one_or_more, texts};
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct HttpConfig {
-    /// The console, the API and the guides are below it.
-    pub path_prefix: UrlPath,
-    pub metrics_path: UrlPath,
-    /// Metrics need a user with the tag `monitoring` or `administrator`.
-    pub metrics_login: bool,
-    /// A login at the console ends after this time.
-    pub session_minutes: u64,
-    /// Of a request of the management API, in bytes.
-    pub max_body_size: usize,
-    /// Added to each response of the management ports.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub headers: BTreeMap<String, String>,
-    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-    pub disabled: Vec<HttpFeature>,
+section! {
+    pub struct HttpConfig {
+        /// The console, the API and the manual are below this path, such as `/mq`. `/health/…` also stays at the root.
+        path_prefix: UrlPath = UrlPath(String::new());
+        /// The metrics for Prometheus are at this path.
+        metrics_path: UrlPath = UrlPath("/metrics".into());
+        /// Only a user with the tag `monitoring` or `administrator` can read the metrics.
+        metrics_login: bool;
+        /// A login at the console ends after this time.
+        session_minutes: u64 = 12 * 60, range(1..), unit("minutes");
+        /// The management API refuses a request with a larger body.
+        max_body_size: usize = HttpConfig::BODY_BYTES_MAX, range(..=HttpConfig::BODY_BYTES_MAX as u64), unit("bytes");
+        /// Each response of the management ports has these headers: `{ strict-transport-security = "max-age=600" }`.
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        headers: BTreeMap<String, String>, file_only;
+        /// These parts of the API are turned off: any of `operator_policy_changes`, `replica_changes` and
+        /// `api_reference`.
+        #[serde(with = "list")]
+        disabled: Vec<HttpFeature>;
+    }
 }
 
 impl HttpConfig {
@@ -34,13 +37,6 @@ impl HttpConfig {
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let wrong = |text: String| Err(ConfigError::Value(text));
-        if self.session_minutes == 0 {
-            return wrong("http.session_minutes must not be 0".into());
-        }
-        if self.max_body_size > HttpConfig::BODY_BYTES_MAX {
-            let max = HttpConfig::BODY_BYTES_MAX;
-            return wrong(format!("http.max_body_size must be at most {max}"));
-        }
         let is_name = |name: &str| {
             let is_letter = |c: char| c.is_ascii_alphanumeric() || c == '-';
             (1..=255).contains(&name.len()) && name.chars().all(is_letter)
@@ -56,24 +52,12 @@ impl HttpConfig {
     }
 }
 
-impl Default for HttpConfig {
-    fn default() -> HttpConfig {
-        HttpConfig {
-            path_prefix: UrlPath(String::new()),
-            metrics_path: UrlPath("/metrics".into()),
-            metrics_login: false,
-            session_minutes: 12 * 60,
-            max_body_size: HttpConfig::BODY_BYTES_MAX,
-            headers: BTreeMap::new(),
-            disabled: Vec::new(),
-        }
-    }
-}
-
 /// Empty, or segments that each begin with a slash.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(try_from = "String")]
 pub struct UrlPath(String);
+
+impl Setting for UrlPath {}
 
 impl UrlPath {
     pub fn as_str(&self) -> &str {

@@ -1,8 +1,7 @@
 //! `io_threads`: how many threads read, write and run TLS for clients.
 
-use super::{ConfigError, ServerConfig};
+use super::ServerConfig;
 
-const IO_THREADS_MAX: usize = 64;
 /// More would wait for the one thread that decides.
 const DEFAULT_MAX: usize = 8;
 
@@ -11,15 +10,6 @@ impl ServerConfig {
     pub fn io_thread_count(&self) -> usize {
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         self.io_threads.unwrap_or_else(|| default_for(cores()))
-    }
-
-    pub(super) fn check_io_threads(&self) -> Result<(), ConfigError> {
-        match self.io_threads {
-            Some(count) if count > IO_THREADS_MAX => Err(ConfigError::Value(format!(
-                "io_threads must be from 0 to {IO_THREADS_MAX}"
-            ))),
-            Some(_) | None => Ok(()),
-        }
     }
 }
 

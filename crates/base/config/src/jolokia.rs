@@ -1,9 +1,10 @@
 //! `[jolokia]`: what `jolokia-access.xml` can say. It restricts the users that may use Jolokia, and admits no others.
 
 use serde::{Deserialize, Serialize};
+use settings::{Kind, list, section};
 
+use super::ConfigError;
 use super::networks::Network;
-use super::{ConfigError, list};
 
 const COMMANDS: [&str; 7] = [
     "read",
@@ -18,28 +19,27 @@ const METHODS: [&str; 2] = ["get", "post"];
 /// Of the MBeans, attributes and operations of all rules. Each attribute that is read is compared with them.
 const PATTERNS_MAX: usize = 1000;
 
-/// A list that is not set permits everything.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct JolokiaConfig {
-    /// The types of requests.
-    #[serde(deserialize_with = "list::optional")]
-    pub commands: Option<Vec<String>>,
-    /// Of HTTP.
-    #[serde(deserialize_with = "list::optional")]
-    pub methods: Option<Vec<String>>,
-    #[serde(
-        deserialize_with = "list::optional",
-        serialize_with = "list::optional_texts"
-    )]
-    pub networks: Option<Vec<Network>>,
-    /// Patterns for the header `Origin` or `Referer`.
-    #[serde(deserialize_with = "list::optional")]
-    pub origins: Option<Vec<String>>,
-    /// Permitted although `commands` lacks `read` or `exec`.
-    pub allow: Vec<MbeanRuleConfig>,
-    /// Refused in any case.
-    pub deny: Vec<MbeanRuleConfig>,
+section! {
+    /// A list that is not set permits everything.
+    pub struct JolokiaConfig {
+        /// Jolokia permits only these types of requests, such as `read` and `exec`.
+        #[serde(with = "list::optional")]
+        commands: Option<Vec<String>>, kind(Kind::NAMES), unset("all");
+        /// Jolokia permits only these HTTP methods, of `get` and `post`.
+        #[serde(with = "list::optional")]
+        methods: Option<Vec<String>>, kind(Kind::NAMES), unset("all");
+        /// Jolokia answers only clients from these networks.
+        #[serde(with = "list::optional")]
+        networks: Option<Vec<Network>>, kind(Kind::NETWORKS), unset("all");
+        /// The header `Origin` or `Referer` of a request must match one of these patterns.
+        #[serde(with = "list::optional")]
+        origins: Option<Vec<String>>, kind(Kind::ORIGINS), unset("all");
+        /// Each entry permits `attributes` and `operations` of the MBeans with a `name`, even if `jolokia.commands`
+        /// lacks `read` or `exec`.
+        allow: Vec<MbeanRuleConfig>, file_only;
+        /// Each entry refuses `attributes` and `operations` of the MBeans with a `name`, whatever else permits them.
+        deny: Vec<MbeanRuleConfig>, file_only;
+    }
 }
 
 /// All texts may have `*`.
@@ -47,9 +47,9 @@ pub struct JolokiaConfig {
 #[serde(default, deny_unknown_fields)]
 pub struct MbeanRuleConfig {
     pub name: String,
-    #[serde(deserialize_with = "list::one_or_more")]
+    #[serde(with = "list")]
     pub attributes: Vec<String>,
-    #[serde(deserialize_with = "list::one_or_more")]
+    #[serde(with = "list")]
     pub operations: Vec<String>,
 }
 

@@ -1,308 +1,89 @@
-//! The list of valid keys, and the errors for unknown keys and values of the wrong type.
+//! The declared keys, and the errors for unknown keys and for values of the wrong type or range.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::LazyLock;
 
+use settings::{Key, Kind, Setting};
 use toml::{Table, Value};
 
-use super::activemq::TABLE_KEYS;
-use super::{ConfigError, ConfigOrigin, ListenerName, MqttConfig, StreamConfig, logins};
+use super::{ConfigError, ConfigOrigin, ServerConfig};
 
-/// The keys, dotted, except those of `users`, `vhosts` and `logins`.
-pub(super) const KEYS: [&str; 243] = [
-    "data_dir",
-    "standby",
-    "io_threads",
-    "cluster.nodes",
-    "cluster.discovery",
-    "cluster.seeds",
-    "cluster.first_ordinal",
-    "cluster.expected_nodes",
-    "cluster.advertise",
-    "cluster.secret_file",
-    "cluster.group",
-    "cluster.role",
-    "cluster.election_timeout_ms",
-    "cluster.listen",
-    "cluster.relay_ports",
-    "cluster.copy_bytes_per_second",
-    "cluster.machine_version_max",
-    "listeners.bind",
-    "listeners.amqp",
-    "listeners.openwire",
-    "listeners.nameserver",
-    "listeners.remoting",
-    "listeners.remoting_vip",
-    "listeners.grpc",
-    "listeners.management",
-    "listeners.metrics",
-    "listeners.activemq_api",
-    "listeners.openwire_vhost",
-    "listeners.remoting_vhost",
-    "listeners.proxy_protocol",
-    "listeners.proxies",
-    "listeners.amqps",
-    "listeners.openwires",
-    "listeners.management_tls",
-    "listeners.metrics_tls",
-    "listeners.stomp",
-    "listeners.stomps",
-    "listeners.stomp_ws",
-    "listeners.stomp_wss",
-    "listeners.web_stomp",
-    "listeners.web_stomp_tls",
-    "listeners.mqtt",
-    "listeners.mqtts",
-    "listeners.web_mqtt",
-    "listeners.web_mqtt_tls",
-    "listeners.stream",
-    "listeners.streams",
-    "listeners.amqp10",
-    "listeners.amqp10s",
-    "listeners.auto",
-    "listeners.auto_tls",
-    "listeners.stomp_dialect",
-    "listeners.web_origins",
-    "listeners.allowed_origins",
-    "listeners.tls_required",
-    "tls.certificate",
-    "tls.key",
-    "tls.key_store_password",
-    "tls.key_password",
-    "tls.client_ca",
-    "tls.trust_store_password",
-    "tls.client_revocations",
-    "tls.require_client_certificate",
-    "tls.client_chain_depth",
-    "tls.versions",
-    "tls.ciphers",
-    "tls.session_resumption",
-    "tls.cert_login_listeners",
-    "tls.cert_login_from",
-    "tls.cert_login_san_type",
-    "tls.cert_login_san_index",
-    "http.path_prefix",
-    "http.metrics_path",
-    "http.metrics_login",
-    "http.session_minutes",
-    "http.max_body_size",
-    "http.disabled",
-    "access.trust",
-    "access.anonymous_networks",
-    "access.default_users",
-    "access.loopback_users",
-    "access.remote_users",
-    "access.password_min_length",
-    "access.password_pattern",
-    "access.activemq_anonymous",
-    "access.activemq_anonymous_group",
-    "broker.name",
-    "broker.groups",
-    "broker.cluster",
-    "broker.advertised_host",
-    "amqp.version",
-    "amqp.cluster_name",
-    "amqp.auth_mechanisms",
-    "amqp.anonymous_login_user",
-    "amqp.activemq_anonymous",
-    "amqp.heartbeat",
-    "amqp.frame_max",
-    "amqp.frame_max_min",
-    "amqp.connection_max",
-    "amqp.channel_max",
-    "amqp.channel_max_per_node",
-    "amqp.consumer_max_per_channel",
-    "amqp.session_max_per_connection",
-    "amqp.link_max_per_session",
-    "amqp.max_link_credit",
-    "amqp.vhost_max",
-    "amqp.cluster_exchange_limit",
-    "amqp.cluster_queue_limit",
-    "amqp.consumer_timeout",
-    "amqp.channel_tx_message_max",
-    "amqp.max_message_size",
-    "amqp.handshake_timeout",
-    "openwire.update_cluster_clients",
-    "openwire.update_cluster_clients_on_remove",
-    "openwire.rebalance_cluster_clients",
-    "openwire.update_cluster_filter",
-    "openwire.max_frame_size",
-    "jolokia.commands",
-    "jolokia.methods",
-    "jolokia.networks",
-    "jolokia.origins",
-    "stomp.default_vhost",
-    "stomp.default_user",
-    "stomp.default_password",
-    "stomp.implicit_connect",
-    "stomp.ssl_cert_login",
-    "stomp.use_http_auth",
-    "stomp.default_topic_exchange",
-    "stomp.default_nack_requeue",
-    "stomp.hide_server_info",
-    "stomp.max_frame_size",
-    "stomp.login_timeout",
-    "mqtt.exchange",
-    "mqtt.vhost",
-    "mqtt.dots_separate",
-    "mqtt.allow_anonymous",
-    "mqtt.activemq_anonymous",
-    "mqtt.default_user",
-    "mqtt.default_password",
-    "mqtt.ssl_cert_login",
-    "mqtt.ssl_cert_client_id_from",
-    "mqtt.ssl_cert_login_san_type",
-    "mqtt.ssl_cert_login_san_index",
-    "mqtt.ignore_colons_in_username",
-    "mqtt.disconnect_on_unauthorized",
-    "mqtt.retain_available",
-    "mqtt.max_session_expiry",
-    "mqtt.prefetch",
-    "mqtt.receive_maximum",
-    "mqtt.topic_alias_maximum",
-    "mqtt.max_subscriptions",
-    "mqtt.max_pending",
-    "mqtt.max_packet_size",
-    "mqtt.max_packet_size_unauthenticated",
-    "mqtt.default_keep_alive",
-    "mqtt.login_timeout",
-    "mqtt.allowed_origins",
-    "stream.advertised_host",
-    "stream.advertised_port",
-    "stream.advertised_tls_host",
-    "stream.advertised_tls_port",
-    "stream.frame_max",
-    "stream.initial_frame_max",
-    "stream.heartbeat",
-    "stream.initial_credits",
-    "stream.credits_required_for_unblocking",
-    "stream.max_super_stream_partitions",
-    "stream.max_uncompressed_sub_entry_batch_size",
-    "activemq.broker_name",
-    "activemq.memory_usage",
-    "activemq.store_usage",
-    "activemq.temp_usage",
-    "activemq.queues",
-    "activemq.topics",
-    "activemq.statistics_plugin",
-    "activemq.force_persistent",
-    "activemq.offline_durable_subscriber_timeout",
-    "activemq.send_fail_if_no_space",
-    "activemq.send_fail_if_no_space_after_timeout",
-    "activemq.scheduler",
-    "activemq.scheduler_repeat_max",
-    "activemq.scheduler_time_zone",
-    "activemq.discovery_uri",
-    "rocketmq.auto_create_topics",
-    "rocketmq.auto_create_groups",
-    "rocketmq.default_queues",
-    "rocketmq.max_message_size",
-    "rocketmq.delay_levels",
-    "rocketmq.transaction_timeout_ms",
-    "rocketmq.transaction_check_interval_ms",
-    "rocketmq.transaction_check_max",
-    "rocketmq.timer_max_delay_ms",
-    "rocketmq.order_messages",
-    "rocketmq.name_servers",
-    "rocketmq.allowed_brokers",
-    "rocketmq.name_server_only",
-    "rocketmq.name_server_tls",
-    "rocketmq.fixed_settings",
-    "rocketmq.all_topic_list",
-    "rocketmq.topic_list",
-    "replication.role",
-    "replication.id",
-    "replication.port",
-    "replication.master",
-    "replication.timeout_ms",
-    "replication.secret_file",
-    "bridges.allow",
-    "bridges.tls.ca",
-    "bridges.tls.certificate",
-    "bridges.tls.key",
-    "bridges.tls.trust_store_password",
-    "bridges.tls.key_store_password",
-    "bridges.tls.key_password",
-    "bridges.tls.files",
-    "bridges.tls.unverified",
-    "limits.connections",
-    "limits.unauthenticated_connections",
-    "limits.outbox_bytes",
-    "limits.unread_bytes",
-    "limits.unsynced_bytes",
-    "limits.sync_pause_us",
-    "limits.memory_bytes",
-    "limits.memory_percent",
-    "limits.volatile_bytes",
-    "limits.disk_free_bytes",
-    "limits.disk_free_memory_percent",
-    "limits.disk_cleaning_percent",
-    "compaction.garbage_bytes_min",
-    "compaction.bytes_per_second",
-    "scrub.bytes_per_second",
-    "scrub.pause_seconds",
-    "timeline.bytes",
-    "timeline.sampled",
-    "retention.hours",
-    "retention.partition_bytes",
-    "log.level",
-    "log.audit_file",
-    "definitions.file",
-    "definitions.skip_if_unchanged",
-    "rabbitmq.file",
-    "rabbitmq.volume",
-    "activemq.file",
-    "rocketmq.file",
-];
-/// These hold tables, like [`TABLE_KEYS`].
-const LISTENER_TABLES: [&str; 4] = [
-    "listeners.bind_of",
-    "listeners.connections_of",
-    "tls.listeners",
-    "http.headers",
-];
-const USER_KEYS: [&str; 7] = [
-    "name",
-    "password",
-    "password_hash",
-    "secret_key",
-    "tags",
-    "loopback_only",
-    "permissions",
-];
-const VHOST_KEYS: [&str; 7] = [
-    "name",
-    "description",
-    "tags",
-    "protected",
-    "max_connections",
-    "max_queues",
-    "default_queue_type",
+/// These keys belong to one node, so they are no fields of their sections, which a cluster shares.
+const FOREIGN_FILES: [(&str, &str); 2] = [
+    (
+        "activemq.file",
+        "The server also reads this [`activemq.xml`](activemq-xml.md), or the one in this directory.",
+    ),
+    (
+        "rocketmq.file",
+        "The server also reads this [`broker.conf`](broker-conf.md).",
+    ),
 ];
 
-/// [`KEYS`], and those of `logins`.
-pub(super) fn all_keys() -> impl Iterator<Item = &'static str> + Clone {
-    let of_logins = logins::keys().map(|(key, _)| key);
-    KEYS.iter().copied().chain(of_logins)
+/// Flags and the settings in effect are listed in the order of their declarations, except that the first key or
+/// section of each pair follows the second. A new key needs no entry.
+const LISTED_AFTER: &[(&str, &str)] = &[
+    ("listeners.grpc", "listeners.remoting_vip"),
+    ("listeners.openwire_vhost", "listeners.activemq_api"),
+    ("listeners.remoting_vhost", "listeners.openwire_vhost"),
+    ("listeners.proxy_protocol", "listeners.remoting_vhost"),
+    ("listeners.proxies", "listeners.proxy_protocol"),
+    ("listeners.stream", "listeners.web_mqtt_tls"),
+    ("listeners.streams", "listeners.stream"),
+    ("listeners.auto", "listeners.amqp10s"),
+    ("listeners.auto_tls", "listeners.auto"),
+    ("activemq.statistics_plugin", "activemq.topics"),
+    ("activemq.force_persistent", "activemq.statistics_plugin"),
+    ("logins", "rocketmq.file"),
+    ("logins.http.tls", "logins.ldap.tag_queries"),
+    ("logins.oauth.tls", "logins.http.tls"),
+];
+
+pub(super) static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
+    let mut keys = ServerConfig::keys();
+    for (name, description) in FOREIGN_FILES {
+        keys.extend(Key::of_field(name, description, &None::<PathBuf>));
+    }
+    for (later, earlier) in LISTED_AFTER {
+        let moved = Vec::from_iter(keys.extract_if(.., |key| is_within(&key.name, later)));
+        let last = keys.iter().rposition(|key| is_within(&key.name, earlier));
+        let place = last.expect("a declared key") + 1;
+        keys.splice(place..place, moved);
+    }
+    keys
+});
+
+/// The names of the keys that every source can set.
+pub(super) fn all_keys() -> impl Iterator<Item = &'static str> {
+    let keys = KEYS.iter().filter(|key| !key.is_file_only);
+    keys.map(|key| key.name.as_str())
 }
 
-/// The keys of a section that can occur several times.
-fn entry_keys(section: &str) -> Option<&'static [&'static str]> {
-    match section {
-        "users" => Some(&USER_KEYS),
-        "vhosts" => Some(&VHOST_KEYS),
-        _ => None,
-    }
+pub(super) fn find(name: &str) -> Option<&'static Key> {
+    KEYS.iter().find(|key| key.name == name)
+}
+
+/// The lowest and the highest value of a key, if it has a number.
+pub(super) fn bounds(key: &str) -> Option<(u64, u64)> {
+    find(key)?.bounds()
+}
+
+/// Whether `key` is `outer`, or is in the section of that name.
+pub(super) fn is_within(key: &str, outer: &str) -> bool {
+    let rest = key.strip_prefix(outer);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// Refuses a table with an unknown key or a value of the wrong type.
 pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), ConfigError> {
     for (section, value) in table {
-        match (entry_keys(section), value) {
+        match (find(section).and_then(|key| key.entries), value) {
             (Some(known), Value::Array(entries)) => {
+                let known = Vec::from_iter(known().into_iter().map(|key| key.name));
                 let entries = entries.iter().filter_map(Value::as_table);
                 for key in entries.flat_map(Table::keys) {
-                    if !known.contains(&key.as_str()) {
-                        let known = known.iter().copied().map(String::from);
+                    if !known.contains(key) {
                         return Err(unknown(key, known, origin));
                     }
                 }
@@ -322,7 +103,7 @@ pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), Con
                 check_section(section, section_table, origin)?;
             }
             // The name of a section can also be that of a port.
-            (None, Value::Integer(_)) if KEYS.contains(&&*format!("listeners.{section}")) => {
+            (None, Value::Integer(_)) if is_key(&format!("listeners.{section}")) => {
                 return Err(unknown_key(section, origin));
             }
             (None, _) if is_section(section) => return Err(no_section(section, origin)),
@@ -339,7 +120,7 @@ fn check_section(section: &str, table: &Table, origin: &ConfigOrigin) -> Result<
     for (key, value) in table {
         let key = format!("{section}.{key}");
         match value {
-            _ if TABLE_KEYS.contains(&&*key) || LISTENER_TABLES.contains(&&*key) => {}
+            _ if find(&key).is_some_and(|key| key.is_file_only) => {}
             Value::Table(inner) if is_section(&key) => check_section(&key, inner, origin)?,
             _ if is_section(&key) => return Err(no_section(&key, origin)),
             _ => {
@@ -369,13 +150,13 @@ pub(super) fn is_key(key: &str) -> bool {
 
 /// Whether a table has a value for a dotted key.
 pub(super) fn is_set(table: &Table, key: &str) -> bool {
-    match key.split_once('.') {
-        None => table.contains_key(key),
-        Some((section, rest)) => {
-            let section = table.get(section).and_then(Value::as_table);
-            section.is_some_and(|section| is_set(section, rest))
-        }
-    }
+    value_of(table, key).is_some()
+}
+
+pub(super) fn value_of<'t>(table: &'t Table, key: &str) -> Option<&'t Value> {
+    let mut parts = key.split('.');
+    let outer = table.get(parts.next()?)?;
+    parts.try_fold(outer, |value, name| value.get(name))
 }
 
 fn check_key(key: &str, origin: &ConfigOrigin) -> Result<(), ConfigError> {
@@ -400,13 +181,8 @@ fn unknown_key(key: &str, origin: &ConfigOrigin) -> ConfigError {
     let sections = all_keys()
         .filter_map(|key| key.split_once('.'))
         .map(|(section, _)| section);
-    let known = all_keys()
-        .chain(sections)
-        .chain(TABLE_KEYS.iter().copied())
-        .chain(LISTENER_TABLES)
-        .chain(["users", "vhosts"])
-        .map(String::from);
-    unknown(key, known, origin)
+    let known = KEYS.iter().map(|key| key.name.as_str()).chain(sections);
+    unknown(key, known.map(String::from), origin)
 }
 
 fn unknown(
@@ -422,203 +198,71 @@ fn unknown(
     }
 }
 
-/// The type of a key's value.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ConfigValueKind {
-    Number,
-    Port,
-    PortOrFalse,
-    Choice,
-    Address,
-    Addresses,
-    Networks,
-    Listeners,
-    Mechanisms,
-    Users,
-    Names,
-    Origins,
-    Files,
-    Words,
-    /// A table, or a list of tables. Its type checks the keys inside.
-    Tables,
-    /// Any text, such as names and paths.
-    Text,
+/// The keys that name the file of a secret are not declared, and have a text.
+fn kind(key: &str) -> Kind {
+    find(key).map_or(Kind::Text, |key| key.kind)
 }
 
-impl ConfigValueKind {
-    fn of(key: &str) -> ConfigValueKind {
-        if let Some((_, kind)) = logins::keys().find(|(known, _)| *known == key) {
-            return kind;
-        }
-        match ListenerName::of_key(key) {
-            Some(name) if name.spec().is_optional || name.spec().may_be_off => {
-                return ConfigValueKind::PortOrFalse;
-            }
-            Some(_) => return ConfigValueKind::Port,
-            None => {}
-        }
-        match key {
-            "standby"
-            | "access.default_users"
-            | "access.activemq_anonymous"
-            | "definitions.skip_if_unchanged"
-            | "http.metrics_login"
-            | "tls.session_resumption"
-            | "tls.require_client_certificate" => ConfigValueKind::Choice,
-            "openwire.update_cluster_filter" => ConfigValueKind::Text,
-            "openwire.max_frame_size" => ConfigValueKind::Number,
-            "jolokia.networks" => ConfigValueKind::Networks,
-            "jolokia.origins" => ConfigValueKind::Origins,
-            "jolokia.commands" | "jolokia.methods" => ConfigValueKind::Names,
-            _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
-            "stomp.implicit_connect"
-            | "stomp.ssl_cert_login"
-            | "stomp.use_http_auth"
-            | "stomp.default_nack_requeue"
-            | "stomp.hide_server_info" => ConfigValueKind::Choice,
-            "stomp.max_frame_size" | "stomp.login_timeout" => ConfigValueKind::Number,
-            "mqtt.exchange" | "mqtt.vhost" | "mqtt.default_user" | "mqtt.default_password" => {
-                ConfigValueKind::Text
-            }
-            "mqtt.ssl_cert_client_id_from" | "mqtt.ssl_cert_login_san_type" => {
-                ConfigValueKind::Text
-            }
-            "mqtt.allowed_origins" => ConfigValueKind::Origins,
-            _ if MqttConfig::range(key).is_some() => ConfigValueKind::Number,
-            _ if key.starts_with("mqtt.") => ConfigValueKind::Choice,
-            _ if StreamConfig::range(key).is_some() => ConfigValueKind::Number,
-            _ if key.starts_with("stream.") => ConfigValueKind::Text,
-            "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
-            "activemq.statistics_plugin" | "activemq.force_persistent" => ConfigValueKind::Choice,
-            "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
-            "activemq.offline_durable_subscriber_timeout"
-            | "activemq.send_fail_if_no_space_after_timeout" => ConfigValueKind::Number,
-            "activemq.memory_usage" | "activemq.store_usage" | "activemq.temp_usage" => {
-                ConfigValueKind::Number
-            }
-            "activemq.scheduler" | "timeline.sampled" => ConfigValueKind::Choice,
-            "activemq.scheduler_repeat_max" => ConfigValueKind::Number,
-            "rocketmq.auto_create_topics"
-            | "rocketmq.auto_create_groups"
-            | "rocketmq.order_messages"
-            | "rocketmq.name_server_only" => ConfigValueKind::Choice,
-            "rocketmq.delay_levels" | "rocketmq.file" => ConfigValueKind::Text,
-            "rocketmq.all_topic_list" | "rocketmq.topic_list" => ConfigValueKind::Choice,
-            "rocketmq.name_server_tls" => ConfigValueKind::Text,
-            "rocketmq.fixed_settings" => ConfigValueKind::Names,
-            "rocketmq.name_servers" => ConfigValueKind::Addresses,
-            "rocketmq.allowed_brokers" | "access.trust" => ConfigValueKind::Networks,
-            _ if key.starts_with("rocketmq.") => ConfigValueKind::Number,
-            "replication.id" | "replication.port" | "replication.timeout_ms" => {
-                ConfigValueKind::Number
-            }
-            "bridges.allow" | "bridges.tls.unverified" => ConfigValueKind::Networks,
-            "bridges.tls.files" => ConfigValueKind::Files,
-            "broker.advertised_host" => ConfigValueKind::Address,
-            "listeners.bind" | "cluster.nodes" | "cluster.seeds" => ConfigValueKind::Addresses,
-            "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,
-            "listeners.proxy_protocol" | "listeners.tls_required" | "tls.cert_login_listeners" => {
-                ConfigValueKind::Listeners
-            }
-            "tls.versions" | "tls.ciphers" | "http.disabled" => ConfigValueKind::Words,
-            "amqp.version" | "amqp.cluster_name" | "amqp.anonymous_login_user" => {
-                ConfigValueKind::Text
-            }
-            "access.loopback_users" | "access.remote_users" => ConfigValueKind::Users,
-            "amqp.activemq_anonymous" => ConfigValueKind::Choice,
-            "amqp.auth_mechanisms" => ConfigValueKind::Mechanisms,
-            "listeners.web_origins" | "listeners.allowed_origins" => ConfigValueKind::Origins,
-            "io_threads"
-            | "tls.cert_login_san_index"
-            | "tls.client_chain_depth"
-            | "timeline.bytes"
-            | "http.session_minutes"
-            | "http.max_body_size"
-            | "access.password_min_length"
-            | "cluster.election_timeout_ms"
-            | "cluster.relay_ports"
-            | "cluster.first_ordinal"
-            | "cluster.expected_nodes"
-            | "cluster.machine_version_max"
-            | "cluster.copy_bytes_per_second" => ConfigValueKind::Number,
-            _ if ["amqp.", "limits.", "compaction.", "scrub.", "retention."]
-                .iter()
-                .any(|section| key.starts_with(section)) =>
-            {
-                ConfigValueKind::Number
-            }
-            _ => ConfigValueKind::Text,
-        }
-    }
-
-    /// Describes the expected value if this one has the wrong type.
-    fn mismatch(self, value: &Value) -> Option<&'static str> {
-        match (self, value) {
-            (ConfigValueKind::Number, Value::Integer(0..))
-            | (ConfigValueKind::Port | ConfigValueKind::PortOrFalse, Value::Integer(0..=65_535))
-            | (ConfigValueKind::PortOrFalse, Value::Boolean(false))
-            | (ConfigValueKind::Choice, Value::Boolean(_))
-            // Invalid texts are reported by the parsers of these types.
-            | (
-                ConfigValueKind::Text
-                | ConfigValueKind::Addresses
-                | ConfigValueKind::Networks
-                | ConfigValueKind::Listeners
-                | ConfigValueKind::Users
-                | ConfigValueKind::Names
-                | ConfigValueKind::Origins
-                | ConfigValueKind::Files
-                | ConfigValueKind::Words
-                | ConfigValueKind::Mechanisms,
-                Value::String(_),
-            ) => None,
-            (ConfigValueKind::Address, Value::String(text)) if text.parse::<IpAddr>().is_ok() => None,
-            (
-                ConfigValueKind::Addresses
-                | ConfigValueKind::Networks
-                | ConfigValueKind::Listeners
-                | ConfigValueKind::Users
-                | ConfigValueKind::Names
-                | ConfigValueKind::Origins
-                | ConfigValueKind::Files
-                | ConfigValueKind::Words
-                | ConfigValueKind::Mechanisms,
-                Value::Array(list),
-            ) if list.iter().all(Value::is_str) =>
-            {
-                None
-            }
-            (ConfigValueKind::Tables, Value::Table(_) | Value::Array(_)) => None,
-            (ConfigValueKind::Tables, _) => Some("a table, or a list of tables"),
-            (ConfigValueKind::Text, _) => Some("a text in quotes"),
-            (ConfigValueKind::Address, _) => Some("an IP address in quotes"),
-            (ConfigValueKind::Addresses, _) => Some("an address or a host name in quotes, or a list of them"),
-            (ConfigValueKind::Networks, _) => Some("a network such as \"10.0.0.0/8\", or a list of them"),
-            (ConfigValueKind::Listeners, _) => Some("a list of listeners, such as [\"amqp\", \"openwire\"]"),
-            (ConfigValueKind::Mechanisms, _) => Some("a list of SASL mechanisms, such as [\"PLAIN\"]"),
-            (ConfigValueKind::Users, _) => Some("a list of users, such as [\"guest\"]"),
-            (ConfigValueKind::Names, _) => Some("a list of names, such as [\"broker-a\", \"broker-b\"]"),
-            (ConfigValueKind::Number, _) => Some("a whole number"),
-            (ConfigValueKind::Port, _) => Some("a port, from 0 to 65535"),
-            (ConfigValueKind::PortOrFalse, _) => Some("a port, from 0 to 65535, or false"),
-            (ConfigValueKind::Origins, _) => Some("a list of origins, such as [\"https://shop.example\"]"),
-            (ConfigValueKind::Files, _) => Some("a path in quotes, or a list of them"),
-            (ConfigValueKind::Words, _) => Some("a text in quotes, or a list of them"),
-            (ConfigValueKind::Choice, _) => Some("true or false"),
-        }
-    }
-}
-
-/// Describes the expected value of a key if this one has the wrong type.
+/// Describes the expected value of a key if this one has the wrong type. The parsers of the fields' types report
+/// invalid texts.
 pub(super) fn mismatch(key: &str, value: &Value) -> Option<&'static str> {
-    ConfigValueKind::of(key).mismatch(value)
+    match (kind(key), value) {
+        (Kind::Number(_), Value::Integer(0..))
+        | (Kind::Port | Kind::PortOrFalse, Value::Integer(0..=65_535))
+        | (Kind::PortOrFalse, Value::Boolean(false))
+        | (Kind::Boolean, Value::Boolean(_))
+        | (Kind::Text | Kind::Secret | Kind::List(_), Value::String(_))
+        | (Kind::Tables, Value::Table(_) | Value::Array(_)) => None,
+        (Kind::IpAddress, Value::String(text)) if text.parse::<IpAddr>().is_ok() => None,
+        (Kind::List(_), Value::Array(list)) if list.iter().all(Value::is_str) => None,
+        (Kind::Number(_), _) => Some("a whole number"),
+        (Kind::Port, _) => Some("a port, from 0 to 65535"),
+        (Kind::PortOrFalse, _) => Some("a port, from 0 to 65535, or false"),
+        (Kind::Boolean, _) => Some("true or false"),
+        (Kind::IpAddress, _) => Some("an IP address in quotes"),
+        (Kind::Text | Kind::Secret, _) => Some("a text in quotes"),
+        (Kind::List(wanted), _) => Some(wanted),
+        (Kind::Tables, _) => Some("a table, or a list of tables"),
+    }
+}
+
+/// Refuses a number outside its range. `table` has all sources merged: a value that is overridden does not count.
+pub(super) fn check_ranges(table: &Table) -> Result<(), ConfigError> {
+    let fault = KEYS.iter().find_map(|key| range_fault(key, table));
+    fault.map_or(Ok(()), |text| Err(ConfigError::Value(text)))
+}
+
+fn range_fault(key: &Key, table: &Table) -> Option<String> {
+    let (name, value) = (&key.name, value_of(table, &key.name)?);
+    let inner = key.entries.map_or_else(Vec::new, |keys| keys());
+    let in_entry = |entry: &Value| {
+        inner
+            .iter()
+            .find_map(|key| range_fault(key, entry.as_table()?))
+    };
+    match value {
+        Value::Array(entries) => entries
+            .iter()
+            .zip(1..)
+            .find_map(|(entry, at)| Some(format!("{name}, entry {at}: {}", in_entry(entry)?))),
+        Value::Table(entries) => entries
+            .iter()
+            .find_map(|(at, entry)| Some(format!("{name}.{at}.{}", in_entry(entry)?))),
+        _ => {
+            let (number, (min, max)) = (value.as_integer()?, key.bounds()?);
+            let fits = u64::try_from(number).is_ok_and(|it| (min..=max).contains(&it));
+            (!fits).then(|| match (key.min, key.max, number) {
+                (Some(1), None, 0) => format!("{name} must not be 0"),
+                (None, Some(_), 0..) => format!("{name} must be at most {max}"),
+                _ => format!("{name} must be from {min} to {max}, not {number}"),
+            })
+        }
+    }
 }
 
 /// Whether a table has a key that only our files have, and RabbitMQ's do not.
 pub(super) fn has_ours(table: &Table) -> bool {
-    let mut keys = all_keys()
-        .chain(LISTENER_TABLES)
-        .chain(["users", "vhosts", "activemq"]);
+    let mut keys = KEYS.iter().map(|key| key.name.as_str()).chain(["activemq"]);
     let is_theirs = |key: &str| {
         key == "definitions.skip_if_unchanged"
             || key.starts_with("stomp.")
@@ -630,7 +274,10 @@ pub(super) fn has_ours(table: &Table) -> bool {
 
 /// Whether no message may show the value of this key.
 pub(super) fn is_secret(key: &str) -> bool {
-    key.ends_with("password") || key.ends_with("secret")
+    // The table of a single listener has the keys of `[tls]`.
+    let of_listener = key.strip_prefix("tls.listeners.");
+    let in_tls = of_listener.and_then(|rest| Some(format!("tls.{}", rest.split_once('.')?.1)));
+    kind(in_tls.as_deref().unwrap_or(key)) == Kind::Secret
 }
 
 /// Refuses a value of the wrong type. The message must not contain type names of TOML or Rust.
@@ -655,23 +302,11 @@ fn check_value(key: &str, value: &Value, origin: &ConfigOrigin) -> Result<(), Co
 /// Converts the text of an environment variable to the type of the key. Text that cannot be
 /// converted stays a string, which [`check_value`] refuses.
 pub(super) fn plain_value(key: &str, text: &str) -> Value {
-    let value = match ConfigValueKind::of(key) {
-        ConfigValueKind::Number | ConfigValueKind::Port => text.parse().map(Value::Integer).ok(),
-        ConfigValueKind::PortOrFalse if text == "false" => Some(Value::Boolean(false)),
-        ConfigValueKind::PortOrFalse => text.parse().map(Value::Integer).ok(),
-        ConfigValueKind::Choice => text.parse().map(Value::Boolean).ok(),
-        ConfigValueKind::Address
-        | ConfigValueKind::Addresses
-        | ConfigValueKind::Networks
-        | ConfigValueKind::Listeners
-        | ConfigValueKind::Users
-        | ConfigValueKind::Names
-        | ConfigValueKind::Origins
-        | ConfigValueKind::Files
-        | ConfigValueKind::Words
-        | ConfigValueKind::Mechanisms
-        | ConfigValueKind::Tables
-        | ConfigValueKind::Text => None,
+    let value = match kind(key) {
+        Kind::PortOrFalse if text == "false" => Some(Value::Boolean(false)),
+        Kind::Number(_) | Kind::Port | Kind::PortOrFalse => text.parse().map(Value::Integer).ok(),
+        Kind::Boolean => text.parse().map(Value::Boolean).ok(),
+        Kind::IpAddress | Kind::Text | Kind::Secret | Kind::List(_) | Kind::Tables => None,
     };
     value.unwrap_or_else(|| Value::String(text.into()))
 }

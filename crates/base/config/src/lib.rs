@@ -3,10 +3,11 @@
 //!
 //! An unknown key is an error in every source: a misspelt limit that is silently ignored would be
 //! noticed only when it is needed.
+//!
+//! Each key is declared once, in a [`section!`] below [`ServerConfig`]. The protocols' sections are in [`settings`].
 
 pub mod activemq;
 mod affiliation;
-mod amqp;
 mod bridges;
 mod broker_names;
 mod cluster;
@@ -26,21 +27,17 @@ mod limits;
 mod listeners;
 pub mod logins;
 mod mistake;
-mod mqtt;
-mod openwire;
 pub mod password;
 mod password_rule;
 mod rabbitmq_node;
+mod rabbitmq_plugins;
 mod renamed;
 mod replication;
-mod rocketmq;
 mod secret_files;
 mod shared;
 mod shared_store;
 mod sources;
 pub mod spelling;
-mod stomp;
-mod stream;
 pub mod text_file;
 mod timeline;
 mod tls;
@@ -52,10 +49,9 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use settings::list;
+use settings::{Kind, Setting, list, openwire, rocketmq, section};
 use toml::{Table, Value};
 
-pub use amqp::{AmqpConfig, RABBITMQ_VERSION};
 pub use bridges::{BridgesConfig, BridgesTlsConfig, PeerPattern, is_host_name};
 pub use broker_names::BrokerConfig;
 pub use cluster::{CLUSTER_PORT, ClusterConfig, ClusterListenAddress, ConfiguredRole, NodeAddress};
@@ -75,17 +71,16 @@ pub use listeners::{
     TlsMode, TransportOpening,
 };
 pub use mistake::toml_mistake;
-pub use mqtt::MqttConfig;
-pub use openwire::OpenwireConfig;
 pub use password_rule::PasswordRule;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
 pub use replication::{NEEDS_SECRET, ReplicationConfig, ReplicationRole};
-pub use rocketmq::{DelayLevels, NameServerTls, RocketmqConfig};
-pub use settings::{CertLoginFrom, CertLoginSanType, StorePassword, networks};
+pub use settings::{
+    AmqpConfig, CertLoginFrom, CertLoginSanType, DelayLevels, MqttConfig, NameServerTls,
+    OpenwireConfig, RABBITMQ_VERSION, RocketmqConfig, StompConfig, StorePassword, StreamConfig,
+    networks,
+};
 pub use shared_store::SharedStore;
 pub use sources::ConfigSources;
-pub use stomp::StompConfig;
-pub use stream::StreamConfig;
 pub use timeline::TimelineConfig;
 pub use tls::{TlsCipher, TlsConfig, TlsVersion};
 pub use user::{PasswordConfig, PermissionConfig, SecretKey, UserConfig};
@@ -104,68 +99,66 @@ use trust::{TRUST_KEY, TRUST_VARIABLE, TrustSources, TrustedNetwork};
 /// Every environment variable with this prefix is a key: `TROIKA__LISTENERS__AMQP=5673`.
 pub const ENV_PREFIX: &str = "TROIKA__";
 
-/// All settings.
-#[derive(Clone, PartialEq, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ServerConfig {
-    /// The file that was read, if there was one.
-    #[serde(skip)]
-    pub file: Option<PathBuf>,
-    /// What [`ServerConfig::load`] was given; `None` for a configuration made by a program.
-    #[serde(skip)]
-    pub sources: Option<Box<ConfigSources>>,
-    /// The keys in the file.
-    #[serde(skip)]
-    pub file_keys: Vec<&'static str>,
-    /// What the operator should change, although it works.
-    #[serde(skip)]
-    pub warnings: Vec<String>,
-    /// What was taken from the settings of another broker.
-    #[serde(skip)]
-    pub foreign: ForeignSettings,
-    #[serde(skip)]
-    pub trust_sources: TrustSources,
-    /// `None` outside the container image.
-    #[serde(skip)]
-    pub image: Option<ImageData>,
-    pub data_dir: DataDir,
-    /// Waits while another server uses the data directory, and takes over when that one ends.
-    pub standby: bool,
-    /// Threads that read, write and run TLS for clients. Default: see [`ServerConfig::io_thread_count`].
-    pub io_threads: Option<usize>,
-    /// `None` for a single node.
-    pub cluster: Option<ClusterConfig>,
-    /// The section `[cluster]` of a single node that can join another, or be joined.
-    #[serde(skip)]
-    pub joinable: Option<ClusterConfig>,
-    pub listeners: ListenersConfig,
-    pub tls: TlsConfig,
-    pub http: HttpConfig,
-    pub access: AccessConfig,
-    pub logins: logins::LoginsConfig,
-    pub broker: BrokerConfig,
-    pub amqp: AmqpConfig,
-    pub openwire: OpenwireConfig,
-    pub jolokia: JolokiaConfig,
-    pub stomp: StompConfig,
-    pub mqtt: MqttConfig,
-    pub stream: StreamConfig,
-    pub activemq: activemq::ActivemqConfig,
-    pub rocketmq: RocketmqConfig,
-    pub replication: ReplicationConfig,
-    pub bridges: BridgesConfig,
-    pub limits: LimitsConfig,
-    pub compaction: CompactionConfig,
-    pub scrub: ScrubConfig,
-    pub timeline: TimelineConfig,
-    pub retention: RetentionConfig,
-    pub log: LogConfig,
-    #[serde(skip_serializing)]
-    pub users: Vec<UserConfig>,
-    #[serde(skip_serializing)]
-    pub vhosts: Vec<VhostConfig>,
-    pub definitions: DefinitionsConfig,
-    pub rabbitmq: RabbitmqConfig,
+section! {
+    /// All settings.
+    pub struct ServerConfig {
+        /// The server keeps its data in this directory, which only one server uses at a time.
+        data_dir: DataDir;
+        /// The server waits with closed ports while another one uses `data_dir`, and then
+        /// [takes over](../operate/deploy.md#a-standby).
+        standby: bool;
+        /// This many threads read and write the sockets of clients, and run their TLS.
+        io_threads: Option<usize>, range(0..=64), unset("0 on up to 2 cores, else half the cores, at most 8");
+        /// `None` for a single node.
+        cluster: Option<ClusterConfig>;
+        listeners: ListenersConfig;
+        tls: TlsConfig;
+        http: HttpConfig;
+        access: AccessConfig, shared, reloaded;
+        broker: BrokerConfig;
+        amqp: AmqpConfig;
+        openwire: OpenwireConfig;
+        jolokia: JolokiaConfig;
+        stomp: StompConfig;
+        mqtt: MqttConfig;
+        stream: StreamConfig;
+        activemq: activemq::ActivemqConfig, shared;
+        rocketmq: RocketmqConfig, shared;
+        replication: ReplicationConfig;
+        bridges: BridgesConfig, shared, reloaded;
+        limits: LimitsConfig;
+        compaction: CompactionConfig;
+        scrub: ScrubConfig;
+        timeline: TimelineConfig;
+        retention: RetentionConfig, shared;
+        log: LogConfig;
+        /// Each entry of `[[users]]` defines a user for all protocols.
+        #[serde(skip_serializing)]
+        users: Vec<UserConfig>, file_only, entries(user::RawUserConfig::keys), shared, reloaded;
+        /// Each entry of `[[vhosts]]` defines a virtual host.
+        #[serde(skip_serializing)]
+        vhosts: Vec<VhostConfig>, file_only, entries(VhostConfig::keys), shared, reloaded;
+        definitions: DefinitionsConfig;
+        rabbitmq: RabbitmqConfig;
+        logins: logins::LoginsConfig, reloaded;
+    }
+    computed {
+        /// The file that was read, if there was one.
+        file: Option<PathBuf>;
+        /// What [`ServerConfig::load`] was given; `None` for a configuration made by a program.
+        sources: Option<Box<ConfigSources>>;
+        /// The keys in the file.
+        file_keys: Vec<&'static str>;
+        /// What the operator should change, although it works.
+        warnings: Vec<String>;
+        /// What was taken from the settings of another broker.
+        foreign: ForeignSettings;
+        trust_sources: TrustSources;
+        /// `None` outside the container image.
+        image: Option<ImageData>;
+        /// The section `[cluster]` of a single node that can join another, or be joined.
+        joinable: Option<ClusterConfig>;
+    }
 }
 
 /// What operators are told about the settings of another broker.
@@ -195,140 +188,89 @@ pub struct ForeignSettings {
 #[serde(transparent)]
 pub struct DataDir(pub PathBuf);
 
+impl Setting for DataDir {}
+
 impl Default for DataDir {
     fn default() -> DataDir {
         DataDir("troika-data".into())
     }
 }
 
-/// Which clients need no credentials, and from where users may log in.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct AccessConfig {
-    /// The networks to which the server is open as the original brokers are: see [`trust`].
-    #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub trust: Vec<TrustedNetwork>,
-    /// OpenWire and RocketMQ clients from these networks need no credentials. Default: this machine
-    /// while no user is configured or created, then none.
-    #[serde(
-        deserialize_with = "list::optional",
-        serialize_with = "list::optional_texts"
-    )]
-    pub anonymous_networks: Option<Vec<Network>>,
-    /// `guest` and `admin` exist while no user is configured.
-    pub default_users: bool,
-    /// These users log in from this machine only.
-    #[serde(deserialize_with = "list::one_or_more")]
-    pub loopback_users: Vec<String>,
-    /// `guest` and `admin` log in from other machines with their default passwords only if they are
-    /// named here, or have these passwords in `[[users]]`.
-    #[serde(deserialize_with = "list::one_or_more")]
-    pub remote_users: Vec<String>,
-    /// Of new passwords and secret keys, in bytes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub password_min_length: Option<usize>,
-    /// A regular expression that they must match.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub password_pattern: Option<String>,
-    /// OpenWire and STOMP clients from all networks may log in without credentials.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub activemq_anonymous: bool,
-    /// The group of clients without credentials, for `activemq.authorization`. Default: `anonymous`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub activemq_anonymous_group: Option<String>,
-}
-
-impl Default for AccessConfig {
-    fn default() -> AccessConfig {
-        AccessConfig {
-            trust: Vec::new(),
-            anonymous_networks: None,
-            default_users: true,
-            loopback_users: Vec::new(),
-            remote_users: Vec::new(),
-            password_min_length: None,
-            password_pattern: None,
-            activemq_anonymous: false,
-            activemq_anonymous_group: None,
-        }
+section! {
+    /// Which clients need no credentials, and from where users may log in.
+    pub struct AccessConfig {
+        /// The server is as open as the original broker to these networks, or to all private ones with `private`.
+        /// `TROIKA_TRUST` and `--trust` also set this key.
+        #[serde(with = "list", skip_serializing_if = "Vec::is_empty")]
+        trust: Vec<TrustedNetwork>, kind(Kind::NETWORKS), since(4);
+        /// OpenWire, STOMP, AMQP 1.0, MQTT and RocketMQ clients from these networks need no credentials.
+        #[serde(with = "list::optional")]
+        anonymous_networks: Option<Vec<Network>>, kind(Kind::NETWORKS), unset("loopback while no user is configured");
+        /// The users `guest` and `admin` exist while no user is configured.
+        default_users: bool = true;
+        /// These users can log in from this machine only.
+        #[serde(with = "list")]
+        loopback_users: Vec<String>, kind(Kind::USERS);
+        /// If `guest` or `admin` is listed here, its default password also works from other machines.
+        #[serde(with = "list")]
+        remote_users: Vec<String>, kind(Kind::USERS);
+        /// A new password or secret key must be this long. A shorter password in the file only gets a warning.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        password_min_length: Option<usize>, unit("bytes"), since(4);
+        /// A new password or secret key must match this regular expression. For a password in the file, a mismatch only
+        /// gives a warning.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        password_pattern: Option<String>, since(4);
+        /// OpenWire, STOMP, AMQP 1.0 and MQTT clients from all networks need no credentials.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        activemq_anonymous: bool, since(3);
+        /// Clients without credentials belong to this group of `activemq.authorization`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        activemq_anonymous_group: Option<String>, unset("`anonymous`"), since(3);
     }
 }
 
-/// Compaction of old log segments: live messages are copied, settled ones removed.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct CompactionConfig {
-    /// Segments are compacted while the log exceeds twice its live bytes by at least this.
-    pub garbage_bytes_min: u64,
-    /// Reads and writes together.
-    pub bytes_per_second: u64,
-}
-
-impl Default for CompactionConfig {
-    fn default() -> CompactionConfig {
-        CompactionConfig {
-            garbage_bytes_min: 1 << 30,
-            bytes_per_second: 32 << 20,
-        }
+section! {
+    /// Compaction of old log segments: live messages are copied, settled ones removed.
+    pub struct CompactionConfig {
+        /// The log takes [at most twice its live data plus this amount](../operate/sizing.md#disk). If a quarter of the
+        /// disk is less, that applies instead.
+        garbage_bytes_min: u64 = 1 << 30, unit("bytes");
+        /// Compaction uses at most this disk bandwidth while it keeps up. Otherwise it takes what it needs.
+        bytes_per_second: u64 = 32 << 20, range(1..), unit("bytes per second");
     }
 }
 
-/// Reading the whole log in the background, to find damage.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ScrubConfig {
-    /// 0 turns it off.
-    pub bytes_per_second: u64,
-    /// Between two passes.
-    pub pause_seconds: u32,
-}
-
-impl Default for ScrubConfig {
-    fn default() -> ScrubConfig {
-        ScrubConfig {
-            bytes_per_second: 4 << 20,
-            pause_seconds: 60,
-        }
+section! {
+    /// Reading the whole log in the background, to find damage.
+    pub struct ScrubConfig {
+        /// The server checks the log for damage at this rate, or never with 0.
+        bytes_per_second: u64 = 4 << 20, unit("bytes per second");
+        /// The server waits this long between two checks of the whole log.
+        pause_seconds: u32 = 60, unit("seconds");
     }
 }
 
-/// How long partitions keep records. 0 means no limit.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct RetentionConfig {
-    pub hours: u64,
-    /// Of the records of one partition.
-    pub partition_bytes: u64,
-}
-
-impl Default for RetentionConfig {
-    fn default() -> RetentionConfig {
-        RetentionConfig {
-            hours: 72,
-            partition_bytes: 0,
-        }
+section! {
+    /// How long partitions keep records. 0 means no limit.
+    pub struct RetentionConfig {
+        /// A RocketMQ topic without `reserve.time` keeps its messages this long, within a
+        /// [small margin](../decisions/retention.md). With 0, there is no limit.
+        hours: u64 = 72, unit("hours");
+        /// Each queue of a RocketMQ topic keeps this much, within a small margin. With 0, there is no limit.
+        partition_bytes: u64, unit("bytes");
     }
 }
 
 /// Of the log.
 pub const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct LogConfig {
-    /// `off`, `error`, `warn`, `info`, `debug` or `trace`.
-    pub level: String,
-    /// Who changed what. Default: the server remembers only the last changes.
-    pub audit_file: Option<PathBuf>,
-}
-
-impl Default for LogConfig {
-    fn default() -> LogConfig {
-        LogConfig {
-            level: "info".into(),
-            audit_file: None,
-        }
+section! {
+    pub struct LogConfig {
+        /// The server logs to standard error at this level: `off`, `error`, `warn`, `info`, `debug` or `trace`.
+        level: String = "info".into(), reloaded;
+        /// This file records who changed what. Without it, the server remembers only the last changes.
+        audit_file: Option<PathBuf>;
     }
 }
 
@@ -504,7 +446,7 @@ impl ServerConfig {
         trust_sources.has_rabbitmq = node.is_some()
             || !translation.keys.is_empty()
             || conf.as_ref().is_some_and(|conf| conf.is_file());
-        let source = stomp::rabbitmq_source(conf.as_deref(), &environment);
+        let source = rabbitmq_plugins::rabbitmq_source(conf.as_deref(), &environment);
         let source = source.filter(|_| !keys::is_set(&table, "activemq.file"));
         let translation = match source.or(node.map(|_| "rabbitmq-server".into())) {
             Some(place) => translation.with_rabbitmq_plugins(&table, &place),
@@ -543,6 +485,7 @@ impl ServerConfig {
         let open_defaults = logins::OpenDefaults::of(&table);
         let named_ports = ListenerName::named_in(&table);
         activemq::network_connectors::check_keys(&table)?;
+        keys::check_ranges(&table).map_err(|error| foreign.with_place(error))?;
         let turned_off = ListenersConfig::take_turned_off(&mut table);
         let mut config: ServerConfig =
             Value::Table(table)
@@ -623,6 +566,14 @@ impl ServerConfig {
         uninvited.map(|(name, _)| name).collect()
     }
 
+    /// The only web pages that may open a WebSocket for a protocol, by its name in `gateway`. Empty: any.
+    pub fn allowed_origins(&self, protocol: &str) -> &[String] {
+        match protocol == "MQTT" && !self.mqtt.allowed_origins.is_empty() {
+            true => &self.mqtt.allowed_origins,
+            false => &self.listeners.allowed_origins,
+        }
+    }
+
     fn open_access_warning(&self) -> Option<String> {
         let exposed = self.listeners.exposed();
         let has_mqtt = self.mqtt.activemq_anonymous && self.mqtt.allow_anonymous;
@@ -672,7 +623,6 @@ impl ServerConfig {
             return wrong("data_dir must not be empty".into());
         }
         foreign::rocketmq::check_data_dir(&self.data_dir.0)?;
-        self.check_io_threads()?;
         let access = &self.access;
         let remote: HashSet<&String> = access.remote_users.iter().collect();
         if let Some(both) = access
@@ -686,16 +636,17 @@ impl ServerConfig {
         }
         self.logins.check()?;
         self.broker.check(&self.listeners)?;
-        self.openwire.check()?;
+        self.openwire.check().map_err(ConfigError::Value)?;
         self.jolokia.check()?;
-        self.stomp.check()?;
-        self.mqtt.check()?;
-        self.stream.check()?;
+        self.stomp.check().map_err(ConfigError::Value)?;
+        self.mqtt.check().map_err(ConfigError::Value)?;
+        listeners::check_origins("mqtt.allowed_origins", &self.mqtt.allowed_origins)?;
+        self.stream.check().map_err(ConfigError::Value)?;
         self.activemq.check()?;
-        self.rocketmq.check()?;
+        self.rocketmq.check().map_err(ConfigError::Value)?;
         self.bridges.check()?;
         activemq::network_connectors::check(&self.activemq, &self.trust())?;
-        self.amqp.check()?;
+        self.amqp.check().map_err(ConfigError::Value)?;
         self.http.check()?;
         self.check_password_rule()?;
         self.tls.check(&self.listeners)?;
@@ -724,11 +675,7 @@ impl ServerConfig {
             self.check_group(cluster)?;
         }
         self.check_replication()?;
-        self.limits.check()?;
-        if self.compaction.bytes_per_second == 0 {
-            return wrong("compaction.bytes_per_second must not be 0".into());
-        }
-        Ok(())
+        self.limits.check()
     }
 }
 

@@ -4,11 +4,11 @@
 //! which a client needs no credentials either.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use settings::{Setting, section};
 
 use crate::rocketmq::is_host_and_port;
 use crate::trust::with_remedy;
@@ -17,26 +17,27 @@ use crate::{
     SecretKey, ServerConfig,
 };
 
-pub(crate) const TIMEOUTS_MS: RangeInclusive<u32> = 1..=120_000;
 /// For a broker whose clients need credentials.
 pub const NEEDS_SECRET: &str = "a slave copies all data, and the users with it: where clients need credentials, \
     master and slave need the same secret, in the file that TROIKA__REPLICATION__SECRET_FILE names; \
     `openssl rand -base64 32` prints one";
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ReplicationConfig {
-    /// What the broker begins as. After a take-over, its data directory decides. `None`: it has no slaves.
-    pub role: Option<ReplicationRole>,
-    /// Under which a slave registers. Default: 1.
-    pub id: Option<u32>,
-    /// Default: one above `listeners.remoting`.
-    pub port: Option<u16>,
-    /// The `HOST:PORT` of the master's links. Default: the name servers tell it.
-    pub master: Option<String>,
-    /// How long a synchronous master waits for a slave. The default is below the 3 s that producers wait.
-    pub timeout_ms: u32,
-    pub secret_file: Option<PathBuf>,
+section! {
+    pub struct ReplicationConfig {
+        /// The broker begins as `async_master`, `sync_master` or `slave`, and after a take-over its data directory
+        /// decides. The key cannot be used with `[cluster]`.
+        role: Option<ReplicationRole>;
+        /// A slave registers under this broker id.
+        id: Option<u32>, unset("1 for a slave");
+        /// The broker replicates at this port.
+        port: Option<u16>, unset("`listeners.remoting` + 1");
+        /// A slave reaches its master's port for replication at this `HOST:PORT`.
+        master: Option<String>, unset("from the name servers");
+        /// A synchronous master waits this long for a slave. The default is below the 3 seconds that producers wait.
+        timeout_ms: u32 = 2000, range(1..=120_000), unit("milliseconds");
+        /// This file has the secret of a master and its slaves. With it, `access.trust` admits no broker.
+        secret_file: Option<PathBuf>;
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, Serialize)]
@@ -47,18 +48,7 @@ pub enum ReplicationRole {
     Slave,
 }
 
-impl Default for ReplicationConfig {
-    fn default() -> ReplicationConfig {
-        ReplicationConfig {
-            role: None,
-            id: None,
-            port: None,
-            master: None,
-            timeout_ms: 2000,
-            secret_file: None,
-        }
-    }
-}
+impl Setting for ReplicationRole {}
 
 impl ReplicationConfig {
     pub fn is_slave(&self) -> bool {
@@ -168,13 +158,7 @@ impl ServerConfig {
 
     fn replication_fault(&self) -> Option<String> {
         let table = &self.replication;
-        let (min, max) = TIMEOUTS_MS.into_inner();
         let fault = match table.role {
-            _ if !TIMEOUTS_MS.contains(&table.timeout_ms) => {
-                return Some(format!(
-                    "replication.timeout_ms must be from {min} to {max}"
-                ));
-            }
             _ if table
                 .master
                 .as_deref()

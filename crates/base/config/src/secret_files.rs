@@ -1,6 +1,6 @@
 //! Secrets in files of their own, as containers mount them: `tls.key_password_file` sets `tls.key_password`.
 //!
-//! Every key that ends with `password` or `secret` has such a sibling, unless that name is a key itself.
+//! Every key that is declared with the type of a secret has such a sibling.
 
 use std::path::Path;
 
@@ -8,15 +8,13 @@ use toml::{Table, Value};
 
 use super::ConfigError;
 use super::foreign::regular_file::read_regular;
-use super::keys::is_key;
+use super::keys::is_secret;
 
 const SUFFIX: &str = "_file";
 
 /// The key that `key` sets, if it names the file of a secret.
 pub(super) fn secret_of(key: &str) -> Option<&str> {
-    let secret = key.strip_suffix(SUFFIX).filter(|_| !is_key(key))?;
-    let is_known = is_key(secret) || key.starts_with("tls.listeners.");
-    (is_known && (secret.ends_with("password") || secret.ends_with("secret"))).then_some(secret)
+    key.strip_suffix(SUFFIX).filter(|secret| is_secret(secret))
 }
 
 /// Replaces the name of each such file by its content. `prefix` is that of the keys in `table`.

@@ -1,60 +1,25 @@
-//! The settings that the members of a cluster share: `[[users]]`, `[[vhosts]]`, `[access]`, `[retention]`,
-//! `[activemq]`, `[rocketmq]`, `[bridges]`, `broker.name`, `broker.groups`, `broker.cluster`,
-//! `amqp.cluster_name` and the virtual hosts of the listeners.
+//! The settings that the members of a cluster share: those that are declared `shared`.
+//!
+//! Invariant: nodes store and compare the hash of `shared_text`, so its layout never changes.
 
+use serde::Serialize;
 use serde_json::{Value, json};
+use settings::Key;
 
 use super::activemq::{ACTIVEMQ_ONLY_TAG, NetworkUri};
+use super::keys::{KEYS, is_within};
 use super::{
-    AccessConfig, DefaultQueueType, PasswordConfig, RetentionConfig, ServerConfig, UserConfig,
-    VhostConfig, password,
+    AccessConfig, PasswordConfig, RetentionConfig, ServerConfig, UserConfig, VhostConfig, password,
 };
-
-/// Whether the members of a cluster share the value of this key.
-fn is_shared_key(key: &str) -> bool {
-    const KEYS: [&str; 6] = [
-        "amqp.cluster_name",
-        "broker.name",
-        "broker.groups",
-        "broker.cluster",
-        "listeners.openwire_vhost",
-        "listeners.remoting_vhost",
-    ];
-    let sections = [
-        "access.",
-        "retention.",
-        "activemq.",
-        "rocketmq.",
-        "bridges.",
-    ];
-    let is_in_section = sections.iter().any(|section| key.starts_with(section));
-    (is_in_section && !key.ends_with(".file")) || KEYS.contains(&key)
-}
 
 impl ServerConfig {
     /// This configuration with the shared settings and the definitions file of a new one.
     pub fn with_shared(&self, new: &ServerConfig) -> ServerConfig {
-        let is_taken = |key: &str| is_shared_key(key) || key.starts_with("definitions.");
-        let mut config = self.clone();
-        config.file_keys.retain(|key| !is_taken(key));
-        let taken = new.file_keys.iter().filter(|key| is_taken(key));
-        config.file_keys.extend(taken);
-        config.users = new.users.clone();
-        config.vhosts = new.vhosts.clone();
-        config.access = new.access.clone();
-        config.trust_sources = new.trust_sources.clone();
-        config.retention = new.retention.clone();
-        config.activemq = new.activemq.clone();
-        config.rocketmq = new.rocketmq.clone();
-        config.bridges = new.bridges.clone();
-        config.amqp.cluster_name = new.amqp.cluster_name.clone();
-        config.broker.name = new.broker.name.clone();
-        config.broker.groups = new.broker.groups.clone();
-        config.broker.cluster = new.broker.cluster.clone();
-        config.listeners.openwire_vhost = new.listeners.openwire_vhost.clone();
-        config.listeners.remoting_vhost = new.listeners.remoting_vhost.clone();
-        config.definitions = new.definitions.clone();
-        config
+        let is_taken = |key: &Key| key.is_shared || is_within(&key.name, "definitions");
+        ServerConfig {
+            trust_sources: new.trust_sources.clone(),
+            ..self.with_keys(new, is_taken)
+        }
     }
 
     /// The first shared setting in use that needs the third machine version. Older programs would drop it, fail to
@@ -65,19 +30,12 @@ impl ServerConfig {
             ("the table [activemq]", !self.activemq.is_default()),
             ("the table [rocketmq]", !self.rocketmq.is_default()),
             ("the table [bridges]", !self.bridges.is_default()),
-            ("access.activemq_anonymous", self.access.activemq_anonymous),
-            (
-                "access.activemq_anonymous_group",
-                self.access.activemq_anonymous_group.is_some(),
-            ),
             (
                 "the tag activemq-only",
                 tags.any(|tag| tag == ACTIVEMQ_ONLY_TAG),
             ),
         ];
-        settings
-            .into_iter()
-            .find_map(|(name, is_used)| is_used.then_some(name))
+        self.first_in_use(&settings, 3)
     }
 
     /// The same for the fourth machine version.
@@ -87,40 +45,31 @@ impl ServerConfig {
         let connectors = self.activemq.network_connectors.iter();
         let mut uris = connectors.filter_map(|it| it.uri.parse::<NetworkUri>().ok());
         let has_option = uris.any(|uri| uri.has_newer_option());
-        let rocketmq = &self.rocketmq;
-        let access = &self.access;
         let settings = [
             ("a list of destinations in activemq.authorization", has_list),
             ("a TLS option in activemq.network_connectors", has_option),
-            (super::TRUST_KEY, !access.trust.is_empty()),
-            (
-                "access.password_min_length",
-                access.password_min_length.is_some(),
-            ),
-            ("access.password_pattern", access.password_pattern.is_some()),
-            ("activemq.force_persistent", self.activemq.force_persistent),
-            (
-                "rocketmq.name_server_tls",
-                rocketmq.name_server_tls.is_some(),
-            ),
-            (
-                "rocketmq.fixed_settings",
-                !rocketmq.fixed_settings.is_empty(),
-            ),
-            ("rocketmq.all_topic_list", !rocketmq.all_topic_list),
-            ("rocketmq.topic_list", !rocketmq.topic_list),
-            (
-                "a password in [bridges.tls]",
-                self.bridges
-                    .tls
-                    .passwords()
-                    .iter()
-                    .any(|(_, it)| it.is_some()),
-            ),
         ];
-        settings
-            .into_iter()
-            .find_map(|(name, is_used)| is_used.then_some(name))
+        self.first_in_use(&settings, 4)
+    }
+
+    /// The first of `settings` that is in use, or else a key of this machine version that the cluster would store.
+    fn first_in_use(
+        &self,
+        settings: &[(&'static str, bool)],
+        version: u32,
+    ) -> Option<&'static str> {
+        let stored = json!({
+            "access": self.access,
+            "activemq": self.activemq,
+            "bridges": self.bridges,
+            "retention": self.retention,
+            "rocketmq": self.rocketmq,
+        });
+        let is_stored = |key: &str| !key.split('.').fold(&stored, |it, part| &it[part]).is_null();
+        let keys = KEYS.iter().filter(|key| key.since == Some(version));
+        let keys = keys.map(|key| (key.name.as_str(), is_stored(&key.name)));
+        let mut all = settings.iter().copied().chain(keys);
+        all.find_map(|(name, is_used)| is_used.then_some(name))
     }
 
     /// A slow hash of the shared settings, salted with the id of the cluster.
@@ -130,7 +79,7 @@ impl ServerConfig {
 
     /// The order of users and of virtual hosts does not matter. A new setting must not change the text while it
     /// has its default: else an upgrade would look like a changed file on every node.
-    fn shared_text(&self) -> String {
+    pub(super) fn shared_text(&self) -> String {
         let mut users: Vec<_> = self.users.iter().collect();
         users.sort_by_key(|user| &user.name);
         let mut vhosts: Vec<_> = self.vhosts.iter().collect();
@@ -165,15 +114,14 @@ impl ServerConfig {
             [self.listeners.openwire_vhost, self.listeners.remoting_vhost],
         ]);
         if let Value::Array(values) = &mut values {
-            values.extend(self.activemq.shared_value());
+            if let Some(mut activemq) = without_defaults(&self.activemq) {
+                remove_unset(&mut activemq);
+                values.push(activemq);
+            }
             if *activemq_anonymous || activemq_anonymous_group.is_some() {
                 values.push(json!([activemq_anonymous, activemq_anonymous_group]));
             }
-            values.extend(
-                self.rocketmq
-                    .shared_value()
-                    .map(|it| json!({ "rocketmq": it })),
-            );
+            values.extend(without_defaults(&self.rocketmq).map(|it| json!({ "rocketmq": it })));
             if !trust.is_empty() {
                 values.push(json!({ "trust": self.trust() }));
             }
@@ -187,6 +135,25 @@ impl ServerConfig {
             values.extend(name.map(|name| json!({ "cluster_name": name })));
         }
         values.to_string()
+    }
+}
+
+/// The keys of a section that differ from their defaults, if there are any.
+fn without_defaults<T: Default + Serialize>(section: &T) -> Option<Value> {
+    let (mut value, defaults) = (json!(section), json!(T::default()));
+    let keys = value.as_object_mut()?;
+    keys.retain(|key, value| defaults.get(key) != Some(&*value));
+    (!keys.is_empty()).then_some(value)
+}
+
+fn remove_unset(value: &mut Value) {
+    match value {
+        Value::Object(keys) => {
+            keys.retain(|_, value| !value.is_null());
+            keys.values_mut().for_each(remove_unset);
+        }
+        Value::Array(values) => values.iter_mut().for_each(remove_unset),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
@@ -220,11 +187,6 @@ fn vhost_values(vhost: &VhostConfig) -> Value {
         max_queues,
         default_queue_type,
     } = vhost;
-    let queue_type = match default_queue_type {
-        DefaultQueueType::Classic => "classic",
-        DefaultQueueType::Quorum => "quorum",
-        DefaultQueueType::Stream => "stream",
-    };
     json!([
         name,
         description,
@@ -232,7 +194,7 @@ fn vhost_values(vhost: &VhostConfig) -> Value {
         protected,
         max_connections,
         max_queues,
-        queue_type
+        default_queue_type
     ])
 }
 
@@ -313,6 +275,26 @@ mod tests {
             let found = parse(text).shared_setting_of_third_version();
             assert!(found.is_some_and(|it| it.ends_with(name)), "{text}");
         }
+    }
+
+    /// Older members refuse a key that they do not know.
+    #[test]
+    fn a_new_shared_key_names_its_machine_version_and_is_not_stored_by_default() {
+        let stored = json!(ServerConfig::default());
+        let is_stored = |key: &&Key| {
+            stored
+                .pointer(&format!("/{}", key.name.replace('.', "/")))
+                .is_some()
+        };
+        let shared = KEYS.iter().filter(|key| key.is_shared && !key.is_file_only);
+        for key in shared.clone() {
+            assert_eq!(is_stored(&key), key.since.is_none(), "{}", key.name);
+        }
+        assert_eq!(
+            shared.filter(is_stored).count(),
+            45,
+            "a new key needs `since`"
+        );
     }
 
     #[test]

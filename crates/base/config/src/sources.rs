@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use settings::{Key, Setting};
+
 use super::effective::written_keys;
 use super::foreign::rocketmq::{self, RocketmqLaunch};
 use super::foreign::{activemq, rabbitmq};
+use super::keys::KEYS;
 use super::user::USER_VARIABLES;
-use super::{
-    ConfigError, ConfigOverride, ENV_PREFIX, LimitsConfig, LogConfig, RabbitmqNode, ServerConfig,
-};
+use super::{ConfigError, ConfigOverride, ENV_PREFIX, RabbitmqNode, ServerConfig};
 
 /// What [`ServerConfig::load`] was given.
 #[derive(Clone, PartialEq, Debug)]
@@ -128,136 +129,32 @@ impl ServerConfig {
 
     /// This configuration with those settings of a new one that can change at run time.
     pub fn with_changeable(&self, new: &ServerConfig) -> ServerConfig {
-        let own = self.with_own_changeable(new);
-        let is_taken = |key: &&&str| key.starts_with("access.") || key.starts_with("bridges.");
-        let pinned = own.file_keys.iter().filter(|key| !is_taken(key));
         ServerConfig {
-            file_keys: new
-                .file_keys
-                .iter()
-                .filter(is_taken)
-                .chain(pinned)
-                .copied()
-                .collect(),
-            access: new.access.clone(),
             trust_sources: new.trust_sources.clone(),
-            bridges: new.bridges.clone(),
-            users: new.users.clone(),
-            vhosts: new.vhosts.clone(),
-            ..own
+            ..self.with_keys(new, |key| key.is_reloaded)
         }
     }
 
     /// Like [`ServerConfig::with_changeable`], without the settings that the members of a cluster share.
     pub fn with_own_changeable(&self, new: &ServerConfig) -> ServerConfig {
-        const CHANGEABLE: [&str; 6] = [
-            "log.level",
-            "limits.connections",
-            "limits.unauthenticated_connections",
-            "limits.memory_bytes",
-            "limits.memory_percent",
-            "limits.disk_free_bytes",
-        ];
-        let is_changeable = |key: &str| CHANGEABLE.contains(&key) || key.starts_with("logins.");
-        let changed = new.file_keys.iter().filter(|key| is_changeable(key));
-        let pinned = self.file_keys.iter().filter(|key| !is_changeable(key));
-        ServerConfig {
-            file_keys: changed.chain(pinned).copied().collect(),
-            logins: new.logins.clone(),
-            log: LogConfig {
-                level: new.log.level.clone(),
-                ..self.log.clone()
-            },
-            limits: LimitsConfig {
-                connections: new.limits.connections,
-                unauthenticated_connections: new.limits.unauthenticated_connections,
-                memory_bytes: new.limits.memory_bytes,
-                memory_percent: new.limits.memory_percent,
-                disk_free_bytes: new.limits.disk_free_bytes,
-                ..self.limits.clone()
-            },
-            ..self.clone()
+        self.with_keys(new, |key| key.is_reloaded && !key.is_shared)
+    }
+
+    /// This configuration with some keys of a new one.
+    pub(super) fn with_keys(&self, new: &ServerConfig, is_taken: fn(&Key) -> bool) -> ServerConfig {
+        let mut config = self.clone();
+        for key in KEYS.iter().filter(|key| is_taken(key)) {
+            config.copy_key(new, &key.name);
+            config.file_keys.retain(|name| *name != key.name);
+            let written = new.file_keys.iter().find(|name| **name == key.name);
+            config.file_keys.extend(written);
         }
+        config
     }
 
     /// The sections, and keys outside of sections, that differ.
     pub fn differing_sections(&self, other: &ServerConfig) -> Vec<&'static str> {
-        let ServerConfig {
-            file: _,
-            sources: _,
-            file_keys: _,
-            warnings: _,
-            foreign: _,
-            trust_sources: _,
-            image: _,
-            data_dir,
-            standby,
-            io_threads,
-            cluster,
-            joinable,
-            listeners,
-            tls,
-            http,
-            access,
-            logins,
-            broker,
-            amqp,
-            openwire,
-            jolokia,
-            stomp,
-            mqtt,
-            stream,
-            activemq,
-            rocketmq,
-            replication,
-            bridges,
-            limits,
-            compaction,
-            scrub,
-            timeline,
-            retention,
-            log,
-            users,
-            vhosts,
-            definitions,
-            rabbitmq,
-        } = self;
-        let sections = [
-            ("data_dir", *data_dir == other.data_dir),
-            ("standby", *standby == other.standby),
-            ("io_threads", *io_threads == other.io_threads),
-            (
-                "cluster",
-                *cluster == other.cluster && *joinable == other.joinable,
-            ),
-            ("listeners", *listeners == other.listeners),
-            ("tls", *tls == other.tls),
-            ("http", *http == other.http),
-            ("access", *access == other.access),
-            ("logins", *logins == other.logins),
-            ("broker", *broker == other.broker),
-            ("amqp", *amqp == other.amqp),
-            ("openwire", *openwire == other.openwire),
-            ("jolokia", *jolokia == other.jolokia),
-            ("stomp", *stomp == other.stomp),
-            ("mqtt", *mqtt == other.mqtt),
-            ("stream", *stream == other.stream),
-            ("activemq", *activemq == other.activemq),
-            ("rocketmq", *rocketmq == other.rocketmq),
-            ("replication", *replication == other.replication),
-            ("bridges", *bridges == other.bridges),
-            ("limits", *limits == other.limits),
-            ("compaction", *compaction == other.compaction),
-            ("scrub", *scrub == other.scrub),
-            ("timeline", *timeline == other.timeline),
-            ("retention", *retention == other.retention),
-            ("log", *log == other.log),
-            ("users", *users == other.users),
-            ("vhosts", *vhosts == other.vhosts),
-            ("definitions", *definitions == other.definitions),
-            ("rabbitmq", *rabbitmq == other.rabbitmq),
-        ];
-        let different = sections.into_iter().filter(|(_, is_same)| !is_same);
-        different.map(|(name, _)| name).collect()
+        let [own, other] = [self, other].map(|config| config.clone().in_cluster());
+        own.differing_fields(&other)
     }
 }

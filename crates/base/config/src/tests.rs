@@ -1,4 +1,9 @@
-use super::keys::KEYS;
+mod mqtt;
+mod reference;
+mod rocketmq;
+mod stream;
+
+use super::keys::{KEYS, all_keys};
 use super::*;
 
 fn parse(
@@ -83,10 +88,13 @@ fn every_listed_key_is_read() {
     });
     let updates = "openwire.update_cluster_clients = true";
     let plain = parse(updates, &[], &files).unwrap();
-    // The keys of `[cluster]` and of `[replication]` need each other, and have tests of their own.
-    let stands_alone =
-        |key: &&str| !key.starts_with("cluster.") && !key.starts_with("replication.");
-    for key in KEYS.into_iter().filter(stands_alone) {
+    // The keys of `[cluster]`, `[replication]` and `[logins]` need each other, and have tests of their own.
+    let sections = ["cluster", "replication", "logins"];
+    let stands_alone = |key: &&str| !sections.iter().any(|it| keys::is_within(key, it));
+    let defaults = plain.effective_settings();
+    for key in all_keys().filter(stands_alone) {
+        let declared = keys::find(key).unwrap();
+        let default = &defaults.iter().find(|it| it.key == key).unwrap().value;
         let value = match key {
             "listeners.bind" | "broker.advertised_host" | "listeners.proxies" => {
                 Value::String("::1".into())
@@ -113,31 +121,18 @@ fn every_listed_key_is_read() {
                 "{}/tests/samples/activemq.xml",
                 env!("CARGO_MANIFEST_DIR")
             )),
-            "activemq.scheduler" => Value::Boolean(false),
-            "stomp.ssl_cert_login" | "stomp.default_nack_requeue" => Value::Boolean(false),
-            "mqtt.allow_anonymous"
-            | "mqtt.activemq_anonymous"
-            | "mqtt.ssl_cert_login"
-            | "mqtt.retain_available" => Value::Boolean(false),
-            "mqtt.max_packet_size" | "mqtt.max_packet_size_unauthenticated" => Value::Integer(8192),
-            "stomp.max_frame_size" | "stream.frame_max" => Value::Integer(8192),
-            "stream.initial_frame_max" => Value::Integer(4096),
             "activemq.discovery_uri" => Value::String("multicast://default".into()),
             "activemq.scheduler_time_zone" => Value::String("Asia/Shanghai".into()),
             "rocketmq.file" => Value::String(format!(
                 "{}/tests/samples/broker.conf",
                 env!("CARGO_MANIFEST_DIR")
             )),
-            "rocketmq.auto_create_topics" | "rocketmq.auto_create_groups" => Value::Boolean(false),
-            "rocketmq.all_topic_list" | "rocketmq.topic_list" => Value::Boolean(false),
             "rocketmq.name_server_tls" => Value::String("verified".into()),
-            "openwire.max_frame_size" => Value::Integer(1000),
             "limits.disk_cleaning_percent" => Value::Integer(85),
             "jolokia.commands" => Value::String("read".into()),
             "jolokia.methods" => Value::String("post".into()),
             "jolokia.networks" => Value::String("10.0.0.0/8".into()),
             "rocketmq.delay_levels" => Value::String("1s".into()),
-            "rocketmq.transaction_check_interval_ms" => Value::Integer(100),
             "rocketmq.name_servers" => Value::String("ns1:9876".into()),
             "rocketmq.allowed_brokers" | "bridges.allow" | "bridges.tls.unverified" => {
                 Value::String("10.0.0.0/8".into())
@@ -145,22 +140,89 @@ fn every_listed_key_is_read() {
             "log.level" => Value::String("warn".into()),
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
             "broker.groups" => Value::String("broker-a,broker-b".into()),
-            "access.default_users"
-            | "amqp.activemq_anonymous"
-            | "openwire.update_cluster_clients" => Value::Boolean(false),
             "openwire.update_cluster_filter" => Value::String("east.*".into()),
-            _ if key.starts_with("openwire.") => Value::Boolean(true),
-            "amqp.frame_max" | "amqp.frame_max_min" => Value::Integer(8192),
-            "standby" | "definitions.skip_if_unchanged" | "tls.require_client_certificate" => {
-                plain_value(key, "true")
+            _ if plain_value(key, "true").is_bool() => {
+                Value::Boolean(default.as_bool() != Some(true))
             }
-            _ if plain_value(key, "true").is_bool() => Value::Boolean(true),
-            _ if plain_value(key, "1").is_integer() => Value::Integer(1),
+            _ if plain_value(key, "1").is_integer() => {
+                let low = declared.min.unwrap_or(0).max(1) as i64;
+                Value::Integer(low + i64::from(*default == low))
+            }
             _ => Value::String("1".into()),
         };
         let mut flags = files.to_vec();
         flags.push(ConfigOverride { key, value });
-        assert_ne!(parse(updates, &[], &flags).unwrap(), plain, "{key}");
+        let changed = parse(updates, &[], &flags).unwrap();
+        assert_ne!(changed, plain, "{key}");
+        // Another broker's file sets further keys.
+        if !key.ends_with(".file") {
+            let is_compared = changed.shared_text() != plain.shared_text();
+            assert_eq!(is_compared, declared.is_shared, "{key}");
+            let pinned = plain.with_changeable(&changed).differing_sections(&changed);
+            // Trust also opens ports, which needs a restart.
+            assert!(
+                pinned.is_empty() == declared.is_reloaded || key == TRUST_KEY,
+                "{key}"
+            );
+        }
+    }
+}
+
+#[test]
+fn every_range_fits_its_type_and_its_default_and_is_enforced() {
+    let config = ServerConfig {
+        cluster: Some(ClusterConfig::default()),
+        ..ServerConfig::default()
+    };
+    let defaults = config.effective_settings();
+    for key in KEYS.iter() {
+        let (Kind::Number(of_type), Some((min, max))) = (key.kind, key.bounds()) else {
+            continue;
+        };
+        let name = key.name.as_str();
+        let default = &defaults.iter().find(|it| it.key == name).unwrap().value;
+        let default = default.as_u64().unwrap_or(min);
+        assert!(max <= of_type && (min..=max).contains(&default), "{name}");
+        for number in [Some(min as i64 - 1), (max as i64).checked_add(1)]
+            .into_iter()
+            .flatten()
+        {
+            let error = parse(&format!("{name} = {number}"), &[], &[]).unwrap_err();
+            assert!(
+                error.starts_with(name) && error.contains(" must "),
+                "{error}"
+            );
+        }
+    }
+}
+
+#[test]
+fn ranges_hold_in_entries_but_not_for_overridden_values() {
+    let error = parse(
+        "logins.oauth.more = [{ key_refresh_seconds = 0 }]",
+        &[],
+        &[],
+    )
+    .unwrap_err();
+    assert!(error.starts_with("logins.oauth.more, entry 1: key_refresh_seconds must be from 1"));
+    assert!(
+        parse(
+            "mqtt.prefetch = 70000",
+            &[("TROIKA__MQTT__PREFETCH", "1")],
+            &[]
+        )
+        .is_ok()
+    );
+}
+
+#[test]
+fn every_password_is_a_secret_that_a_file_can_give() {
+    for key in all_keys().filter(|key| key.ends_with("password") || key.ends_with("secret")) {
+        let error = parse(&format!("{key}_file = 'missing'"), &[], &[]).unwrap_err();
+        assert!(
+            error.starts_with(&format!("{key}_file: missing: ")),
+            "{error}"
+        );
     }
 }
 

@@ -1,21 +1,13 @@
 //! `[timeline]`: what the leader records of chosen messages.
 
-use serde::{Deserialize, Serialize};
+use settings::section;
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct TimelineConfig {
-    /// The memory for timelines; the oldest are evicted. With 0 nothing is recorded.
-    pub bytes: usize,
-    /// Messages with a sampled trace get a timeline, even if no spans are exported.
-    pub sampled: bool,
-}
-
-impl Default for TimelineConfig {
-    fn default() -> TimelineConfig {
-        TimelineConfig {
-            bytes: 32 << 20,
-            sampled: false,
-        }
+section! {
+    pub struct TimelineConfig {
+        /// [Timelines](../operate/replay.md#follow-a-message) may use this much memory, and then the oldest are
+        /// evicted. With 0, the server records neither timelines nor spans.
+        bytes: usize = 32 << 20, unit("bytes");
+        /// Messages with a sampled trace get a timeline, even if no spans are exported.
+        sampled: bool;
     }
 }

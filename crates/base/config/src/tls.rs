@@ -4,54 +4,55 @@ mod suites;
 
 use std::path::PathBuf;
 
-use serde::{Deserialize, Serialize};
-use settings::{CertLoginFrom, CertLoginSanType, StorePassword};
+use settings::{CertLoginFrom, CertLoginSanType, Kind, StorePassword, list, section};
 
-use super::list::{one_or_more, optional, optional_texts, texts};
 use super::listeners::PerListener;
 use super::{ConfigError, ListenerName, ListenersConfig, TlsMode};
 pub use suites::{TlsCipher, TlsVersion};
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct TlsConfig {
-    /// The certificate of the server, followed by those of its issuers, in PEM format.
-    pub certificate: Option<PathBuf>,
-    /// Its private key. Default: the file of the certificate.
-    pub key: Option<PathBuf>,
-    /// Opens `certificate` if that is a Java key store, in the format JKS or PKCS#12.
-    pub key_store_password: Option<StorePassword>,
-    /// Of an encrypted key. Default: that of the store.
-    pub key_password: Option<StorePassword>,
-    /// Opens `client_ca` if that is a Java key store.
-    pub trust_store_password: Option<StorePassword>,
-    /// Certificates of the authorities that issue client certificates. Without it, clients are not
-    /// asked for one.
-    pub client_ca: Option<PathBuf>,
-    /// Lists of revoked client certificates, one of each authority.
-    pub client_revocations: Option<PathBuf>,
-    /// TLS clients without a certificate are refused. Plain connections need none.
-    pub require_client_certificate: bool,
-    /// The most authorities between a client's certificate and its root.
-    pub client_chain_depth: Option<usize>,
-    /// Empty: all.
-    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-    pub versions: Vec<TlsVersion>,
-    /// The preferred one first. Empty: all, and the client chooses.
-    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-    pub ciphers: Vec<TlsCipher>,
-    /// Default: `true`.
-    pub session_resumption: Option<bool>,
-    /// These listeners have a section of their own, in place of this one.
-    #[serde(skip_serializing_if = "PerListener::is_empty")]
-    pub listeners: PerListener<TlsConfig>,
-    /// Where a certificate can replace the password. Default: everywhere.
-    #[serde(deserialize_with = "optional", serialize_with = "optional_texts")]
-    pub cert_login_listeners: Option<Vec<ListenerName>>,
-    pub cert_login_from: CertLoginFrom,
-    pub cert_login_san_type: CertLoginSanType,
-    /// Which of several alternative names of that type; the first is 0.
-    pub cert_login_san_index: usize,
+section! {
+    pub struct TlsConfig {
+        /// This file has the server's certificate and those of its issuers, as PEM or as a Java key store.
+        certificate: Option<PathBuf>;
+        /// This file has the server's private key.
+        key: Option<PathBuf>, unset("the certificate's file");
+        /// This password opens `tls.certificate` if that is a key store, in the format JKS or PKCS#12.
+        key_store_password: Option<StorePassword>;
+        /// This password opens an encrypted key.
+        key_password: Option<StorePassword>, unset("that of the key store");
+        /// This file has the authorities of client certificates. Without it, clients are not asked for a certificate.
+        client_ca: Option<PathBuf>;
+        /// This password opens `tls.client_ca` if that is a key store.
+        trust_store_password: Option<StorePassword>;
+        /// This file has at least one revocation list for each authority of client certificates.
+        client_revocations: Option<PathBuf>;
+        /// TLS clients without a certificate are refused. Plain connections need none.
+        require_client_certificate: bool;
+        /// At most this many authorities may be between a client's certificate and its root.
+        client_chain_depth: Option<usize>, unset("6");
+        /// The server accepts these versions of TLS, of `"1.2"` and `"1.3"`.
+        #[serde(with = "list")]
+        versions: Vec<TlsVersion>, unset("all");
+        /// The server accepts these suites with AES-GCM or ChaCha20, by OpenSSL's names and in order of preference.
+        #[serde(with = "list")]
+        ciphers: Vec<TlsCipher>, unset("all, and the client chooses");
+        /// Clients can resume a TLS session.
+        session_resumption: Option<bool>, unset("`true`");
+        /// A table `[tls.listeners.NAME]` replaces `[tls]` for one listener. It inherits only a missing certificate and
+        /// the keys `cert_login_*`.
+        #[serde(skip_serializing_if = "PerListener::is_empty")]
+        listeners: PerListener<TlsConfig>, file_only, entries(TlsConfig::keys);
+        /// At these listeners, a client's certificate can replace its password.
+        #[serde(with = "list::optional")]
+        cert_login_listeners: Option<Vec<ListenerName>>, kind(Kind::LISTENERS), unset("all");
+        /// This part of a certificate names the user: `distinguished_name`, `common_name` or
+        /// `subject_alternative_name`.
+        cert_login_from: CertLoginFrom;
+        /// The alternative name that names the user has this type: `dns`, `ip`, `email` or `uri`.
+        cert_login_san_type: CertLoginSanType;
+        /// Among several alternative names of the same type, the one at this position names the user. The first is 0.
+        cert_login_san_index: usize;
+    }
 }
 
 impl TlsConfig {

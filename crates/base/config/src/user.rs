@@ -1,6 +1,7 @@
 //! `[[users]]`: the users of all protocols and their credentials.
 
 use serde::{Deserialize, Serialize};
+use settings::{Kind, Setting, section};
 
 use super::ConfigError;
 use super::password_rule::check_pattern;
@@ -58,25 +59,34 @@ impl std::fmt::Debug for PasswordConfig {
 #[serde(transparent)]
 pub struct SecretKey(pub String);
 
+impl Setting for SecretKey {
+    const KIND: Kind = Kind::Secret;
+}
+
 impl std::fmt::Debug for SecretKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("SecretKey(…)")
     }
 }
 
-/// A user as in the file, not validated.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RawUserConfig {
-    name: String,
-    password: Option<String>,
-    password_hash: Option<String>,
-    secret_key: Option<SecretKey>,
-    #[serde(default)]
-    tags: Vec<String>,
-    #[serde(default)]
-    loopback_only: bool,
-    permissions: Option<Vec<PermissionConfig>>,
+section! {
+    /// A user as in the file, not validated.
+    pub(crate) struct RawUserConfig {
+        /// The user logs in with this name, which is also the AccessKey of RocketMQ clients.
+        name: String, unset("required");
+        /// The user logs in with this password.
+        password: Option<String>, kind(Kind::Secret);
+        /// This output of `troika hash-password` takes the place of `password`.
+        password_hash: Option<String>;
+        /// RocketMQ clients sign their requests with this SecretKey.
+        secret_key: Option<SecretKey>;
+        /// The user has these tags, such as `administrator`.
+        tags: Vec<String>;
+        /// The user can log in from this machine only.
+        loopback_only: bool;
+        /// Each entry names a `vhost`, and has the regular expressions `configure`, `write` and `read` for it.
+        permissions: Option<Vec<PermissionConfig>>, kind(Kind::Tables), unset("full access to every virtual host");
+    }
 }
 
 impl TryFrom<RawUserConfig> for UserConfig {

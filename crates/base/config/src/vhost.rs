@@ -1,29 +1,29 @@
 //! `[[vhosts]]`: virtual hosts that exist from the start.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use settings::{Setting, section};
 
-/// A virtual host. The values apply at each start.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct VhostConfig {
-    pub name: String,
-    #[serde(default)]
-    pub description: String,
-    #[serde(default)]
-    pub tags: Vec<String>,
-    /// Cannot be deleted by a command.
-    #[serde(default)]
-    pub protected: bool,
-    /// Default: no limit.
-    pub max_connections: Option<u64>,
-    /// Default: no limit.
-    pub max_queues: Option<u64>,
-    /// The type of queues that clients declare without one.
-    #[serde(default)]
-    pub default_queue_type: DefaultQueueType,
+section! {
+    /// A virtual host. The values apply at each start.
+    pub struct VhostConfig {
+        /// Clients choose the virtual host by this name.
+        name: String, unset("required");
+        /// Lists of virtual hosts show this description.
+        description: String;
+        /// Lists of virtual hosts show these tags.
+        tags: Vec<String>;
+        /// The virtual host cannot be deleted, not even by `troika vhost delete`.
+        protected: bool;
+        /// The virtual host accepts at most this many connections.
+        max_connections: Option<u64>, unset("no limit");
+        /// The virtual host holds at most this many queues.
+        max_queues: Option<u64>, unset("no limit");
+        /// A queue that a client declares without a type is of this one: `classic`, `quorum` or `stream`.
+        default_queue_type: DefaultQueueType;
+    }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DefaultQueueType {
     #[default]
@@ -31,3 +31,5 @@ pub enum DefaultQueueType {
     Quorum,
     Stream,
 }
+
+impl Setting for DefaultQueueType {}

@@ -2,10 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::{Kind, Setting};
+
 /// It is neither logged nor shown among the settings.
 #[derive(Clone, PartialEq, Eq, Hash, Deserialize)]
 #[serde(transparent)]
 pub struct StorePassword(pub String);
+
+impl Setting for StorePassword {
+    const KIND: Kind = Kind::Secret;
+}
 
 impl std::fmt::Debug for StorePassword {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -31,6 +37,8 @@ pub enum CertLoginFrom {
     Alternative,
 }
 
+impl Setting for CertLoginFrom {}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CertLoginSanType {
@@ -40,3 +48,5 @@ pub enum CertLoginSanType {
     Email,
     Uri,
 }
+
+impl Setting for CertLoginSanType {}

@@ -1,4 +1,4 @@
-//! Deserializers and serializers for keys with one or more values.
+//! Keys with one or more values, for `#[serde(with = "list")]`.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -13,47 +13,52 @@ enum OneOrMore {
     More(Vec<String>),
 }
 
+impl OneOrMore {
+    fn parse<T: FromStr<Err: Display>, E: Error>(self) -> Result<Vec<T>, E> {
+        let parse = |part: &str| part.parse().map_err(E::custom);
+        match self {
+            OneOrMore::One(text) => {
+                let parts = text.split(',').map(str::trim);
+                parts.filter(|part| !part.is_empty()).map(parse).collect()
+            }
+            OneOrMore::More(parts) => parts.iter().map(String::as_str).map(parse).collect(),
+        }
+    }
+}
+
 /// Reads a list, or a comma-separated text from an environment variable or a flag.
-pub fn one_or_more<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
+pub fn deserialize<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
     D: Deserializer<'de>,
     T: FromStr<Err: Display>,
 {
-    let parts = match OneOrMore::deserialize(deserializer)? {
-        OneOrMore::One(text) => text
-            .split(',')
-            .map(str::trim)
-            .filter(|part| !part.is_empty())
-            .map(String::from)
-            .collect(),
-        OneOrMore::More(parts) => parts,
-    };
-    parts
-        .iter()
-        .map(|part| part.parse().map_err(D::Error::custom))
-        .collect()
+    OneOrMore::deserialize(deserializer)?.parse()
 }
 
-/// Like [`one_or_more`], for a key that may be absent.
-pub fn optional<'de, D, T>(deserializer: D) -> Result<Option<Vec<T>>, D::Error>
-where
-    D: Deserializer<'de>,
-    T: FromStr<Err: Display>,
-{
-    one_or_more(deserializer).map(Some)
-}
-
-/// Writes a list as [`one_or_more`] reads it.
-pub fn texts<T: Display, S: Serializer>(values: &[T], to: S) -> Result<S::Ok, S::Error> {
+/// Writes a list as [`deserialize`] reads it.
+pub fn serialize<T: Display, S: Serializer>(values: &[T], to: S) -> Result<S::Ok, S::Error> {
     to.collect_seq(values.iter().map(ToString::to_string))
 }
 
-pub fn optional_texts<T: Display, S: Serializer>(
-    values: &Option<Vec<T>>,
-    to: S,
-) -> Result<S::Ok, S::Error> {
-    match values {
-        Some(values) => texts(values, to),
-        None => to.serialize_none(),
+/// A list that may be absent. A cluster stores that as `null`.
+pub mod optional {
+    use super::{Deserialize, Deserializer, Display, FromStr, OneOrMore, Serializer};
+
+    pub fn deserialize<'de, D, T>(from: D) -> Result<Option<Vec<T>>, D::Error>
+    where
+        D: Deserializer<'de>,
+        T: FromStr<Err: Display>,
+    {
+        Option::deserialize(from)?.map(OneOrMore::parse).transpose()
+    }
+
+    pub fn serialize<T: Display, S: Serializer>(
+        values: &Option<Vec<T>>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        match values {
+            Some(values) => super::serialize(values, to),
+            None => to.serialize_none(),
+        }
     }
 }

@@ -55,7 +55,7 @@ impl LoopQuery for TakePartitionsMax {
     type Answer = usize;
 
     fn answer(self, view: &mut LoopView<'_>) -> usize {
-        view.config.stream.max_super_stream_partitions as usize
+        view.config.stream.max_super_stream_partitions
     }
 }
 

@@ -1,9 +1,10 @@
 //! `[[activemq.authorization]]`: ActiveMQ's `authorizationEntry`, and the tags that put users into groups.
 
 use serde::{Deserialize, Serialize};
+use settings::list;
 
 use super::check_pattern;
-use crate::{ConfigError, list};
+use crate::ConfigError;
 
 /// A user with the tag `group:admins` is in the group `admins`.
 pub const GROUP_TAG_PREFIX: &str = "group:";
@@ -24,12 +25,12 @@ pub struct AuthorizationEntryConfig {
     pub topic: Option<String>,
     /// It is for all temporary destinations.
     pub temporary: bool,
-    #[serde(deserialize_with = "list::one_or_more")]
+    #[serde(with = "list")]
     pub read: Vec<String>,
-    #[serde(deserialize_with = "list::one_or_more")]
+    #[serde(with = "list")]
     pub write: Vec<String>,
     /// To create and remove.
-    #[serde(deserialize_with = "list::one_or_more")]
+    #[serde(with = "list")]
     pub admin: Vec<String>,
 }
 

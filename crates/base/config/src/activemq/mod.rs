@@ -8,10 +8,9 @@ mod plugins;
 mod policies;
 mod virtual_destinations;
 
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use settings::{Kind, list, section};
 
-use super::{ConfigError, list};
+use super::ConfigError;
 pub use authorization::{
     ACTIVEMQ_ONLY_TAG, AuthorizationEntryConfig, CONSOLE_TAG, GROUP_TAG_PREFIX,
 };
@@ -23,105 +22,71 @@ pub use virtual_destinations::{
     CompositeConfig, CompositeTargetConfig, MirroredQueuesConfig, VirtualTopicConfig,
 };
 
-/// The keys that hold tables. Only a file sets them, and their types check them.
-pub(super) const TABLE_KEYS: &[&str] = &[
-    "activemq.authorization",
-    "activemq.policies",
-    "activemq.virtual_topics",
-    "activemq.composite_destinations",
-    "activemq.mirrored_queues",
-    "activemq.time_stamping_plugin",
-    "activemq.redelivery_plugin",
-    "activemq.network_connectors",
-    "jolokia.allow",
-    "jolokia.deny",
-];
-
 /// In bytes; the limit of the broker for the name of a queue.
 const NAME_MAX: usize = 255;
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ActivemqConfig {
-    /// If it is set, even to an empty list, clients may do only what an entry permits.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub authorization: Option<Vec<AuthorizationEntryConfig>>,
-    /// What clients and tools are told.
-    pub broker_name: String,
-    /// For messages in memory. Like the next two, 0 is no limit.
-    pub memory_usage: u64,
-    /// Persistent sends wait while the waiting persistent messages have this size.
-    pub store_usage: u64,
-    /// The same for the non-persistent messages beyond [`ActivemqConfig::cached_bytes_max`].
-    pub temp_usage: u64,
-    /// Queues that are created at start.
-    #[serde(deserialize_with = "list::one_or_more")]
-    pub queues: Vec<String>,
-    /// Topics that exist from the start.
-    #[serde(deserialize_with = "list::one_or_more")]
-    pub topics: Vec<String>,
-    /// A durable subscription is removed after this time without a subscriber. 0: never.
-    pub offline_durable_subscriber_timeout: u64,
-    /// A send that would wait for space fails at once.
-    pub send_fail_if_no_space: bool,
-    /// It fails after this time. 0: never.
-    pub send_fail_if_no_space_after_timeout: u64,
-    /// Whether the properties `AMQ_SCHEDULED_*` have an effect.
-    pub scheduler: bool,
-    /// The highest `AMQ_SCHEDULED_REPEAT`.
-    pub scheduler_repeat_max: u32,
-    /// For `AMQ_SCHEDULED_CRON`: a name of the IANA database. Default: that of the system.
-    pub scheduler_time_zone: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub policies: Vec<PolicyEntryConfig>,
-    /// `None`: queues named `Consumer.*.VirtualTopic.>`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub virtual_topics: Option<Vec<VirtualTopicConfig>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub composite_destinations: Vec<CompositeConfig>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mirrored_queues: Option<MirroredQueuesConfig>,
-    pub statistics_plugin: bool,
-    /// Every message of a JMS or STOMP client is persistent.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub force_persistent: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub time_stamping_plugin: Option<TimeStampingConfig>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub redelivery_plugin: Option<RedeliveryConfig>,
-    /// Where this broker announces its OpenWire port, such as `multicast://default`.
-    pub discovery_uri: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub network_connectors: Vec<NetworkConnectorConfig>,
-}
-
-impl Default for ActivemqConfig {
-    fn default() -> ActivemqConfig {
-        ActivemqConfig {
-            authorization: None,
-            broker_name: "localhost".into(),
-            memory_usage: 0,
-            store_usage: 0,
-            temp_usage: 0,
-            queues: Vec::new(),
-            topics: Vec::new(),
-            offline_durable_subscriber_timeout: 0,
-            send_fail_if_no_space: false,
-            send_fail_if_no_space_after_timeout: 0,
-            scheduler: true,
-            scheduler_repeat_max: 1000,
-            scheduler_time_zone: None,
-            policies: Vec::new(),
-            virtual_topics: None,
-            composite_destinations: Vec::new(),
-            mirrored_queues: None,
-            statistics_plugin: false,
-            force_persistent: false,
-            time_stamping_plugin: None,
-            redelivery_plugin: None,
-            discovery_uri: None,
-            network_connectors: Vec::new(),
-        }
+section! {
+    pub struct ActivemqConfig {
+        /// These entries give groups their permissions on JMS destinations. If the key is set, even to an empty list,
+        /// clients may do only what an entry permits.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        authorization: Option<Vec<AuthorizationEntryConfig>>, file_only;
+        /// Clients, other brokers, Jolokia and the metrics see the broker under this name.
+        broker_name: String = "localhost".into();
+        /// A queue with `vm_queue_cursor` may hold this much, and other messages go to disk at 70 % of it. With 0,
+        /// there is no limit.
+        memory_usage: u64, unit("bytes");
+        /// Persistent sends wait while the waiting persistent messages have this size. With 0, there is no limit.
+        store_usage: u64, unit("bytes");
+        /// Non-persistent messages may take this much beyond 70 % of `activemq.memory_usage`, and then their sends
+        /// wait. With 0, there is no limit.
+        temp_usage: u64, unit("bytes");
+        /// The server creates these queues when it starts.
+        #[serde(with = "list")]
+        queues: Vec<String>, kind(Kind::NAMES);
+        /// These topics exist from the start.
+        #[serde(with = "list")]
+        topics: Vec<String>, kind(Kind::NAMES);
+        /// A durable subscription is removed after this time without a subscriber, or never with 0.
+        offline_durable_subscriber_timeout: u64, unit("milliseconds");
+        /// A send that would wait for space fails at once.
+        send_fail_if_no_space: bool;
+        /// A send that waits for space fails after this time, or never with 0.
+        send_fail_if_no_space_after_timeout: u64, unit("milliseconds");
+        /// Clients can schedule messages with the properties `AMQ_SCHEDULED_*`.
+        scheduler: bool = true;
+        /// A message's `AMQ_SCHEDULED_REPEAT` may be at most this number.
+        scheduler_repeat_max: u32 = 1000;
+        /// The times in `AMQ_SCHEDULED_CRON` are in this IANA time zone, such as `Asia/Shanghai`.
+        scheduler_time_zone: Option<String>, unset("that of the system");
+        /// Each entry sets a [policy](activemq-destinations.md#policies) for the destinations that match it.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        policies: Vec<PolicyEntryConfig>, file_only;
+        /// Each entry defines [virtual topics](activemq-destinations.md#virtual-topics) and their queues.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        virtual_topics: Option<Vec<VirtualTopicConfig>>, file_only, unset("queues named `Consumer.*.VirtualTopic.>`");
+        /// Each entry defines a [composite destination](activemq-destinations.md#composite-destinations).
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        composite_destinations: Vec<CompositeConfig>, file_only;
+        /// This table turns [mirrored queues](activemq-destinations.md#mirrored-queues) on.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        mirrored_queues: Option<MirroredQueuesConfig>, file_only;
+        /// The server answers requests for [statistics](activemq-destinations.md#statistics).
+        statistics_plugin: bool;
+        /// Every message of a JMS or STOMP client is persistent.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        force_persistent: bool, since(4);
+        /// With this table, the broker's clock sets the [time stamps](activemq-destinations.md#time-stamps).
+        #[serde(skip_serializing_if = "Option::is_none")]
+        time_stamping_plugin: Option<TimeStampingConfig>, file_only;
+        /// With this table, the broker [redelivers](activemq-destinations.md#redelivery) messages after a delay.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        redelivery_plugin: Option<RedeliveryConfig>, file_only;
+        /// The broker announces its OpenWire port in this multicast group, such as `multicast://default`.
+        discovery_uri: Option<String>;
+        /// Each entry defines bridges of a [network of brokers](../bridges/networks.md).
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        network_connectors: Vec<NetworkConnectorConfig>, file_only;
     }
 }
 
@@ -133,20 +98,6 @@ impl ActivemqConfig {
     /// As in ActiveMQ, messages go to disk when they have 70 % of `memory_usage`.
     pub fn cached_bytes_max(&self) -> Option<u64> {
         (self.memory_usage > 0).then(|| self.memory_usage.div_ceil(10) * 7)
-    }
-
-    /// What a cluster compares; `None` if nothing is set. It leaves out keys of this table that have their
-    /// defaults, and unset keys of the tables in it, so that a new key changes nothing.
-    pub(super) fn shared_value(&self) -> Option<Value> {
-        let to_value = |config: &ActivemqConfig| serde_json::to_value(config).expect("plain data");
-        let (mut value, defaults) = (to_value(self), to_value(&ActivemqConfig::default()));
-        let keys = value.as_object_mut()?;
-        keys.retain(|key, value| defaults.get(key) != Some(&*value));
-        if keys.is_empty() {
-            return None;
-        }
-        remove_unset(&mut value);
-        Some(value)
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
@@ -178,17 +129,6 @@ impl ActivemqConfig {
 
 pub(crate) fn fits_broker_name(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | ':')
-}
-
-fn remove_unset(value: &mut Value) {
-    match value {
-        Value::Object(keys) => {
-            keys.retain(|_, value| !value.is_null());
-            keys.values_mut().for_each(remove_unset);
-        }
-        Value::Array(values) => values.iter_mut().for_each(remove_unset),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
 }
 
 /// Refuses what is not the name of one destination.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
+use settings::Setting;
 
 use super::virtual_destinations::check_count;
 use super::{ConfigError, check_pattern};
@@ -18,6 +19,8 @@ pub struct TimeStampingConfig {
     pub future_only: bool,
 }
 
+impl Setting for TimeStampingConfig {}
+
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RedeliveryConfig {
@@ -25,6 +28,8 @@ pub struct RedeliveryConfig {
     pub send_to_dlq_if_max_retries_exceeded: bool,
     pub policies: Vec<RedeliveryPolicyConfig>,
 }
+
+impl Setting for RedeliveryConfig {}
 
 /// Without `queue` and `topic`, it is for all destinations that no other one matches.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]

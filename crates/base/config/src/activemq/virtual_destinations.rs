@@ -1,6 +1,7 @@
 //! Virtual topics, composite destinations and mirrored queues.
 
 use serde::{Deserialize, Serialize};
+use settings::Setting;
 
 use super::{ActivemqConfig, ConfigError, check_name, check_pattern};
 
@@ -48,6 +49,8 @@ pub struct MirroredQueuesConfig {
     pub prefix: String,
     pub postfix: String,
 }
+
+impl Setting for MirroredQueuesConfig {}
 
 impl Default for VirtualTopicConfig {
     fn default() -> VirtualTopicConfig {

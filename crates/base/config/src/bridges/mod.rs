@@ -2,49 +2,46 @@
 
 mod peer_pattern;
 
-use serde::{Deserialize, Serialize};
+use settings::{Kind, list, section};
 
-use super::{ConfigError, SecretKey, list};
+use super::{ConfigError, SecretKey};
 
 pub use peer_pattern::{PeerPattern, is_host_name};
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct BridgesConfig {
-    /// The only peers that are dialled. Default: any that an administrator has chosen.
-    #[serde(
-        deserialize_with = "optional_patterns",
-        serialize_with = "list::optional_texts"
-    )]
-    pub allow: Option<Vec<PeerPattern>>,
-    pub tls: BridgesTlsConfig,
+section! {
+    pub struct BridgesConfig {
+        /// [Bridges](../bridges/overview.md) may connect only to these peers, and with `[]` to none.
+        #[serde(with = "list::optional")]
+        allow: Option<Vec<PeerPattern>>, kind(Kind::NETWORKS), unset("any that an administrator chooses");
+        tls: BridgesTlsConfig;
+    }
 }
 
-/// All files are in PEM format, or are key stores of Java.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct BridgesTlsConfig {
-    /// The authorities to trust if a URI names none. Default: the public ones.
-    pub ca: Option<String>,
-    /// The certificate to present if a URI names none.
-    pub certificate: Option<String>,
-    /// Its key. Default: the file of the certificate.
-    pub key: Option<String>,
-    /// Opens `ca` if that is a key store. Older members cannot read this key and the next two.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub trust_store_password: Option<SecretKey>,
-    /// The same for `certificate`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub key_store_password: Option<SecretKey>,
-    /// Of the key in it. Default: that of the store.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub key_password: Option<SecretKey>,
-    /// The files that a URI may name.
-    #[serde(deserialize_with = "list::one_or_more")]
-    pub files: Vec<String>,
-    /// The peers for which a URI may turn verification off.
-    #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
-    pub unverified: Vec<PeerPattern>,
+section! {
+    /// All files are in PEM format, or are key stores of Java.
+    pub struct BridgesTlsConfig {
+        /// A bridge trusts the authorities in this file, unless its URI names others.
+        ca: Option<String>, unset("the public authorities");
+        /// A bridge presents the client certificate in this file, unless its URI names another.
+        certificate: Option<String>;
+        /// This file has the private key of `bridges.tls.certificate`.
+        key: Option<String>, unset("the certificate's file");
+        /// This password opens `bridges.tls.ca` if that is a key store.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        trust_store_password: Option<SecretKey>, since(4);
+        /// This password opens `bridges.tls.certificate` if that is a key store.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        key_store_password: Option<SecretKey>, since(4);
+        /// This password opens an encrypted key.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        key_password: Option<SecretKey>, unset("that of the key store"), since(4);
+        /// The URI of a bridge may name only these files.
+        #[serde(with = "list")]
+        files: Vec<String>, kind(Kind::List("a path in quotes, or a list of them"));
+        /// The URI of a bridge may turn the verification of certificates off only for these peers.
+        #[serde(with = "list")]
+        unverified: Vec<PeerPattern>, kind(Kind::NETWORKS);
+    }
 }
 
 impl BridgesTlsConfig {
@@ -56,15 +53,6 @@ impl BridgesTlsConfig {
             ("key_password", self.key_password.as_ref()),
         ]
     }
-}
-
-/// A cluster stores an absent list as `null`.
-fn optional_patterns<'de, D: serde::Deserializer<'de>>(
-    from: D,
-) -> Result<Option<Vec<PeerPattern>>, D::Error> {
-    #[derive(Deserialize)]
-    struct Patterns(#[serde(deserialize_with = "list::one_or_more")] Vec<PeerPattern>);
-    Ok(Option::<Patterns>::deserialize(from)?.map(|patterns| patterns.0))
 }
 
 impl BridgesConfig {

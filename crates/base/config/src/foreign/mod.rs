@@ -174,9 +174,7 @@ impl TranslatedSettings {
         // A list of one may be written without brackets.
         let as_list = |value: &Value| value.as_array().cloned().unwrap_or(vec![value.clone()]);
         for (ours, value, _) in &self.settings {
-            let mut parts = ours.split('.');
-            let outer = parts.next().and_then(|name| table.get(name));
-            let own = outer.and_then(|outer| parts.try_fold(outer, |value, name| value.get(name)));
+            let own = crate::keys::value_of(table, ours);
             let differs = |own: &&Value| match (own, value) {
                 (Value::Table(own), Value::Table(entries)) => own
                     .iter()

@@ -235,7 +235,7 @@ impl ContainerImage {
         data.is_for_rabbitmq = rabbitmq.is_some_and(|volume| data_dir.starts_with(volume));
         if data.is_for_rabbitmq {
             set_default(table, "listeners.stomp_dialect", "rabbitmq");
-            for (key, value) in crate::MqttConfig::rabbitmq_dialect() {
+            for (key, value) in crate::rabbitmq_plugins::mqtt_dialect() {
                 set_default(table, key, value);
             }
         }

@@ -3,6 +3,7 @@
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use settings::Setting;
 use toml::Value;
 
 use super::{AMQP_PORT, ListenerName, ListenersConfig, OPENWIRE_PORT};
@@ -17,6 +18,8 @@ pub enum OptionalPort {
     Unset,
     Closed,
 }
+
+impl Setting for OptionalPort {}
 
 impl OptionalPort {
     pub fn number(self) -> Option<u16> {

@@ -5,10 +5,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use settings::{Setting, list};
 
 use super::{ListenHost, ListenerName, ListenersConfig};
 use crate::ConfigError;
-use crate::list::{one_or_more, texts};
 
 static ALL_ADDRESSES: [ListenHost; 2] = [
     ListenHost::Address(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
@@ -19,10 +19,10 @@ static ALL_ADDRESSES: [ListenHost; 2] = [
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PerListener<T>(Vec<(ListenerName, T)>);
 
+impl<T: Clone> Setting for PerListener<T> {}
+
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-pub struct ListenHosts(
-    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")] Vec<ListenHost>,
-);
+pub struct ListenHosts(#[serde(with = "list")] Vec<ListenHost>);
 
 impl<T> Default for PerListener<T> {
     fn default() -> PerListener<T> {

@@ -2,76 +2,60 @@
 
 /// Defines `ListenerName` and `ListenersConfig` from the rows in `table.rs`.
 macro_rules! listeners {
-    ($($name:ident($key:ident: $type:ty = $default:expr, $protocol:expr) { $($field:ident: $value:expr,)* })*) => {
-        /// The addresses, and the port of each listener. With port 0 the system chooses one.
-        #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-        #[serde(default, deny_unknown_fields)]
-        pub struct ListenersConfig {
-            #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-            pub bind: Vec<ListenHost>,
-            /// These listeners have addresses of their own, in place of `bind`.
-            #[serde(skip_serializing_if = "PerListener::is_empty")]
-            pub bind_of: PerListener<ListenHosts>,
-            /// The most connections that these listeners of a node accept.
-            #[serde(skip_serializing_if = "PerListener::is_empty")]
-            pub connections_of: PerListener<usize>,
-            $(pub $key: $type,)*
-            /// The dialect of the listeners for STOMP whose row has none.
-            pub stomp_dialect: ConfiguredDialect,
-            /// Web pages that may use the rights of the browser's address and certificate.
-            #[serde(deserialize_with = "one_or_more")]
-            pub web_origins: Vec<String>,
-            /// The only web pages that may open a WebSocket. Empty: any.
-            #[serde(deserialize_with = "one_or_more")]
-            pub allowed_origins: Vec<String>,
-            /// These listeners refuse connections without TLS.
-            #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-            pub tls_required: Vec<ListenerName>,
-            /// The virtual host of OpenWire clients, which cannot choose one.
-            pub openwire_vhost: String,
-            /// The virtual host of RocketMQ clients.
-            pub remoting_vhost: String,
-            /// On these listeners every connection must begin with a PROXY header, which has the client's
-            /// address.
-            #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-            pub proxy_protocol: Vec<ListenerName>,
-            /// Networks of trusted proxies: a PROXY header can contain any address.
-            #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
-            pub proxies: Vec<Network>,
-            /// These listeners stay closed, whatever their ports are.
-            #[serde(skip)]
-            pub closed: Vec<ListenerName>,
-            /// For these listeners, `access.trust` takes the place of the default of `bind`.
-            #[serde(skip)]
-            pub opened_by_trust: Vec<ListenerName>,
-            /// The listeners that are not optional, and whose port is `false`.
-            #[serde(skip)]
-            pub turned_off: Vec<ListenerName>,
-            /// Another broker's file names their ports. They are skipped like defaults that are not available.
-            #[serde(skip)]
-            pub skippable: Vec<ListenerName>,
-        }
-
-        impl Default for ListenersConfig {
-            fn default() -> ListenersConfig {
-                ListenersConfig {
-                    bind: vec![ListenHost::Name(ListenHost::LOCALHOST.into())],
-                    bind_of: PerListener::default(),
-                    connections_of: PerListener::default(),
-                    $($key: $default,)*
-                    stomp_dialect: ConfiguredDialect::default(),
-                    web_origins: Vec::new(),
-                    allowed_origins: Vec::new(),
-                    tls_required: Vec::new(),
-                    openwire_vhost: "/".into(),
-                    remoting_vhost: "/".into(),
-                    proxy_protocol: Vec::new(),
-                    proxies: Network::loopback(),
-                    closed: Vec::new(),
-                    opened_by_trust: Vec::new(),
-                    turned_off: Vec::new(),
-                    skippable: Vec::new(),
-                }
+    ($(
+        $(#[doc = $description:literal])*
+        $name:ident($key:ident: $type:ty = $default:expr, $protocol:expr) { $($field:ident: $value:expr,)* }
+    )*) => {
+        section! {
+            /// The addresses, and the port of each listener. With port 0 the system chooses one.
+            pub struct ListenersConfig {
+                /// All listeners use these addresses or host names.
+                #[serde(with = "list")]
+                bind: Vec<ListenHost> = vec![ListenHost::Name(ListenHost::LOCALHOST.into())], kind(Kind::ADDRESSES);
+                /// This table gives single listeners other addresses: `{ openwire = "0.0.0.0" }`.
+                #[serde(skip_serializing_if = "PerListener::is_empty")]
+                bind_of: PerListener<ListenHosts>, file_only;
+                /// This table limits the connections of single listeners on this node: `{ stomp = 1000 }`.
+                #[serde(skip_serializing_if = "PerListener::is_empty")]
+                connections_of: PerListener<usize>, file_only;
+                $(
+                    $(#[doc = $description])*
+                    $key: $type = $default, kind(ListenerName::$name.port_kind());
+                )*
+                /// The STOMP ports other than `web_stomp` speak this [dialect](../protocols/stomp.md). The default is
+                /// `rabbitmq` if the server is [set up like RabbitMQ](rabbitmq-conf.md).
+                stomp_dialect: ConfiguredDialect;
+                /// These web pages, such as `https://shop.example`, are trusted like other clients with the browser's
+                /// address and certificate.
+                #[serde(with = "list")]
+                web_origins: Vec<String>, kind(Kind::ORIGINS);
+                /// Only these web pages may open a WebSocket.
+                #[serde(with = "list")]
+                allowed_origins: Vec<String>, kind(Kind::ORIGINS), unset("all");
+                /// These listeners refuse connections without TLS.
+                #[serde(with = "list")]
+                tls_required: Vec<ListenerName>, kind(Kind::LISTENERS);
+                /// OpenWire and STOMP clients use this virtual host, which is created if it is missing.
+                openwire_vhost: String = "/".into(), shared;
+                /// RocketMQ clients use this virtual host, which is created if it is missing.
+                remoting_vhost: String = "/".into(), shared;
+                /// Connections to these listeners must begin with a PROXY header of version 1 or 2. Listeners for HTTP
+                /// cannot be among them.
+                #[serde(with = "list")]
+                proxy_protocol: Vec<ListenerName>, kind(Kind::LISTENERS);
+                /// Only these networks may connect to the listeners in `listeners.proxy_protocol`.
+                #[serde(with = "list")]
+                proxies: Vec<Network> = Network::loopback(), kind(Kind::NETWORKS);
+            }
+            computed {
+                /// These listeners stay closed, whatever their ports are.
+                closed: Vec<ListenerName>;
+                /// For these listeners, `access.trust` takes the place of the default of `bind`.
+                opened_by_trust: Vec<ListenerName>;
+                /// The listeners that are not optional, and whose port is `false`.
+                turned_off: Vec<ListenerName>;
+                /// Another broker's file names their ports. They are skipped like defaults that are not available.
+                skippable: Vec<ListenerName>;
             }
         }
 

@@ -4,10 +4,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use settings::{Kind, Setting};
 
 use super::table::{MQTT, OPENWIRE, STOMP, STREAM};
 use super::{ListenerName, ListenersConfig};
-use crate::keys::KEYS;
+use crate::keys::all_keys;
 
 /// One row of the table of listeners.
 pub struct ListenerSpec {
@@ -83,6 +84,8 @@ pub enum ConfiguredDialect {
     Rabbitmq,
 }
 
+impl Setting for ConfiguredDialect {}
+
 impl ConfiguredDialect {
     /// As a value of `listeners.stomp_dialect`.
     pub fn name(self) -> &'static str {
@@ -96,12 +99,20 @@ impl ConfiguredDialect {
 impl ListenerName {
     /// All listeners, in the order of their keys and flags.
     pub fn in_order_of_keys() -> impl Iterator<Item = ListenerName> {
-        KEYS.into_iter().filter_map(ListenerName::of_key)
+        all_keys().filter_map(ListenerName::of_key)
     }
 
     pub(crate) fn of_key(key: &str) -> Option<ListenerName> {
         let mut all = ListenerName::ALL.into_iter();
         all.find(|name| name.spec().key == key)
+    }
+
+    pub(super) fn port_kind(self) -> Kind {
+        if self.spec().is_optional || self.spec().may_be_off {
+            Kind::PortOrFalse
+        } else {
+            Kind::Port
+        }
     }
 
     pub fn as_str(self) -> &'static str {
@@ -184,7 +195,7 @@ mod tests {
     fn every_row_has_its_texts_and_a_listed_key() {
         for name in ListenerName::ALL {
             let spec = name.spec();
-            assert!(KEYS.contains(&spec.key), "{name}");
+            assert!(crate::keys::is_key(spec.key), "{name}");
             assert!(!spec.help.is_empty() && !spec.purpose.is_empty(), "{name}");
         }
     }

@@ -1,38 +1,31 @@
 //! `[logins.http]`: a web service that answers the four requests of RabbitMQ's HTTP backend.
 
 use serde::{Deserialize, Serialize};
+use settings::{Setting, section};
 
-use super::LoginTlsConfig;
+use super::{LoginTlsConfig, TIMEOUT_MS_MAX};
 use crate::ConfigError;
-use crate::keys::ConfigValueKind;
 
-pub(super) const KEYS: &[(&str, ConfigValueKind)] = &[
-    ("logins.http.url", ConfigValueKind::Text),
-    ("logins.http.user_url", ConfigValueKind::Text),
-    ("logins.http.vhost_url", ConfigValueKind::Text),
-    ("logins.http.resource_url", ConfigValueKind::Text),
-    ("logins.http.topic_url", ConfigValueKind::Text),
-    ("logins.http.method", ConfigValueKind::Text),
-    ("logins.http.connect_timeout_ms", ConfigValueKind::Number),
-    ("logins.http.timeout_ms", ConfigValueKind::Number),
-];
-
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct HttpBackendConfig {
-    /// The service answers at `/user`, `/vhost`, `/resource` and `/topic` below it.
-    pub url: Option<String>,
-    /// Each of these replaces one of those four.
-    pub user_url: Option<String>,
-    pub vhost_url: Option<String>,
-    pub resource_url: Option<String>,
-    pub topic_url: Option<String>,
-    pub method: HttpBackendMethod,
-    /// Default: the time for the whole request.
-    pub connect_timeout_ms: Option<u64>,
-    /// Replaces `logins.timeout_ms` for this backend.
-    pub timeout_ms: Option<u64>,
-    pub tls: LoginTlsConfig,
+section! {
+    pub struct HttpBackendConfig {
+        /// The service answers at `/user`, `/vhost`, `/resource` and `/topic` below this URL.
+        url: Option<String>;
+        /// This URL checks passwords, in place of `/user`.
+        user_url: Option<String>;
+        /// This URL checks the access to virtual hosts, in place of `/vhost`.
+        vhost_url: Option<String>;
+        /// This URL checks the access to queues and exchanges, in place of `/resource`.
+        resource_url: Option<String>;
+        /// This URL checks the access to topics, in place of `/topic`.
+        topic_url: Option<String>;
+        /// Requests use this method: `post`, or `get`, which is RabbitMQ's default.
+        method: HttpBackendMethod;
+        /// The service must accept a connection within this time.
+        connect_timeout_ms: Option<u64>, range(1..=TIMEOUT_MS_MAX), unit("milliseconds"), unset("that of a request");
+        /// The service must answer a request within this time.
+        timeout_ms: Option<u64>, range(1..=TIMEOUT_MS_MAX), unit("milliseconds"), unset("`logins.timeout_ms`");
+        tls: LoginTlsConfig;
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
@@ -43,6 +36,8 @@ pub enum HttpBackendMethod {
     #[default]
     Post,
 }
+
+impl Setting for HttpBackendMethod {}
 
 /// What a request asks about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -103,13 +98,6 @@ impl HttpBackendConfig {
             if let Err(why) = check_url(&url) {
                 return wrong(format!("logins.http.url or logins.http.{name}_url {why}"));
             }
-        }
-        let limits = [self.timeout_ms, self.connect_timeout_ms].into_iter();
-        if (limits.flatten()).any(|ms| !(1..=super::TIMEOUT_MS_MAX).contains(&ms)) {
-            return wrong(format!(
-                "the time limits of [logins.http] must be from 1 to {}",
-                super::TIMEOUT_MS_MAX
-            ));
         }
         self.tls.check("logins.http.tls")
     }

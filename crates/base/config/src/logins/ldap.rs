@@ -14,10 +14,10 @@ use std::ops::Deref;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use settings::{Kind, Setting, list, section};
 
 use super::LoginTlsConfig;
-use crate::keys::ConfigValueKind::{self, Choice, Number, Tables, Text, Words};
-use crate::{ConfigError, StorePassword, list};
+use crate::{ConfigError, StorePassword};
 pub use filter::{FilterOperator, SearchFilter, unescaped};
 pub use query::{LdapQuery, QueryOperand, TagQueries};
 pub use server::LdapServer;
@@ -30,84 +30,73 @@ pub const USERNAME_PLACEHOLDER: &str = "{username}";
 /// No more logins are in progress at once.
 pub(crate) const CONNECTIONS_MAX: usize = 64;
 
-pub(super) const KEYS: &[(&str, ConfigValueKind)] = &[
-    ("logins.ldap.servers", Words),
-    ("logins.ldap.start_tls", Choice),
-    ("logins.ldap.connections", Number),
-    ("logins.ldap.timeout_ms", Number),
-    ("logins.ldap.idle_ms", Number),
-    ("logins.ldap.user_dn", Text),
-    ("logins.ldap.user_bind", Text),
-    ("logins.ldap.user_base", Text),
-    ("logins.ldap.user_filter", Text),
-    ("logins.ldap.user_scope", Text),
-    ("logins.ldap.search_dn", Text),
-    ("logins.ldap.search_password", Text),
-    ("logins.ldap.query_as", Text),
-    ("logins.ldap.query_dn", Text),
-    ("logins.ldap.query_password", Text),
-    ("logins.ldap.group_base", Text),
-    ("logins.ldap.group_filter", Text),
-    ("logins.ldap.group_scope", Text),
-    ("logins.ldap.group_name_attribute", Text),
-    ("logins.ldap.member_of_attribute", Text),
-    ("logins.ldap.role_attribute", Text),
-    ("logins.ldap.nested_groups", Choice),
-    ("logins.ldap.nested_filter", Text),
-    ("logins.ldap.groups", Tables),
-    ("logins.ldap.vhost_query", Text),
-    ("logins.ldap.resource_query", Text),
-    ("logins.ldap.topic_query", Text),
-    ("logins.ldap.tag_queries", Text),
-];
+section! {
+    pub struct LdapConfig {
+        /// The server tries the directories at these URLs in order.
+        #[serde(with = "list")]
+        servers: Vec<AsWritten<LdapServer>>;
+        /// Connections to an `ldap://` URL begin with StartTLS.
+        start_tls: bool;
+        /// The pool has at most this many connections.
+        connections: usize = 16, range(1..=CONNECTIONS_MAX as u64);
+        /// A directory has this long for one connection or request, and then the next one is tried.
+        timeout_ms: u64 = 3000, range(1..), unit("milliseconds");
+        /// A connection that has been idle for longer is not used again.
+        idle_ms: u64 = 300_000, unit("milliseconds");
+        /// This pattern gives the DN of a user that is not searched, or not found.
+        user_dn: Option<AsWritten<LdapTemplate>>;
+        /// This pattern gives the name with which a user binds before it searches its own entry.
+        user_bind: Option<AsWritten<LdapTemplate>>;
+        /// The search for a user begins at this DN.
+        user_base: Option<String>;
+        /// This filter finds the entry of a user.
+        user_filter: AsWritten<SearchFilter> = default_filter("(uid=${username})");
+        /// The search for a user covers the whole `subtree`, or `one` level.
+        user_scope: SearchScope = SearchScope::Subtree;
+        /// The account with this DN searches for users.
+        search_dn: Option<String>, unset("anonymous");
+        /// The account of `search_dn` binds with this password.
+        search_password: Option<StorePassword>;
+        /// This account reads groups and evaluates queries: `service`, `user` or `anonymous`.
+        query_as: Option<QueryAccount>, unset("`service` if an account is set, else `user`");
+        /// The account `service` has this DN.
+        query_dn: Option<String>, unset("`search_dn`");
+        /// The account of `query_dn` binds with this password.
+        query_password: Option<StorePassword>;
+        /// The search for groups begins at this DN.
+        group_base: Option<String>;
+        /// This filter finds the groups that list a user.
+        group_filter: AsWritten<SearchFilter> =
+            default_filter("(|(member=${user_dn})(uniqueMember=${user_dn})(memberUid=${username}))");
+        /// The search for groups covers the whole `subtree`, or `one` level.
+        group_scope: SearchScope = SearchScope::Subtree;
+        /// This attribute has the name of a group.
+        group_name_attribute: String = "cn".into();
+        /// This attribute of a user or a group has the DNs of its groups, and takes the place of the filters.
+        member_of_attribute: Option<String>;
+        /// This attribute of a user has the names of further groups.
+        role_attribute: Option<String>;
+        /// A user also belongs to the groups that contain its groups.
+        nested_groups: bool = true;
+        /// This filter finds the groups that list a group.
+        nested_filter: AsWritten<SearchFilter> = default_filter("(|(member=${group_dn})(uniqueMember=${group_dn}))");
+        /// Each entry gives `tags` and `permissions` to the group with a `name`, which may also be a DN or `*`. A
+        /// permission has a `vhost` or `*`, and patterns for `configure`, `write`, `read` and the `keys` of topics.
+        groups: Vec<LdapGroupConfig>, kind(Kind::Tables);
+        /// This query in RabbitMQ's syntax decides who may enter a virtual host.
+        vhost_query: Option<AsWritten<LdapQuery>>;
+        /// This query in RabbitMQ's syntax decides who may use a queue or an exchange.
+        resource_query: Option<AsWritten<LdapQuery>>;
+        /// This query in RabbitMQ's syntax decides who may use a topic.
+        topic_query: Option<AsWritten<LdapQuery>>;
+        /// These queries in RabbitMQ's syntax decide which tags a user has.
+        tag_queries: Option<AsWritten<TagQueries>>;
+        tls: LoginTlsConfig;
+    }
+}
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct LdapConfig {
-    /// Tried in this order.
-    #[serde(deserialize_with = "list::one_or_more")]
-    pub servers: Vec<AsWritten<LdapServer>>,
-    /// For the servers with `ldap://`.
-    pub start_tls: bool,
-    pub tls: LoginTlsConfig,
-    pub connections: usize,
-    /// For one connection or request. Then the next server is tried.
-    pub timeout_ms: u64,
-    /// An older connection is not used again.
-    pub idle_ms: u64,
-    /// The DN of a user that is not searched, or not found.
-    pub user_dn: Option<AsWritten<LdapTemplate>>,
-    /// The name with which a user binds before its entry is known. It then searches that itself.
-    pub user_bind: Option<AsWritten<LdapTemplate>>,
-    pub user_base: Option<String>,
-    pub user_filter: AsWritten<SearchFilter>,
-    pub user_scope: SearchScope,
-    /// Who searches users. Default: nobody.
-    pub search_dn: Option<String>,
-    pub search_password: Option<StorePassword>,
-    /// Who reads groups and evaluates queries: see [`LdapConfig::query_account`].
-    pub query_as: Option<QueryAccount>,
-    /// Default: `search_dn`.
-    pub query_dn: Option<String>,
-    pub query_password: Option<StorePassword>,
-    pub group_base: Option<String>,
-    /// Finds the groups that list a user.
-    pub group_filter: AsWritten<SearchFilter>,
-    pub group_scope: SearchScope,
-    pub group_name_attribute: String,
-    /// An attribute with the DNs of the groups of a user or a group, in place of the filters.
-    pub member_of_attribute: Option<String>,
-    /// An attribute of a user with the names of further groups.
-    pub role_attribute: Option<String>,
-    pub nested_groups: bool,
-    /// Finds the groups that list a group.
-    pub nested_filter: AsWritten<SearchFilter>,
-    pub groups: Vec<LdapGroupConfig>,
-    /// If one of the four is set, a missing one of the first three allows everything, as in RabbitMQ.
-    pub vhost_query: Option<AsWritten<LdapQuery>>,
-    pub resource_query: Option<AsWritten<LdapQuery>>,
-    pub topic_query: Option<AsWritten<LdapQuery>>,
-    pub tag_queries: Option<AsWritten<TagQueries>>,
+fn default_filter(text: &str) -> AsWritten<SearchFilter> {
+    text.parse().expect("a filter")
 }
 
 /// What the members of a group get.
@@ -143,6 +132,8 @@ pub enum SearchScope {
     One,
 }
 
+impl Setting for SearchScope {}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum QueryAccount {
@@ -151,12 +142,16 @@ pub enum QueryAccount {
     Service,
 }
 
+impl Setting for QueryAccount {}
+
 /// A parsed setting with its text.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AsWritten<T> {
     text: String,
     parsed: T,
 }
+
+impl<T: Clone> Setting for AsWritten<T> {}
 
 impl<T: FromStr> FromStr for AsWritten<T> {
     type Err = T::Err;
@@ -192,45 +187,6 @@ impl<'de, T: FromStr<Err = String>> Deserialize<'de> for AsWritten<T> {
         String::deserialize(from)?
             .parse()
             .map_err(serde::de::Error::custom)
-    }
-}
-
-impl Default for LdapConfig {
-    fn default() -> LdapConfig {
-        let filter = |text: &str| text.parse().expect("a filter");
-        LdapConfig {
-            servers: Vec::new(),
-            start_tls: false,
-            tls: LoginTlsConfig::default(),
-            connections: 16,
-            timeout_ms: 3000,
-            idle_ms: 300_000,
-            user_dn: None,
-            user_bind: None,
-            user_base: None,
-            user_filter: filter("(uid=${username})"),
-            user_scope: SearchScope::Subtree,
-            search_dn: None,
-            search_password: None,
-            query_as: None,
-            query_dn: None,
-            query_password: None,
-            group_base: None,
-            group_filter: filter(
-                "(|(member=${user_dn})(uniqueMember=${user_dn})(memberUid=${username}))",
-            ),
-            group_scope: SearchScope::Subtree,
-            group_name_attribute: "cn".into(),
-            member_of_attribute: None,
-            role_attribute: None,
-            nested_groups: true,
-            nested_filter: filter("(|(member=${group_dn})(uniqueMember=${group_dn}))"),
-            groups: Vec::new(),
-            vhost_query: None,
-            resource_query: None,
-            topic_query: None,
-            tag_queries: None,
-        }
     }
 }
 
@@ -301,8 +257,6 @@ impl LdapConfig {
         #[rustfmt::skip]
         let rules = [
             (!self.servers.is_empty(), "servers must name a server"),
-            ((1..=CONNECTIONS_MAX).contains(&self.connections), "connections must be from 1 to 64"),
-            (self.timeout_ms > 0, "timeout_ms must be at least 1"),
             (has_tls || self.tls == LoginTlsConfig::default(), "tls needs ldaps:// or start_tls"),
             (self.user_base.is_some() || self.first_bind().is_some(), "user_base or user_dn must be set"),
             (is_whole(&self.search_dn, &self.search_password), "search_dn and search_password must both have a value"),

@@ -10,11 +10,11 @@ pub mod oauth;
 mod tests;
 mod tls;
 
-use serde::{Deserialize, Serialize};
+use settings::{list, section};
 use toml::Table;
 
-use crate::keys::{ConfigValueKind, is_set};
-use crate::{ConfigError, ServerConfig, list};
+use crate::keys::is_set;
+use crate::{ConfigError, ServerConfig};
 
 pub use chain::{BackendKind, ChainStep};
 pub(crate) use http::check_url;
@@ -22,65 +22,31 @@ pub use http::{HttpBackendConfig, HttpBackendMethod, HttpBackendQuestion};
 pub use ldap::LdapConfig;
 pub use oauth::OauthConfig;
 pub use tls::LoginTlsConfig;
-pub(crate) use tls::LoginTlsKeys;
 
 /// Steps of one chain.
 const STEPS_MAX: usize = 16;
 pub(crate) const TIMEOUT_MS_MAX: u64 = 600_000;
-const CACHE_MS_MAX: u64 = 30 * 24 * 3_600_000;
 
-const KEYS: &[(&str, ConfigValueKind)] = &[
-    ("logins.backends", ConfigValueKind::Words),
-    ("logins.api_backends", ConfigValueKind::Words),
-    ("logins.timeout_ms", ConfigValueKind::Number),
-    ("logins.cache_ms", ConfigValueKind::Number),
-    ("logins.cached", ConfigValueKind::Words),
-    ("logins.cache_refusals", ConfigValueKind::Choice),
-];
-
-/// All keys of the section, with the types of their values.
-pub(crate) fn keys() -> impl Iterator<Item = (&'static str, ConfigValueKind)> + Clone {
-    let own = [KEYS, http::KEYS, oauth::KEYS, ldap::KEYS].into_iter();
-    let tls = [LoginTlsKeys::HTTP, LoginTlsKeys::OAUTH, LoginTlsKeys::LDAP];
-    let tls = tls.into_iter().flat_map(LoginTlsKeys::with_kinds);
-    own.flatten().copied().chain(tls)
-}
-
-#[derive(Clone, PartialEq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct LoginsConfig {
-    /// Empty: see [`LoginsConfig::chain`].
-    #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
-    pub backends: Vec<ChainStep>,
-    /// For the HTTP APIs and the console. Empty: the same.
-    #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
-    pub api_backends: Vec<ChainStep>,
-    /// For one answer of a backend, with the time that the question waits for its turn.
-    pub timeout_ms: u64,
-    /// How long an answer of a backend is used again. 0 turns the cache off.
-    pub cache_ms: u64,
-    /// The backends whose answers are kept. Empty: all.
-    #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
-    pub cached: Vec<BackendKind>,
-    pub cache_refusals: bool,
-    pub http: HttpBackendConfig,
-    pub oauth: OauthConfig,
-    pub ldap: LdapConfig,
-}
-
-impl Default for LoginsConfig {
-    fn default() -> LoginsConfig {
-        LoginsConfig {
-            backends: Vec::new(),
-            api_backends: Vec::new(),
-            timeout_ms: 10_000,
-            cache_ms: 0,
-            cached: Vec::new(),
-            cache_refusals: false,
-            http: HttpBackendConfig::default(),
-            oauth: OauthConfig::default(),
-            ldap: LdapConfig::default(),
-        }
+section! {
+    pub struct LoginsConfig {
+        /// A login tries these backends in order. `internal_loopback` admits stored users from this machine only.
+        #[serde(with = "list")]
+        backends: Vec<ChainStep>, unset("`internal`, then each configured one of `oauth`, `ldap` and `http`");
+        /// A login at the console or an HTTP API tries these backends in order.
+        #[serde(with = "list")]
+        api_backends: Vec<ChainStep>, unset("`logins.backends`");
+        /// A backend must answer within this time, which includes the wait behind other requests.
+        timeout_ms: u64 = 10_000, range(1..=TIMEOUT_MS_MAX), unit("milliseconds");
+        /// The answer of a backend is cached this long, or not at all with 0. A reload empties the cache.
+        cache_ms: u64, range(..=30 * 24 * 3_600_000), unit("milliseconds");
+        /// Only the answers of these backends are cached.
+        #[serde(with = "list")]
+        cached: Vec<BackendKind>, unset("all");
+        /// The cache also keeps refusals.
+        cache_refusals: bool;
+        http: HttpBackendConfig;
+        oauth: OauthConfig;
+        ldap: LdapConfig;
     }
 }
 
@@ -142,14 +108,6 @@ impl LoginsConfig {
         let wrong = |text: String| Err(ConfigError::Value(text));
         if self.backends.len().max(self.api_backends.len()) > STEPS_MAX {
             return wrong(format!("logins.backends has at most {STEPS_MAX} entries"));
-        }
-        if !(1..=TIMEOUT_MS_MAX).contains(&self.timeout_ms) {
-            return wrong(format!(
-                "logins.timeout_ms must be from 1 to {TIMEOUT_MS_MAX}"
-            ));
-        }
-        if self.cache_ms > CACHE_MS_MAX {
-            return wrong(format!("logins.cache_ms must be at most {CACHE_MS_MAX}"));
         }
         if self.cache_ms == 0 && (self.cache_refusals || !self.cached.is_empty()) {
             return wrong(

@@ -6,47 +6,10 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use settings::{list, section};
 
 use super::LoginTlsConfig;
-use crate::keys::ConfigValueKind::{self, Choice, Number, Tables, Text, Words};
-use crate::list::one_or_more;
 use crate::{ConfigError, StorePassword};
-
-pub(super) const KEYS: &[(&str, ConfigValueKind)] = &[
-    ("logins.oauth.issuer", Text),
-    ("logins.oauth.other_issuers", Words),
-    ("logins.oauth.discovery_path", Text),
-    ("logins.oauth.jwks_uri", Text),
-    ("logins.oauth.authorization_endpoint", Text),
-    ("logins.oauth.token_endpoint", Text),
-    ("logins.oauth.end_session_endpoint", Text),
-    ("logins.oauth.key_refresh_seconds", Number),
-    ("logins.oauth.keys", Tables),
-    ("logins.oauth.default_key", Text),
-    ("logins.oauth.secret", Text),
-    ("logins.oauth.algorithms", Words),
-    ("logins.oauth.audience", Text),
-    ("logins.oauth.verify_audience", Choice),
-    ("logins.oauth.require_expiry", Choice),
-    ("logins.oauth.user_claims", Words),
-    ("logins.oauth.roles", Tables),
-    ("logins.oauth.role_claims", Words),
-    ("logins.oauth.scope_prefix", Text),
-    ("logins.oauth.scope_claims", Words),
-    ("logins.oauth.aliases", Tables),
-    ("logins.oauth.regex_scopes", Choice),
-    ("logins.oauth.details_type", Text),
-    ("logins.oauth.console.client_id", Text),
-    ("logins.oauth.console.client_secret", Text),
-    ("logins.oauth.console.scopes", Text),
-    ("logins.oauth.console.label", Text),
-    ("logins.oauth.console.passwords", Choice),
-    ("logins.oauth.console.issuer", Text),
-    ("logins.oauth.console.metadata_url", Text),
-    ("logins.oauth.console.authorization_params", Tables),
-    ("logins.oauth.console.token_params", Tables),
-    ("logins.oauth.more", Tables),
-];
 
 pub(crate) const ALGORITHMS: [&str; 12] = [
     "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "HS256",
@@ -54,60 +17,66 @@ pub(crate) const ALGORITHMS: [&str; 12] = [
 ];
 /// The size of the shortest hash (RFC 7518, section 3.2).
 const SECRET_BYTES_MIN: usize = 32;
-const KEY_REFRESH_SECONDS_MAX: u64 = 7 * 24 * 3600;
 
-/// One audience, and the provider of its tokens.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct OauthConfig {
-    /// Tokens must name it, and its discovery document says where the keys are.
-    pub issuer: Option<String>,
-    /// Tokens may name these, too.
-    #[serde(deserialize_with = "one_or_more")]
-    pub other_issuers: Vec<String>,
-    /// Of the discovery document, below the issuer. It may have a query.
-    pub discovery_path: Option<String>,
-    /// These four replace what that document says.
-    pub jwks_uri: Option<String>,
-    pub authorization_endpoint: Option<String>,
-    pub token_endpoint: Option<String>,
-    pub end_session_endpoint: Option<String>,
-    pub key_refresh_seconds: u64,
-    /// By key id.
-    pub keys: BTreeMap<String, TokenKey>,
-    /// The key id for tokens without one.
-    pub default_key: Option<String>,
-    /// For HMAC.
-    pub secret: Option<StorePassword>,
-    /// Default: all that suit the key.
-    #[serde(deserialize_with = "one_or_more")]
-    pub algorithms: Vec<String>,
-    pub tls: LoginTlsConfig,
-    pub audience: Option<String>,
-    pub verify_audience: bool,
-    pub require_expiry: bool,
-    /// The first of them that a token has is the user's name. `sub` and `client_id` follow.
-    #[serde(deserialize_with = "one_or_more")]
-    pub user_claims: Vec<String>,
-    /// The scopes of each role, without prefix, and with blanks between them.
-    pub roles: BTreeMap<String, String>,
-    /// Default: where Entra ID and Keycloak put roles.
-    #[serde(deserialize_with = "one_or_more")]
-    pub role_claims: Vec<String>,
-    /// Default: the audience and a dot.
-    pub scope_prefix: Option<String>,
-    /// Where a token has scopes, besides `scope`.
-    #[serde(deserialize_with = "one_or_more")]
-    pub scope_claims: Vec<String>,
-    /// Scopes that stand for others. Those have their prefix, and blanks between them.
-    pub aliases: BTreeMap<String, String>,
-    /// The patterns in scopes are regular expressions instead of wildcards.
-    pub regex_scopes: bool,
-    /// The entries of `authorization_details` with this type give rights.
-    pub details_type: Option<String>,
-    pub console: OauthConsoleConfig,
-    /// Further audiences or providers. They inherit nothing.
-    pub more: Vec<OauthConfig>,
+section! {
+    /// One audience, and the provider of its tokens.
+    pub struct OauthConfig {
+        /// A token must name this issuer, whose discovery document says where the signing keys are.
+        issuer: Option<String>, unset("any");
+        /// A token may also name one of these issuers.
+        #[serde(with = "list")]
+        other_issuers: Vec<String>;
+        /// The discovery document is at this path below the issuer. The path may have a query.
+        discovery_path: Option<String>, unset("that of OpenID Connect");
+        /// The provider publishes its signing keys at this URL.
+        jwks_uri: Option<String>, unset("discovered");
+        /// The console sends a user to this URL to sign on.
+        authorization_endpoint: Option<String>, unset("discovered");
+        /// A sign-on at the console gets its token from this URL.
+        token_endpoint: Option<String>, unset("discovered");
+        /// The console sends a user to this URL to sign off.
+        end_session_endpoint: Option<String>, unset("discovered");
+        /// A key that the provider has withdrawn may still work this long.
+        key_refresh_seconds: u64 = 300, range(1..=7 * 24 * 3600), unit("seconds");
+        /// For each key id, this table names a file with a PEM key, a certificate or a JWK.
+        keys: BTreeMap<String, TokenKey>;
+        /// The key with this id verifies tokens that have no key id.
+        default_key: Option<String>;
+        /// This secret verifies tokens that are signed with HMAC.
+        secret: Option<StorePassword>;
+        /// A token must be signed with one of these algorithms, such as `["RS256"]`.
+        #[serde(with = "list")]
+        algorithms: Vec<String>, unset("all that suit the key");
+        /// A token must be issued for this audience.
+        audience: Option<String>;
+        /// The server refuses a token that does not name the audience.
+        verify_audience: bool = true;
+        /// The server refuses a token that never expires.
+        require_expiry: bool = true;
+        /// The first of these claims that a token has is the user's name. `sub` and `client_id` are tried after them.
+        #[serde(with = "list")]
+        user_claims: Vec<String>;
+        /// This table gives each role its scopes, without their prefix and with blanks between them.
+        roles: BTreeMap<String, String>;
+        /// A token has its roles in these claims. The default suits Entra ID and Keycloak.
+        #[serde(with = "list")]
+        role_claims: Vec<String> = vec!["roles".into(), "realm_access.roles".into()];
+        /// Only the scopes with this prefix count.
+        scope_prefix: Option<String>, unset("the audience and a dot");
+        /// A token has scopes in these claims, besides `scope`.
+        #[serde(with = "list")]
+        scope_claims: Vec<String>;
+        /// Each scope in this table stands for others, which are written with their prefix and blanks between them.
+        aliases: BTreeMap<String, String>;
+        /// The patterns in scopes are regular expressions instead of wildcards.
+        regex_scopes: bool;
+        /// The entries of a token's `authorization_details` with this type give permissions.
+        details_type: Option<String>;
+        console: OauthConsoleConfig;
+        /// Each entry is a table like `[logins.oauth]` for another audience or provider, and inherits nothing.
+        more: Vec<OauthConfig>, entries(OauthConfig::keys);
+        tls: LoginTlsConfig;
+    }
 }
 
 /// A public key or a certificate in PEM, a JSON Web Key, or the path of a file with one of them.
@@ -140,71 +109,27 @@ impl Serialize for TokenKey {
     }
 }
 
-/// Single sign-on, which `client_id` turns on.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct OauthConsoleConfig {
-    pub client_id: Option<String>,
-    pub client_secret: Option<StorePassword>,
-    /// With blanks between them.
-    pub scopes: String,
-    /// Of the button, if there are several. Default: the audience.
-    pub label: Option<String>,
-    /// The page also asks for a name and a password.
-    pub passwords: bool,
-    /// These two replace the provider's, for the sign-on.
-    pub issuer: Option<String>,
-    pub metadata_url: Option<String>,
-    pub authorization_params: BTreeMap<String, String>,
-    pub token_params: BTreeMap<String, String>,
-}
-
-impl Default for OauthConfig {
-    fn default() -> OauthConfig {
-        OauthConfig {
-            issuer: None,
-            other_issuers: Vec::new(),
-            discovery_path: None,
-            jwks_uri: None,
-            authorization_endpoint: None,
-            token_endpoint: None,
-            end_session_endpoint: None,
-            key_refresh_seconds: 300,
-            keys: BTreeMap::new(),
-            default_key: None,
-            secret: None,
-            algorithms: Vec::new(),
-            tls: LoginTlsConfig::default(),
-            audience: None,
-            verify_audience: true,
-            require_expiry: true,
-            user_claims: Vec::new(),
-            roles: BTreeMap::new(),
-            role_claims: vec!["roles".into(), "realm_access.roles".into()],
-            scope_prefix: None,
-            scope_claims: Vec::new(),
-            aliases: BTreeMap::new(),
-            regex_scopes: false,
-            details_type: None,
-            console: OauthConsoleConfig::default(),
-            more: Vec::new(),
-        }
-    }
-}
-
-impl Default for OauthConsoleConfig {
-    fn default() -> OauthConsoleConfig {
-        OauthConsoleConfig {
-            client_id: None,
-            client_secret: None,
-            scopes: "openid profile".into(),
-            label: None,
-            passwords: true,
-            issuer: None,
-            metadata_url: None,
-            authorization_params: BTreeMap::new(),
-            token_params: BTreeMap::new(),
-        }
+section! {
+    /// Single sign-on, which `client_id` turns on.
+    pub struct OauthConsoleConfig {
+        /// The console offers single sign-on, as the provider's client with this id.
+        client_id: Option<String>;
+        /// The console authenticates at the provider with this secret.
+        client_secret: Option<StorePassword>;
+        /// A sign-on asks for these scopes, which have blanks between them.
+        scopes: String = "openid profile".into();
+        /// The button for the sign-on has this label if there are several buttons.
+        label: Option<String>, unset("the audience");
+        /// The login page also keeps its form for a name and a password.
+        passwords: bool = true;
+        /// A sign-on uses this issuer in place of `logins.oauth.issuer`.
+        issuer: Option<String>;
+        /// A sign-on reads the discovery document at this URL.
+        metadata_url: Option<String>;
+        /// A request to the authorization endpoint has these further parameters.
+        authorization_params: BTreeMap<String, String>;
+        /// A request to the token endpoint has these further parameters.
+        token_params: BTreeMap<String, String>;
     }
 }
 
@@ -282,10 +207,6 @@ impl OauthConfig {
             (
                 (self.secret.as_ref()).is_some_and(|it| it.0.len() < SECRET_BYTES_MIN),
                 "secret must have at least 32 bytes",
-            ),
-            (
-                !(1..=KEY_REFRESH_SECONDS_MAX).contains(&self.key_refresh_seconds),
-                "key_refresh_seconds must be from 1 to 604800",
             ),
             (
                 console.client_id.is_none() && *console != OauthConsoleConfig::default(),

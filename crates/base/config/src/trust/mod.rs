@@ -17,9 +17,10 @@ mod tests;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use settings::list;
 use toml::{Table, Value};
 
-use crate::{ListenerName, ServerConfig, list};
+use crate::{ListenerName, ServerConfig};
 pub use network::TrustedNetwork;
 
 /// Sets [`TRUST_KEY`].
@@ -49,7 +50,7 @@ pub(crate) const ROCKETMQ_PORTS: [ListenerName; 4] = [
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Trust {
-    #[serde(deserialize_with = "list::one_or_more", serialize_with = "list::texts")]
+    #[serde(with = "list")]
     pub networks: Vec<TrustedNetwork>,
     /// OpenWire, STOMP, AMQP 1.0, MQTT and RocketMQ clients need no credentials.
     pub admits_anonymous: bool,

@@ -71,7 +71,7 @@ impl AdvertisingRules {
             }
             None => ip.to_string().into(),
         };
-        let port = port.map_or(peer.local.port(), |port| port as u16);
+        let port = port.unwrap_or(peer.local.port());
         AdvertisedAddress { host, port }
     }
 

@@ -52,10 +52,7 @@ fn replica_settings(config: &ClusterConfig) -> ReplicaSettings {
 /// The limits for objects of all protocols.
 fn topology_limits(config: &AmqpConfig) -> TopologyLimits {
     let limits = TopologyLimits::default();
-    let set = |limit: u64, default: usize| match limit {
-        0 => default,
-        limit => limit as usize,
-    };
+    let set = |limit: usize, default: usize| if limit == 0 { default } else { limit };
     TopologyLimits {
         namespaces: set(config.vhost_max, limits.namespaces),
         addresses: set(config.cluster_exchange_limit, limits.addresses),

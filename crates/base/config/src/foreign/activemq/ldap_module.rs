@@ -9,7 +9,6 @@ use super::placeholders::check_clear;
 use super::translator::XmlTranslator;
 use crate::activemq::ACTIVEMQ_ONLY_TAG;
 use crate::foreign::KeyOutcome;
-use crate::logins::LoginTlsKeys;
 use crate::logins::ldap::{EVERYONE, LdapServer, SearchFilter, unescaped};
 
 pub(super) const LDAP_MODULE: &str = "org.apache.activemq.jaas.LDAPLoginModule";
@@ -44,12 +43,12 @@ impl XmlTranslator<'_> {
         let servers = self.settings.get(SERVERS).and_then(Value::as_array);
         let mut urls = servers.into_iter().flatten().filter_map(Value::as_str);
         let has_tls = urls.any(|url| url.parse().is_ok_and(|it: LdapServer| it.has_tls));
-        let keys = LoginTlsKeys::LDAP;
+        let ca = "logins.ldap.tls.ca";
         let of_java = [
-            (keys.ca, "trustStore"),
-            (keys.trust_store_password, "trustStorePassword"),
-            (keys.certificate, "keyStore"),
-            (keys.key_store_password, "keyStorePassword"),
+            (ca, "trustStore"),
+            ("logins.ldap.tls.trust_store_password", "trustStorePassword"),
+            ("logins.ldap.tls.certificate", "keyStore"),
+            ("logins.ldap.tls.key_store_password", "keyStorePassword"),
         ];
         for (key, name) in of_java.into_iter().filter(|_| has_tls) {
             let value = self
@@ -63,9 +62,8 @@ impl XmlTranslator<'_> {
             .split(' ')
             .filter(|it| module.option(it).is_some());
         match Vec::from_iter(unread).join(", ") {
-            _ if has_tls && self.settings.get(keys.ca).is_none() => KeyOutcome::Changed(format!(
-                "the public authorities are trusted, not Java's cacerts; {} names others",
-                keys.ca
+            _ if has_tls && self.settings.get(ca).is_none() => KeyOutcome::Changed(format!(
+                "the public authorities are trusted, not Java's cacerts; {ca} names others"
             )),
             unread if unread.is_empty() => KeyOutcome::Taken("[logins.ldap]".into()),
             unread => KeyOutcome::Changed(format!("like ActiveMQ, Troika does not read {unread}")),

@@ -2,8 +2,8 @@
 
 use super::element::{USUAL, XmlElement};
 use super::translator::XmlTranslator;
-use crate::MqttConfig;
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Taken};
+use crate::keys::bounds;
 
 /// The options with their keys, and how many of their units are one of the key's.
 const NUMBERS: [(&str, &str, u64); 4] = [
@@ -63,7 +63,7 @@ impl XmlTranslator<'_> {
             Ok(_) => return Taken(USUAL.into()),
             Err(_) => return Omitted("it must be a number".into()),
         };
-        let (min, max) = MqttConfig::range(key).expect("the key has a number");
+        let (min, max) = bounds(key).expect("the key has a number");
         let earlier = self.settings.get(key).and_then(|it| it.as_integer());
         let taken = wanted.clamp(min, max).max(earlier.unwrap_or(0) as u64);
         self.set(key, taken as i64, connector);

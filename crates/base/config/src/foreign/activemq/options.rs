@@ -7,6 +7,7 @@ use super::translator::XmlTranslator;
 use crate::AmqpConfig;
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken};
 use crate::foreign::java_tls::JavaTlsOffer;
+use crate::keys::bounds;
 use crate::openwire::FRAME_SIZE_MAX;
 
 const CONNECTIONS: &str = "listeners.connections_of";
@@ -121,8 +122,7 @@ impl XmlTranslator<'_> {
         unit: u64,
         value: &str,
     ) -> KeyOutcome {
-        let range = AmqpConfig::range(key.trim_start_matches("amqp."));
-        let (Ok(number), Some(range)) = (value.parse::<u64>(), range) else {
+        let (Ok(number), Some((min, max))) = (value.parse::<u64>(), bounds(key)) else {
             return Omitted("it must be a number that is not negative".into());
         };
         let wanted = number.div_ceil(unit);
@@ -130,12 +130,12 @@ impl XmlTranslator<'_> {
         let usual = AmqpConfig::default();
         let least = match key {
             "amqp.max_message_size" => usual.max_message_size,
-            "amqp.frame_max" => usual.frame_max,
-            "amqp.heartbeat" => usual.heartbeat,
+            "amqp.frame_max" => usual.frame_max.into(),
+            "amqp.heartbeat" => usual.heartbeat.into(),
             _ => 0,
         };
         let taken = wanted
-            .clamp(*range.start(), *range.end())
+            .clamp(min, max)
             .max(earlier.map_or(least, |it| it as u64));
         self.set(key, taken as i64, connector);
         match taken == wanted {

@@ -21,7 +21,7 @@ mod variables;
 
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
+use settings::section;
 
 use super::TranslatedSettings;
 use super::regular_file::read_regular;
@@ -32,13 +32,13 @@ pub(crate) use erlang::terms;
 pub(crate) use sources::is_conf;
 pub(crate) use variables::VARIABLE_PREFIX;
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct RabbitmqConfig {
-    /// A `rabbitmq.conf`, or a folder like `/etc/rabbitmq`, which may be empty.
-    pub file: Option<PathBuf>,
-    /// Where a volume for RabbitMQ may be mounted. Only the container image sets it.
-    pub volume: Option<PathBuf>,
+section! {
+    pub struct RabbitmqConfig {
+        /// The server also reads this [`rabbitmq.conf`](rabbitmq-conf.md), or a directory like `/etc/rabbitmq`.
+        file: Option<PathBuf>;
+        /// The container image looks for a RabbitMQ volume at this path.
+        volume: Option<PathBuf>;
+    }
 }
 
 /// What kind of server the settings are for.

@@ -323,12 +323,11 @@ fn a_key_that_our_own_setting_overrides_is_reported() {
 
 #[test]
 fn a_server_starts_with_each_number_that_is_not_refused() {
-    let ours = crate::keys::KEYS
-        .into_iter()
+    let ours = crate::keys::all_keys()
+        .filter(|key| crate::keys::bounds(key).is_some())
         .filter_map(|key| key.strip_prefix("amqp."));
     // The two limits of a frame depend on each other.
-    for key in ours.filter(|key| *key != "frame_max_min" && crate::AmqpConfig::range(key).is_some())
-    {
+    for key in ours.filter(|key| *key != "frame_max_min") {
         for value in ["0", "1", "4096", "536870912", "9223372036854775807", "none"] {
             let translation = translate(&format!("{key} = {value}"));
             if translation.check().is_ok() {

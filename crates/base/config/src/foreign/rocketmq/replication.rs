@@ -8,7 +8,7 @@ use crate::ReplicationRole;
 use crate::foreign::KeyOutcome::{self, Changed, Refused, Taken, WithoutEffect};
 use crate::foreign::TranslatedSettings;
 use crate::foreign::catalog::fulfilled;
-use crate::replication::TIMEOUTS_MS;
+use crate::keys::bounds;
 use crate::rocketmq::is_host_and_port;
 
 /// `None` if the file names no role, or asks for elections.
@@ -56,10 +56,10 @@ pub(super) fn outcome(
         ("syncFlushTimeout" | "slaveTimeout", AsyncMaster) => return Ok(None),
         ("syncFlushTimeout", _) if file.value("slaveTimeout").is_some() => return Ok(None),
         ("syncFlushTimeout" | "slaveTimeout", _) => {
-            let (min, max) = TIMEOUTS_MS.into_inner();
-            let ms = number(value, min.into()..=i64::MAX)?;
-            let taken = take("replication.timeout_ms", ms.min(max.into()).into());
-            match ms > max.into() {
+            let (min, max) = bounds("replication.timeout_ms").expect("the key has a number");
+            let ms = number(value, min as i64..=i64::MAX)?;
+            let taken = take("replication.timeout_ms", ms.min(max as i64).into());
+            match ms > max as i64 {
                 true => Changed(format!(
                     "replication.timeout_ms is {max}, the nearest possible value"
                 )),

@@ -91,7 +91,7 @@ fn only_its_switch_turns_forced_cleaning_on() {
 
 #[test]
 fn every_setting_arrives_and_is_printed_under_its_own_name() {
-    let config = load(&EVERY_KIND, "").unwrap();
+    let config = load(&*EVERY_KIND, "").unwrap();
     let printed = properties(&config, RocketmqPart::Broker);
     let expected = "bindAddress=0.0.0.0 listenPort=10921 brokerClusterName=shop brokerName=west brokerId=0 \
         brokerRole=ASYNC_MASTER brokerIP1=192.0.2.7 namesrvAddr=ns1:9876;[fd00::1]:9876 storePathRootDir=store \
@@ -107,7 +107,11 @@ fn every_setting_arrives_and_is_printed_under_its_own_name() {
         .to_toml();
     let imported = ServerConfig::parse(Path::new("troika.toml"), &imported, [], []).unwrap();
     assert_eq!(imported.differing_sections(&config), [""; 0]);
-    let overridden = load(&EVERY_KIND, "rocketmq.default_queues = 9\ndata_dir = 'own'").unwrap();
+    let overridden = load(
+        &*EVERY_KIND,
+        "rocketmq.default_queues = 9\ndata_dir = 'own'",
+    )
+    .unwrap();
     assert_eq!(
         overridden.differing_sections(&config),
         ["data_dir", "rocketmq"]

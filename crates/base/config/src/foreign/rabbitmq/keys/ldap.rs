@@ -9,7 +9,7 @@ use super::{
 use crate::logins::ldap::{
     CONNECTIONS_MAX, LdapQuery, LdapServer, LdapTemplate, SearchFilter, TagQueries,
 };
-use crate::logins::{BackendKind, LoginTlsKeys, LoginsConfig, TIMEOUT_MS_MAX};
+use crate::logins::{BackendKind, LoginsConfig, TIMEOUT_MS_MAX};
 
 const SERVERS: &str = "logins.ldap.servers";
 const USER_DN: &str = "logins.ldap.user_dn";
@@ -52,9 +52,9 @@ impl<'a> ConfTranslator<'a> {
             ("ssl_options" | "ssl_hostname_verification", _) if !has_tls.contains(&true) => {
                 as_it_is("as in RabbitMQ, it applies only with use_ssl or use_starttls")
             }
-            ("ssl_options", _) => self.take_login_tls(LoginTlsKeys::LDAP, rest, line),
+            ("ssl_options", _) => self.take_login_tls(BackendKind::Ldap, rest, line),
             ("ssl_hostname_verification", "") => {
-                self.take_login_tls(LoginTlsKeys::LDAP, "hostname_verification", line)
+                self.take_login_tls(BackendKind::Ldap, "hostname_verification", line)
             }
             ("connection_pool_size", "") => {
                 let range = (1, CONNECTIONS_MAX as u64);

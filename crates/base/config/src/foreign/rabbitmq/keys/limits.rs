@@ -3,8 +3,7 @@
 use super::{
     ConfLine, ConfTranslator, KeyResult, as_it_is, ignored, is_on, omitted, without_effect,
 };
-use crate::AmqpConfig;
-use crate::keys::KEYS;
+use crate::keys::{all_keys, bounds};
 
 /// The names of RabbitMQ 4.3 for keys of `[amqp]`.
 const ALIASES: [(&str, &str); 2] = [
@@ -54,7 +53,7 @@ impl ConfTranslator<'_> {
             _ => {
                 let alias = ALIASES.iter().find(|(alias, _)| *alias == line.key);
                 let name = alias.map_or(&*line.key, |(_, name)| name);
-                let mut ours = KEYS.into_iter().filter(|ours| !OWN_KEYS.contains(ours));
+                let mut ours = all_keys().filter(|ours| !OWN_KEYS.contains(ours));
                 match ours.find(|ours| ours.strip_prefix("amqp.") == Some(name)) {
                     Some(ours) => self.take_amqp(ours, name, line),
                     None => Ok(ignored::outcome(&line.key)),
@@ -89,10 +88,10 @@ impl ConfTranslator<'_> {
 
     /// For `frame_max`, 0 means no limit.
     fn take_amqp(&mut self, ours: &'static str, name: &str, line: &ConfLine) -> KeyResult {
-        let Some(range) = AmqpConfig::range(name) else {
+        let Some((min, max)) = bounds(ours) else {
             return self.copy(ours, line);
         };
-        let (min, max) = (*range.start() as i64, *range.end() as i64);
+        let (min, max) = (min as i64, max as i64);
         match (&*line.value, line.value.parse::<u64>()) {
             ("undefined" | "false", _) if name == "consumer_timeout" => self.set(ours, max, line),
             ("infinity" | "undefined", _) => without_effect("Troika's default stays"),

@@ -7,7 +7,8 @@ use super::{
     number, omitted,
 };
 use crate::TlsCipher;
-use crate::logins::{BackendKind, ChainStep, LoginTlsKeys, check_url};
+use crate::keys::find;
+use crate::logins::{BackendKind, ChainStep, check_url};
 
 /// RabbitMQ's key of each chain, and ours.
 const CHAINS: [(&str, &str); 2] = [
@@ -190,7 +191,7 @@ impl<'a> ConfTranslator<'a> {
             return Self::unused_backend(BackendKind::Http);
         }
         if let Some(option) = name.strip_prefix("ssl_options.") {
-            return self.take_login_tls(LoginTlsKeys::HTTP, option, line);
+            return self.take_login_tls(BackendKind::Http, option, line);
         }
         let value = line.value.trim_matches('"');
         let mut take_url = |ours| {
@@ -214,7 +215,7 @@ impl<'a> ConfTranslator<'a> {
             "authorization_failure_disclosure" => as_it_is("clients do not learn the reason"),
             "ssl_options" => nothing(value, "it sets no option"),
             "ssl_hostname_verification" => {
-                self.take_login_tls(LoginTlsKeys::HTTP, "hostname_verification", line)
+                self.take_login_tls(BackendKind::Http, "hostname_verification", line)
             }
             _ => Ok(ignored::unknown()),
         }
@@ -231,33 +232,37 @@ impl<'a> ConfTranslator<'a> {
     /// One of the `ssl_options` with which a backend is dialled.
     pub(super) fn take_login_tls(
         &mut self,
-        ours: LoginTlsKeys,
+        backend: BackendKind,
         option: &str,
         line: &ConfLine,
     ) -> KeyResult {
+        let ours = |name: &str| {
+            let key = find(&format!("logins.{backend}.tls.{name}"));
+            key.expect("a declared key").name.as_str()
+        };
         let value = line.value.trim_matches('"');
         match (option.split('.').next().unwrap_or_default(), value) {
-            ("cacertfile", _) => self.set(ours.ca, value, line),
-            ("certfile", _) => self.set(ours.certificate, value, line),
-            ("keyfile", _) => self.set(ours.key, value, line),
-            ("password", _) => self.set(ours.key_password, clear_text(value)?, line),
-            ("verify", "verify_peer") => self.set(ours.verify, true, line),
-            ("verify", "verify_none") => self.set(ours.verify, false, line),
+            ("cacertfile", _) => self.set(ours("ca"), value, line),
+            ("certfile", _) => self.set(ours("certificate"), value, line),
+            ("keyfile", _) => self.set(ours("key"), value, line),
+            ("password", _) => self.set(ours("key_password"), clear_text(value)?, line),
+            ("verify", "verify_peer") => self.set(ours("verify"), true, line),
+            ("verify", "verify_none") => self.set(ours("verify"), false, line),
             ("verify", _) => Err("it must be verify_peer or verify_none".into()),
-            ("depth", _) => self.set_at_most(ours.chain_depth, number(value)?, 255, line),
+            ("depth", _) => self.set_at_most(ours("chain_depth"), number(value)?, 255, line),
             ("sni", "none") => as_it_is("the name of the host is sent"),
-            ("server_name_indication", "disable") => self.set(ours.verify_name, false, line),
-            ("sni" | "server_name_indication", _) => self.set(ours.server_name, value, line),
+            ("server_name_indication", "disable") => self.set(ours("verify_name"), false, line),
+            ("sni" | "server_name_indication", _) => self.set(ours("server_name"), value, line),
             ("hostname_verification", "wildcard" | "none") => {
                 as_it_is("names are verified as in HTTPS, with wildcards")
             }
             ("hostname_verification", _) => Err("it must be wildcard or none".into()),
-            ("versions", "tlsv1.2") => self.add(ours.versions, "1.2", line),
-            ("versions", "tlsv1.3") => self.add(ours.versions, "1.3", line),
+            ("versions", "tlsv1.2") => self.add(ours("versions"), "1.2", line),
+            ("versions", "tlsv1.3") => self.add(ours("versions"), "1.3", line),
             ("versions", "tlsv1.1" | "tlsv1" | "sslv3") => omitted("Troika has only TLS 1.2 and 1.3"),
             ("versions", _) => Err("it must be tlsv1.2 or tlsv1.3".into()),
             ("ciphers", _) => match value.parse::<TlsCipher>() {
-                Ok(cipher) => self.add(ours.ciphers, &cipher.to_string(), line),
+                Ok(cipher) => self.add(ours("ciphers"), &cipher.to_string(), line),
                 Err(_) => omitted("Troika has only AES-GCM and ChaCha20 with ECDHE"),
             },
             ("crl_check", "false") => as_it_is("no revocation lists are read"),

@@ -10,8 +10,9 @@ use super::{
     ConfLine, ConfTranslator, GUEST, KeyResult, as_it_is, ignored, is_on, nothing, number, omitted,
     tls,
 };
+use crate::keys::bounds;
 use crate::listeners::check_origins;
-use crate::{CertLoginFrom, CertLoginSanType, ListenHost, MqttConfig};
+use crate::{CertLoginFrom, CertLoginSanType, ListenHost};
 
 const MQTT: &str = "listeners.mqtt";
 const MQTTS: &str = "listeners.mqtts";
@@ -154,7 +155,7 @@ impl<'a> ConfTranslator<'a> {
     }
 
     fn set_in_range(&mut self, ours: &'static str, number: i64, line: &ConfLine) -> KeyResult {
-        let range = MqttConfig::range(ours).expect("the key has a number");
+        let range = bounds(ours).expect("the key has a number");
         self.set_within(ours, number, range, line)
     }
 

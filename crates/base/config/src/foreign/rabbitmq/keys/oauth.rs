@@ -14,8 +14,9 @@ use super::{
     ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, clear_text, ignored, is_on, omitted,
 };
 use crate::foreign::rabbitmq::erlang::oauth::{is_empty_group, key_part};
+use crate::keys::{all_keys, value_of};
+use crate::logins::BackendKind;
 use crate::logins::oauth::{ALGORITHMS, check_provider_url};
-use crate::logins::{self, BackendKind};
 
 const ROOT: &str = "auth_oauth2.";
 const SERVERS: &str = "auth_oauth2.resource_servers.";
@@ -200,10 +201,9 @@ impl<'a> ConfTranslator<'a> {
         if !tables.is_empty() {
             main.insert("more".into(), tables.into());
         }
-        for (key, _) in logins::keys().filter(|(key, _)| key.starts_with("logins.oauth.")) {
-            let mut path = key.split('.').skip(2);
-            let outer = path.next().and_then(|name| main.get(name));
-            if let Some(value) = path.fold(outer, |value, name| value?.get(name)) {
+        for key in all_keys() {
+            let inner = key.strip_prefix("logins.oauth.");
+            if let Some(value) = inner.and_then(|inner| value_of(&main, inner)) {
                 self.translation.set(key, value.clone(), &first.place);
             }
         }

@@ -5,7 +5,7 @@
 
 use super::plugin_ports::BIND_OF;
 use super::{ConfLine, ConfTranslator, KeyResult, as_it_is, ignored, number};
-use crate::keys::KEYS;
+use crate::keys::{all_keys, bounds};
 use crate::{ListenHost, StreamConfig};
 
 const PLAIN: &str = "listeners.stream";
@@ -26,7 +26,7 @@ impl ConfTranslator<'_> {
     }
 
     pub(super) fn take_stream(&mut self, line: &ConfLine) -> KeyResult {
-        if let Some(ours) = KEYS.into_iter().find(|it| *it == line.key) {
+        if let Some(ours) = all_keys().find(|it| *it == line.key) {
             return self.take_stream_setting(ours, line);
         }
         match Vec::from_iter(line.key.split('.'))[1..] {
@@ -43,7 +43,7 @@ impl ConfTranslator<'_> {
         if value == "undefined" && ours.starts_with("stream.advertised_") {
             return as_it_is("clients get the address that they have reached");
         }
-        let Some(range) = StreamConfig::range(ours) else {
+        let Some(range) = bounds(ours) else {
             return match StreamConfig::is_host(value) {
                 true => self.set(ours, value, line),
                 false => Err("it must be a host name or an IP address".into()),

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::DURATION_MS_MAX;
+use crate::Setting;
 
 const LEVELS_MAX: usize = 1024;
 /// With their milliseconds, the largest first.
@@ -20,6 +21,8 @@ const UNITS: [(char, u64); 4] = [
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct DelayLevels(Vec<u64>);
+
+impl Setting for DelayLevels {}
 
 impl DelayLevels {
     pub fn milliseconds(&self) -> &[u64] {

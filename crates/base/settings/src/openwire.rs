@@ -2,36 +2,26 @@
 //! names of ActiveMQ's options for a transport connector.
 
 use patterns::compile_pattern;
-use serde::{Deserialize, Serialize};
 
-use super::ConfigError;
+use crate::section;
 
-pub(crate) const FRAME_SIZE_MAX: u64 = 100 << 20;
+/// As in ActiveMQ's default configuration.
+pub const FRAME_SIZE_MAX: u64 = 100 << 20;
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct OpenwireConfig {
-    /// Clients get the addresses of all nodes when they connect, and again when a node is added or returns.
-    pub update_cluster_clients: bool,
-    /// They also get them when a node fails or is removed.
-    pub update_cluster_clients_on_remove: bool,
-    /// With each list, they are asked to move to another node.
-    pub rebalance_cluster_clients: bool,
-    /// Regular expressions, separated by commas. Only peers with such a name are listed; without any, all are.
-    pub update_cluster_filter: String,
-    /// The largest frame that an OpenWire or STOMP client may send, in bytes. Stored messages are not affected.
-    pub max_frame_size: u64,
-}
-
-impl Default for OpenwireConfig {
-    fn default() -> OpenwireConfig {
-        OpenwireConfig {
-            update_cluster_clients: false,
-            update_cluster_clients_on_remove: false,
-            rebalance_cluster_clients: false,
-            update_cluster_filter: String::new(),
-            max_frame_size: FRAME_SIZE_MAX,
-        }
+section! {
+    pub struct OpenwireConfig {
+        /// JMS clients get the addresses of the other nodes and brokers when they connect, and again when one is added
+        /// or returns.
+        update_cluster_clients: bool;
+        /// Clients also get the addresses when a node fails or is removed. This key needs `update_cluster_clients`.
+        update_cluster_clients_on_remove: bool;
+        /// Each list of addresses asks the client to move to another node. This key needs `update_cluster_clients`.
+        rebalance_cluster_clients: bool;
+        /// Clients are told only of brokers whose names match one of these regular expressions, which commas separate.
+        /// This key needs `update_cluster_clients`.
+        update_cluster_filter: String;
+        /// A JMS or STOMP client may send frames up to this size. Stored messages are not affected.
+        max_frame_size: usize = FRAME_SIZE_MAX as usize, range(1..=FRAME_SIZE_MAX), unit("bytes");
     }
 }
 
@@ -48,18 +38,14 @@ impl OpenwireConfig {
         parts.filter(|part| !part.is_empty())
     }
 
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    /// Checks what types and ranges cannot express. The error names the key.
+    pub fn check(&self) -> Result<(), String> {
         for (part, whole) in self.filter_parts().zip(self.peer_patterns()) {
             if let Err(why) = compile_pattern(part).and_then(|_| compile_pattern(&whole)) {
-                return Err(ConfigError::Value(format!(
+                return Err(format!(
                     "openwire.update_cluster_filter: {part:?} is no regular expression: {why}"
-                )));
+                ));
             }
-        }
-        if !(1..=FRAME_SIZE_MAX).contains(&self.max_frame_size) {
-            return Err(ConfigError::Value(format!(
-                "openwire.max_frame_size must be from 1 to {FRAME_SIZE_MAX}"
-            )));
         }
         let dependent = [
             (
@@ -73,9 +59,9 @@ impl OpenwireConfig {
             ),
         ];
         match dependent.into_iter().find(|(_, is_on)| *is_on) {
-            Some((key, _)) if !self.update_cluster_clients => Err(ConfigError::Value(format!(
+            Some((key, _)) if !self.update_cluster_clients => Err(format!(
                 "openwire.{key} has no effect without openwire.update_cluster_clients"
-            ))),
+            )),
             Some(_) | None => Ok(()),
         }
     }
@@ -98,7 +84,7 @@ mod tests {
         );
         assert!(config("a|b, c.*,").check().is_ok());
         for malformed in ["a,*b*", "a)(b"] {
-            let error = config(malformed).check().unwrap_err().to_string();
+            let error = config(malformed).check().unwrap_err();
             assert!(error.contains("is no regular expression"), "{error}");
         }
     }

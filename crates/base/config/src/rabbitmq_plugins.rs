@@ -1,14 +1,11 @@
-//! `[stomp]`: RabbitMQ's dialect of STOMP, and when a server speaks it unasked. The keys are those of RabbitMQ's
-//! plugins.
+//! The defaults for STOMP and MQTT of a server that is set up like RabbitMQ.
 
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
 use super::foreign::{TranslatedSettings, activemq, rocketmq};
 use super::keys::is_set;
-use super::{ConfigError, MqttConfig, StorePassword};
 
 /// Variables for RabbitMQ's server. Applications on the same machine have others that begin alike.
 const SERVER_VARIABLES: [&str; 11] = [
@@ -34,76 +31,13 @@ const SERVER_FILES: [&str; 6] = [
     "rabbitmq-env.conf",
 ];
 const GUEST: &str = "guest";
-/// What a CONNECT needs.
-const FRAME_BYTES_MIN: usize = 1024;
 
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct StompConfig {
-    /// For a CONNECT without `host`. Default: `listeners.openwire_vhost`.
-    pub default_vhost: Option<String>,
-    /// For a CONNECT without `login`.
-    pub default_user: Option<String>,
-    pub default_password: Option<StorePassword>,
-    /// A client may begin without CONNECT.
-    pub implicit_connect: bool,
-    /// A client without `login` is the user of its certificate.
-    pub ssl_cert_login: bool,
-    /// The credentials of a WebSocket's HTTP request replace those of CONNECT.
-    pub use_http_auth: bool,
-    /// The exchange of `/topic/`.
-    pub default_topic_exchange: String,
-    /// For a NACK without `requeue`.
-    pub default_nack_requeue: bool,
-    /// CONNECTED has no header `server`.
-    pub hide_server_info: bool,
-    /// In bytes.
-    pub max_frame_size: usize,
-    /// In milliseconds.
-    pub login_timeout: u64,
-}
-
-impl Default for StompConfig {
-    fn default() -> StompConfig {
-        StompConfig {
-            default_vhost: None,
-            default_user: None,
-            default_password: None,
-            implicit_connect: false,
-            ssl_cert_login: true,
-            use_http_auth: false,
-            default_topic_exchange: "amq.topic".into(),
-            default_nack_requeue: true,
-            hide_server_info: false,
-            max_frame_size: StompConfig::FRAME_BYTES_MAX,
-            login_timeout: 10_000,
-        }
-    }
-}
-
-impl StompConfig {
-    pub const FRAME_BYTES_MAX: usize = 100 << 20;
-
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
-        let wrong = |text: &str| Err(ConfigError::Value(format!("stomp.{text}")));
-        if self.default_user.is_some() != self.default_password.is_some() {
-            return wrong("default_user and stomp.default_password need each other");
-        }
-        if self.default_vhost.as_deref() == Some("") {
-            return wrong("default_vhost must not be empty");
-        }
-        if !(1..=255).contains(&self.default_topic_exchange.len()) {
-            return wrong("default_topic_exchange must have 1 to 255 bytes");
-        }
-        let (min, max) = (FRAME_BYTES_MIN, StompConfig::FRAME_BYTES_MAX);
-        if !(min..=max).contains(&self.max_frame_size) {
-            return wrong(&format!("max_frame_size must be from {min} to {max}"));
-        }
-        match self.login_timeout {
-            0 => wrong("login_timeout must not be 0"),
-            _ => Ok(()),
-        }
-    }
+/// How RabbitMQ treats the topics and sessions of MQTT.
+pub(crate) fn mqtt_dialect() -> [(&'static str, Value); 2] {
+    [
+        ("mqtt.dots_separate", true.into()),
+        ("mqtt.max_session_expiry", 86_400.into()),
+    ]
 }
 
 /// The first file or variable of RabbitMQ's that sets a server up. `conf` is the key `rabbitmq.file`.
@@ -143,7 +77,7 @@ impl TranslatedSettings {
             ("stomp.ssl_cert_login", false.into()),
             ("mqtt.ssl_cert_login", false.into()),
         ];
-        implied.extend(MqttConfig::rabbitmq_dialect());
+        implied.extend(mqtt_dialect());
         for login in [
             ["stomp.default_user", "stomp.default_password"],
             ["mqtt.default_user", "mqtt.default_password"],
@@ -172,7 +106,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::{ConfiguredDialect, ServerConfig};
+    use crate::{ConfigError, ConfiguredDialect, ServerConfig};
 
     fn parse(text: &str, environment: &[(&str, &str)]) -> Result<ServerConfig, ConfigError> {
         let environment = environment.iter();

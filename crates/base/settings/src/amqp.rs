@@ -1,0 +1,91 @@
+//! `[amqp]`: what AMQP clients are told, and their limits. Keys of `rabbitmq.conf` have the same name
+//! and unit here.
+
+use std::ops::RangeInclusive;
+
+use amqp::{FrameMax, SaslMechanism};
+use serde::Serializer;
+
+use crate::{Kind, U32_MAX, list, section};
+
+/// The version of RabbitMQ whose commands and protocol the server has.
+pub const RABBITMQ_VERSION: &str = "4.3.6";
+
+/// From the minimum of the specification. A whole frame is buffered before it is read.
+const FRAME_BYTES: RangeInclusive<u64> = 4096..=16 << 20;
+
+section! {
+    pub struct AmqpConfig {
+        /// The server reports this version of RabbitMQ to clients.
+        version: String = RABBITMQ_VERSION.into();
+        /// Each start sets the parameter `cluster_name` to this name.
+        cluster_name: Option<String>, unset("the first node's name"), shared;
+        /// Clients can log in with these SASL mechanisms. `EXTERNAL`, `ANONYMOUS` and `RABBIT-CR-DEMO` exist, too.
+        #[serde(deserialize_with = "list::deserialize", serialize_with = "names")]
+        auth_mechanisms: Vec<SaslMechanism> = vec![SaslMechanism::Plain, SaslMechanism::Amqplain],
+            kind(Kind::List("a list of SASL mechanisms, such as [\"PLAIN\"]"));
+        /// A client that logs in with `ANONYMOUS` is this user.
+        anonymous_login_user: String = "guest".into();
+        /// The key `access.activemq_anonymous` also admits AMQP 1.0 clients.
+        activemq_anonymous: bool = true;
+        /// The server suggests this heartbeat interval, or no heartbeats with 0.
+        heartbeat: u16 = 60, unit("seconds");
+        /// A client may choose a maximum frame size up to this one.
+        frame_max: u32 = FrameMax::DEFAULT.octets(), range(FRAME_BYTES), unit("bytes");
+        /// A client that chooses a smaller maximum frame size is refused. The value must not exceed `amqp.frame_max`.
+        frame_max_min: u32 = 4096, range(FRAME_BYTES), unit("bytes");
+        /// Each version of AMQP may have this many connections. With 0, only `limits.connections` applies.
+        connection_max: usize, range(0..=U32_MAX);
+        /// A connection may have this many channels. With 0, there is no limit.
+        channel_max: u16 = 2047;
+        /// All connections together may have this many channels. With 0, there is no limit.
+        channel_max_per_node: usize, range(0..=U32_MAX);
+        /// A channel may have this many consumers.
+        consumer_max_per_channel: usize = 10_000, range(1..=U32_MAX);
+        /// An AMQP 1.0 connection may have this many sessions. With 0, `amqp.channel_max` applies.
+        session_max_per_connection: u16;
+        /// An AMQP 1.0 session may have this many links.
+        link_max_per_session: usize = 10_000, range(1..=10_000);
+        /// An AMQP 1.0 client may send this many messages on a link before they are stored.
+        max_link_credit: u32 = 1000, range(1..=65_535);
+        /// The server holds at most this many virtual hosts, or 10,000 with 0.
+        vhost_max: usize, range(0..=U32_MAX);
+        /// All protocols together may have this many exchanges and topics, including built-in ones, or 100,000 with 0.
+        cluster_exchange_limit: usize, range(0..=U32_MAX);
+        /// All protocols together may have this many queues, or 1,000,000 with 0.
+        cluster_queue_limit: usize, range(0..=U32_MAX);
+        /// A consumer of a quorum queue must acknowledge a delivery within this time.
+        consumer_timeout: u64 = 30 * 60 * 1000, range(1..), unit("milliseconds");
+        /// A transaction may publish this many messages.
+        channel_tx_message_max: usize = 10_000, range(1..=U32_MAX);
+        /// The server refuses a message with a larger body. With its properties, a message must fit the log's 512 MB.
+        max_message_size: u64 = 16 << 20, range(1..=511 << 20), unit("bytes");
+        /// A client must log in and open its connection within this time.
+        handshake_timeout: u64 = 10_000, range(1..=U32_MAX), unit("milliseconds");
+    }
+}
+
+fn names<S: Serializer>(mechanisms: &[SaslMechanism], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(mechanisms.iter().map(|one| one.name()))
+}
+
+impl AmqpConfig {
+    /// Checks what types and ranges cannot express. The error names the key.
+    pub fn check(&self) -> Result<(), String> {
+        if self.auth_mechanisms.is_empty() {
+            return Err("amqp.auth_mechanisms names no mechanism".into());
+        }
+        let is_name =
+            |name: &String| (1..=255).contains(&name.len()) && !name.contains(char::is_control);
+        if !self.cluster_name.as_ref().is_none_or(is_name) {
+            return Err("amqp.cluster_name must have 1 to 255 bytes of printable text".into());
+        }
+        let (min, max, found) = (FRAME_BYTES.start(), self.frame_max, self.frame_max_min);
+        if found > max {
+            return Err(format!(
+                "amqp.frame_max_min must be from {min} to {max}, not {found}"
+            ));
+        }
+        Ok(())
+    }
+}
