@@ -107,6 +107,7 @@ def troika(s, files, **variables):
     ports = dict(zip(OTHER_PORTS, free_ports(len(OTHER_PORTS)), strict=True))
     ports |= {"amqp": broker.ports["amqp"], "management": broker.ports["http"], "stomp": broker.ports["stomp"]}
     variables |= {f"TROIKA__LISTENERS__{name.upper()}": str(port) for name, port in ports.items()}
+    variables |= {name: value for name, value in os.environ.items() if name == "TROIKA__IO_THREADS"}
     broker.spawn(s.args["troika"], "serve", "--config", broker.conf / next(iter(files)), "--data-dir", "data",
                  TROIKA__LISTENERS__BIND="127.0.0.1", **variables)
     return broker

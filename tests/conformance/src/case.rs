@@ -3,8 +3,10 @@
 use crate::cluster::ClusterCase;
 use crate::full;
 use crate::guides;
+use crate::io_threads::IoThreads;
 use crate::never_lose::BrokerLoad;
 use crate::suites::PackageSuite;
+use crate::tier::Tier;
 use crate::toolchain::{OTEL_AGENT, ScenarioNeed, system};
 
 /// The language of a program.
@@ -98,12 +100,12 @@ pub struct Case {
     pub settings: &'static str,
     pub setup: ServerSetup,
     pub client_location: ClientLocation,
-    /// Runs only with `--long`.
-    pub is_long: bool,
+    /// The lowest tier that runs it.
+    pub tier: Tier,
     /// Its server is a follower in a cluster of three.
     pub is_through_follower: bool,
-    /// Its servers have I/O threads, however few cores there are.
-    pub has_io_threads: bool,
+    /// The mode of its servers. A run replaces [`IoThreads::Auto`] with the mode for its tier.
+    pub io_threads: IoThreads,
 }
 
 /// Where the programs of a case run.
@@ -128,9 +130,18 @@ impl Case {
             settings: "",
             setup: ServerSetup::Ordinary,
             client_location: ClientLocation::Local,
-            is_long: false,
+            tier: Tier::Ci,
             is_through_follower: false,
-            has_io_threads: false,
+            io_threads: IoThreads::Auto,
+        }
+    }
+
+    /// The client programs of a [`CaseKind::Program`]; empty for the other kinds.
+    pub fn programs(&self) -> &[Program] {
+        if let CaseKind::Program(programs) = &self.kind {
+            programs
+        } else {
+            &[]
         }
     }
 
@@ -193,7 +204,7 @@ impl Case {
         ) && self.environment.is_empty()
             && self.settings.is_empty()
             && !self.is_through_follower
-            && !self.has_io_threads
+            && self.io_threads == IoThreads::Auto
             && self.setup == ServerSetup::Ordinary
             && self.client_location == ClientLocation::Local
     }

@@ -12,7 +12,7 @@
 //! - `python`: a program.
 //! - `toml`: is added to `troika.toml`.
 //!
-//! `cargo xtask test --all` executes `sh package` and `sh container` with the packages. `text` is no code.
+//! CI executes `sh package` and `sh container` with the packages. `text` is no code.
 //! `sh checkout` installs tools, or builds and tests the project, as each run of the tests has done before.
 //! A scenario of the cluster executes `sh node1` on that machine and `sh nodes` on several, and reads files such as
 //! `toml nodes` and `text haproxy`.
@@ -32,6 +32,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::io_threads::IoThreads;
 use crate::network::NamespacePair;
 use crate::paths;
 use crate::program::{ProgramEvent, RunningProgram};
@@ -92,10 +93,10 @@ pub fn prerequisites(page: &str) -> Vec<ScenarioNeed> {
 }
 
 /// Executes the page, which is relative to the checkout.
-pub fn run(binary: &Path, dir: &Path, page: &str) -> Result<String, String> {
+pub fn run(binary: &Path, dir: &Path, page: &str, io_threads: IoThreads) -> Result<String, String> {
     let path = paths::root().join(page);
     let text = fs::read_to_string(&path).map_err(|error| format!("{page}: {error}"))?;
-    let mut reader = GuideReader::new(binary, dir, page)?;
+    let mut reader = GuideReader::new(binary, dir, page, io_threads)?;
     let steps = steps(&reader.with_own_paths(text)?)?;
     let is_for_rabbitmq = |step: &Step| match step.action {
         StepAction::Shell { place, .. } => place == ShellPlace::Rabbitmq,
@@ -126,7 +127,12 @@ struct GuideReader {
 }
 
 impl GuideReader {
-    fn new(binary: &Path, dir: &Path, page: &str) -> Result<GuideReader, String> {
+    fn new(
+        binary: &Path,
+        dir: &Path,
+        page: &str,
+        io_threads: IoThreads,
+    ) -> Result<GuideReader, String> {
         let failed = |error: std::io::Error| format!("{}: {error}", dir.display());
         let programs = dir.join("bin");
         fs::create_dir_all(&programs).map_err(failed)?;
@@ -155,6 +161,9 @@ impl GuideReader {
             let packages = ScenarioNeed::PythonPackages.installed()?;
             let packages = packages.display();
             state += &format!("export PATH='{packages}/bin':\"$PATH\" PYTHONPATH='{packages}'\n");
+        }
+        if let Some((name, value)) = io_threads.variable() {
+            state += &format!("export {name}={value}\n");
         }
         fs::write(dir.join(STATE), state).map_err(failed)?;
         Ok(GuideReader {

@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::io_threads::IoThreads;
 use crate::network::NamespacePair;
 use crate::paths;
 use crate::program::RunningProgram;
@@ -14,7 +15,12 @@ use crate::program::RunningProgram;
 pub const SHORT: &[&str] = &["--together", "--seconds=2"];
 pub const LONG: &[&str] = &["--seconds=10"];
 
-pub fn run(binary: &Path, dir: &Path, extent: &[&str]) -> Result<String, String> {
+pub fn run(
+    binary: &Path,
+    dir: &Path,
+    extent: &[&str],
+    io_threads: IoThreads,
+) -> Result<String, String> {
     let network = NamespacePair::new()?;
     let mut python = Command::new("python3");
     python
@@ -22,6 +28,7 @@ pub fn run(binary: &Path, dir: &Path, extent: &[&str]) -> Result<String, String>
         .arg(binary);
     // At a low priority, they would not run at all on a busy machine.
     python.args(extent).args(["--nice=0", "--home"]).arg(dir);
+    python.envs(io_threads.variable());
     let is_row = |line: &str| line.starts_with('|');
     let mut running = RunningProgram::start(network.at_server(python), is_row)?;
     match running.finish() {

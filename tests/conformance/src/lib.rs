@@ -26,6 +26,8 @@
 //! The scenarios of [`cluster`] have three servers on a network of their own. Those for a single server run
 //! once more through a follower ([`scenarios::follower`]).
 //!
+//! The [`tier`] of a run selects its scenarios, their rounds, and the half of them that has [`io_threads`].
+//!
 //! With `--peer`, the same scenarios run against a running original broker, which shows that they
 //! are correct. Caveat: the caller must provide the command that restarts a peer.
 
@@ -37,6 +39,7 @@ pub mod delivery_check;
 pub mod full;
 pub mod guides;
 pub mod hostile;
+pub mod io_threads;
 pub mod jvm;
 pub mod network;
 pub mod never_lose;
@@ -51,4 +54,5 @@ pub mod scenarios;
 pub mod server;
 pub mod stall;
 pub mod suites;
+pub mod tier;
 pub mod toolchain;

@@ -206,8 +206,13 @@ impl NetworkNamespace {
 
 /// Whether the namespace of a process has a socket whose address ends like this in `/proc/net/tcp`.
 pub fn has_socket(process: u32, local_end: &str, state: &str) -> bool {
-    let table = fs::read_to_string(format!("/proc/{process}/net/tcp")).unwrap_or_default();
-    table.lines().any(|line| {
+    let Ok(table) = fs::File::open(format!("/proc/{process}/net/tcp")) else {
+        return false;
+    };
+    // Listeners come first. Reading past them makes the kernel scan the machine's whole hash table of connections,
+    // which takes milliseconds, so the buffer holds about one line.
+    let lines = BufReader::with_capacity(150, table).lines();
+    lines.map_while(Result::ok).any(|line| {
         let fields: Vec<&str> = line.split_whitespace().take(4).collect();
         matches!(fields[..], [_, local, _, found] if local.ends_with(local_end) && found == state)
     })

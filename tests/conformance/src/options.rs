@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::io_threads::IoThreads;
 use crate::server::{PeerBroker, ServerPorts};
+use crate::tier::Tier;
 use crate::{hostile, random, stall};
 
 /// What to run, and against which server.
@@ -12,13 +14,13 @@ pub struct ConformanceOptions {
     pub troika: Option<PathBuf>,
     /// A running original broker to use instead of Troika.
     pub peer: Option<PeerBroker>,
-    /// Only scenarios whose name contains this.
+    /// Only scenarios whose name contains this. A whole name also selects a scenario above the tier.
     pub filter: Option<String>,
-    pub extent: RunExtent,
+    pub tier: Tier,
+    /// The mode of all servers, instead of the modes that the tier assigns.
+    pub io_threads: Option<IoThreads>,
     /// The most scenarios that run in parallel; fewer do on a busy machine.
     pub jobs: usize,
-    /// Also the scenarios that only `--long` runs.
-    pub is_long: bool,
     /// Kill rounds on an ordinary disk.
     pub rounds: u32,
     /// Kill rounds on a disk that loses unsynced data.
@@ -41,20 +43,13 @@ pub struct ConformanceOptions {
     pub install: bool,
 }
 
-/// Divides the scenarios by [`crate::scenarios::SHORT_RUN`].
-#[derive(Clone, Copy)]
-pub enum RunExtent {
-    All,
-    Short,
-    /// Those that the short run lacks.
-    Rest,
-}
-
 /// Many scenarios wait most of their time.
 const JOBS_PER_CORE: usize = 4;
 
-/// Kill rounds without `--long`.
-const ROUNDS: u32 = 5;
+/// Kill rounds up to CI. The second kill hits a server that has recovered from the first.
+const ROUNDS: u32 = 2;
+/// Kill rounds with `--all`.
+const ROUNDS_ALL: u32 = 5;
 /// Kill rounds without `--long` on a disk that loses unsynced data.
 const ROUNDS_FORGETFUL: u32 = 2;
 /// Rounds without `--long` in which the disk or the memory becomes full.
@@ -65,8 +60,8 @@ const ROUNDS_LONG: u32 = 100;
 const ROUNDS_FULL_LONG: u32 = 10;
 
 pub const USAGE: &str =
-    "usage: conformance [--troika PATH] [--filter TEXT] [--jobs N] [--long] [--rounds N] [--list]
-                   [--short | --rest] [--install] [--servers]
+    "usage: conformance [--troika PATH] [--filter TEXT] [--jobs N] [--rounds N] [--list]
+                   [--short | --ci | --all | --long] [--io-threads on|off|auto] [--install] [--servers]
                    [--peer amqp=PORT,openwire=PORT,nameserver=PORT] [--peer-restart COMMAND]";
 
 impl ConformanceOptions {
@@ -75,9 +70,9 @@ impl ConformanceOptions {
             troika: std::env::var_os("TROIKA").map(PathBuf::from),
             peer: None,
             filter: None,
-            extent: RunExtent::All,
+            tier: Tier::All,
+            io_threads: None,
             jobs: JOBS_PER_CORE * stall::cores(),
-            is_long: false,
             rounds: ROUNDS,
             rounds_forgetful: ROUNDS_FORGETFUL,
             rounds_full: ROUNDS_FULL,
@@ -92,7 +87,7 @@ impl ConformanceOptions {
             servers: false,
             install: false,
         };
-        let mut restart = None;
+        let (mut restart, mut rounds) = (None, None);
         let mut words = words;
         while let Some(word) = words.next() {
             let mut value = || words.next().ok_or(format!("{word} needs a value\n{USAGE}"));
@@ -100,28 +95,34 @@ impl ConformanceOptions {
                 "--troika" => options.troika = Some(value()?.into()),
                 "--filter" => options.filter = Some(value()?),
                 "--jobs" => options.jobs = number::<usize>(&word, &value()?)?.max(1),
-                "--rounds" => {
-                    options.rounds = number(&word, &value()?)?;
-                    options.rounds_forgetful = options.rounds;
-                    options.rounds_full = options.rounds;
-                    options.rounds_cluster = Some(options.rounds);
-                }
-                "--long" => {
-                    options.is_long = true;
-                    options.rounds = ROUNDS_LONG;
-                    options.rounds_forgetful = ROUNDS_LONG;
-                    options.rounds_full = ROUNDS_FULL_LONG;
-                    options.hostile = hostile::LONG;
-                }
-                "--short" => options.extent = RunExtent::Short,
-                "--rest" => options.extent = RunExtent::Rest,
+                "--rounds" => rounds = Some(number(&word, &value()?)?),
+                "--io-threads" => options.io_threads = Some(IoThreads::parse(&value()?)?),
                 "--list" => options.list = true,
                 "--servers" => options.servers = true,
                 "--install" => options.install = true,
                 "--peer" => options.peer = Some(PeerBroker::new(peer_ports(&value()?)?)),
                 "--peer-restart" => restart = Some(value()?),
-                other => return Err(format!("unknown argument \"{other}\"\n{USAGE}")),
+                other => {
+                    options.tier = Tier::from_flag(other)
+                        .ok_or(format!("unknown argument \"{other}\"\n{USAGE}"))?
+                }
             }
+        }
+        match options.tier {
+            Tier::Short | Tier::Ci => {}
+            Tier::All => options.rounds = ROUNDS_ALL,
+            Tier::Long => {
+                options.rounds = ROUNDS_LONG;
+                options.rounds_forgetful = ROUNDS_LONG;
+                options.rounds_full = ROUNDS_FULL_LONG;
+                options.hostile = hostile::LONG;
+            }
+        }
+        if let Some(rounds) = rounds {
+            options.rounds = rounds;
+            options.rounds_forgetful = rounds;
+            options.rounds_full = rounds;
+            options.rounds_cluster = Some(rounds);
         }
         if let Some(rounds) = variable("TROIKA_CLUSTER_ROUNDS")? {
             options.rounds_cluster = Some(rounds);

@@ -124,6 +124,11 @@ pub fn command(
 
 impl ProgramLaunch<'_> {
     pub fn start(&self) -> Result<RunningProgram, String> {
+        RunningProgram::start(self.command()?, ends_a_step)
+    }
+
+    /// The command with all its arguments.
+    pub fn command(&self) -> Result<Command, String> {
         let mut command = command(self.language, self.program, self.set, self.dir)?;
         if let Some(network) = self.network {
             command = network.at_client(command);
@@ -162,7 +167,7 @@ impl ProgramLaunch<'_> {
                 .arg(format!("standby_openwire={}", standby.openwire))
                 .arg(format!("standby_nameserver={}", standby.nameserver));
         }
-        RunningProgram::start(command, ends_a_step)
+        Ok(command)
     }
 }
 

@@ -13,17 +13,19 @@ use crate::case::{Case, CaseKind, ClientLocation, ServerSetup};
 use crate::full;
 use crate::guides;
 use crate::hostile;
+use crate::io_threads::IoThreads;
 use crate::jvm;
 use crate::never_lose;
-use crate::options::{ConformanceOptions, RunExtent};
+use crate::options::ConformanceOptions;
 use crate::paths;
 use crate::process;
-use crate::program::{ProgramEvent, ProgramLaunch, RunningProgram};
+use crate::program::{ProgramEvent, ProgramLaunch, RunningProgram, ends_a_step};
 use crate::scenarios;
 use crate::server::{self, ServerUnderTest, TroikaProcess};
 use crate::stall;
 use crate::suites::Authorities;
 use crate::suites::memory_dir::MemoryDir;
+use crate::tier::Tier;
 use crate::toolchain::{self, PrerequisiteError, ScenarioNeed, rights};
 
 #[derive(Default)]
@@ -38,21 +40,24 @@ pub struct CaseTotals {
 /// one core.
 const LOADED_JOBS: usize = 2;
 
-/// The scenarios that the options select.
+/// The scenarios that the options select, each with the mode of its servers.
 pub fn chosen(options: &ConformanceOptions) -> VecDeque<Case> {
-    let is_short = |case: &Case| scenarios::SHORT_RUN.contains(&case.name.as_str());
     let filter = options.filter.as_deref().unwrap_or_default();
-    let cases = scenarios::cases().into_iter();
-    cases
-        .filter(|case| case.name.contains(filter))
-        .filter(|case| match options.extent {
-            RunExtent::All => true,
-            RunExtent::Short => is_short(case),
-            RunExtent::Rest => !is_short(case),
-        })
-        .filter(|case| options.is_long || !case.is_long)
-        .filter(|case| options.peer.is_none() || case.suits_peers())
-        .collect()
+    let mut cases = scenarios::cases();
+    cases.retain(|case| {
+        case.name == filter || (case.tier <= options.tier && case.name.contains(filter))
+    });
+    if options.peer.is_some() {
+        return cases.into_iter().filter(Case::suits_peers).collect();
+    }
+    for case in &mut cases {
+        if let Some(mode) = options.io_threads {
+            case.io_threads = mode;
+        } else if case.io_threads == IoThreads::Auto {
+            case.io_threads = IoThreads::for_scenario(&case.name, options.tier.max(case.tier));
+        }
+    }
+    cases.into()
 }
 
 /// Gets the rights and the tools for these scenarios. It may start this program again: see [`rights::acquire`].
@@ -96,7 +101,7 @@ pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
         });
     }
     prepare_machine(&cases)?;
-    if options.is_long && cases.iter().any(|case| case.is_through_follower) {
+    if options.tier == Tier::Long && cases.iter().any(|case| case.is_through_follower) {
         println!("{}", scenarios::follower::left_out());
     }
     let binary = match &options.peer {
@@ -238,19 +243,27 @@ impl CaseRunner<'_> {
         let done = totals.passed + totals.failed + totals.prevented + 1;
         let seconds = began.elapsed().as_secs_f32();
         let cpu = process::take_cpu_time().as_secs_f32();
+        let mode = case.io_threads.word();
+        let ended = format!("{name} ({seconds:.1} s), I/O threads {mode}");
         match verdict {
             Ok(note) => {
                 totals.passed += 1;
                 let _ = fs::remove_dir_all(&dir);
-                println!("[{done}/{total}] ok     {name} ({seconds:.1} s), CPU {cpu:.1} s{note}");
+                println!("[{done}/{total}] ok     {ended}, CPU {cpu:.1} s{note}");
             }
             Err(reason) => {
                 totals.failed += 1;
                 println!(
-                    "[{done}/{total}] FAILED {name} ({seconds:.1} s), files in {}",
+                    "[{done}/{total}] FAILED {ended}, files in {}",
                     dir.display()
                 );
                 println!("{}", reason.replace('\n', "\n    "));
+                if self.options.peer.is_none() {
+                    let tier = self.options.tier.flag();
+                    println!(
+                        "    repeat: cargo xtask test {tier} --io-threads {mode} --filter \"{name}\""
+                    );
+                }
             }
         }
     }
@@ -272,13 +285,13 @@ fn one(
 ) -> Result<String, String> {
     fs::create_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     if let CaseKind::Guide(page) = case.kind {
-        return guides::run(binary, dir, page);
+        return guides::run(binary, dir, page, case.io_threads);
     }
     if let CaseKind::Hostile = case.kind {
-        return hostile::run(binary, dir, options.hostile);
+        return hostile::run(binary, dir, options.hostile, case.io_threads);
     }
     if let CaseKind::Cluster(scenario) = case.kind {
-        return scenario.run(binary, dir, options);
+        return scenario.run(binary, dir, options, case.io_threads);
     }
     let is_timed = case
         .suite()
@@ -349,7 +362,7 @@ fn troika(binary: &Path, dir: &Path, case: &Case) -> Result<ServerUnderTest, Str
         fs::write(&file, case.settings).map_err(|error| format!("{}: {error}", file.display()))?;
     }
     let mut environment = case.environment.to_vec();
-    environment.extend(case.has_io_threads.then_some(("TROIKA__IO_THREADS", "2")));
+    environment.extend(case.io_threads.variable());
     let server = match case.setup {
         ServerSetup::Ordinary | ServerSetup::Asked => match case.client_location {
             ClientLocation::Local => TroikaProcess::fresh(binary, dir, environment),
@@ -426,7 +439,10 @@ fn program(run: &str, server: &mut ServerUnderTest, dir: &Path, case: &Case) -> 
             run,
             dir,
         };
-        running.push(launch.start()?);
+        let mut command = launch.command()?;
+        // Some programs start servers of their own.
+        command.envs(case.io_threads.variable());
+        running.push(RunningProgram::start(command, ends_a_step)?);
         // All programs but the last are receivers: each prints READY before the next one starts.
         if index + 1 < programs.len() {
             running[index].until_ready()?;
@@ -471,7 +487,9 @@ mod tests {
         let suites: VecDeque<Case> = scenarios::cases()
             .into_iter()
             .filter(|case| {
-                case.suite().is_some() && !case.is_through_follower && !case.has_io_threads
+                case.suite().is_some()
+                    && !case.is_through_follower
+                    && case.io_threads == IoThreads::Auto
             })
             .collect();
         let total = suites.len();

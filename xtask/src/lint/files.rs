@@ -33,7 +33,7 @@ pub struct SourceFile {
 
 impl SourceFile {
     pub fn is_test(&self) -> bool {
-        self.path.starts_with("tests/conformance") || self.path.iter().any(|part| part == "tests")
+        self.path.iter().any(|part| part == "tests")
     }
 }
 

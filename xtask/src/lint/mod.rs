@@ -1,4 +1,4 @@
-//! `cargo xtask lint`: the usual linter of each language besides Rust, and the documentation of the crates.
+//! `cargo xtask lint`: the usual linter of each language besides Rust. [`documentation`] is for `check` and `--all`.
 //!
 //! The files in `xtask/lint/unchecked.txt` are older than these checks, and stay outside them. A
 //! linter is installed only if there is a file for it. Its version and rules are in `xtask/lint`.
@@ -25,8 +25,7 @@ fn settings() -> PathBuf {
 pub fn run() -> Result<(), String> {
     let list = settings().join("unchecked.txt");
     let list = fs::read_to_string(&list).map_err(|error| format!("{}: {error}", list.display()))?;
-    let mut findings = findings(&root(), &list)?;
-    findings.extend(documentation().err());
+    let findings = findings(&root(), &list)?;
     if findings.is_empty() {
         println!("lint: no findings");
         return Ok(());
@@ -54,7 +53,7 @@ fn findings(root: &Path, unchecked: &str) -> Result<Vec<String>, String> {
 
 /// `cargo doc` needs the metadata of all crates. With the variables that `cargo clippy` sets, it takes
 /// those that clippy has left.
-fn documentation() -> Result<(), String> {
+pub fn documentation() -> Result<(), String> {
     let mut rustc = Command::new("rustc");
     let toolchain = captured(rustc.arg("--print=sysroot").current_dir(root()))?;
     let clippy = Path::new(toolchain.trim_end()).join("bin/clippy-driver");

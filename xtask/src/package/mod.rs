@@ -5,7 +5,7 @@
 //! The binaries are optimized at link time, and that for this machine's processor with a [`profile`], too. Each
 //! recorded profile differs, so only a given one makes the same binary again.
 //!
-//! `cargo xtask test --all` makes package and image from the binary that it has built anyway, installs them
+//! `cargo xtask test --ci` makes package and image from the binary that it has built anyway, installs them
 //! and uses the servers: see [`trial`]. `dist` does so with the static binaries, and real clients of all
 //! protocols send messages through them. Those for another processor run in an emulator.
 

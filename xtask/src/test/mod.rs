@@ -1,14 +1,14 @@
 //! `cargo xtask test` builds what the chosen tests need, runs them, and adds up the results.
 //!
 //! ```text
-//! harness ─┬─ server ──────────┬─ scenarios of the short run ── other scenarios
+//! harness ─┬─ server ──────────┬─ scenarios
 //!          │                   ├─ build of the Rust tests ─┬─ Rust tests
 //!          │                   │                           └─ format and lints (`ci` only)
-//!          └─ foreign clients ─┴─ parts: console, packages
+//!          └─ foreign clients ─┴─ parts: console, packages, `cargo doc`
 //! ```
 //!
-//! The short run lacks the other scenarios and the parts. Scenarios mostly wait, so they start first, and
-//! more of them run side by side once the Rust tests have ended. The lints get the time that they leave.
+//! The [`Tier`] selects scenarios, parts and seeds. Scenarios mostly wait, so they start first. Compilers and lints
+//! get the time that they leave.
 //! All tests use the same unoptimized server. With `--long`, scenarios and packages use a release build.
 
 mod options;
@@ -21,6 +21,8 @@ mod slowest;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::thread;
+
+use conformance::tier::Tier;
 
 use crate::{CLIPPY, FORMAT, target, tidy};
 use options::TestOptions;
@@ -39,7 +41,7 @@ struct TestRun<'a> {
     phases: TestPhases,
     rust: Mutex<RustTotals>,
     times: Mutex<TestTimes>,
-    /// The passed and the failed scenarios, once the harness has told some.
+    /// The passed and the failed scenarios, once the harness has reported them.
     scenario_totals: Mutex<Option<(u32, u32)>>,
 }
 
@@ -61,7 +63,7 @@ impl TestRun<'_> {
     /// Returns whether anything but Rust tests was chosen.
     fn all_phases(&self) -> Result<bool, String> {
         let (options, phases) = (&self.options, &self.phases);
-        let rust = RustTests::choose(options.filter)?;
+        let rust = RustTests::choose(options.filter, options.tier)?;
         let servers = phases.run("build the harness", Normal, |phase| self.servers(phase));
         let mut servers = servers.ok_or("no test has run")?;
         let has_scenarios = !servers.is_empty();
@@ -75,7 +77,7 @@ impl TestRun<'_> {
         thread::scope(|threads| {
             let clients = threads.spawn(|| {
                 if options.filter.is_none() {
-                    let words = [&options.harness_words()[..], &["--install"]].concat();
+                    let words = [&options.harness_words[..], &["--install"]].concat();
                     let install = |phase: &TestPhase| phase.show(harness(), &words);
                     phases.run("install foreign clients", Normal, install);
                 }
@@ -85,12 +87,8 @@ impl TestRun<'_> {
                 return;
             }
             if has_scenarios {
-                threads.spawn(|| {
-                    for (name, words) in options.scenario_phases() {
-                        phases.run(name, Normal, |phase| self.scenarios(phase, &words));
-                    }
-                });
-            }
+threads.spawn(|| phases.run("scenarios", Normal, |phase| self.scenarios(phase)));
+}
             threads.spawn(|| self.rust_tests_and_lints(&rust));
             // Parts install Debian packages, too, and only one program at a time can do so.
             clients.join().expect("no panic");
@@ -104,7 +102,7 @@ impl TestRun<'_> {
     fn servers(&self, phase: &TestPhase) -> Result<Vec<String>, String> {
         phase.show("cargo", &["build", "--quiet", "--package=conformance"])?;
         let mut harness = phase.command(harness());
-        harness.args(self.options.harness_words()).arg("--servers");
+        harness.args(&self.options.harness_words).arg("--servers");
         let mut lines = Vec::new();
         match phase.read(&mut harness, |line| lines.push(line.to_owned())) {
             Ok(()) => Ok(lines),
@@ -113,7 +111,7 @@ impl TestRun<'_> {
     }
 
     fn build_servers(&self, phase: &TestPhase, packages: &[String]) -> Result<(), String> {
-        let is_release = |package: &&String| self.options.is_long && *package == "troika";
+        let is_release = |package: &&String| self.options.tier == Tier::Long && *package == "troika";
         let (release, dev): (Vec<&String>, _) = packages.iter().partition(is_release);
         for (profile, packages) in [("--profile=release", release), ("--profile=dev", dev)] {
             let mut words = vec!["build", "--quiet", profile];
@@ -126,26 +124,26 @@ impl TestRun<'_> {
     }
 
     /// Shows the output of the harness, except its totals.
-    fn scenarios(&self, phase: &TestPhase, words: &[&str]) -> Result<(), String> {
+    fn scenarios(&self, phase: &TestPhase) -> Result<(), String> {
         let mut harness = phase.command(harness());
-        harness.args(words);
+        harness.args(&self.options.harness_words);
         harness.arg("--troika").arg(self.options.troika());
         phase.read(&mut harness, |line| {
             self.times.lock().expect("no panic").read_scenario(line);
-            let Some((passed, failed)) = read_totals(line) else {
-                return println!("{line}");
-            };
-            let mut totals = self.scenario_totals.lock().expect("no panic");
-            let before = totals.unwrap_or_default();
-            *totals = Some((before.0 + passed, before.1 + failed));
+match read_totals(line) {
+None => println!("{line}"),
+totals => *self.scenario_totals.lock().expect("no panic") = totals,
+}
         })
     }
 
     fn rust_tests_and_lints(&self, rust: &RustTests) {
         let phases = &self.phases;
+// A scenario under load costs more CPU time the longer it takes, so the many of a higher tier have precedence.
+let priority = if self.options.tier == Tier::Short { Normal } else { Low };
         let programs = match rust.is_empty() {
             true => None,
-            false => phases.run("build the Rust tests", Normal, |phase| rust.build(phase)),
+            false => phases.run("build the Rust tests", priority, |phase| rust.build(phase)),
         };
         thread::scope(|threads| {
             if let Some(programs) = programs {
@@ -180,7 +178,7 @@ impl TestRun<'_> {
             && !has_others
         {
             return Err(format!(
-                "no test is named like \"{text}\"; some run only with --long"
+                "no test is named like \"{text}\"; a long test needs --long, or its whole name"
             ));
         }
         let times = self.times.into_inner().expect("no panic");

@@ -2,14 +2,16 @@
 
 use std::path::PathBuf;
 
-use super::parts::TestPart;
+use conformance::tier::Tier;
+
+use super::parts::{self, TestPart};
 use crate::{USAGE, target};
 
 /// The command of a run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum TestScope {
     Tests,
-    /// All tests, format and lints. Each test must run.
+    /// Tests, format and lints. Each test must run.
     Everything,
 }
 
@@ -30,66 +32,44 @@ impl TestScope {
 pub struct TestOptions<'a> {
     pub scope: TestScope,
     pub filter: Option<&'a str>,
-    pub is_long: bool,
-    /// No argument asks for more than the short run.
-    is_short: bool,
-    /// The arguments that the harness knows, too.
-    shared_words: Vec<&'a str>,
+    pub tier: Tier,
+    /// The arguments with which the harness chooses the scenarios of the run.
+    pub harness_words: Vec<&'a str>,
 }
 
 impl<'a> TestOptions<'a> {
     pub fn parse(words: &[&'a str], scope: TestScope) -> Result<TestOptions<'a>, String> {
-        let (mut filter, mut is_long, mut is_all) = (None, false, scope == TestScope::Everything);
-        let mut shared_words = Vec::new();
+        let (mut filter, mut tier, mut harness_words) = (None, None, Vec::new());
         let mut rest = words.iter().copied();
         while let Some(word) = rest.next() {
             let mut value = || rest.next().ok_or(format!("{word} needs a value\n{USAGE}"));
-            match word {
-                "--all" => is_all = true,
-                "--long" => is_long = true,
-                "--filter" => filter = Some(value()?),
-                "--jobs" => shared_words.extend([word, value()?]),
-                other => return Err(format!("unknown argument \"{other}\"\n{USAGE}")),
+            match (word, Tier::from_flag(word)) {
+                (_, named @ Some(_)) => tier = tier.max(named),
+                ("--filter", _) => filter = Some(value()?),
+                ("--jobs" | "--io-threads", _) => harness_words.extend([word, value()?]),
+                _ => return Err(format!("unknown argument \"{word}\"\n{USAGE}")),
             }
         }
-        shared_words.extend(is_long.then_some("--long"));
-        shared_words.extend(filter.into_iter().flat_map(|text| ["--filter", text]));
-        Ok(TestOptions {
-            scope,
-            filter,
-            is_long,
-            is_short: !is_all && !is_long && filter.is_none(),
-            shared_words,
-        })
+        let tier = tier.unwrap_or(match (scope, filter) {
+            (TestScope::Tests, None) => Tier::Short,
+            (TestScope::Everything, None) => Tier::Ci,
+            (_, Some(_)) => Tier::All,
+        });
+        // The whole name of a part selects it in any tier, and it may need the server of its own tier.
+        let named = parts::ALL.iter().find(|part| Some(part.name) == filter);
+        let tier = named.map_or(tier, |part| tier.max(part.tier));
+        harness_words.push(tier.flag());
+        harness_words.extend(filter.into_iter().flat_map(|text| ["--filter", text]));
+        Ok(TestOptions { scope, filter, tier, harness_words })
     }
 
     pub fn chooses(&self, part: &TestPart) -> bool {
-        let is_named = self.filter.is_none_or(|text| part.name.contains(text));
-        is_named && !self.is_short && (self.is_long || !part.is_long)
-    }
-
-    /// The arguments with which the harness chooses all scenarios of the run.
-    pub fn harness_words(&self) -> Vec<&'a str> {
-        let extent = self.is_short.then_some("--short");
-        self.shared_words.iter().copied().chain(extent).collect()
-    }
-
-    /// The name and the arguments of each run of the harness.
-    pub fn scenario_phases(&self) -> Vec<(&'static str, Vec<&'a str>)> {
-        // The rounds of `--long` take hours, and must not wait for those of the short run.
-        if self.is_short || self.is_long || self.filter.is_some() {
-            return vec![("scenarios", self.harness_words())];
-        }
-        let with = |extent| [&self.shared_words[..], &[extent]].concat();
-        vec![
-            ("scenarios of the short run", with("--short")),
-            ("other scenarios", with("--rest")),
-        ]
+        part.tier <= self.tier && self.filter.is_none_or(|text| part.name.contains(text))
     }
 
     /// The server of scenarios and packages.
     pub fn troika(&self) -> PathBuf {
-        let profile = if self.is_long { "release" } else { "debug" };
+        let profile = if self.tier == Tier::Long { "release" } else { "debug" };
         target().join(profile).join("troika")
     }
 }
@@ -98,26 +78,31 @@ impl<'a> TestOptions<'a> {
 mod tests {
     use super::TestScope::{Everything, Tests};
     use super::*;
-    use crate::test::parts;
 
     #[test]
     fn arguments_choose_scenarios_and_parts() {
         for (scope, words, scenarios, parts) in [
             (Tests, "", "--short", 0),
             (Tests, "--jobs 3", "--jobs 3 --short", 0),
-            (Tests, "--all", "--short; --rest", 2),
-            (Everything, "", "--short; --rest", 2),
-            (Tests, "--filter console", "--filter console", 1),
+            (Tests, "--ci --io-threads on", "--io-threads on --ci", 2),
+(Tests, "--all", "--all", 3),
+            (Everything, "", "--ci", 2),
+(Everything, "--all", "--all", 3),
+            (Tests, "--filter console", "--all --filter console", 1),
             (Tests, "--long", "--long", parts::ALL.len()),
         ] {
             let words = Vec::from_iter(words.split_whitespace());
             let options = TestOptions::parse(&words, scope).unwrap();
-            let runs = options.scenario_phases().into_iter();
-            let runs = Vec::from_iter(runs.map(|(_, words)| words.join(" ")));
-            assert_eq!(runs.join("; "), scenarios, "{words:?}");
+assert_eq!(options.harness_words.join(" "), scenarios, "{words:?}");
             let chosen = parts::ALL.iter().filter(|part| options.chooses(part));
             assert_eq!(chosen.count(), parts, "{words:?}");
         }
+    }
+
+    #[test]
+    fn only_its_whole_name_selects_a_long_part() {
+        let tier = |text| TestOptions::parse(&["--filter", text], Tests).unwrap().tier;
+        assert_eq!([tier("hot"), tier("hot functions")], [Tier::All, Tier::Long]);
     }
 
     #[test]

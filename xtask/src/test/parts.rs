@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use conformance::tier::Tier;
 use conformance::toolchain::ScenarioNeed::{self, Namespaces, Tool};
 use conformance::toolchain::{self, PrerequisiteError, rights, system};
 
@@ -19,8 +20,8 @@ pub struct TestPart {
     pub needs_server: bool,
     needs: &'static [ScenarioNeed],
     needs_root: bool,
-    /// Only with `--long`.
-    pub is_long: bool,
+    /// The lowest tier that runs it.
+    pub tier: Tier,
     /// After all other phases.
     pub runs_alone: bool,
 }
@@ -34,7 +35,7 @@ impl TestPart {
             needs_server: false,
             needs: &[],
             needs_root: false,
-            is_long: false,
+            tier: Tier::Ci,
             runs_alone: false,
         }
     }
@@ -53,7 +54,7 @@ impl TestPart {
     }
 }
 
-pub static ALL: [TestPart; 8] = [
+pub static ALL: [TestPart; 9] = [
     // A registry closes the connections of a download that gets too little processor time.
     TestPart {
         priority: PhasePriority::Normal,
@@ -67,8 +68,12 @@ pub static ALL: [TestPart; 8] = [
         needs_root: true,
         ..TestPart::new("packages", package::check)
     },
+TestPart {
+tier: Tier::All,
+..TestPart::new("cargo doc", |_| lint::documentation())
+},
     TestPart {
-        is_long: true,
+        tier: Tier::Long,
         needs: &[Tool(system::VALGRIND)],
         ..TestPart::new("instructions per message", |_| {
             bench::instructions_line().map(|line| println!("{line}"))
@@ -76,20 +81,20 @@ pub static ALL: [TestPart; 8] = [
     },
     TestPart {
         needs_server: true,
-        is_long: true,
+        tier: Tier::Long,
         needs: &[Tool(system::VALGRIND)],
         ..TestPart::new("hot functions", hot_functions::check)
     },
     TestPart {
-        is_long: true,
+        tier: Tier::Long,
         ..TestPart::new("simulation of more seeds", |_| simulate())
     },
     TestPart {
-        is_long: true,
+        tier: Tier::Long,
         ..TestPart::new("properties of more seeds", |_| check_properties())
     },
     TestPart {
-        is_long: true,
+        tier: Tier::Long,
         needs: &[
             Tool(system::PYTHON),
             Tool(system::JAVA),
@@ -102,7 +107,7 @@ pub static ALL: [TestPart; 8] = [
     },
     // It takes the release build out of the target directory.
     TestPart {
-        is_long: true,
+        tier: Tier::Long,
         runs_alone: true,
         ..TestPart::new("cargo install", |_| package::install_from_source())
     },
@@ -125,13 +130,13 @@ pub fn run_part(name: &str, troika: &str) -> Result<(), String> {
 /// of a cluster, of all that together, and of bridges between two brokers. The last is a fleet of MQTT clients.
 const SIMULATIONS: [&str; 6] = [
     "simulation::random::membership_changes_are_safe_during_random_faults",
-    "testing::simulation::cluster::tests::random_scenarios",
-    "testing::simulation::random_scenarios",
-    "testing::simulation::frontends::random_scenarios",
-    "testing::simulation::bridges::shovels_lose_nothing",
-    "testing::simulation::fleet::idle_connections_cost_only_their_memory",
+    "cluster::tests::random_scenarios",
+    "random_scenarios",
+    "frontends::random_scenarios",
+    "bridges::shovels_lose_nothing",
+    "fleet::idle_connections_cost_only_their_memory",
 ];
-/// An ordinary test run covers the seeds before these.
+/// `--all` covers the seeds before these.
 const LONG_SEEDS: &str = "48..4000";
 
 fn simulate() -> Result<(), String> {
@@ -152,7 +157,7 @@ fn simulate() -> Result<(), String> {
     }
 }
 
-/// The tests of each property, and its seeds after those of an ordinary run.
+/// The tests of each property, and its seeds after those of `--all`.
 const PROPERTY_SEEDS: [(&str, &str, &str); 3] = [
     ("rights-and-cost", "rights::", "3..200"),
     ("rights-and-cost", "cost::", "1..20"),
@@ -183,7 +188,7 @@ fn simulations() -> Command {
             "--quiet",
             "--release",
             "--package",
-            "engine",
+            "simulator",
             "--package",
             "cluster",
             "--lib",

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::thread;
 
+use conformance::tier::Tier;
 use serde_json::Value;
 
 use super::phases::{TestPhase, prevented_test};
@@ -15,6 +16,7 @@ use super::slowest::TestTimes;
 /// What has to be built for the tests whose name contains a filter.
 pub struct RustTests<'a> {
     filter: Option<&'a str>,
+    tier: Tier,
     /// The arguments of each build.
     builds: Vec<Vec<String>>,
     /// Packages with examples in their documentation.
@@ -37,7 +39,7 @@ pub struct RustTotals {
 }
 
 impl<'a> RustTests<'a> {
-    pub fn choose(filter: Option<&'a str>) -> Result<RustTests<'a>, String> {
+    pub fn choose(filter: Option<&'a str>, tier: Tier) -> Result<RustTests<'a>, String> {
         let targets = CargoTarget::all()?;
         let documented = targets.iter().filter(|target| target.has_examples());
         let builds = match filter {
@@ -54,6 +56,7 @@ impl<'a> RustTests<'a> {
         };
         Ok(RustTests {
             filter,
+tier,
             builds,
             documented: documented.map(|target| target.package.clone()).collect(),
         })
@@ -101,6 +104,7 @@ impl<'a> RustTests<'a> {
                         command.args(["-Zunstable-options", "--report-time"]);
                         command.env("RUSTC_BOOTSTRAP", "1");
                         command.env("CARGO_MANIFEST_DIR", &program.home);
+command.envs((self.tier >= Tier::All).then_some(("TROIKA_ALL_SEEDS", "1")));
                         run(command.args(self.filter).current_dir(&program.home));
                     }
                 });

@@ -27,9 +27,12 @@ use crate::delivery_check::{self, CheckResult, DeliveryOrder};
 use crate::network::BridgedNetwork;
 use crate::process::ChildProcess;
 use crate::program::{self, RunningProgram};
+use crate::tier::Tier;
 use crate::toolchain::{GO_AMQP10, MQTT_CLIENTS};
 
 const PAUSE_MS: u32 = 100;
+/// Clients also send while a scenario only waits, so their pace decides most of its CPU time.
+const PAUSE_MS_CI: u32 = 250;
 
 /// How clients find a node.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -253,9 +256,14 @@ impl ClusterLoad {
         dir: &Path,
         clients: &'static [LoadClient],
         kinds: &'static [ClientWay],
+        tier: Tier,
     ) -> ClusterLoad {
         ClusterLoad {
-            pause_ms: PAUSE_MS,
+            pause_ms: if tier <= Tier::Ci {
+                PAUSE_MS_CI
+            } else {
+                PAUSE_MS
+            },
             records: dir.join("records"),
             clients,
             kinds,

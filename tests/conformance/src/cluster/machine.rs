@@ -13,6 +13,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::at_path;
+use crate::io_threads::IoThreads;
 use crate::network::{self, BridgedNetwork};
 use crate::process::{self, ChildProcess};
 use crate::program::{self, RunningProgram};
@@ -84,6 +85,7 @@ pub struct NodeMachine {
     pub binary: PathBuf,
     /// Has `troika.toml`, `log` and the mount point `disk`.
     pub dir: PathBuf,
+    io_threads: IoThreads,
     server: Option<ChildProcess>,
     is_paused: bool,
     holder: RunningProgram,
@@ -99,6 +101,7 @@ impl NodeMachine {
         dir: &Path,
         network: &BridgedNetwork,
         number: usize,
+        io_threads: IoThreads,
     ) -> Result<NodeMachine, String> {
         let address = BridgedNetwork::address(number);
         let hosts = dir.join(HOSTS_FILE);
@@ -121,6 +124,7 @@ impl NodeMachine {
             program: ServerProgram::Ordinary,
             binary: binary.canonicalize().map_err(at_path(binary))?,
             dir,
+            io_threads,
             server: None,
             is_paused: false,
             holder,
@@ -213,10 +217,13 @@ impl NodeMachine {
     /// Runs a program on this machine, with its network, disk and host name.
     pub fn inside(&self, program: &Command) -> Command {
         let holder = self.holder.id().to_string();
-        process::through(
+        let mut command = process::through(
             &["nsenter", "--mount", "--net", "--uts", "--target", &holder],
             program,
-        )
+        );
+        // Any script of a recipe may start a server.
+        command.envs(self.io_threads.variable());
+        command
     }
 
     /// Runs `troika` with these words on this machine.

@@ -55,6 +55,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::case::ServerSetup;
+use crate::io_threads::IoThreads;
 use crate::options::ConformanceOptions;
 use crate::toolchain::{ScenarioNeed, system};
 use kept::KeptObjects;
@@ -145,10 +146,11 @@ impl ClusterCase {
         binary: &Path,
         dir: &Path,
         options: &ConformanceOptions,
+        io_threads: IoThreads,
     ) -> Result<String, String> {
         let mut trial = ClusterTrial {
-            load: ClusterLoad::new(dir, self.clients, self.ways),
-            cluster: TestCluster::new(binary, dir)?,
+            load: ClusterLoad::new(dir, self.clients, self.ways, options.tier),
+            cluster: TestCluster::new(binary, dir, io_threads)?,
             kept: KeptObjects::default(),
             rounds: options.rounds_cluster,
             duration: options.duration_cluster,

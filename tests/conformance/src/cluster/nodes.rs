@@ -12,6 +12,7 @@ use super::machine::{
     ELECTION_TIMEOUT, HOSTS_FILE, MachineRole, NodeMachine, ServerProgram, host_name,
 };
 use super::status::SeenCluster;
+use crate::io_threads::IoThreads;
 use crate::network::BridgedNetwork;
 use crate::process;
 use crate::server::ServerPorts;
@@ -37,6 +38,7 @@ pub struct TestCluster {
     pub network: BridgedNetwork,
     pub dir: PathBuf,
     binary: PathBuf,
+    io_threads: IoThreads,
     story: File,
 }
 
@@ -51,7 +53,7 @@ pub fn expect(holds: bool, otherwise: impl ToString) -> Result<(), String> {
 }
 
 impl TestCluster {
-    pub fn new(binary: &Path, dir: &Path) -> Result<TestCluster, String> {
+    pub fn new(binary: &Path, dir: &Path, io_threads: IoThreads) -> Result<TestCluster, String> {
         let mut hosts = String::from("127.0.0.1 localhost\n");
         for node in 0..CLIENTS {
             hosts += &format!("{} {}\n", BridgedNetwork::address(node), host_name(node));
@@ -63,6 +65,7 @@ impl TestCluster {
             network: BridgedNetwork::new()?,
             dir: dir.into(),
             binary: binary.into(),
+            io_threads,
             story: File::create(dir.join("story")).map_err(at_path(dir))?,
         };
         cluster.network.attach(CLIENTS)?;
@@ -78,7 +81,13 @@ impl TestCluster {
     pub fn add_machine(&mut self) -> Result<usize, String> {
         let number = self.nodes.len();
         self.network.attach(number)?;
-        let machine = NodeMachine::new(&self.binary, &self.dir, &self.network, number)?;
+        let machine = NodeMachine::new(
+            &self.binary,
+            &self.dir,
+            &self.network,
+            number,
+            self.io_threads,
+        )?;
         self.nodes.push(machine);
         Ok(number)
     }

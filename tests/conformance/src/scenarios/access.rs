@@ -1,6 +1,7 @@
 //! Clients on another machine than the server, with and without required credentials.
 
 use crate::case::{Case, CaseKind, ClientLocation, Program, ProgramLanguage};
+use crate::tier::Tier;
 
 /// A configuration with one user for all protocols.
 const ANN: &str = r#"
@@ -26,12 +27,12 @@ tags = ["administrator"]
 
 /// RocketMQ's tools manage users and their permissions, and export topics and groups.
 fn rocketmq_tools(cases: &mut Vec<Case>) {
-    for (program, set, settings, is_long) in [
-        ("rocketmq.PlainAcl", "rocketmq-4.9", OPERATOR, false),
-        ("rocketmq.Acl", "rocketmq-5.3", OPERATOR, false),
-        ("rocketmq.Acl", "rocketmq-5.5", OPERATOR, true),
-        ("rocketmq.Metadata", "rocketmq-4.9", "", true),
-        ("rocketmq.Metadata", "rocketmq-5.5", "", false),
+    for (program, set, settings, tier) in [
+        ("rocketmq.PlainAcl", "rocketmq-4.9", OPERATOR, Tier::Ci),
+        ("rocketmq.Acl", "rocketmq-5.3", OPERATOR, Tier::Ci),
+        ("rocketmq.Acl", "rocketmq-5.5", OPERATOR, Tier::Long),
+        ("rocketmq.Metadata", "rocketmq-4.9", "", Tier::Long),
+        ("rocketmq.Metadata", "rocketmq-5.5", "", Tier::Ci),
     ] {
         let programs = vec![Program {
             language: ProgramLanguage::Java,
@@ -41,7 +42,7 @@ fn rocketmq_tools(cases: &mut Vec<Case>) {
         }];
         cases.push(Case {
             settings,
-            is_long,
+            tier,
             ..Case::new(format!("{program} {set}"), CaseKind::Program(programs))
         });
     }

@@ -3,20 +3,22 @@
 use std::collections::BTreeMap;
 
 use crate::case::{Case, CaseKind, ServerSetup};
+use crate::tier::Tier;
 
 const PREFIX: &str = "follower: ";
 
 /// These run without `--long`, too: both AMQPs, OpenWire, streams, TLS, the command line and a foreign suite.
-pub const QUICK: &[&str] = &[
-    "amqp_basics",
-    "amqp_permissions",
-    "amqp10_go_amqp",
-    "amqp.Encrypted amqp-5",
-    "openwire.AckModes openwire-5.18",
-    "stream_go",
-    "timelines",
-    "token_clients",
-    "suite amqp",
+/// CI has those that test more than the scenario `cluster relays clients of all protocols` does.
+pub const QUICK: &[(&str, Tier)] = &[
+    ("amqp_basics", Tier::All),
+    ("amqp_permissions", Tier::All),
+    ("amqp10_go_amqp", Tier::All),
+    ("amqp.Encrypted amqp-5", Tier::Ci),
+    ("openwire.AckModes openwire-5.18", Tier::All),
+    ("stream_go", Tier::All),
+    ("timelines", Tier::Ci),
+    ("token_clients", Tier::Ci),
+    ("suite amqp", Tier::All),
 ];
 
 /// The beginnings of the names of scenarios that assert what only a single server does, with the reason.
@@ -75,11 +77,16 @@ fn for_single_server() -> impl Iterator<Item = Case> {
     all.filter(|case| !matches!(case.kind, CaseKind::Cluster(_)))
 }
 
+fn tier(name: &str) -> Tier {
+    let listed = QUICK.iter().find(|(quick, _)| *quick == name);
+    listed.map_or(Tier::Long, |(_, tier)| *tier)
+}
+
 pub fn cases() -> impl Iterator<Item = Case> {
     let suitable = for_single_server().filter(|case| obstacle(case).is_none());
     suitable.map(|case| Case {
         name: format!("{PREFIX}{}", case.name),
-        is_long: !QUICK.contains(&case.name.as_str()),
+        tier: tier(&case.name),
         is_through_follower: true,
         ..case
     })

@@ -17,6 +17,7 @@ pub mod stream;
 #[cfg(test)]
 mod tests;
 mod threaded;
+mod tiers;
 mod tokens;
 
 use crate::case::{
@@ -26,6 +27,7 @@ use crate::case::{
 use crate::cluster;
 use crate::never_lose::BrokerLoad;
 use crate::suites::{self, PackageSuite};
+use crate::tier::Tier;
 use crate::toolchain::{JAKARTA, OTEL_AGENT};
 use crate::toolchain::{ScenarioNeed, system};
 
@@ -243,11 +245,26 @@ const LONGEST: &[&str] = &[
     "prometheus",
     "amqp_tls",
     "differential http",
+    "bunny",
+    "logins by backends",
+    "amqp_migration",
+    "amqp_shovels",
+    "shovels with",
+    "otel_traces",
+    "migration from",
+    "differential amqp channels",
+    "amqp_channels",
+    "starter.",
+    "rocketmq5.",
+    "follower: ",
 ];
 
 /// All cases. The longest come first, so that a run does not end with a single busy job.
 pub fn cases() -> Vec<Case> {
     let mut cases = by_subject();
+    for case in &mut cases {
+        case.tier = tiers::lowest(case);
+    }
     cases.extend(follower::cases());
     cases.extend(threaded::cases());
     cases.sort_by_key(|case| {
@@ -322,7 +339,7 @@ fn by_subject() -> Vec<Case> {
         ..java("openwire.ScheduledRouting", "openwire-5.18")
     });
     cases.push(Case {
-        is_long: true,
+        tier: Tier::Long,
         ..with_argument(java("openwire.Scheduler", "openwire-5.18"), "cron=yes")
     });
     cases.push(java("filters.Sql92", "rocketmq-5.3"));
@@ -446,7 +463,7 @@ fn by_subject() -> Vec<Case> {
     });
     cases.push(Case {
         setup: ServerSetup::Asked,
-        is_long: true,
+        tier: Tier::Long,
         ..plain(ProgramLanguage::Python, "amqp_shovel_rounds")
     });
     for program in ["rocketmq.SeveralBrokers", "rocketmq.Migration"] {
@@ -463,7 +480,7 @@ fn by_subject() -> Vec<Case> {
     };
     cases.push(Case {
         setup: ServerSetup::Asked,
-        is_long: true,
+        tier: Tier::Long,
         ..Case::new(
             "rocketmq.Migration into a cluster",
             CaseKind::Program(vec![into_cluster]),
@@ -490,19 +507,19 @@ fn by_subject() -> Vec<Case> {
         needs: &[ScenarioNeed::Prometheus],
         ..plain(ProgramLanguage::Python, "metrics")
     });
-    let networks = |is_long| Case {
+    let networks = |tier| Case {
         setup: ServerSetup::Asked,
         client_location: ClientLocation::Remote("access.anonymous_networks = '10.77.0.0/24'"),
-        is_long,
+        tier,
         ..java("networks.Networks", "openwire-5.18")
     };
-    cases.push(networks(false));
+    cases.push(networks(Tier::Ci));
     cases.extend(
         [
             "shapes=chain,ring,attributes,encrypted,election",
             "shapes=rounds",
         ]
-        .map(|it| with_argument(networks(true), it)),
+        .map(|it| with_argument(networks(Tier::Long), it)),
     );
     cases.push(Case {
         needs: &[ScenarioNeed::Ansible],
@@ -512,7 +529,11 @@ fn by_subject() -> Vec<Case> {
     cases.push(Case::new("hostile clients", CaseKind::Hostile));
     cases.extend(cluster::scenarios().map(|scenario| Case {
         setup: scenario.setup,
-        is_long: scenario.is_long,
+        tier: if scenario.is_long {
+            Tier::Long
+        } else {
+            Tier::Ci
+        },
         ..Case::new(
             format!("cluster {}", scenario.name),
             CaseKind::Cluster(scenario),
@@ -641,7 +662,7 @@ fn encrypted() -> impl Iterator<Item = Case> {
 fn suite(suite: &'static PackageSuite) -> Case {
     Case {
         client_location: ClientLocation::ServerMachine(suite.configuration()),
-        is_long: suite.is_long(),
+        tier: suite.tier(),
         ..Case::new(format!("suite {}", suite.name()), CaseKind::Suite(suite))
     }
 }

@@ -1,6 +1,7 @@
 //! RocketMQ's clients besides the current Java clients for remoting.
 
 use crate::case::{Case, ClientLocation, ProgramLanguage, java, plain};
+use crate::tier::Tier;
 
 /// A check of a transaction comes after seconds, and does not give up on a busy machine.
 pub const QUICK_CHECKS: &str = "
@@ -35,19 +36,19 @@ transaction_check_interval_ms = 2000
 transaction_check_max = 100
 "#;
 
-/// What the client 4.4 can do, and whether only `--long` runs it.
-const OLD_JAVA: [(&str, bool); 6] = [
-    ("rocketmq.Sending", false),
-    ("rocketmq.Ordered", false),
-    ("rocketmq.Transactions", false),
-    ("rocketmq.Retry", true),
-    ("rocketmq.Delay", true),
-    ("rocketmq.Broadcasting", true),
+/// What the client 4.4 can do, and the lowest tier that runs it.
+const OLD_JAVA: [(&str, Tier); 6] = [
+    ("rocketmq.Sending", Tier::Ci),
+    ("rocketmq.Ordered", Tier::All),
+    ("rocketmq.Transactions", Tier::All),
+    ("rocketmq.Retry", Tier::Long),
+    ("rocketmq.Delay", Tier::Long),
+    ("rocketmq.Broadcasting", Tier::Long),
 ];
 
 pub fn cases() -> Vec<Case> {
-    let old = OLD_JAVA.map(|(class, is_long)| Case {
-        is_long,
+    let old = OLD_JAVA.map(|(class, tier)| Case {
+        tier,
         ..java(class, "rocketmq-4.4")
     });
     let others = [

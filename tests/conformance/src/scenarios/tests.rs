@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::options::ConformanceOptions;
-use crate::{guides, paths, run};
+use crate::{guides, paths};
 
 /// How a program makes a client, and what it must have as often: the use of its language's time-outs. Java's clients of
 /// RocketMQ and pika get theirs without that.
@@ -304,20 +303,6 @@ fn a_case_needs_only_its_own_clients() {
 }
 
 #[test]
-fn the_short_run_and_the_rest_have_each_scenario_once() {
-    let names = |words: &[&str]| {
-        let options = ConformanceOptions::parse(words.iter().map(|word| word.to_string()));
-        let chosen = run::chosen(&options.unwrap());
-        BTreeSet::from_iter(chosen.into_iter().map(|case| case.name))
-    };
-    let (short, rest) = (names(&["--short"]), names(&["--rest"]));
-    let listed = BTreeSet::from_iter(SHORT_RUN.iter().map(|name| name.to_string()));
-    assert_eq!(short, listed);
-    assert!(short.is_disjoint(&rest));
-    assert_eq!(&short | &rest, names(&[]));
-}
-
-#[test]
 fn the_longest_cases_exist() {
     let cases = cases();
     for start in LONGEST {
@@ -330,18 +315,12 @@ fn the_longest_cases_exist() {
 
 #[test]
 fn the_lists_for_followers_name_scenarios() {
-    let quick = follower::cases().filter(|case| !case.is_long);
+    let quick = follower::cases().filter(|case| case.tier < Tier::Long);
     assert_eq!(quick.count(), follower::QUICK.len());
     for (start, _) in follower::SINGLE_ONLY {
         let mut all = by_subject().into_iter();
         assert!(all.any(|case| case.name.starts_with(start)), "{start}");
     }
-}
-
-#[test]
-fn the_list_for_io_threads_names_scenarios() {
-    let quick = threaded::cases().filter(|case| !case.is_long);
-    assert_eq!(quick.count(), threaded::QUICK.len());
 }
 
 #[test]

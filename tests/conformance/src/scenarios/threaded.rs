@@ -1,20 +1,13 @@
-//! Scenarios once more, against servers with I/O threads. By default, a machine with two cores has none.
+//! The repeats of `--long` with I/O threads. The other tiers run each scenario once: see [`crate::io_threads`].
 
 use crate::case::{Case, CaseKind};
+use crate::io_threads::IoThreads;
+use crate::tier::Tier;
 
 const PREFIX: &str = "I/O threads: ";
 
-/// These run without `--long`, too: each protocol, TLS, and a relayed client of a cluster.
-pub const QUICK: &[&str] = &[
-    "stomp_go",
-    "rocketmq_go",
-    "amqp.Encrypted amqp-5",
-    "openwire.AckModes openwire-5.18",
-    "follower: amqp_basics",
-];
-
 pub fn cases() -> impl Iterator<Item = Case> {
-    let relayed = super::follower::cases().filter(|case| !case.is_long);
+    let relayed = super::follower::cases().filter(|case| case.tier < Tier::Long);
     let all = super::by_subject().into_iter().chain(relayed);
     let suitable = all.filter(|case| match case.kind {
         CaseKind::Program(_) | CaseKind::Suite(_) | CaseKind::NeverLose(_) | CaseKind::Full(_) => {
@@ -24,8 +17,8 @@ pub fn cases() -> impl Iterator<Item = Case> {
     });
     suitable.map(|case| Case {
         name: format!("{PREFIX}{}", case.name),
-        is_long: !QUICK.contains(&case.name.as_str()),
-        has_io_threads: true,
+        tier: Tier::Long,
+        io_threads: IoThreads::On,
         ..case
     })
 }

@@ -10,8 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::network::NamespacePair;
+use crate::paths;
 use crate::process;
 use crate::program::RunningProgram;
+use crate::tier::Tier;
 use crate::toolchain::{self, ScenarioNeed, system};
 use install::InstalledSuite;
 use memory_dir::MemoryDir;
@@ -42,7 +44,8 @@ name = "user"
 password = "bitnami"
 "#;
 
-/// What the tests of RabbitMQ's client for AMQP 1.0 expect. `$PACKAGE` is its directory.
+/// What the tests of RabbitMQ's client for AMQP 1.0 expect. `$PACKAGE` is its directory, and `$SETTINGS` our
+/// folder `settings`.
 const RABBITMQ_AMQP10_CONFIGURATION: &str = r#"
 [tls]
 certificate = "$PACKAGE/.ci/certs/server_localhost_certificate.pem"
@@ -54,6 +57,10 @@ amqps = 5671
 
 [amqp]
 auth_mechanisms = ["PLAIN", "ANONYMOUS", "EXTERNAL"]
+
+[logins.oauth]
+audience = "rabbitmq"
+keys = { token-key = "$SETTINGS/suite_token_key.json" }
 
 [[vhosts]]
 name = "tls"
@@ -161,13 +168,11 @@ pub const ALL: &[PackageSuite] = &[
         selection: &[
             "-ginkgo.v",
             "-ginkgo.no-color",
-            // Troika has no logins with OAuth 2.
-            "-ginkgo.skip=OAuth2 Tests",
             // These dial hosts and ports that do not exist.
             "-ginkgo.skip=wrong (Host|Port|uris)|one correct uri|Environment strategy|TLS connection should fail",
         ],
         // Go counts all of Ginkgo's specs as one more.
-        tests: 160,
+        tests: 166,
     },
     PackageSuite {
         package: GO_AMQP,
@@ -197,7 +202,7 @@ pub const ALL: &[PackageSuite] = &[
         version: "5.4.2",
         registry: Registry::Python,
         build: &[],
-        // The others need TLS, or no broker.
+        // The others need certificates that the package lacks, or dial a public host.
         selection: &["t/integration", "-k", "not ssl and not tls"],
         tests: 12,
     },
@@ -210,17 +215,10 @@ pub const ALL: &[PackageSuite] = &[
             "--no-default-features",
             "--features=async,blocking,native-tls",
         ],
-        // The tests of TLS need a certificate, and others the protocol of streams. Two of the tests
-        // disturb each other when they run at the same time.
-        selection: &[
-            "--test-threads=1",
-            "--skip=tls",
-            "--skip=stream_connections",
-            "--skip=stream_consumer",
-            "--skip=stream_publisher",
-            "--skip=protocol_listener_succeeds",
-        ],
-        tests: 261,
+        // The package itself ignores its tests of TLS. Two of the tests disturb each other when they run at the same
+        // time.
+        selection: &["--test-threads=1"],
+        tests: 275,
     },
     // RabbitMQ's command line for the HTTP API, version 2. Its tests run the program, which uses the
     // library above.
@@ -231,7 +229,6 @@ pub const ALL: &[PackageSuite] = &[
         build: &["--test=integration"],
         selection: &[
             "--test-threads=1",
-            "--skip=tls",
             // These give URIs unknown options, or those of TLS without TLS. Troika refuses both.
             "--skip=uri_modification",
         ],
@@ -274,12 +271,18 @@ impl PackageSuite {
 
     pub fn with_paths(&self, configuration: &str) -> Result<String, String> {
         let source = self.install()?.source;
+        let settings = paths::crate_dir().join("settings");
+        let configuration = configuration.replace("$SETTINGS", &settings.to_string_lossy());
         Ok(configuration.replace("$PACKAGE", &source.to_string_lossy()))
     }
 
-    /// Whether only `--long` runs it.
-    pub fn is_long(&self) -> bool {
-        self.needs_recent_go()
+    /// The lowest tier that runs it. Building the Rust suites takes ten minutes of CPU time.
+    pub fn tier(&self) -> Tier {
+        match self.registry {
+            Registry::Crates => Tier::All,
+            Registry::Go if self.needs_recent_go() => Tier::Long,
+            Registry::Go | Registry::Python => Tier::Ci,
+        }
     }
 
     fn needs_recent_go(&self) -> bool {

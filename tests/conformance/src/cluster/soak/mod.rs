@@ -32,6 +32,7 @@ use std::path::Path;
 
 use super::nodes::TestCluster;
 use super::{ClusterCase, ClusterTrial, at_path};
+use crate::io_threads::IoThreads;
 use crate::toolchain;
 use days::SoakCourse;
 use watch::SoakWatch;
@@ -85,7 +86,7 @@ impl SoakPlan {
     /// Installs the clients, and runs the soak with its files in the empty directory `dir`. Returns a summary.
     pub fn run(&self, binary: &Path, dir: &Path) -> Result<String, String> {
         toolchain::prepare(&SCENARIOS[0].prerequisites())?;
-        let mut cluster = TestCluster::new(binary, dir)?;
+        let mut cluster = TestCluster::new(binary, dir, IoThreads::Auto)?;
         let verdict = self.run_on(&mut cluster);
         verdict.map_err(|reason| format!("{reason}\n{}", cluster.post_mortem()))
     }

@@ -1,0 +1,142 @@
+//! Assigns the scenarios to the tiers below `--long`. A new scenario runs in CI, unless it repeats another one with a
+//! further client version.
+
+use super::SHORT_RUN;
+use crate::case::Case;
+use crate::tier::Tier;
+
+/// The sets of jars that repeat the scenarios of a client's main version, each with its only scenario in CI.
+const FURTHER_VERSIONS: [(&str, &str); 7] = [
+    ("amqp-boot-3.5", "boot.Application"),
+    ("openwire-5.7", "openwire.MessageTypes"),
+    ("openwire-5.9", "openwire.Topics"),
+    ("openwire-5.15", "openwire.Transactions"),
+    ("openwire-6", "openwire.MessageTypes"),
+    ("rocketmq-4.4", "rocketmq.Sending"),
+    ("rocketmq-4.9", "rocketmq.PlainAcl"),
+];
+
+/// The lowest tier that runs `case`.
+pub fn lowest(case: &Case) -> Tier {
+    let is_repeat = |(set, kept): &(&str, &str)| {
+        case.programs().iter().any(|program| program.set == *set)
+            && case.name != format!("{kept} {set}")
+    };
+    if SHORT_RUN.contains(&case.name.as_str()) {
+        Tier::Short
+    } else if FURTHER_VERSIONS.iter().any(is_repeat) {
+        case.tier.max(Tier::All)
+    } else {
+        case.tier
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::io_threads::IoThreads;
+    use crate::options::ConformanceOptions;
+    use crate::run;
+
+    fn chosen(words: &[&str]) -> Vec<Case> {
+        let options = ConformanceOptions::parse(words.iter().map(|word| word.to_string()));
+        run::chosen(&options.unwrap()).into()
+    }
+
+    fn names(words: &[&str]) -> BTreeSet<String> {
+        chosen(words).into_iter().map(|case| case.name).collect()
+    }
+
+    #[test]
+    fn each_tier_extends_the_one_before() {
+        let tiers = ["--short", "--ci", "--all", "--long"].map(|flag| names(&[flag]));
+        assert_eq!(
+            tiers[0],
+            BTreeSet::from_iter(SHORT_RUN.iter().map(|name| name.to_string()))
+        );
+        for pair in tiers.windows(2) {
+            assert!(pair[0].is_subset(&pair[1]) && pair[0] != pair[1]);
+        }
+        assert_eq!(tiers[3].len(), super::super::cases().len());
+    }
+
+    #[test]
+    fn ci_has_every_scenario_with_some_client_version() {
+        let without_versions = |case: &Case| {
+            let programs =
+                Vec::from_iter(case.programs().iter().map(|it| (it.program, &it.arguments)));
+            let server = (
+                case.setup,
+                case.settings,
+                case.environment,
+                case.client_location,
+            );
+            if programs.is_empty() {
+                case.name.clone()
+            } else {
+                format!("{programs:?} {server:?}")
+            }
+        };
+        let in_ci = BTreeSet::from_iter(chosen(&["--ci"]).iter().map(without_versions));
+        for case in chosen(&["--all"])
+            .iter()
+            .filter(|case| case.suite().is_none())
+        {
+            assert!(in_ci.contains(&without_versions(case)), "{}", case.name);
+        }
+    }
+
+    #[test]
+    fn ci_has_every_client_version_with_some_scenario() {
+        let [in_ci, all] = ["--ci", "--long"].map(|flag| {
+            let cases = chosen(&[flag]);
+            BTreeSet::from_iter(
+                cases
+                    .iter()
+                    .flat_map(Case::programs)
+                    .map(|program| program.set),
+            )
+        });
+        assert_eq!(in_ci, all);
+        assert!(FURTHER_VERSIONS.iter().all(|(set, _)| all.contains(set)));
+    }
+
+    #[test]
+    fn ci_and_all_give_io_threads_to_opposite_halves() {
+        let (in_ci, all) = (chosen(&["--ci"]), chosen(&["--all"]));
+        for case in &in_ci {
+            let again = all.iter().find(|it| it.name == case.name).unwrap();
+            let modes = [case.io_threads, again.io_threads];
+            assert!(
+                modes.contains(&IoThreads::On) && modes.contains(&IoThreads::Off),
+                "{}",
+                case.name
+            );
+        }
+        for subject in ["", "amqp", "openwire", "rocketmq", "cluster "] {
+            let cases = in_ci.iter().filter(|case| case.name.starts_with(subject));
+            let threaded = cases
+                .clone()
+                .filter(|case| case.io_threads == IoThreads::On);
+            let percent = 100 * threaded.count() / cases.count();
+            assert!((30..=70).contains(&percent), "{subject}: {percent} %");
+        }
+    }
+
+    #[test]
+    fn an_option_overrides_the_halves() {
+        for mode in [IoThreads::On, IoThreads::Off, IoThreads::Auto] {
+            let cases = chosen(&["--io-threads", mode.word()]);
+            assert!(cases.iter().all(|case| case.io_threads == mode));
+        }
+    }
+
+    #[test]
+    fn a_filter_finds_a_long_scenario_only_by_its_whole_name() {
+        assert!(names(&["--filter", "lapin"]).contains("suite lapin"));
+        assert!(!names(&["--filter", "cluster"]).contains("cluster rounds"));
+        assert!(names(&["--filter", "cluster rounds"]).contains("cluster rounds"));
+    }
+}
