@@ -78,6 +78,8 @@ use scenario::SimScenario;
 const SEEDS: Range<u64> = 0..48;
 /// Seeds that found a bug, in the node or in the checks.
 const REGRESSION_SEEDS: [u64; 3] = [428, 816, 3554];
+/// Some tests alternate between up to three setups, and each setup needs a seed.
+const SEEDS_MIN: u64 = 3;
 
 fn run_on(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimCounters> {
     SimScenario::run(setup, seed, bug).map(|scenario| scenario.counters)
@@ -88,8 +90,8 @@ fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
 }
 
 /// Runs the scenarios of the selected seeds or of `ordinary`, and the regression seeds `kept`. A
-/// default run must contain all `expected` events. `test` is the test's name for the command that
-/// repeats a seed.
+/// default run must contain all `expected` events, and goes beyond [`support::tiered_seeds`] only
+/// while one is missing. `test` is the test's name for the command that repeats a seed.
 fn run_all(
     ordinary: Range<u64>,
     kept: &[u64],
@@ -100,8 +102,14 @@ fn run_all(
     let mut failed = Vec::new();
     let mut counts = SimCounters::default();
     let seeds = support::seeds(ordinary.clone());
-    let kept = kept.iter().copied().filter(|seed| !seeds.contains(seed));
-    for seed in kept.chain(seeds.clone()) {
+    let mut required = support::tiered_seeds(ordinary.clone());
+    required.end = required.end.max(required.start + SEEDS_MIN);
+    let others = seeds.clone().filter(|seed| !kept.contains(seed));
+    for seed in kept.iter().copied().chain(others) {
+        let is_required = kept.contains(&seed) || required.contains(&seed);
+        if !is_required && counts.missing(expected).is_empty() {
+            break;
+        }
         // Catches panics, to print the seed.
         let told = std::panic::catch_unwind(|| tell(seed));
         match told.unwrap_or_else(|_| Err(format!("seed {seed}: a panic, see above"))) {

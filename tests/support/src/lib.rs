@@ -10,7 +10,7 @@ mod seeds;
 use std::path::Path;
 
 pub use rng::Rng;
-pub use seeds::{chosen_seeds, repeat_command, seeds};
+pub use seeds::{chosen_seeds, repeat_command, seed_count, seeds, tiered_seeds};
 
 /// The top directory of the repository.
 fn root() -> &'static Path {

@@ -1,12 +1,26 @@
 //! The seeds that a randomized test runs. `TROIKA_SIMULATION=17..18` replaces the test's own range.
+//!
+//! A costly test runs only the first of its seeds, unless `TROIKA_ALL_SEEDS` is set, as by `cargo xtask test --all`.
 
 use std::ops::Range;
 
 const VARIABLE: &str = "TROIKA_SIMULATION";
+const ALL_VARIABLE: &str = "TROIKA_ALL_SEEDS";
 
 /// The seeds in `TROIKA_SIMULATION`, or `default` if it is not set.
 pub fn seeds(default: Range<u64>) -> Range<u64> {
     chosen_seeds().unwrap_or(default)
+}
+
+/// How many of its `all` seeds a costly test must run: a quarter, unless a variable asks for more.
+pub fn seed_count(all: usize) -> usize {
+    let wants_all = std::env::var_os(ALL_VARIABLE).is_some() || chosen_seeds().is_some();
+    if wants_all { all } else { all.div_ceil(4) }
+}
+
+/// The seeds of a costly test: those in `TROIKA_SIMULATION`, or the first [`seed_count`] of `all`.
+pub fn tiered_seeds(all: Range<u64>) -> Range<u64> {
+    seeds(all.start..all.start + seed_count(all.count()) as u64)
 }
 
 /// The seeds in `TROIKA_SIMULATION`. A malformed value panics, so that a typing error cannot pass as a test run.

@@ -55,7 +55,7 @@ fn nobody_exceeds_its_rights() {
                 .or_insert(format!("{label}: {text}\n    {command}\n"));
         }
     };
-    for seed in support::seeds(SEEDS) {
+    for seed in support::tiered_seeds(SEEDS) {
         let mut run = RightsRun::begin(seed, None);
         (0..STEPS).for_each(|_| run.step());
         exercised.add(&mut run);
@@ -181,7 +181,7 @@ fn outside_users_get_the_answers_of_stored_ones() {
     let mut interfaces = Interface::all();
     interfaces.retain(|it| !it.is_rocketmq() && !it.is_http());
     let mut failures = Vec::new();
-    for seed in support::seeds(1..3) {
+    for seed in support::tiered_seeds(1..3) {
         let (expected, _) = run_with(seed, RightsOrigin::Stored, &interfaces);
         for origin in [RightsOrigin::Granted, RightsOrigin::Asked] {
             let (story, mut found) = run_with(seed, origin, &interfaces);

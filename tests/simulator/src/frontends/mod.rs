@@ -160,7 +160,7 @@ pub(super) fn run_with_xa(setup: SimSetup, scenarios: usize, expected: &[&'stati
     let mut counts = SimCounters::default();
     let seeds = (FIRST_XA_SEED..).step_by(2).take(8 * scenarios);
     for (done, seed) in seeds.enumerate() {
-        if done >= scenarios && counts.missing(expected).is_empty() {
+        if done >= support::seed_count(scenarios) && counts.missing(expected).is_empty() {
             break;
         }
         let seen = run_on(setup, seed, InjectedBug::NoBug);

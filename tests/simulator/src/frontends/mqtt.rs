@@ -312,7 +312,7 @@ pub fn run_with_mqtt(setup: SimSetup, scenarios: usize, expected: &[&'static str
     ];
     let (expected, mut counts) = ([expected, &own].concat(), SimCounters::default());
     for (done, seed) in SEEDS.take(8 * scenarios).enumerate() {
-        if done >= scenarios && counts.missing(&expected).is_empty() {
+        if done >= support::seed_count(scenarios) && counts.missing(&expected).is_empty() {
             break;
         }
         let seen = super::run_on(setup, seed, InjectedBug::NoBug);

@@ -223,11 +223,14 @@ impl SimClient for SimRecallClient {
 /// Runs the first scenarios with recalls, which must contain these events, too.
 pub fn run_with_recalls(setup: SimSetup, scenarios: usize, expected: &[&'static str]) {
     let mut counts = SimCounters::default();
-    for seed in (FIRST_SEED..).step_by(2).take(scenarios) {
+    let expected = [expected, &["recall", "late recall", "timed message"]].concat();
+    for (done, seed) in (FIRST_SEED..).step_by(2).take(scenarios).enumerate() {
+        if done >= support::seed_count(scenarios) && counts.missing(&expected).is_empty() {
+            break;
+        }
         let seen = super::run_on(setup, seed, InjectedBug::NoBug);
         counts.add(&seen.unwrap_or_else(|failure| panic!("seed {seed}: {failure}")));
     }
-    let expected = [expected, &["recall", "late recall", "timed message"]].concat();
     assert_eq!(counts.missing(&expected), Vec::<&str>::new(), "{counts:?}");
 }
 

@@ -492,10 +492,10 @@ pub fn run_with_streams(setup: SimSetup, scenarios: usize, expected: &[&'static 
     ];
     let (expected, mut counts) = ([expected, &own].concat(), SimCounters::default());
     // A run that selects seeds for all simulations is a long one.
-    let chosen = super::super::chosen_seeds(0..0);
+    let chosen = support::seeds(0..0);
     let scenarios = scenarios.max((chosen.end - chosen.start) as usize);
     for (done, seed) in SEEDS.take(8 * scenarios).enumerate() {
-        if done >= scenarios && counts.missing(&expected).is_empty() {
+        if done >= support::seed_count(scenarios) && counts.missing(&expected).is_empty() {
             break;
         }
         let seen = super::run_on(setup, seed, InjectedBug::NoBug);

@@ -249,7 +249,8 @@ impl NetworkSimulation {
 
 #[test]
 fn networks_lose_nothing_and_follow_their_consumers() {
-    let failures = support::seeds(0..8).filter_map(|seed| NetworkSimulation::run(seed, None).err());
+    let failures =
+        support::tiered_seeds(0..8).filter_map(|seed| NetworkSimulation::run(seed, None).err());
     assert_eq!(Vec::from_iter(failures), [""; 0]);
 }
 

@@ -144,10 +144,10 @@ fn migrate(seed: u64, is_activemq: bool) {
 
 #[test]
 fn each_body_of_rabbitmq_arrives() {
-    support::seeds(SEEDS).for_each(|seed| migrate(seed, false));
+    support::tiered_seeds(SEEDS).for_each(|seed| migrate(seed, false));
 }
 
 #[test]
 fn each_body_of_activemq_arrives_once() {
-    support::seeds(SEEDS).for_each(|seed| migrate(seed, true));
+    support::tiered_seeds(SEEDS).for_each(|seed| migrate(seed, true));
 }

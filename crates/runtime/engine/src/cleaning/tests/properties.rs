@@ -6,7 +6,7 @@ use super::world::{DrawnLoad, GARBAGE_BYTES, SpaceWorld, TICKS_PER_SECOND};
 use super::*;
 
 fn for_seeds(count: u64, check: impl Fn(SpaceWorld)) {
-    for seed in support::seeds(0..count) {
+    for seed in support::tiered_seeds(0..count) {
         let world = SpaceWorld::new(seed);
         eprintln!("seed {seed}: {:?}", world.load);
         check(world);
