@@ -3,12 +3,11 @@
 use api::node::NodeIdentity;
 use bridge::BridgeFrontend;
 use broker::id::NamespaceId;
-use config::networks::Network;
 use config::{AmqpConfig, ListenerName, ListenersConfig, MqttConfig, ServerConfig, TlsConfig};
 use declarations::activemq::names::ACTIVEMQ_VERSION;
-use front_amqp::{AmqpFrontend, AmqpSettings, RabbitmqStompSettings};
+use front_amqp::{AmqpFrontend, AmqpSettings};
 use front_amqp10::{Amqp10Frontend, Amqp10Settings};
-use front_mqtt::{CertifiedClientId, MqttFrontend, MqttLoginSettings, MqttSettings};
+use front_mqtt::{CertifiedClientId, MqttFrontend, MqttSettings};
 use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use front_rocketmq::{RemotingTracker, RocketmqFrontend};
 use front_stream::{StreamFrontend, StreamSettings};
@@ -36,8 +35,8 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
     match kind {
         FrontendKind::Amqp => FrontendSpec {
             create: |it, jms| {
-                let frontend = AmqpFrontend::new(amqp_settings(&it.config.amqp, it.node));
-                Box::new(frontend.with_stomp(stomp_settings(it.config), jms.clone()))
+                let frontend = AmqpFrontend::new(amqp_settings(it.config, it.node));
+                Box::new(frontend.with_stomp(it.config.stomp.clone(), jms.clone()))
             },
             vhost: None,
         },
@@ -148,105 +147,28 @@ pub fn create_tracker(protocol: Protocol) -> Option<Box<dyn ConversationTracker>
     (protocol == Protocol::Rocketmq).then(|| Box::new(RemotingTracker::default()) as _)
 }
 
-/// Settings of the AMQP front end. The configuration has checked that all values fit their types.
-fn amqp_settings(config: &AmqpConfig, node: &NodeIdentity) -> AmqpSettings {
+fn amqp_settings(config: &ServerConfig, node: &NodeIdentity) -> AmqpSettings {
     AmqpSettings {
+        amqp: config.amqp.clone(),
         node_name: node.name.clone(),
-        version: config.version.clone(),
-        mechanisms: config.auth_mechanisms.clone(),
-        anonymous_user: config.anonymous_login_user.clone(),
-        heartbeat_s: config.heartbeat as u16,
-        frame_max: config.frame_max as u32,
-        frame_max_floor: config.frame_max_min as u32,
-        channel_max: config.channel_max as u16,
-        channels_max: limit(config.channel_max_per_node),
-        connections_max: limit(config.connection_max),
-        consumers_per_channel_max: config.consumer_max_per_channel as usize,
-        consumer_timeout_ms: config.consumer_timeout,
-        transaction_messages_max: config.channel_tx_message_max as usize,
-        message_size_max: config.max_message_size,
-        handshake_limit_ms: config.handshake_timeout,
-        ..AmqpSettings::default()
+        jms_vhost: config.listeners.openwire_vhost.clone(),
     }
 }
 
 fn amqp10_settings(config: &AmqpConfig, node: &NodeIdentity) -> Amqp10Settings {
-    let sessions_max = match config.session_max_per_connection {
-        0 => config.channel_max,
-        chosen => chosen,
-    };
     Amqp10Settings {
+        amqp: config.clone(),
         node_name: node.name.clone(),
-        version: config.version.clone(),
-        mechanisms: config.auth_mechanisms.clone(),
-        anonymous_user: config.anonymous_login_user.clone(),
-        idle_timeout_ms: config.heartbeat as u32 * 1000,
-        frame_max: config.frame_max as u32,
-        channel_max: sessions_max as u16,
-        links_per_session_max: config.link_max_per_session as usize,
-        link_credit: config.max_link_credit as u32,
-        connections_max: limit(config.connection_max),
-        consumer_timeout_ms: config.consumer_timeout,
-        transaction_messages_max: config.channel_tx_message_max as usize,
-        message_size_max: config.max_message_size,
-        handshake_limit_ms: config.handshake_timeout,
         ..Amqp10Settings::default()
     }
 }
 
-fn stomp_settings(config: &ServerConfig) -> RabbitmqStompSettings {
-    let (table, jms_vhost) = (&config.stomp, &config.listeners.openwire_vhost);
-    let password = table.default_password.clone().map(|it| it.0);
-    // Only a limit that an operator has chosen is lower than that of ActiveMQ's dialect.
-    let limit = Some(config.amqp.max_message_size);
-    let limit = limit.filter(|limit| *limit != AmqpConfig::default().max_message_size);
-    RabbitmqStompSettings {
-        default_vhost: table.default_vhost.as_ref().unwrap_or(jms_vhost).clone(),
-        jms_vhost: jms_vhost.clone(),
-        default_user: table.default_user.clone().zip(password),
-        implicit_connect: table.implicit_connect,
-        cert_login: table.ssl_cert_login,
-        http_login: table.use_http_auth,
-        topic_exchange: table.default_topic_exchange.clone(),
-        nack_requeues: table.default_nack_requeue,
-        hides_server: table.hide_server_info,
-        frame_bytes_max: table.max_frame_size,
-        body_bytes_max: limit.map_or(usize::MAX, |limit| limit as usize),
-        login_limit_ms: table.login_timeout,
-    }
-}
-
-/// Settings of the MQTT front end. The configuration has checked that all values fit their types.
 fn mqtt_settings(config: &ServerConfig, node: &NodeIdentity) -> MqttSettings {
-    let (table, jms_vhost) = (&config.mqtt, &config.listeners.openwire_vhost);
-    let password = table.default_password.clone().map(|it| it.0);
-    let packet_bytes_max = table
-        .max_packet_size
-        .unwrap_or(config.amqp.max_message_size);
     MqttSettings {
+        mqtt: config.mqtt.clone(),
         node_name: node.name.clone(),
-        exchange: table.exchange.clone(),
-        dots_separate: table.dots_separate,
-        prefetch: table.prefetch as u16,
-        session_expiry_s_max: table.max_session_expiry.map_or(u32::MAX, |it| it as u32),
-        packet_bytes_max: packet_bytes_max.min(MqttConfig::PACKET_BYTES_MAX) as usize,
-        connect_bytes_max: table.max_packet_size_unauthenticated as usize,
-        login_limit_ms: table.login_timeout,
-        topic_aliases_max: table.topic_alias_maximum as u16,
-        receive_max: table.receive_maximum as u16,
-        subscriptions_max: table.max_subscriptions as usize,
-        pending_max: table.max_pending as u32,
-        default_keep_alive_s: table.default_keep_alive as u16,
-        retain_available: table.retain_available,
-        disconnect_on_unauthorized: table.disconnect_on_unauthorized,
-        login: MqttLoginSettings {
-            vhost: table.vhost.as_ref().unwrap_or(jms_vhost).clone(),
-            jms_vhost: jms_vhost.clone(),
-            allow_anonymous: table.allow_anonymous,
-            default_user: table.default_user.clone().zip(password),
-            cert_login: table.ssl_cert_login,
-            ignores_colons: table.ignore_colons_in_username,
-        },
+        jms_vhost: config.listeners.openwire_vhost.clone(),
+        max_message_size: config.amqp.max_message_size,
     }
 }
 
@@ -261,39 +183,19 @@ fn certified_client_id(table: &MqttConfig) -> Option<CertifiedClientId> {
     Some(Box::new(move |der| client_name(der, &rule)))
 }
 
-/// Settings of the stream protocol's front end. The configuration has checked that all values fit their types.
 fn stream_settings(config: &ServerConfig) -> StreamSettings {
-    let (table, amqp) = (&config.stream, &config.amqp);
     StreamSettings {
-        version: amqp.version.clone(),
-        mechanisms: amqp.auth_mechanisms.clone(),
-        anonymous_user: amqp.anonymous_login_user.clone(),
-        handshake_limit_ms: amqp.handshake_timeout,
-        heartbeat_s: table.heartbeat as u16,
-        frame_bytes_max: table.frame_max as u32,
-        frame_bytes_before_open: table.initial_frame_max as u32,
-        message_bytes_max: amqp.max_message_size as usize,
-        batch_bytes_max: table.max_uncompressed_sub_entry_batch_size as u32,
-        unconfirmed_max: table.initial_credits as usize,
-        unblocking_margin: table.credits_required_for_unblocking as usize,
+        stream: config.stream.clone(),
+        amqp: config.amqp.clone(),
         unsent_bytes_max: config.limits.outbox_bytes.saturating_mul(2),
-        partitions_max: table.max_super_stream_partitions as usize,
     }
 }
 
-/// 0 is no limit.
-fn limit(count: usize) -> usize {
-    match count {
-        0 => usize::MAX,
-        limit => limit as usize,
-    }
-}
-
-/// Settings of the RocketMQ front end. The configuration has checked that all values fit their types.
-pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::RocketmqSettings {
+fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::RocketmqSettings {
     let table = &config.rocketmq;
     let remedy_for_port = config.remedy_for_port(ListenerName::Remoting);
     front_rocketmq::RocketmqSettings {
+        rocketmq: table.clone(),
         broker: config.broker.name.as_str().into(),
         further_brokers: config
             .broker
@@ -307,34 +209,12 @@ pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::Rocket
         broker_port: config.listeners.remoting,
         retention_hours: retention_hours(&config.retention),
         disk_cleaning_percent: Some(config.limits.disk_cleaning_percent).filter(|it| *it > 0),
-        auto_create_topics: table.auto_create_topics,
-        auto_create_groups: table.auto_create_groups,
-        template_queues: table.default_queues as u32,
-        message_bytes_max: table.max_message_size as usize,
-        delay_levels_ms: table.delay_levels.milliseconds().to_vec(),
-        timer_delay_ms_max: table.timer_max_delay_ms,
-        transactions: front_rocketmq::TransactionSettings {
-            timeout_ms: table.transaction_timeout_ms,
-            check_interval_ms: table.transaction_check_interval_ms,
-            checks_max: table.transaction_check_max as u32,
-        },
-        order_messages: table.order_messages,
-        name_servers: Vec::from_iter(table.name_servers.iter().map(|it| it.as_str().into())),
-        allowed_brokers: Vec::from_iter(table.allowed_brokers.iter().map(Network::prefix)),
-        name_server_only: table.name_server_only,
         has_public_lists: !config
             .listeners
             .is_opened_by_trust(ListenerName::Nameserver),
         remedy_for_port: remedy_for_port
             .filter(|_| !table.name_servers.is_empty())
             .map(Box::from),
-        fixed_settings: table.fixed_settings.clone(),
-        has_all_topic_list: table.all_topic_list,
-        has_topic_list: table.topic_list,
-        name_server_tls: table.name_server_tls.map(|tls| gateway::dial::EndpointTls {
-            skips_verification: tls == config::NameServerTls::Unverified,
-            ..Default::default()
-        }),
         ..front_rocketmq::RocketmqSettings::default()
     }
 }
@@ -345,18 +225,12 @@ fn openwire_settings(
     }: &FrontendSetup<'_>,
 ) -> OpenwireSettings {
     OpenwireSettings {
+        openwire: config.openwire.clone(),
         broker_name: config.activemq.broker_name.clone(),
         broker_id: format!("ID:troika-{identity:032x}"),
         advertised_ip: config.broker.advertised_host,
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
-        received_frame_bytes_max: config.openwire.max_frame_size as usize,
         provider_version: ACTIVEMQ_VERSION.into(),
-        cluster_clients: front_openwire::ClusterClientOptions {
-            update: config.openwire.update_cluster_clients,
-            update_on_remove: config.openwire.update_cluster_clients_on_remove,
-            rebalance: config.openwire.rebalance_cluster_clients,
-            peer_patterns: config.openwire.peer_patterns(),
-        },
         networks: networks(&config.activemq),
     }
 }
@@ -416,16 +290,12 @@ mod tests {
     #[test]
     fn the_configuration_has_the_defaults_of_the_front_end() {
         assert_eq!(
-            amqp_settings(&AmqpConfig::default(), &NodeIdentity::single()),
+            amqp_settings(&ServerConfig::default(), &NodeIdentity::single()),
             AmqpSettings::default()
         );
         assert_eq!(
             amqp10_settings(&AmqpConfig::default(), &NodeIdentity::single()),
             Amqp10Settings::default()
-        );
-        assert_eq!(
-            stomp_settings(&ServerConfig::default()),
-            RabbitmqStompSettings::default()
         );
         assert_eq!(
             mqtt_settings(&ServerConfig::default(), &NodeIdentity::single()),

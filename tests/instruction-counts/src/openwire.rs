@@ -22,9 +22,8 @@ pub fn frontend() -> Box<dyn Frontend> {
         broker_id: "ID:troika-1".into(),
         advertised_ip: None,
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
-        received_frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".into(),
-        cluster_clients: Default::default(),
+        openwire: Default::default(),
         networks: Default::default(),
     };
     Box::new(OpenwireFrontend::new(settings, Default::default()))

@@ -16,6 +16,7 @@ use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::{Frontend, Protocol};
 use gateway::frontends::Frontends;
 use jms::SharedJms;
+use settings::AmqpConfig;
 use store::{LogIndex, Rng};
 use testbed::harness_connections::HarnessConnections;
 
@@ -39,14 +40,16 @@ pub(crate) fn frontends(identity: u128) -> Frontends {
         broker_id: format!("ID:troika-{identity:032x}"),
         advertised_ip: None,
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
-        received_frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".into(),
-        cluster_clients: Default::default(),
+        openwire: Default::default(),
         networks: Default::default(),
     };
     // The clients send no heartbeats.
     let amqp10 = Amqp10Settings {
-        idle_timeout_ms: 0,
+        amqp: AmqpConfig {
+            heartbeat: 0,
+            ..AmqpConfig::default()
+        },
         ..Amqp10Settings::default()
     };
     let jms = SharedJms::default();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use broker::id::SessionId;
-use front_amqp::{AmqpFrontend, AmqpSettings, RabbitmqStompSettings};
+use front_amqp::{AmqpFrontend, AmqpSettings};
 use front_openwire::{
     BridgeOptions, ConnectorPeers, NetworkConnector, OpenwireFrontend, OpenwireSettings,
 };
@@ -66,7 +66,7 @@ pub fn duplex() -> BridgeOptions {
 fn frontends(settings: &OpenwireSettings) -> Vec<(Protocol, Box<dyn Frontend>)> {
     let jms = SharedJms::default();
     let amqp = AmqpFrontend::new(AmqpSettings::default());
-    let amqp = amqp.with_stomp(RabbitmqStompSettings::default(), jms.clone());
+    let amqp = amqp.with_stomp(Default::default(), jms.clone());
     let openwire = OpenwireFrontend::new(settings.clone(), jms);
     vec![
         (Protocol::Amqp, Box::new(amqp)),

@@ -30,9 +30,8 @@ pub fn settings() -> OpenwireSettings {
         broker_id: "ID:troika-1".to_owned(),
         advertised_ip: None,
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
-        received_frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".to_owned(),
-        cluster_clients: Default::default(),
+        openwire: Default::default(),
         networks: Default::default(),
     }
 }

@@ -20,7 +20,7 @@ use broker::topology::{
     NamespaceSpec, PermissionSpec, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets,
     QueueType, TopicPermissionSpec, TopologyChange, UserSpec,
 };
-use front_amqp::{AmqpFrontend, AmqpSettings, RabbitmqStompSettings};
+use front_amqp::{AmqpFrontend, AmqpSettings};
 use front_openwire::OpenwireFrontend;
 use gateway::frontend::{Alarms, CloseMode, Frontend, Protocol};
 use jms::{ActivemqSettings, SharedJms};
@@ -83,7 +83,7 @@ fn frontends_for(activemq: &ActivemqSettings) -> Vec<(Protocol, Box<dyn Frontend
         SharedJms::new(activemq.clone()),
     );
     let amqp = AmqpFrontend::new(AmqpSettings::default());
-    let amqp = amqp.with_stomp(RabbitmqStompSettings::default(), jms.clone());
+    let amqp = amqp.with_stomp(Default::default(), jms.clone());
     let mut all: Vec<(Protocol, Box<dyn Frontend>)> = vec![
         (Protocol::Amqp, Box::new(amqp)),
         (

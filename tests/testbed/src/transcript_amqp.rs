@@ -136,15 +136,18 @@ pub fn settings(words: &mut TranscriptWords<'_>) -> AmqpSettings {
         let mechanisms = names
             .split(',')
             .map(|name| name.parse().expect("a mechanism"));
-        settings.mechanisms = mechanisms.collect();
+        settings.amqp.auth_mechanisms = mechanisms.collect();
     }
     for (name, limit) in [
-        ("connections", &mut settings.connections_max),
-        ("channels", &mut settings.channels_max),
-        ("channel-consumers", &mut settings.consumers_per_channel_max),
+        ("connections", &mut settings.amqp.connection_max),
+        ("channels", &mut settings.amqp.channel_max_per_node),
+        (
+            "channel-consumers",
+            &mut settings.amqp.consumer_max_per_channel,
+        ),
         (
             "transaction-messages",
-            &mut settings.transaction_messages_max,
+            &mut settings.amqp.channel_tx_message_max,
         ),
     ] {
         *limit = words.numbered(name).unwrap_or(*limit);

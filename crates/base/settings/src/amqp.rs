@@ -1,6 +1,7 @@
 //! `[amqp]`: what AMQP clients are told, and their limits. Keys of `rabbitmq.conf` have the same name
 //! and unit here.
 
+use std::num::NonZero;
 use std::ops::RangeInclusive;
 
 use amqp::{FrameMax, SaslMechanism};
@@ -59,7 +60,7 @@ section! {
         /// A transaction may publish this many messages.
         channel_tx_message_max: usize = 10_000, range(1..=U32_MAX);
         /// The server refuses a message with a larger body. With its properties, a message must fit the log's 512 MB.
-        max_message_size: u64 = 16 << 20, range(1..=511 << 20), unit("bytes");
+        max_message_size: u64 = AmqpConfig::USUAL_MESSAGE_BYTES, range(1..=511 << 20), unit("bytes");
         /// A client must log in and open its connection within this time.
         handshake_timeout: u64 = 10_000, range(1..=U32_MAX), unit("milliseconds");
     }
@@ -70,6 +71,19 @@ fn names<S: Serializer>(mechanisms: &[SaslMechanism], to: S) -> Result<S::Ok, S:
 }
 
 impl AmqpConfig {
+    /// The default of `max_message_size`.
+    pub const USUAL_MESSAGE_BYTES: u64 = 16 << 20;
+
+    /// `connection_max`, with the highest number for no limit.
+    pub fn connection_limit(&self) -> usize {
+        NonZero::new(self.connection_max).map_or(usize::MAX, NonZero::get)
+    }
+
+    /// `channel_max_per_node`, with the highest number for no limit.
+    pub fn channel_limit(&self) -> usize {
+        NonZero::new(self.channel_max_per_node).map_or(usize::MAX, NonZero::get)
+    }
+
     /// Checks what types and ranges cannot express. The error names the key.
     pub fn check(&self) -> Result<(), String> {
         if self.auth_mechanisms.is_empty() {

@@ -69,6 +69,14 @@ impl MqttConfig {
     /// The most that the length of a packet can say.
     pub const PACKET_BYTES_MAX: u64 = (256 << 20) - 1;
 
+    /// The name and the password for a client that sends none.
+    pub fn default_login(&self) -> Option<(&str, &str)> {
+        Some((
+            self.default_user.as_deref()?,
+            self.default_password.as_ref()?.0.as_str(),
+        ))
+    }
+
     /// Checks what types and ranges cannot express. The error names the key.
     pub fn check(&self) -> Result<(), String> {
         let wrong = |text: &str| Err(format!("mqtt.{text}"));

@@ -35,6 +35,14 @@ section! {
 impl StompConfig {
     pub const FRAME_BYTES_MAX: usize = 100 << 20;
 
+    /// The name and the password for a client that sends none.
+    pub fn default_login(&self) -> Option<(&str, &str)> {
+        Some((
+            self.default_user.as_deref()?,
+            self.default_password.as_ref()?.0.as_str(),
+        ))
+    }
+
     /// Checks what types and ranges cannot express. The error names the key.
     pub fn check(&self) -> Result<(), String> {
         let wrong = |text: &str| Err(format!("stomp.{text}"));

@@ -107,7 +107,7 @@ impl AmqpConnection {
                 heartbeat_s: 0,
             },
             client: AmqpClientInfo::new(session, peer),
-            liveness: Liveness::new(settings.handshake_limit_ms, cx),
+            liveness: Liveness::new(settings.amqp.handshake_timeout, cx),
             channels: AmqpChannels::default(),
             pending: PendingMethods::default(),
             publishes: UnstoredPublishes::default(),
@@ -346,7 +346,7 @@ impl AmqpConnection {
                 "number of channels opened ({open}) has reached the negotiated channel_max ({most})"
             )));
         }
-        let node_max = scope.shared.settings.channels_max;
+        let node_max = scope.shared.settings.amqp.channel_limit();
         if scope.shared.open_channels >= node_max {
             let node = &scope.shared.settings.node_name;
             return Err(AmqpError::not_allowed(format!(

@@ -24,7 +24,7 @@ impl AmqpScope<'_, '_> {
     pub fn ack_timeout_ms(&self, queue: QueueId, asked_ms: Option<u64>) -> Option<u64> {
         let spec = &self.cx.topology.queue_by_id(queue)?.spec;
         let of_queue = spec.effective_options().ack_timeout_ms;
-        let default = self.shared.settings.consumer_timeout_ms;
+        let default = self.shared.settings.amqp.consumer_timeout;
         let timeout_ms = asked_ms.or(of_queue).unwrap_or(default);
         (spec.queue_type == QueueType::Quorum).then_some(timeout_ms)
     }

@@ -187,7 +187,7 @@ impl AmqpConnection {
             let text = format!("attempt to reuse consumer tag '{}'", asked.tag);
             return Err(AmqpError::not_allowed(text));
         }
-        let per_channel = scope.shared.settings.consumers_per_channel_max;
+        let per_channel = scope.shared.settings.amqp.consumer_max_per_channel;
         if channel.consumers().len() >= per_channel {
             return Err(AmqpError::not_allowed(format!(
                 "reached maximum ({per_channel}) of consumers per channel"

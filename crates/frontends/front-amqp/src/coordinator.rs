@@ -10,14 +10,14 @@ use gateway::limited_counts::LimitedCounts;
 use gateway::report::{ChurnCounters, Traffic};
 use gateway::routing::Routing;
 use jms::SharedJms;
+use settings::StompConfig;
 
 use crate::events::KnownTopology;
 use crate::settings::{AmqpSettings, USER_CONSUMERS_MAX};
-use crate::stomp::RabbitmqStompSettings;
 
 pub(crate) struct AmqpCoordinator {
     pub settings: AmqpSettings,
-    pub stomp: Arc<RabbitmqStompSettings>,
+    pub stomp: Arc<StompConfig>,
     /// STOMP clients are subject to ActiveMQ's authorization, and can use its scheduler.
     pub jms: SharedJms,
     /// The counters of the protocol whose connection is not being served: usually those of STOMP.
@@ -55,6 +55,12 @@ impl AmqpCoordinator {
             user_channels: LimitedCounts::default(),
             consumers: ClaimedShares::new(USER_CONSUMERS_MAX),
         }
+    }
+
+    /// The virtual host of a STOMP client that names none.
+    pub fn stomp_vhost(&self) -> &str {
+        let chosen = self.stomp.default_vhost.as_deref();
+        chosen.unwrap_or(&self.settings.jms_vhost)
     }
 
     /// Must be called before and after a STOMP connection is served, so that its messages count for STOMP.

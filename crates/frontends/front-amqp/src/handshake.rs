@@ -146,7 +146,7 @@ impl AmqpConnection {
         vhost: &str,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
-        let connections_max = scope.shared.settings.connections_max;
+        let connections_max = scope.shared.settings.amqp.connection_limit();
         if scope.shared.open_connections >= connections_max {
             return Err(AmqpError::not_allowed(format!(
                 "connection refused: node connection limit ({connections_max}) is reached"
@@ -196,10 +196,10 @@ impl AmqpConnection {
         }
         let settings = &scope.shared.settings;
         let identity = scope.cx.connections.tls_identity(self.session);
-        let mut offered = settings.mechanisms.iter().copied();
+        let mut offered = settings.amqp.auth_mechanisms.iter().copied();
         let known =
             offered.find(|offered| offered.name() == mechanism && sasl::suits(*offered, &identity));
-        let anonymous_user = settings.anonymous_user.clone();
+        let anonymous_user = settings.amqp.anonymous_login_user.clone();
         let read = known
             .and_then(|known| sasl::first_response(known, response, &anonymous_user, &identity));
         match (known, read) {
@@ -273,7 +273,7 @@ impl AmqpConnection {
         if let Some(AwaitedLogin { mechanism, name }) = login
             && self.phase() == AmqpConnectionPhase::Authenticating
         {
-            let limit_ms = scope.shared.settings.handshake_limit_ms;
+            let limit_ms = scope.shared.settings.amqp.handshake_timeout;
             self.liveness = Liveness::new(limit_ms, scope.cx);
             self.answer_login(mechanism, &name, result, scope);
             scope.cx.connections.resume(self.session);

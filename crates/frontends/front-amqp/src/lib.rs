@@ -63,6 +63,7 @@ mod window;
 
 use std::sync::Arc;
 
+use ::settings::StompConfig;
 use amqp::AmqpLimits;
 use broker::event::Event;
 use broker::id::{SessionId, Token};
@@ -81,7 +82,6 @@ use slot::AmqpSlot;
 
 use crate::stomp::StompAdapter;
 
-pub use crate::stomp::RabbitmqStompSettings;
 pub use settings::AmqpSettings;
 
 /// The state of all AMQP connections.
@@ -99,7 +99,7 @@ impl AmqpFrontend {
     }
 
     /// Sets what STOMP clients need. `jms` is the state that the OpenWire front end has, too.
-    pub fn with_stomp(mut self, settings: RabbitmqStompSettings, jms: SharedJms) -> AmqpFrontend {
+    pub fn with_stomp(mut self, settings: StompConfig, jms: SharedJms) -> AmqpFrontend {
         (self.shared.stomp, self.shared.jms) = (Arc::new(settings), jms);
         self
     }
@@ -158,7 +158,7 @@ impl Service for AmqpFrontend {
     fn accept(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
         let settings = &self.shared.settings;
         let limits = AmqpLimits {
-            message_size_max: settings.message_size_max,
+            message_size_max: settings.amqp.max_message_size,
             ..AmqpLimits::default()
         };
         let token_bytes = cx.access.token_bytes_max();

@@ -33,7 +33,7 @@ impl OperatedFrontend for AmqpFrontend {
 
 impl OperatedRabbitmq for AmqpFrontend {
     fn set_channel_max(&mut self, channel_max: u16) {
-        self.shared.settings.channel_max = channel_max;
+        self.shared.settings.amqp.channel_max = channel_max;
     }
 
     fn churn(&self) -> ChurnCounters {

@@ -1,11 +1,12 @@
 //! Settings of the AMQP front end, and its limits.
 
 use amqp::tune::TuneOffer;
-use amqp::{AmqpValue, FrameMax, SaslMechanism, Table};
+use amqp::{FrameMax, Table};
 use broker::topology::Topology;
-use declarations::rabbitmq::parameter::{RABBITMQ_VERSION, cluster_name};
+use declarations::rabbitmq::parameter::cluster_name;
 use gateway::frontend::TlsIdentity;
 use gateway::sasl::suits;
+use settings::AmqpConfig;
 
 /// Maximum consumers per connection.
 pub(crate) const CONSUMERS_MAX: usize = 65_536;
@@ -27,63 +28,19 @@ pub(crate) const SILENT_GRACE_MS: u64 = 3_000;
 /// Settings of the AMQP front end.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AmqpSettings {
-    /// The product name; clients and test suites depend on it.
-    pub product: String,
-    /// The version of RabbitMQ reported to clients.
-    pub version: String,
+    pub amqp: AmqpConfig,
     /// Also the name of the cluster, unless an operator sets one.
     pub node_name: String,
-    /// The broker's own name and version, in separate server properties.
-    pub own_name: String,
-    pub own_version: String,
-    /// The mechanisms that clients can log in with.
-    pub mechanisms: Vec<SaslMechanism>,
-    /// The user of clients that log in with [`SaslMechanism::Anonymous`].
-    pub anonymous_user: String,
-    /// Suggested heartbeat in seconds; 0 for none.
-    pub heartbeat_s: u16,
-    /// Maximum frame size in bytes; at least 4096 is used.
-    pub frame_max: u32,
-    /// Clients with a smaller maximum are refused; at least 4096 is used. RabbitMQ 4 requires 8192.
-    pub frame_max_floor: u32,
-    /// Maximum open channels per connection; 0 for the protocol's limit.
-    pub channel_max: u16,
-    /// Maximum open channels of all connections.
-    pub channels_max: usize,
-    /// Maximum connections.
-    pub connections_max: usize,
-    pub consumers_per_channel_max: usize,
-    /// How long consumers of quorum queues may take to settle a delivery.
-    pub consumer_timeout_ms: u64,
-    /// Maximum unpublished messages of a transaction.
-    pub transaction_messages_max: usize,
-    /// Time limit from the connect to connection.open.
-    pub handshake_limit_ms: u64,
-    /// Maximum body size in bytes.
-    pub message_size_max: u64,
+    /// The virtual host of JMS clients. A STOMP client without a user enters only this one and its default one.
+    pub jms_vhost: String,
 }
 
 impl Default for AmqpSettings {
     fn default() -> AmqpSettings {
         AmqpSettings {
-            product: "RabbitMQ".into(),
-            version: RABBITMQ_VERSION.into(),
+            amqp: AmqpConfig::default(),
             node_name: "rabbit@localhost".into(),
-            own_name: "Troika".into(),
-            own_version: env!("CARGO_PKG_VERSION").into(),
-            mechanisms: vec![SaslMechanism::Plain, SaslMechanism::Amqplain],
-            anonymous_user: "guest".into(),
-            heartbeat_s: 60,
-            frame_max: FrameMax::DEFAULT.octets(),
-            frame_max_floor: 4096,
-            channel_max: 2047,
-            channels_max: usize::MAX,
-            connections_max: usize::MAX,
-            consumers_per_channel_max: 10_000,
-            consumer_timeout_ms: 30 * 60 * 1000,
-            transaction_messages_max: 10_000,
-            handshake_limit_ms: 10_000,
-            message_size_max: 16 * 1024 * 1024,
+            jms_vhost: "/".into(),
         }
     }
 }
@@ -91,16 +48,28 @@ impl Default for AmqpSettings {
 impl AmqpSettings {
     pub(crate) fn offer(&self) -> TuneOffer {
         TuneOffer {
-            channel_max: self.channel_max,
-            frame_max: FrameMax::new(self.frame_max).unwrap_or(FrameMax::DEFAULT),
-            frame_max_floor: self.frame_max_floor,
-            heartbeat_s: self.heartbeat_s,
+            channel_max: self.amqp.channel_max,
+            frame_max: FrameMax::new(self.amqp.frame_max).unwrap_or(FrameMax::DEFAULT),
+            frame_max_floor: self.amqp.frame_max_min,
+            heartbeat_s: self.amqp.heartbeat,
+        }
+    }
+
+    /// The largest body in STOMP. Only a limit that an operator has chosen is lower than that of ActiveMQ's dialect.
+    pub(crate) fn stomp_body_bytes_max(&self) -> usize {
+        match self.amqp.max_message_size {
+            AmqpConfig::USUAL_MESSAGE_BYTES => usize::MAX,
+            chosen => chosen as usize,
         }
     }
 
     /// The mechanisms for a client, in the format of connection.start.
     pub(crate) fn mechanism_names(&self, identity: &TlsIdentity) -> String {
-        let offered = self.mechanisms.iter().filter(|one| suits(**one, identity));
+        let offered = self
+            .amqp
+            .auth_mechanisms
+            .iter()
+            .filter(|one| suits(**one, identity));
         let names: Vec<_> = offered.map(|one| one.name()).collect();
         names.join(" ")
     }
@@ -128,14 +97,12 @@ impl AmqpSettings {
                 "information",
                 "One broker and one log for AMQP, OpenWire and RocketMQ",
             )
-            .with(
-                "platform",
-                format!("{} {}", self.own_name, self.own_version),
-            )
-            .with("product", self.product.clone())
-            .with("version", self.version.clone())
-            .with("broker", AmqpValue::from(self.own_name.as_str()))
-            .with("broker_version", self.own_version.clone())
+            .with("platform", concat!("Troika ", env!("CARGO_PKG_VERSION")))
+            // Clients and test suites depend on this name.
+            .with("product", "RabbitMQ")
+            .with("version", self.amqp.version.clone())
+            .with("broker", "Troika")
+            .with("broker_version", env!("CARGO_PKG_VERSION"))
             .to_bytes()
     }
 }

@@ -158,7 +158,7 @@ impl AmqpConnection {
         message: &RoutedMessage<'_>,
         scope: &AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
-        let messages_max = scope.shared.settings.transaction_messages_max;
+        let messages_max = scope.shared.settings.amqp.channel_tx_message_max;
         let held = UncommittedMessage::new(message, &scope.shared.routing.destinations);
         let bytes = self.channels.transaction_bytes + held.counted_bytes;
         if bytes > TRANSACTION_BYTES_MAX {

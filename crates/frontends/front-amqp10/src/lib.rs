@@ -109,7 +109,7 @@ impl Service for Amqp10Frontend {
 
     fn accept(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
         let mut client = Amqp10ClientState::new(session, peer, cx.names.namespace());
-        let limit_ms = self.shared.settings.handshake_limit_ms;
+        let limit_ms = self.shared.settings.amqp.handshake_timeout;
         client.liveness.check_in(limit_ms, cx);
         let connection = Amqp10Connection::default();
         let slot = Amqp10Slot { connection, client };

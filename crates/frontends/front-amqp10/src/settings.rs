@@ -1,7 +1,6 @@
 //! Settings of the AMQP 1.0 front end, and its limits.
 
-use amqp::SaslMechanism;
-use declarations::rabbitmq::parameter::RABBITMQ_VERSION;
+use settings::AmqpConfig;
 
 /// A user's share of the links of all connections.
 pub(crate) const USER_LINKS_MAX: usize = 1_000_000;
@@ -25,72 +24,51 @@ pub(crate) const CLOSE_GRACE_MS: u64 = 3_000;
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct Amqp10Settings {
+    pub amqp: AmqpConfig,
     /// Also the server's container id.
     pub node_name: String,
-    /// The version of RabbitMQ reported to clients.
-    pub version: String,
-    /// Those that AMQP 1.0 does not have are not offered.
-    pub mechanisms: Vec<SaslMechanism>,
-    /// The user of clients that log in with [`SaslMechanism::Anonymous`].
-    pub anonymous_user: String,
-    /// A connection is closed after this much silence; 0 for never.
-    pub idle_timeout_ms: u32,
-    /// In bytes.
-    pub frame_max: u32,
-    /// Sessions per connection; 0 for the protocol's limit.
-    pub channel_max: u16,
     /// Links per connection.
     pub links_max: usize,
-    pub links_per_session_max: usize,
-    /// How many messages a sender may have on their way to the log.
-    pub link_credit: u32,
-    pub connections_max: usize,
-    /// How long consumers of quorum queues may take to settle a delivery.
-    pub consumer_timeout_ms: u64,
-    pub transaction_messages_max: usize,
-    /// In bytes, with all sections.
-    pub message_size_max: u64,
     /// A user's share of the unfinished messages of all connections, unless a single message may be larger.
     pub user_unfinished_bytes_max: usize,
-    /// Time limit from the connect to `open`.
-    pub handshake_limit_ms: u64,
 }
 
 impl Default for Amqp10Settings {
     fn default() -> Amqp10Settings {
         Amqp10Settings {
+            amqp: AmqpConfig::default(),
             node_name: "rabbit@localhost".into(),
-            version: RABBITMQ_VERSION.into(),
-            mechanisms: vec![SaslMechanism::Plain, SaslMechanism::Amqplain],
-            anonymous_user: "guest".into(),
-            idle_timeout_ms: 60_000,
-            frame_max: 131_072,
-            channel_max: 2047,
             links_max: 10_000,
-            links_per_session_max: 10_000,
-            link_credit: 1000,
-            connections_max: usize::MAX,
-            consumer_timeout_ms: 30 * 60 * 1000,
-            transaction_messages_max: 10_000,
-            message_size_max: 16 << 20,
             user_unfinished_bytes_max: 1 << 30,
-            handshake_limit_ms: 10_000,
         }
     }
 }
 
 impl Amqp10Settings {
+    /// A connection is closed after this much silence; 0 for never.
+    pub(crate) fn idle_timeout_ms(&self) -> u32 {
+        u32::from(self.amqp.heartbeat) * 1000
+    }
+
+    /// Sessions per connection; 0 for the protocol's limit.
+    pub(crate) fn sessions_max(&self) -> u16 {
+        match self.amqp.session_max_per_connection {
+            0 => self.amqp.channel_max,
+            chosen => chosen,
+        }
+    }
+
     pub(crate) fn highest_channel(&self) -> u16 {
-        self.channel_max.wrapping_sub(1)
+        self.sessions_max().wrapping_sub(1)
     }
 
     pub(crate) fn unfinished_share(&self) -> usize {
         self.user_unfinished_bytes_max
-            .max(self.message_size_max as usize)
+            .max(self.amqp.max_message_size as usize)
     }
 
     pub(crate) fn highest_handle(&self) -> u32 {
-        let links_max = self.links_max.min(self.links_per_session_max);
+        let links_max = self.links_max.min(self.amqp.link_max_per_session);
         u32::try_from(links_max.saturating_sub(1)).unwrap_or(u32::MAX)
     }
 }

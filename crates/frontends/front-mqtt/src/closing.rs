@@ -31,7 +31,7 @@ impl MqttConnection {
                 return Err(MqttFault::protocol(text));
             }
             self.set_expiry(
-                expiry_s.min(scope.shared.settings.session_expiry_s_max),
+                expiry_s.min(scope.shared.settings.session_expiry_s_max()),
                 scope,
             )?;
         }

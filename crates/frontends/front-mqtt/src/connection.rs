@@ -79,7 +79,7 @@ pub(crate) enum MqttPhase {
 
 impl MqttConnection {
     pub fn new(session: SessionId, peer: Peer, scope: &mut MqttScope<'_, '_>) -> MqttConnection {
-        let bytes_max = scope.shared.settings.connect_bytes_max;
+        let bytes_max = scope.shared.settings.mqtt.max_packet_size_unauthenticated;
         let mut connection = MqttConnection {
             session,
             phase: MqttPhase::Greeting,
@@ -400,7 +400,7 @@ impl MqttConnection {
     /// When silence closes the connection. No limit runs while the client waits for CONNACK.
     fn silence_limit(&self, scope: &MqttScope<'_, '_>) -> Option<SteadyTime> {
         let ms = match self.phase {
-            MqttPhase::Greeting => scope.shared.settings.login_limit_ms,
+            MqttPhase::Greeting => scope.shared.settings.mqtt.login_timeout,
             MqttPhase::Running => u64::from(self.terms.keep_alive_s) * 1500,
             MqttPhase::Authenticating
             | MqttPhase::Queued

@@ -137,19 +137,20 @@ impl MqttConnection {
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
         let settings = &scope.shared.settings;
-        if sent.retain && !settings.retain_available && self.version() == MqttVersion::V5 {
+        if sent.retain && !settings.mqtt.retain_available && self.version() == MqttVersion::V5 {
             let text = "retained messages are turned off";
             return Err(MqttFault::new(MqttReason::RETAIN_NOT_SUPPORTED, text));
         }
         let aliased = match sent.properties.topic_alias() {
-            Some(alias) => self
-                .incoming
-                .resolve(alias, sent.topic, settings.topic_aliases_max)?,
+            Some(alias) => {
+                self.incoming
+                    .resolve(alias, sent.topic, settings.mqtt.topic_alias_maximum)?
+            }
             None => None,
         };
         let publish = MqttPublish {
             topic: aliased.as_deref().unwrap_or(sent.topic),
-            retain: sent.retain && settings.retain_available,
+            retain: sent.retain && settings.mqtt.retain_available,
             ..*sent
         };
         let kind = match publish.qos {
@@ -190,7 +191,7 @@ impl MqttConnection {
         id: u16,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
-        let max = scope.shared.settings.receive_max;
+        let max = scope.shared.settings.mqtt.receive_maximum;
         if self.incoming.unreleased.len() >= usize::from(max) {
             let text = format!("more than {max} messages with QoS 2 are unfinished");
             return Err(MqttFault::new(MqttReason::RECEIVE_MAXIMUM_EXCEEDED, text));
@@ -262,7 +263,7 @@ impl MqttConnection {
     fn closes_for(&self, fault: &MqttFault, scope: &MqttScope<'_, '_>) -> bool {
         self.version() < MqttVersion::V5
             || fault.reason == MqttReason::NOT_AUTHORIZED
-                && scope.shared.settings.disconnect_on_unauthorized
+                && scope.shared.settings.mqtt.disconnect_on_unauthorized
     }
 
     /// A message with QoS 0 has no answer that could carry its refusal.

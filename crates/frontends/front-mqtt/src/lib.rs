@@ -66,7 +66,7 @@ use fault::MqttFault;
 use shared::{MqttOrder, MqttScope, MqttShared, UPKEEP_SESSION};
 
 pub use login::CertifiedClientId;
-pub use settings::{MqttLoginSettings, MqttSettings};
+pub use settings::MqttSettings;
 
 /// The state of all MQTT connections.
 pub struct MqttFrontend {

@@ -18,7 +18,7 @@ use gateway::frontend::{Context, EntryRefusal, Peer, ReplacedConnection, TlsIden
 use gateway::guard::{MqttIdentity, Rights};
 use jms::SharedJms;
 
-use crate::settings::{MqttLoginSettings, MqttSettings};
+use crate::settings::MqttSettings;
 use crate::shared::MqttShared;
 
 /// Characters of a client's names that are logged.
@@ -29,9 +29,8 @@ pub type CertifiedClientId = Box<dyn Fn(&[u8]) -> Option<String>>;
 
 /// What all logins share.
 pub struct MqttLogins {
-    settings: MqttLoginSettings,
+    settings: MqttSettings,
     exchange: Arc<str>,
-    dots_separate: bool,
     by_certificate: VhostParameter,
     by_port: VhostParameter,
     pub certified_id: Option<CertifiedClientId>,
@@ -69,9 +68,8 @@ impl MqttLogins {
     pub fn new(settings: &MqttSettings) -> MqttLogins {
         let parameter = |name| VhostParameter { name, parsed: None };
         MqttLogins {
-            settings: settings.login.clone(),
-            exchange: settings.exchange.as_str().into(),
-            dots_separate: settings.dots_separate,
+            settings: settings.clone(),
+            exchange: settings.mqtt.exchange.as_str().into(),
             by_certificate: parameter("mqtt_default_vhosts"),
             by_port: parameter("mqtt_port_to_vhost_mapping"),
             certified_id: None,
@@ -107,14 +105,14 @@ impl MqttLogins {
         let (user_name, password) = (user_name.unwrap_or_default(), password.unwrap_or_default());
         let (claim, name) = self.place(user_name, certificate.as_deref(), peer, cx.topology);
         let settings = &self.settings;
-        let certificate =
-            (certificate.as_deref()).filter(|name| settings.cert_login && cx.may_know_user(name));
-        let credentials = match (certificate, &settings.default_user) {
+        let certificate = (certificate.as_deref())
+            .filter(|name| settings.mqtt.ssl_cert_login && cx.may_know_user(name));
+        let credentials = match (certificate, settings.mqtt.default_login()) {
             _ if !user_name.is_empty() || !password.is_empty() => {
                 Credentials::Password { name, password }
             }
             (Some(name), _) => Credentials::Verified { name },
-            (None, _) if !settings.allow_anonymous => {
+            (None, _) if !settings.mqtt.allow_anonymous => {
                 cx.connections
                     .set_end_reason(session, "mqtt.allow_anonymous is false");
                 Credentials::Unreadable
@@ -140,11 +138,12 @@ impl MqttLogins {
         let by_certificate = certificate.and_then(|it| self.by_certificate.find(it, topology));
         let by_port = self.by_port.find(&peer.local.port().to_string(), topology);
         let mapped = by_certificate.or(by_port);
-        let may_choose = !self.settings.ignores_colons && certificate.and(mapped).is_none();
+        let may_choose =
+            !self.settings.mqtt.ignore_colons_in_username && certificate.and(mapped).is_none();
         let chosen = user_name.rsplit_once(':').filter(|_| may_choose);
         let vhost = chosen.map(|(vhost, _)| vhost).or(mapped);
         let claim = MqttClaim {
-            vhost: vhost.unwrap_or(&self.settings.vhost).into(),
+            vhost: vhost.unwrap_or(self.settings.default_vhost()).into(),
             is_chosen: chosen.is_some(),
         };
         (claim, chosen.map_or(user_name, |(_, name)| name))
@@ -160,7 +159,7 @@ impl MqttLogins {
         shared: &MqttShared,
         cx: &mut Context<'_>,
     ) -> Result<(Rights, NamespaceId), MqttLoginRefusal> {
-        let may_enter = |user: &User| self.settings.allow_anonymous || user.is_proven();
+        let may_enter = |user: &User| self.settings.mqtt.allow_anonymous || user.is_proven();
         let Some(user) = result.ok().filter(may_enter) else {
             cx.connections
                 .set_end_reason(session, "the login was refused");
@@ -213,7 +212,7 @@ impl MqttLogins {
         use MqttLoginRefusal::{NotAuthorized, QuotaExceeded};
         // Such a user has all rights, which ActiveMQ's clients get in one virtual host.
         let is_unknown = user.kind == UserKind::Anonymous && cx.topology.user(user.id()).is_none();
-        let usual = [&*self.settings.vhost, &*self.settings.jms_vhost];
+        let usual = [self.settings.default_vhost(), &*self.settings.jms_vhost];
         if is_unknown && claim.is_chosen && !usual.contains(&&*claim.vhost) {
             return Err((NotAuthorized, "an anonymous client cannot choose it"));
         }
@@ -234,7 +233,7 @@ impl MqttLogins {
     /// RabbitMQ compares keys with the id as it is. After a swap, that would not find an id with a dot.
     fn key_of(&self, client_id: &str) -> Box<str> {
         let swapped = |character| match character {
-            _ if self.dots_separate => character,
+            _ if self.settings.mqtt.dots_separate => character,
             '/' => '.',
             '.' => '/',
             '+' => '*',

@@ -70,14 +70,16 @@ impl SessionTerms {
             MqttVersion::V31 | MqttVersion::V311 => u32::MAX,
         };
         let window = properties.receive_maximum().unwrap_or(u16::MAX);
-        let window = window.min(settings.prefetch).min(settings.receive_max);
+        let window = window
+            .min(settings.mqtt.prefetch)
+            .min(settings.mqtt.receive_maximum);
         let packet_bytes_max = properties.maximum_packet_size().unwrap_or(u32::MAX);
         SessionTerms {
             keep_alive_s: match connect.keep_alive_s {
-                0 => settings.default_keep_alive_s,
+                0 => settings.mqtt.default_keep_alive,
                 seconds => seconds,
             },
-            expiry_s: asked_expiry_s.min(settings.session_expiry_s_max),
+            expiry_s: asked_expiry_s.min(settings.session_expiry_s_max()),
             asked_expiry_s,
             clean_start: connect.clean_start,
             is_bridge: connect.is_bridge,
@@ -182,7 +184,7 @@ impl MqttConnection {
         let entered =
             (shared.logins).enter(claim, result, session, &self.client_id, shared, scope.cx);
         (self.rights, self.namespace) = entered.map_err(|refusal| login_fault(refusal, hint))?;
-        let bytes_max = u32::try_from(shared.settings.packet_bytes_max).unwrap_or(u32::MAX);
+        let bytes_max = u32::try_from(shared.settings.packet_bytes_max()).unwrap_or(u32::MAX);
         self.decoder.packet_bytes_max = bytes_max.min(mqtt::PACKET_BYTES_MAX);
         self.check_connack_fits(&shared.settings)?;
         self.check_admission(scope)?;
@@ -476,15 +478,15 @@ impl MqttConnection {
             self.hello.as_ref().expect("CONNACK is not sent"),
             self.terms,
         );
-        let aliases_max = settings.topic_aliases_max;
+        let aliases_max = settings.mqtt.topic_alias_maximum;
         let properties = [
             (expiry_s != terms.asked_expiry_s).then_some(MqttProperty::SessionExpiry(expiry_s)),
-            Some(MqttProperty::ReceiveMaximum(settings.receive_max)),
+            Some(MqttProperty::ReceiveMaximum(settings.mqtt.receive_maximum)),
             Some(MqttProperty::MaximumPacketSize(
                 self.decoder.packet_bytes_max,
             )),
             (aliases_max > 0).then_some(MqttProperty::TopicAliasMaximum(aliases_max)),
-            (!settings.retain_available).then_some(MqttProperty::RetainAvailable(0)),
+            (!settings.mqtt.retain_available).then_some(MqttProperty::RetainAvailable(0)),
             (hello.has_assigned_id).then_some(MqttProperty::AssignedClientId(&self.client_id)),
             (hello.has_assigned_keep_alive)
                 .then_some(MqttProperty::ServerKeepAlive(terms.keep_alive_s)),
@@ -549,7 +551,7 @@ fn check_connect(connect: &MqttConnect<'_>, settings: &MqttSettings) -> Result<(
     let Some(will) = &connect.will else {
         return Ok(());
     };
-    if will.retain && !settings.retain_available && connect.version == MqttVersion::V5 {
+    if will.retain && !settings.mqtt.retain_available && connect.version == MqttVersion::V5 {
         let text = "retained messages are turned off";
         return Err(MqttFault::new(MqttReason::RETAIN_NOT_SUPPORTED, text));
     }

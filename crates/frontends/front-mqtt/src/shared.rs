@@ -63,12 +63,12 @@ pub(crate) enum MqttOrder {
 
 impl MqttShared {
     pub fn new(settings: MqttSettings, jms: SharedJms) -> MqttShared {
-        let mapping = match settings.dots_separate {
+        let mapping = match settings.mqtt.dots_separate {
             true => TopicMapping::DotsSeparate,
             false => TopicMapping::Swap,
         };
         MqttShared {
-            exchange: settings.exchange.as_str().into(),
+            exchange: settings.mqtt.exchange.as_str().into(),
             mapping,
             jms,
             logins: MqttLogins::new(&settings),

@@ -161,7 +161,7 @@ impl MqttConnection {
                 .and_then(|planned| {
                     let is_new = self.filters.with_key(&planned.key).is_empty()
                         && !pending.added.contains_key(&planned.key);
-                    let max = scope.shared.settings.subscriptions_max;
+                    let max = scope.shared.settings.mqtt.max_subscriptions;
                     let max = if planned.is_shared() {
                         max.min(SHARES_MAX)
                     } else {
@@ -186,7 +186,7 @@ impl MqttConnection {
                     };
                     if wants_retained
                         && !planned.is_shared()
-                        && scope.shared.settings.retain_available
+                        && scope.shared.settings.mqtt.retain_available
                     {
                         // A repeated filter would multiply the copies at no cost to the client.
                         copies.retain(|(key, _)| *key != planned.key);
@@ -268,7 +268,8 @@ impl MqttConnection {
     ) -> Vec<TopologyChange> {
         let (shared, mut changes) = (&mut *scope.shared, Vec::new());
         if self.queue.is_none() && !pending.added.is_empty() {
-            let pending_max = Some(u64::from(shared.settings.pending_max)).filter(|max| *max > 0);
+            let pending_max =
+                Some(u64::from(shared.settings.mqtt.max_pending)).filter(|max| *max > 0);
             changes.push(TopologyChange::DeclareQueue(QueueSpec {
                 declared_by: Some(self.user_id()),
                 ..volatile_session(&self.client_id, self.session, pending_max)
@@ -428,7 +429,7 @@ impl MqttConnection {
             false => self.send_required(&MqttPacket::SubAck(answer), scope)?,
         }
         let is_forbidden = pending.reasons.contains(&MqttReason::NOT_AUTHORIZED.0);
-        match is_forbidden && scope.shared.settings.disconnect_on_unauthorized {
+        match is_forbidden && scope.shared.settings.mqtt.disconnect_on_unauthorized {
             true => Err(MqttFault::forbidden("a subscription is forbidden")),
             false => Ok(()),
         }

@@ -241,7 +241,7 @@ impl MqttScope<'_, '_> {
             }
         }
         let publish = MqttPublish {
-            retain: will.retain && shared.settings.retain_available,
+            retain: will.retain && shared.settings.mqtt.retain_available,
             ..will.as_publish()
         };
         let extras = PublishExtras {

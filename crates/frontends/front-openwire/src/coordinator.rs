@@ -62,7 +62,7 @@ impl OpenwireCoordinator {
             ..WireFormatOptions::broker(&settings.provider_version, &platform, frame_bytes_max)
         };
         OpenwireCoordinator {
-            cluster_clients: ClusterClients::new(&settings.cluster_clients),
+            cluster_clients: ClusterClients::new(&settings.openwire),
             networks: Networks::new(&settings.networks),
             temporary_infos: BTreeMap::new(),
             advisory_producer: ProducerId {

@@ -58,7 +58,6 @@ mod tables;
 mod transaction;
 mod wire;
 
-pub use connection::cluster_clients::ClusterClientOptions;
 pub use network::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
 pub use settings::OpenwireSettings;
 

@@ -3,13 +3,14 @@
 use std::net::{IpAddr, SocketAddr};
 
 use gateway::frontend::Peer;
+use settings::OpenwireConfig;
 
-use crate::connection::cluster_clients::ClusterClientOptions;
 use crate::network::NetworkSettings;
 
 /// Settings of the OpenWire front end.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OpenwireSettings {
+    pub openwire: OpenwireConfig,
     pub broker_name: String,
     /// Stable for the life of the data directory: clients distinguish brokers by it.
     pub broker_id: String,
@@ -18,11 +19,8 @@ pub struct OpenwireSettings {
     pub advertised_ip: Option<IpAddr>,
     /// Maximum frame size for authenticated peers.
     pub frame_bytes_max: usize,
-    /// A lower limit for what clients send. They are not told of it: they would apply it to stored messages, too.
-    pub received_frame_bytes_max: usize,
     /// The version of ActiveMQ reported to clients; informative.
     pub provider_version: String,
-    pub cluster_clients: ClusterClientOptions,
     pub networks: NetworkSettings,
 }
 
@@ -30,9 +28,10 @@ impl OpenwireSettings {
     /// 100 MB, as in ActiveMQ's default configuration.
     pub const FRAME_BYTES_MAX: usize = 104_857_600;
 
-    /// The largest frame that an authenticated client may send.
+    /// The largest frame that an authenticated client may send. Clients are not told of the configured limit: they
+    /// would apply it to stored messages, too.
     pub(crate) fn accepted_frame_bytes(&self) -> usize {
-        self.frame_bytes_max.min(self.received_frame_bytes_max)
+        self.frame_bytes_max.min(self.openwire.max_frame_size)
     }
 
     /// The broker's URL for a client, such as `tcp://127.0.0.1:61616`.

@@ -124,7 +124,7 @@ impl BrokerGroups {
 
     /// The groups that have an address, as this client must see them.
     pub fn routed(&self, peer: &Peer, settings: &RocketmqSettings) -> Vec<RoutedGroup> {
-        if settings.name_server_only {
+        if settings.rocketmq.name_server_only {
             return Vec::new();
         }
         let routed = self.all().zip(self.masters(peer)).map(|(group, master)| {

@@ -68,7 +68,7 @@ use registry::Registrar;
 use transaction::TRANSACTION_SESSION;
 
 pub use resume::RemotingTracker;
-pub use settings::{RocketmqSettings, TransactionSettings};
+pub use settings::RocketmqSettings;
 
 /// Interval between checks for memberships, locks and registrations that were not renewed.
 const SWEEP_MS: u64 = 10_000;

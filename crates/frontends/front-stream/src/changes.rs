@@ -111,7 +111,7 @@ impl StreamConnection {
             .shared
             .lookups
             .spend(streams.len() * LOOKUPS_PER_PARTITION);
-        let partitions_max = scope.shared.settings.partitions_max;
+        let partitions_max = scope.shared.settings.stream.max_super_stream_partitions;
         let plan = |cx: &Context<'_>| -> PlannedStreamChange {
             let (exchange, checked) = (
                 super_stream::new_name(name)?,

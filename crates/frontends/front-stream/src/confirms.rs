@@ -56,11 +56,12 @@ impl UnconfirmedRuns {
     }
 
     pub fn is_full(&self, settings: &StreamSettings) -> bool {
-        self.ids.len() >= settings.unconfirmed_max || self.bytes >= UNCONFIRMED_BYTES_MAX
+        self.ids.len() >= settings.stream.initial_credits || self.bytes >= UNCONFIRMED_BYTES_MAX
     }
 
     fn has_margin(&self, settings: &StreamSettings) -> bool {
-        self.ids.len() + settings.unblocking_margin < settings.unconfirmed_max
+        self.ids.len() + settings.stream.credits_required_for_unblocking
+            < settings.stream.initial_credits
             && self.bytes <= UNCONFIRMED_BYTES_MAX / 4 * 3
     }
 }

@@ -280,7 +280,7 @@ impl StreamConnection {
             && self.wait.is_none();
         is_running.then(|| {
             self.last_input
-                .plus(scope.shared.settings.handshake_limit_ms)
+                .plus(scope.shared.settings.amqp.handshake_timeout)
         })
     }
 

@@ -43,7 +43,7 @@ impl StreamTerms {
             client_name: Box::default(),
             mechanism: None,
             challenged: None,
-            frame_bytes_max: settings.frame_bytes_max,
+            frame_bytes_max: settings.stream.frame_max,
             heartbeat_s: 0,
             address: None,
             wants_committed_chunk: false,
@@ -83,7 +83,7 @@ impl StreamConnection {
                 },
             ) => {
                 // 0 is no limit.
-                let offered = scope.shared.settings.frame_bytes_max;
+                let offered = scope.shared.settings.stream.frame_max;
                 self.terms.frame_bytes_max = Some(frame_bytes_max)
                     .filter(|it| (1..offered).contains(it))
                     .unwrap_or(offered);
@@ -112,7 +112,7 @@ impl StreamConnection {
 
         let (cluster, version) = (
             cluster_name(scope.cx.topology),
-            scope.shared.settings.version.clone(),
+            scope.shared.settings.amqp.version.clone(),
         );
         let own = [
             ("broker", "Troika"),
@@ -137,7 +137,7 @@ impl StreamConnection {
 
     fn mechanisms(&self, scope: &StreamScope<'_, '_>) -> Vec<SaslMechanism> {
         let identity = scope.cx.connections.tls_identity(self.session);
-        let configured = scope.shared.settings.mechanisms.iter().copied();
+        let configured = scope.shared.settings.amqp.auth_mechanisms.iter().copied();
         configured
             .filter(|it| sasl::suits(*it, &identity))
             .collect()
@@ -164,7 +164,7 @@ impl StreamConnection {
             .find(|it| it.name() == name);
         let identity = scope.cx.connections.tls_identity(self.session);
         let (anonymous, challenged) = (
-            scope.shared.settings.anonymous_user.clone(),
+            scope.shared.settings.amqp.anonymous_login_user.clone(),
             self.terms.challenged.take(),
         );
         let response = self
@@ -255,8 +255,8 @@ impl StreamConnection {
             &std::mem::take(&mut self.terms.client_name),
         );
         let tune = StreamFrame::Tune {
-            frame_bytes_max: shared.settings.frame_bytes_max,
-            heartbeat_seconds: shared.settings.heartbeat_s.into(),
+            frame_bytes_max: shared.settings.stream.frame_max,
+            heartbeat_seconds: shared.settings.stream.heartbeat.into(),
         };
         (self.rights, self.phase) = (Rights::amqp(user, self.session), StreamPhase::Tuning);
         self.answer_sasl(correlation, StreamCode::OK, scope);

@@ -119,7 +119,7 @@ impl StreamConnection {
             true => self.terms.frame_bytes_max,
             false => {
                 let token = scope.cx.access.token_bytes_max() as u32;
-                (scope.shared.settings.frame_bytes_before_open).saturating_add(token)
+                (scope.shared.settings.stream.initial_frame_max).saturating_add(token)
             }
         }
     }

@@ -113,7 +113,11 @@ impl StreamConnection {
             StreamBody::Batch(batch) if batch.codec != 0 => Some(batch),
             StreamBody::Batch(_) | StreamBody::Message(_) => None,
         };
-        let bytes_max = scope.shared.settings.batch_bytes_max;
+        let bytes_max = scope
+            .shared
+            .settings
+            .stream
+            .max_uncompressed_sub_entry_batch_size;
         let bytes = compressed.map_or(entries.bytes().len(), |it| {
             it.unpacked_bytes.min(bytes_max) as usize
         });
@@ -303,7 +307,7 @@ fn checked<'m>(
     settings: &StreamSettings,
 ) -> Result<Option<(AppendedEntry<'m>, Option<StreamMessages<'m>>)>, EntryFault> {
     let bad = |why| (StreamCode::PRECONDITION_FAILED, why);
-    let check_size = |message: &[u8]| match message.len() <= settings.message_bytes_max {
+    let check_size = |message: &[u8]| match message.len() as u64 <= settings.amqp.max_message_size {
         true => Ok(()),
         false => Err(bad("a message is larger than amqp.max_message_size")),
     };
@@ -327,7 +331,9 @@ fn checked<'m>(
             let all = all.map_err(|it| (it.code, it.text))?;
             { all }.try_for_each(check_size)?;
             let packed = PackedMessages::parse(batch.count, all.bytes());
-            let packed = packed.filter(|_| batch.unpacked_bytes <= settings.batch_bytes_max);
+            let packed = packed.filter(|_| {
+                batch.unpacked_bytes <= settings.stream.max_uncompressed_sub_entry_batch_size
+            });
             (
                 AppendedMessages::Packed(packed.ok_or(bad("a batch is too large"))?),
                 Some(all),

@@ -22,7 +22,7 @@ impl StreamConnection {
             let namespace = scope.cx.topology.namespace(vhost);
             return (scope.cx).must_wait_to_enter(self.session, user, namespace, None);
         }
-        let partitions_max = scope.shared.settings.partitions_max;
+        let partitions_max = scope.shared.settings.stream.max_super_stream_partitions;
         self.is_open()
             && self.rights.must_wait(scope.cx, |rehearsal| match frame {
                 StreamFrame::Publish(publish) => {

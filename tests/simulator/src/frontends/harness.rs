@@ -15,6 +15,7 @@ use front_stream::{StreamFrontend, StreamSettings};
 use gateway::frontend::{FrontendKind, Peer, Protocol};
 use gateway::frontends::Frontends;
 use jms::SharedJms;
+use settings::StreamConfig;
 use store::Rng;
 use testbed::harness_connections::HarnessConnection;
 
@@ -51,7 +52,10 @@ fn with_mqtt(identity: u128) -> Frontends {
 fn with_streams(identity: u128) -> Frontends {
     let mut frontends = in_namespace(identity);
     let stream = StreamFrontend::new(StreamSettings {
-        heartbeat_s: 0,
+        stream: StreamConfig {
+            heartbeat: 0,
+            ..StreamConfig::default()
+        },
         ..StreamSettings::default()
     });
     frontends.insert(FrontendKind::Stream, Box::new(stream), NamespaceId::DEFAULT);

@@ -1,11 +1,12 @@
 //! Tests of what clients are told about the nodes of a cluster.
 
-use front_openwire::{ClusterClientOptions, OpenwireFrontend, OpenwireSettings};
+use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use gateway::frontend::{Protocol, TlsIdentity};
 use gateway::serving::{ServingNode, ServingNodes};
 use openwire::{ConnectionInfo, OpenwireCommand};
 use remoting::RequestCode as Code;
 use remoting::body::{BrokerReplicasInfo, ClusterInfo, HaRuntimeInfo, from_slice};
+use settings::OpenwireConfig;
 
 use testbed::broker_groups::three_nodes;
 use testbed::broker_groups::two_groups;
@@ -184,11 +185,11 @@ fn administrators_see_and_move_the_leader() {
 
 fn jms_harness(update: bool, update_on_remove: bool, rebalance: bool) -> GatewayHarness {
     let settings = OpenwireSettings {
-        cluster_clients: ClusterClientOptions {
-            update,
-            update_on_remove,
-            rebalance,
-            peer_patterns: Vec::new(),
+        openwire: OpenwireConfig {
+            update_cluster_clients: update,
+            update_cluster_clients_on_remove: update_on_remove,
+            rebalance_cluster_clients: rebalance,
+            ..OpenwireConfig::default()
         },
         ..openwire_client::settings()
     };

@@ -40,11 +40,11 @@ pub fn environment(config: &ServerConfig) -> RabbitEnvironment {
     RabbitEnvironment {
         anonymous_login_user: amqp.anonymous_login_user.clone(),
         auth_mechanisms: mechanisms.collect(),
-        channel_max: amqp.channel_max,
+        channel_max: amqp.channel_max.into(),
         default_vhost: DEFAULT_VHOST.to_owned(),
-        frame_max: amqp.frame_max,
+        frame_max: amqp.frame_max.into(),
         handshake_timeout: amqp.handshake_timeout,
-        heartbeat: amqp.heartbeat,
+        heartbeat: amqp.heartbeat.into(),
         max_message_size: amqp.max_message_size,
         proxy_protocol: config
             .listeners

@@ -9,9 +9,6 @@ use remoting::json::{JsonLimits, JsonValue, from_slice};
 
 pub const CLUSTER_NAME: &str = "cluster_name";
 
-/// The version of RabbitMQ that its clients see, unless another is configured.
-pub const RABBITMQ_VERSION: &str = "4.3.6";
-
 /// The reserved parameter with the name of a single node, or of the node that has founded the cluster.
 pub const FIRST_NODE: &str = "\0rabbitmq/first-node";
 

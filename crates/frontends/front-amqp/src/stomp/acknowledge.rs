@@ -101,7 +101,7 @@ impl StompAdapter {
         }
         let settlement = match frame.command {
             StompCommand::Nack => Settlement::nack(
-                flag(frame, "requeue")?.unwrap_or(scope.shared.stomp.nack_requeues),
+                flag(frame, "requeue")?.unwrap_or(scope.shared.stomp.default_nack_requeue),
             ),
             _ => Settlement::Acknowledge,
         };

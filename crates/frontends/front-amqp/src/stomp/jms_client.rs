@@ -50,7 +50,7 @@ impl JmsIdentity {
     ) -> JmsIdentity {
         let number = u128::from_be_bytes(Md5::digest(session_name).into()) >> 64;
         let id = format!("{STOMP_CONNECTION}{number:016x}");
-        let is_announced = *conn.vhost == *scope.shared.stomp.jms_vhost;
+        let is_announced = *conn.vhost == *scope.shared.settings.jms_vhost;
         if is_announced {
             let (value, user) = (id.as_str().into(), conn.client.user_name());
             let info = Box::new(ConnectionInfo {

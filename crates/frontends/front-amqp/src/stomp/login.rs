@@ -42,23 +42,24 @@ enum StompClaim {
 impl StompClaim {
     fn of(frame: &StompFrame<'_>, conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) -> StompClaim {
         let (settings, connections) = (&scope.shared.stomp, &scope.cx.connections);
-        if settings.http_login
+        if settings.use_http_auth
             && let Some((name, password)) = connections.http_credentials(conn.session)
         {
             return StompClaim::Password(name, password);
         }
         let header = |name| frame.header(name).filter(|value| !value.is_empty());
         let (login, passcode) = (header("login"), header("passcode"));
-        if settings.cert_login
+        if settings.ssl_cert_login
             && (login, passcode) == (None, None)
             && let TlsIdentity::User(name) = connections.tls_identity(conn.session)
             && scope.cx.may_know_user(&name)
         {
             return StompClaim::Certificate(name);
         }
-        let default = settings.default_user.as_ref();
-        let (name, password) = match default.filter(|(name, _)| login.is_none_or(|it| it == name)) {
-            Some((name, password)) => (&**name, passcode.unwrap_or(password)),
+        let default = settings.default_login();
+        let (name, password) = match default.filter(|(name, _)| login.is_none_or(|it| it == *name))
+        {
+            Some((name, password)) => (name, passcode.unwrap_or(password)),
             None if (login, passcode) == (None, None) => return StompClaim::Nobody,
             None => (login.unwrap_or_default(), passcode.unwrap_or_default()),
         };
@@ -131,7 +132,7 @@ impl StompAdapter {
         self.login = Some(Box::new(StompLogin {
             version,
             beats,
-            vhost: host.unwrap_or(&scope.shared.stomp.default_vhost).into(),
+            vhost: host.unwrap_or(scope.shared.stomp_vhost()).into(),
             user: name.into(),
             client_id: kept(frame, "client-id")?.unwrap_or_default().into(),
             receipt: self.receipt.take(),
@@ -183,14 +184,14 @@ impl StompAdapter {
         self.decoder.version = login.version;
         self.decoder
             .limits
-            .log_in(scope.shared.stomp.frame_bytes_max);
+            .log_in(scope.shared.stomp.max_frame_size);
         let beats = self.start_beats(login.beats, scope.cx.steady_now());
         if login.is_implicit {
             return;
         }
         // Clients choose their own dialect by this header.
-        let server = format!("RabbitMQ/{}", scope.shared.settings.version);
-        let server = (!scope.shared.stomp.hides_server).then_some(server);
+        let server = format!("RabbitMQ/{}", scope.shared.settings.amqp.version);
+        let server = (!scope.shared.stomp.hide_server_info).then_some(server);
         let mut connected = self.start_frame(StompCommand::Connected, conn, scope);
         connected.header("version", login.version.name());
         connected.header("heart-beat", beats);
@@ -208,12 +209,16 @@ fn enter(
     conn: &mut AmqpConnection,
     scope: &mut AmqpScope<'_, '_>,
 ) -> Result<(), String> {
-    let (vhost, settings) = (&login.vhost, &scope.shared.stomp);
+    let vhost = &login.vhost;
     let denied = format!("Virtual host '{vhost}' access denied");
     // Such a user has all rights, which ActiveMQ's clients get in one virtual host.
     let is_unknown =
         user.kind == UserKind::Anonymous && scope.cx.topology.user(user.id()).is_none();
-    if is_unknown && ![&settings.default_vhost, &settings.jms_vhost].contains(&vhost) {
+    let usual = [
+        scope.shared.stomp_vhost(),
+        scope.shared.settings.jms_vhost.as_str(),
+    ];
+    if is_unknown && !usual.contains(&vhost.as_str()) {
         return Err(denied);
     }
     (scope.cx.connections).set_client(conn.session, &user, &login.client_id);

@@ -41,7 +41,6 @@ mod message_frame;
 mod receipts;
 mod rehearsal;
 mod send;
-mod settings;
 mod steps;
 mod subscribe;
 mod subscriptions;
@@ -52,6 +51,7 @@ use std::collections::VecDeque;
 use amqp::{AmqpEvent, ChannelNumber, Method};
 use gateway::frontend::{CloseMode, Context};
 use gateway::shell::Liveness;
+use settings::StompConfig;
 use stomp::{StompCommand, StompDecoder, StompFrame, StompLimits, StompWriter};
 
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, MethodRef};
@@ -64,7 +64,6 @@ use steps::AdapterStep;
 use subscriptions::AdapterSubscriptions;
 use transactions::AdapterTransactions;
 
-pub use settings::RabbitmqStompSettings;
 pub(crate) use steps::AdaptedAnswer;
 
 const CHANNEL: u16 = 1;
@@ -115,18 +114,14 @@ enum FrameProgress {
 }
 
 impl StompAdapter {
-    pub fn new(
-        settings: &RabbitmqStompSettings,
-        token_bytes_max: usize,
-        cx: &Context<'_>,
-    ) -> StompAdapter {
+    pub fn new(settings: &StompConfig, token_bytes_max: usize, cx: &Context<'_>) -> StompAdapter {
         StompAdapter {
             decoder: StompDecoder::new(StompLimits::before_login(
                 CONNECT_BYTES_MAX + token_bytes_max,
             )),
             session_name: String::new(),
             jms: JmsIdentity::default(),
-            liveness: Liveness::new(settings.login_limit_ms, cx),
+            liveness: Liveness::new(settings.login_timeout, cx),
             silence_ms_max: 0,
             login: None,
             steps: VecDeque::new(),

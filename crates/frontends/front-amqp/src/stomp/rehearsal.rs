@@ -40,7 +40,7 @@ impl StompAdapter {
             if let Ok(destination) = RabbitmqDestination::of(frame, conn, scope)
                 && frame.command == StompCommand::Send
             {
-                let route = destination.route(&scope.shared.stomp.topic_exchange);
+                let route = destination.route(&scope.shared.stomp.default_topic_exchange);
                 self.rehearse_send(frame, route, rehearsal);
             }
         })

@@ -220,7 +220,10 @@ impl StompAdapter {
         if conn.is_blocked() {
             return Ok(FrameProgress::Repeat);
         }
-        let (size, size_max) = (frame.body.len(), scope.shared.stomp.body_bytes_max);
+        let (size, size_max) = (
+            frame.body.len(),
+            scope.shared.settings.stomp_body_bytes_max(),
+        );
         if size > size_max {
             let text = format!("message size {size} is larger than configured max size {size_max}");
             return Err(AmqpError::precondition(text).into());
@@ -245,7 +248,7 @@ impl StompAdapter {
             return Ok(FrameProgress::Repeat);
         }
         let settings = Arc::clone(&scope.shared.stomp);
-        let route = destination.route(&settings.topic_exchange);
+        let route = destination.route(&settings.default_topic_exchange);
         let topic = (self.jms.is_announced && is_jms_topic(route))
             .then(|| DestinationName::new(DestinationKind::Topic, route.1));
         if let Some(topic) = &topic {

@@ -289,7 +289,7 @@ impl StompAdapter {
     ) -> AdapterResult<Arc<str>> {
         let headers = QueueHeaders::of(frame, durable(frame)?)?;
         let settings = Arc::clone(&scope.shared.stomp);
-        let (exchange, key) = destination.route(&settings.topic_exchange);
+        let (exchange, key) = destination.route(&settings.default_topic_exchange);
         check_obeyed(frame, !exchange.is_empty())?;
         let (name, is_private) = match exchange {
             "" => (key.to_owned(), false),

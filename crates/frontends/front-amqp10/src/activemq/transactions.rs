@@ -171,7 +171,7 @@ pub(crate) fn send(
     session: &mut Amqp10Session,
     scope: &mut Amqp10Scope<'_, '_>,
 ) -> Result<TransferVerdict, Amqp10Error> {
-    let messages_max = scope.shared.settings.transaction_messages_max;
+    let messages_max = scope.shared.settings.amqp.channel_tx_message_max;
     let mut add =
         || {
             let (exchange, key) = (message.envelope.address, message.envelope.key);

@@ -128,7 +128,7 @@ impl Amqp10Connection {
         if self.is_read_paused {
             scope.client.liveness.count_input(scope.cx);
         }
-        let ms = u64::from(scope.shared.settings.idle_timeout_ms);
+        let ms = u64::from(scope.shared.settings.idle_timeout_ms());
         match scope.client.liveness.check(scope.cx.steady_now(), ms) {
             LivenessCheck::Alive => {}
             LivenessCheck::SendHeartbeat => scope.out().extend_from_slice(&HEARTBEAT),

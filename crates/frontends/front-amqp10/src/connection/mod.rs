@@ -123,7 +123,7 @@ impl Amqp10Connection {
             return Some(header.len());
         }
         let bytes_max = match scope.client.rights.user() {
-            Some(_) => scope.shared.settings.frame_max,
+            Some(_) => scope.shared.settings.amqp.frame_max,
             None => (UNAUTHENTICATED_BYTES_MAX + scope.cx.access.token_bytes_max()) as u32,
         };
         let frame = Frame::split(input, bytes_max).unwrap_or_else(|malformed| {

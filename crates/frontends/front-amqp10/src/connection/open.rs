@@ -41,7 +41,7 @@ impl Amqp10Connection {
         activemq::opened(open, scope)?;
 
         self.phase = Amqp10Phase::Running;
-        let own_ms = scope.shared.settings.idle_timeout_ms;
+        let own_ms = scope.shared.settings.idle_timeout_ms();
         // Section 2.4.5 advises heartbeats at half of the peer's limit.
         let heartbeat_ms = u64::from(open.idle_time_out).div_ceil(2);
         let liveness = &mut scope.client.liveness;
@@ -74,7 +74,7 @@ fn check(open: &Open<'_>) -> Result<(), Amqp10Error> {
 }
 
 fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
-    let connections_max = scope.shared.settings.connections_max;
+    let connections_max = scope.shared.settings.amqp.connection_limit();
     if scope.shared.open_connections >= connections_max {
         return Err(Amqp10Error::limit(format!(
             "connection refused: node connection limit ({connections_max}) is reached"
@@ -127,7 +127,7 @@ fn send_open(scope: &mut Amqp10Scope<'_, '_>) {
     let cluster = cluster_name(scope.cx.topology);
     let properties = [
         ("product", "RabbitMQ"),
-        ("version", &settings.version),
+        ("version", &settings.amqp.version),
         ("platform", concat!("Troika ", env!("CARGO_PKG_VERSION"))),
         ("node", &settings.node_name),
         ("cluster_name", &cluster),
@@ -145,10 +145,10 @@ fn send_open(scope: &mut Amqp10Scope<'_, '_>) {
     .concat();
     let open = Open {
         container_id: &settings.node_name,
-        max_frame_size: settings.frame_max,
+        max_frame_size: settings.amqp.frame_max,
         channel_max: settings.highest_channel(),
         // Half of the real limit, as section 2.4.5 advises.
-        idle_time_out: settings.idle_timeout_ms / 2,
+        idle_time_out: settings.idle_timeout_ms() / 2,
         offered_capabilities: Symbols::of(&capabilities),
         properties: Map::of(&properties),
         ..Open::default()

@@ -51,9 +51,9 @@ impl Amqp10Connection {
             channels: Vec::new(),
             consumers: client.links.by_consumer.len(),
             amqp: Some(AmqpConnectionReport {
-                channel_max: settings.channel_max,
-                frame_max: settings.frame_max,
-                heartbeat_s: u16::try_from(settings.idle_timeout_ms / 1000).unwrap_or(u16::MAX),
+                channel_max: settings.sessions_max(),
+                frame_max: settings.amqp.frame_max,
+                heartbeat_s: settings.amqp.heartbeat,
                 mechanism: self.mechanism,
                 client_properties: self.properties.clone(),
             }),

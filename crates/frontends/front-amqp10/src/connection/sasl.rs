@@ -87,7 +87,7 @@ impl Amqp10Connection {
                 Credentials::Verified { name }
             }
             (Some(SaslMechanism::Anonymous), _, _) => Credentials::Verified {
-                name: &scope.shared.settings.anonymous_user,
+                name: &scope.shared.settings.amqp.anonymous_login_user,
             },
             (None, _, _) if mechanism == Some(SaslMechanism::Anonymous) => Credentials::Missing,
             _ => Credentials::Unreadable,
@@ -118,7 +118,7 @@ impl Amqp10Connection {
         if self.phase != Amqp10Phase::Authenticating {
             return;
         }
-        let limit_ms = scope.shared.settings.handshake_limit_ms;
+        let limit_ms = scope.shared.settings.amqp.handshake_timeout;
         scope.client.liveness.check_in(limit_ms, scope.cx);
         let code = if result.is_ok() {
             SaslCode::Ok
@@ -153,7 +153,12 @@ fn may_use_amqp(user: &User) -> bool {
 
 fn is_enabled(mechanism: SaslMechanism, scope: &Amqp10Scope<'_, '_>) -> bool {
     let has_tls = || scope.cx.connections.tls_identity(scope.client.session) != TlsIdentity::Plain;
-    scope.shared.settings.mechanisms.contains(&mechanism)
+    scope
+        .shared
+        .settings
+        .amqp
+        .auth_mechanisms
+        .contains(&mechanism)
         && (mechanism != SaslMechanism::External || has_tls())
 }
 

@@ -123,7 +123,7 @@ impl IncomingLink {
                 SenderSettleMode::Settled => "settled",
                 SenderSettleMode::Mixed => "mixed",
             },
-            message_size_max: settings.message_size_max,
+            message_size_max: settings.amqp.max_message_size,
             ..self.credit.report()
         }
     }

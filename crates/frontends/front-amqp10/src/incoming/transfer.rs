@@ -257,7 +257,8 @@ impl IncomingLink {
         if !transfer.more {
             return Ok(TransferStage::Joined(message));
         }
-        let bytes_max = UNFINISHED_BYTES_MAX.max(scope.shared.settings.message_size_max as usize);
+        let bytes_max =
+            UNFINISHED_BYTES_MAX.max(scope.shared.settings.amqp.max_message_size as usize);
         if scope.client.unfinished_bytes + bytes > bytes_max {
             return Err(Amqp10Error::limit(format!(
                 "the unfinished messages of a connection exceed {bytes_max} bytes"
@@ -313,7 +314,7 @@ impl IncomingLink {
 }
 
 fn check_size(bytes: usize, scope: &Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
-    let bytes_max = scope.shared.settings.message_size_max;
+    let bytes_max = scope.shared.settings.amqp.max_message_size;
     if bytes as u64 <= bytes_max {
         return Ok(());
     }

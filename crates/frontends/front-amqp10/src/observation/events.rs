@@ -21,9 +21,9 @@ pub(crate) fn connection_created(scope: &mut Amqp10Scope<'_, '_>) {
         client
             .peer
             .event_headers(PROTOCOL, client.user_name(), &client.vhost)
-            .with("channel_max", i64::from(settings.channel_max))
-            .with("frame_max", i64::from(settings.frame_max))
-            .with("timeout", i64::from(settings.idle_timeout_ms / 1000))
+            .with("channel_max", i64::from(settings.sessions_max()))
+            .with("frame_max", i64::from(settings.amqp.frame_max))
+            .with("timeout", i64::from(settings.amqp.heartbeat))
             .with("container_id", &*client.container_id)
             .with("type", "network")
     });

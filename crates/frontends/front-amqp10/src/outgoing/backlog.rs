@@ -133,7 +133,7 @@ impl Amqp10Session {
         let bytes_max = scope
             .client
             .frame_bytes_max
-            .min(scope.shared.settings.frame_max);
+            .min(scope.shared.settings.amqp.frame_max);
         while self.windows.can_send() {
             let id = *transfer.id.get_or_insert_with(|| self.unsettled.new_id());
             if let Some(sent) = transfer.held.take_if(|_| !transfer.is_settled) {

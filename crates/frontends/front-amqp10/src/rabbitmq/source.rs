@@ -221,7 +221,7 @@ fn consumer_options(
     let timeout_ms = asked
         .timeout_ms
         .or(queue.spec.effective_options().ack_timeout_ms)
-        .unwrap_or(scope.shared.settings.consumer_timeout_ms);
+        .unwrap_or(scope.shared.settings.amqp.consumer_timeout);
     Ok(ConsumerOptions {
         ack_mode: if wants_copies && queue_type != QueueType::Stream {
             AckMode::Browse

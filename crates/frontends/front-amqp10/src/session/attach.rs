@@ -50,7 +50,7 @@ impl Amqp10Session {
                 "the client has not answered the detach of too many links",
             ));
         }
-        let links_max = scope.shared.settings.links_per_session_max;
+        let links_max = scope.shared.settings.amqp.link_max_per_session;
         if self.incoming.len() + self.outgoing.len() >= links_max {
             let text = format!("reached maximum ({links_max}) of links per session");
             self.refuse(attach, &Amqp10Error::limit(text), scope);
@@ -112,7 +112,7 @@ impl Amqp10Session {
         let own = Attach {
             source: attach.source,
             target: target.map(Into::into).or_else(coordinator),
-            max_message_size: scope.shared.settings.message_size_max,
+            max_message_size: scope.shared.settings.amqp.max_message_size,
             ..answer_to(attach, answer)
         };
         scope.send(self.channel, &Performative::Attach(own));
@@ -124,7 +124,12 @@ impl Amqp10Session {
                 .queue_senders
                 .insert(queue, (scope.client.session, identity.number));
         }
-        let link = IncomingLink::new(identity, attach, node, scope.shared.settings.link_credit);
+        let link = IncomingLink::new(
+            identity,
+            attach,
+            node,
+            scope.shared.settings.amqp.max_link_credit,
+        );
         self.incoming.insert(attach.handle, Box::new(link));
         self.stale_credit.push(attach.handle);
     }

@@ -11,6 +11,7 @@ use gateway::access::Action;
 use gateway::frontend::{Frontend, Protocol, TlsIdentity};
 use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 use jms::{ActivemqSettings, SharedJms};
+use settings::AmqpConfig;
 use testbed::amqp_client;
 use testbed::amqp10_client::{Amqp10Peer, node, node_with, receiver, sender};
 use testbed::harness::GatewayHarness;
@@ -59,7 +60,10 @@ fn grant(node: &mut GatewayHarness, [configure, write, read]: [&str; 3]) {
 fn external_needs_a_certificate_and_plain_can_be_challenged() {
     let mechanisms = vec![SaslMechanism::Plain, SaslMechanism::External];
     let node = &mut node_with(Amqp10Settings {
-        mechanisms,
+        amqp: AmqpConfig {
+            auth_mechanisms: mechanisms,
+            ..AmqpConfig::default()
+        },
         ..Amqp10Settings::default()
     });
     for (identity, outcome) in [
@@ -109,7 +113,10 @@ fn only_a_user_chooses_a_virtual_host_and_it_ends_with_that() {
 #[test]
 fn connections_and_the_sessions_of_a_user_have_limits() {
     let node = &mut node_with(Amqp10Settings {
-        connections_max: 1,
+        amqp: AmqpConfig {
+            connection_max: 1,
+            ..AmqpConfig::default()
+        },
         ..Amqp10Settings::default()
     });
     node.change(TopologyChange::SetUser(UserSpec {

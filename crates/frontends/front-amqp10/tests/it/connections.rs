@@ -2,6 +2,7 @@
 
 use amqp10::{AMQP_HEADER, Begin, Close, Detach, End, HEARTBEAT, Open, Performative};
 use front_amqp10::Amqp10Settings;
+use settings::AmqpConfig;
 use testbed::amqp10_client::{Amqp10Peer, credit, node, node_with, receiver, sender};
 
 #[test]
@@ -107,7 +108,10 @@ fn an_error_ends_no_more_than_it_must() {
 #[test]
 fn sessions_and_links_have_limits() {
     let node = &mut node_with(Amqp10Settings {
-        channel_max: 1,
+        amqp: AmqpConfig {
+            channel_max: 1,
+            ..AmqpConfig::default()
+        },
         links_max: 1,
         ..Amqp10Settings::default()
     });

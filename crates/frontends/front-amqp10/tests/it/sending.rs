@@ -7,6 +7,7 @@ use amqp10::{
 use broker::topology::TopologyChange;
 use front_amqp10::Amqp10Settings;
 use gateway::frontend::Alarms;
+use settings::AmqpConfig;
 use testbed::amqp10_client::{
     Amqp10Peer, counts, credit, message, message_with, node, node_with, receiver, sender,
 };
@@ -14,7 +15,10 @@ use testbed::amqp10_client::{
 #[test]
 fn credit_is_renewed_by_what_is_stored_and_not_during_an_alarm() {
     let node = &mut node_with(Amqp10Settings {
-        link_credit: 4,
+        amqp: AmqpConfig {
+            max_link_credit: 4,
+            ..AmqpConfig::default()
+        },
         ..Amqp10Settings::default()
     });
     let mut peer = Amqp10Peer::open(node);
@@ -52,7 +56,10 @@ fn credit_is_renewed_by_what_is_stored_and_not_during_an_alarm() {
 #[test]
 fn frames_of_several_links_interleave_and_can_be_aborted() {
     let node = &mut node_with(Amqp10Settings {
-        message_size_max: 100,
+        amqp: AmqpConfig {
+            max_message_size: 100,
+            ..AmqpConfig::default()
+        },
         ..Amqp10Settings::default()
     });
     let mut peer = Amqp10Peer::open(node);
@@ -229,7 +236,10 @@ fn the_server_settles_second_if_the_sender_asks_for_it() {
 #[test]
 fn the_connections_of_a_user_share_the_room_for_unfinished_messages() {
     let node = &mut node_with(Amqp10Settings {
-        message_size_max: 100,
+        amqp: AmqpConfig {
+            max_message_size: 100,
+            ..AmqpConfig::default()
+        },
         user_unfinished_bytes_max: 200,
         ..Amqp10Settings::default()
     });

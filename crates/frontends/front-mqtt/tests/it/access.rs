@@ -5,6 +5,7 @@ use broker::topology::{
 };
 use front_mqtt::MqttSettings;
 use mqtt::{MqttConnect, MqttPacket, MqttProperties, MqttProperty, MqttWill, Qos};
+use settings::MqttConfig;
 use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message, properties};
 
@@ -178,7 +179,10 @@ fn a_deleted_user_or_vhost_disconnects_its_clients_without_wills() {
 #[test]
 fn a_setting_closes_after_a_forbidden_request() {
     let node = &mut harness_with(MqttSettings {
-        disconnect_on_unauthorized: true,
+        mqtt: MqttConfig {
+            disconnect_on_unauthorized: true,
+            ..MqttConfig::default()
+        },
         ..MqttSettings::default()
     });
     grant(node, "guest", "");
@@ -193,7 +197,10 @@ fn a_setting_closes_after_a_forbidden_request() {
     );
 
     let node = &mut harness_with(MqttSettings {
-        exchange: "none".into(),
+        mqtt: MqttConfig {
+            exchange: "none".into(),
+            ..MqttConfig::default()
+        },
         ..MqttSettings::default()
     });
     assert_eq!(

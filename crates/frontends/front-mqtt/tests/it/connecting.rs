@@ -4,6 +4,7 @@ use front_mqtt::MqttSettings;
 use mqtt::{
     MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttVersion, MqttWill, Qos,
 };
+use settings::MqttConfig;
 use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message, properties};
 
 use crate::counts;
@@ -89,10 +90,13 @@ fn a_refusal_has_the_code_of_its_version() {
 #[test]
 fn connack_names_what_the_server_has_chosen() {
     let node = &mut harness_with(MqttSettings {
-        session_expiry_s_max: 60,
-        default_keep_alive_s: 20,
-        retain_available: false,
-        packet_bytes_max: 5000,
+        mqtt: MqttConfig {
+            max_session_expiry: Some(60),
+            default_keep_alive: 20,
+            retain_available: false,
+            max_packet_size: Some(5000),
+            ..MqttConfig::default()
+        },
         ..MqttSettings::default()
     });
     let [one, other] = [(); 2].map(|()| MqttPeer::open(node, lasting("")).properties.concat());
@@ -354,7 +358,10 @@ fn connack_offers_nothing_that_is_missing_and_limits_no_qos() {
 #[test]
 fn a_will_with_retain_is_refused_if_nothing_is_retained() {
     let node = &mut harness_with(MqttSettings {
-        retain_available: false,
+        mqtt: MqttConfig {
+            retain_available: false,
+            ..MqttConfig::default()
+        },
         ..MqttSettings::default()
     });
     let will = MqttWill {

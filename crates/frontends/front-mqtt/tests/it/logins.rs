@@ -5,12 +5,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use broker::topology::{
     NamespaceSpec, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec,
 };
-use front_mqtt::{MqttFrontend, MqttLoginSettings, MqttSettings};
+use front_mqtt::{MqttFrontend, MqttSettings};
 use gateway::access::Action;
 use gateway::frontend::{Frontend, Protocol, TlsIdentity};
 use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 use jms::{ActivemqSettings, SharedJms};
 use mqtt::{MqttConnect, MqttPacket, MqttVersion};
+use settings::{MqttConfig, StorePassword};
 use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
 use testbed::openwire_client::{self, OpenwireTestClient};
@@ -110,18 +111,19 @@ fn the_virtual_host_is_found_in_the_order_of_rabbitmq() {
 
 #[test]
 fn the_settings_decide_about_a_client_without_credentials() {
-    let with = |change: fn(&mut MqttLoginSettings)| {
+    let with = |change: fn(&mut MqttConfig)| {
         let mut settings = MqttSettings::default();
-        settings.login.default_user = Some(("guest".into(), "guest".into()));
-        change(&mut settings.login);
+        settings.mqtt.default_user = Some("guest".into());
+        settings.mqtt.default_password = Some(StorePassword("guest".into()));
+        change(&mut settings.mqtt);
         let mut node = harness_with(settings);
         grant(&mut node, "admin", ".*", ".*");
         node
     };
     assert_eq!(entered(&mut with(|_| {}), 1883, "", ""), "guest in /");
-    let node = &mut with(|it| it.cert_login = false);
+    let node = &mut with(|it| it.ssl_cert_login = false);
     assert_eq!(entered(node, 1883, "admin", ""), "guest in /");
-    let node = &mut with(|it| it.ignores_colons = true);
+    let node = &mut with(|it| it.ignore_colons_in_username = true);
     assert_eq!(entered(node, 1883, "", "/:guest"), "connack 0x86; closed");
     let node = &mut with(|it| it.allow_anonymous = false);
     assert_eq!(

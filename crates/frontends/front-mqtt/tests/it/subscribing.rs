@@ -2,6 +2,7 @@
 
 use front_mqtt::MqttSettings;
 use mqtt::{MqttConnect, MqttProperty, MqttVersion};
+use settings::MqttConfig;
 use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
 
 use crate::{counts, restart};
@@ -32,7 +33,10 @@ fn filters_match_as_the_specification_says() {
 #[test]
 fn in_rabbitmqs_dialect_a_dot_separates_levels() {
     let node = &mut harness_with(MqttSettings {
-        dots_separate: true,
+        mqtt: MqttConfig {
+            dots_separate: true,
+            ..MqttConfig::default()
+        },
         ..MqttSettings::default()
     });
     let mut peer = MqttPeer::subscriber(node, clean("a"), "v1/+/x", 0);

@@ -9,6 +9,7 @@ use broker::topology::{NamePattern, compile_pattern};
 use gateway::frontend::{Peer, TlsIdentity};
 use gateway::serving::{ServingNode, ServingNodes};
 use openwire::{ConnectionControl, OpenwireCommand};
+use settings::OpenwireConfig;
 
 use crate::network::PeerUrl;
 use crate::wire::lifecycle::OpenwirePhase;
@@ -17,22 +18,9 @@ use crate::wire::scope::OpenwireScope;
 /// Further peers are not listed.
 const LISTED_PEERS_MAX: usize = 64;
 
-/// ActiveMQ's options of a transport connector.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ClusterClientOptions {
-    /// `updateClusterClients`; the others need it.
-    pub update: bool,
-    /// `updateClusterClientsOnRemove`.
-    pub update_on_remove: bool,
-    /// `rebalanceClusterClients`.
-    pub rebalance: bool,
-    /// `updateClusterFilter`: unless it is empty, the name of a listed peer matches one of these patterns.
-    pub peer_patterns: Vec<String>,
-}
-
 #[derive(Default)]
 pub(crate) struct ClusterClients {
-    options: ClusterClientOptions,
+    options: OpenwireConfig,
     peer_patterns: Vec<NamePattern>,
     nodes: ServingNodes,
     /// By the session of the bridge.
@@ -55,12 +43,12 @@ enum ListOccasion {
 }
 
 impl ClusterClients {
-    pub fn new(options: &ClusterClientOptions) -> ClusterClients {
-        let patterns = options.peer_patterns.iter();
+    pub fn new(options: &OpenwireConfig) -> ClusterClients {
+        let patterns = options.peer_patterns().into_iter();
         ClusterClients {
             options: options.clone(),
             // The configuration has checked them.
-            peer_patterns: patterns.flat_map(|it| compile_pattern(it)).collect(),
+            peer_patterns: patterns.flat_map(|it| compile_pattern(&it)).collect(),
             ..ClusterClients::default()
         }
     }
@@ -70,15 +58,15 @@ impl ClusterClients {
         let has_more = |one: &ServingNodes, other: &ServingNodes| {
             reachable(one).any(|node| reachable(other).all(|it| it.addresses != node.addresses))
         };
-        self.is_changed |=
-            has_more(nodes, &before) || (self.options.update_on_remove && has_more(&before, nodes));
+        self.is_changed |= has_more(nodes, &before)
+            || (self.options.update_cluster_clients_on_remove && has_more(&before, nodes));
     }
 
     /// A bridge on which this broker sends messages has started.
     pub fn add_peer(&mut self, session: SessionId, name: &str, url: &PeerUrl) {
-        let is_wanted = self.options.peer_patterns.is_empty()
+        let is_wanted = self.peer_patterns.is_empty()
             || (self.peer_patterns.iter()).any(|it| it.matches(name) == Ok(true));
-        if self.options.update && is_wanted {
+        if self.options.update_cluster_clients && is_wanted {
             self.is_changed |= !self.has_peer(url);
             self.peers.insert(session, url.clone());
             self.had_peers = true;
@@ -87,7 +75,8 @@ impl ClusterClients {
 
     pub fn remove_peer(&mut self, session: SessionId) {
         if let Some(url) = self.peers.remove(&session) {
-            self.is_changed |= self.options.update_on_remove && !self.has_peer(&url);
+            self.is_changed |=
+                self.options.update_cluster_clients_on_remove && !self.has_peer(&url);
         }
     }
 
@@ -98,7 +87,7 @@ impl ClusterClients {
     /// Whether connected clients must get a new list.
     #[inline]
     pub fn take_change(&mut self) -> bool {
-        std::mem::take(&mut self.is_changed) && self.options.update
+        std::mem::take(&mut self.is_changed) && self.options.update_cluster_clients
     }
 
     /// Where the clients of a dialled peer reach this broker. The local port of that connection takes no clients.
@@ -115,7 +104,7 @@ impl ClusterClients {
     fn urls_for(&self, peer: &Peer, tls: &TlsIdentity) -> Vec<String> {
         let is_encrypted = *tls != TlsIdentity::Plain;
         let mut nodes = Vec::new();
-        if self.options.update && self.nodes.are_shown_to(peer) {
+        if self.options.update_cluster_clients && self.nodes.are_shown_to(peer) {
             nodes.extend(reachable(&self.nodes).filter_map(|node| url(node, peer, tls)));
         }
         if nodes.is_empty() && self.had_peers {
@@ -144,8 +133,9 @@ impl ClusterClients {
         occasion: ListOccasion,
     ) -> ConnectionControl {
         let mut urls = self.urls_for(peer, tls);
-        let rebalances =
-            self.options.rebalance && urls.len() > 1 && occasion != ListOccasion::Reconnected;
+        let rebalances = self.options.rebalance_cluster_clients
+            && urls.len() > 1
+            && occasion != ListOccasion::Reconnected;
         if rebalances {
             let first = self.lists_sent % urls.len();
             urls.rotate_left(first);

@@ -1,11 +1,12 @@
 //! Tests of what `failover:` clients are told about a network of brokers.
 
 use broker::topology::{PermissionSpec, TopologyChange, UserSpec};
-use front_openwire::{BridgeOptions, ClusterClientOptions, OpenwireSettings};
+use front_openwire::{BridgeOptions, OpenwireSettings};
 use gateway::bridges::Password;
 use gateway::frontend::Protocol;
 use gateway::serving::{NodeAddresses, ServingNode, ServingNodes};
 use openwire::{ConnectionInfo, OpenwireCommand};
+use settings::OpenwireConfig;
 
 use testbed::broker_network::{BrokerNetwork, connector, duplex};
 use testbed::openwire_client::{self, OpenwireTestClient};
@@ -15,9 +16,9 @@ const B: usize = 1;
 const C: usize = 2;
 
 /// `a` dials `b`, and `c` in both directions. It takes clients at port 7001; the others accept at 5672.
-fn network(options: ClusterClientOptions) -> BrokerNetwork {
+fn network(options: OpenwireConfig) -> BrokerNetwork {
     let settings = OpenwireSettings {
-        cluster_clients: options,
+        openwire: options,
         advertised_ip: Some([10, 0, 0, 1].into()),
         ..openwire_client::settings()
     };
@@ -49,10 +50,10 @@ fn dial_again(network: &mut BrokerNetwork) {
     network.advance_time(500);
 }
 
-fn updating() -> ClusterClientOptions {
-    ClusterClientOptions {
-        update: true,
-        ..ClusterClientOptions::default()
+fn updating() -> OpenwireConfig {
+    OpenwireConfig {
+        update_cluster_clients: true,
+        ..OpenwireConfig::default()
     }
 }
 
@@ -93,15 +94,15 @@ fn a_broker_lists_the_peers_to_which_it_forwards() {
 
 #[test]
 fn without_the_option_the_list_is_empty() {
-    let network = &mut network(ClusterClientOptions::default());
+    let network = &mut network(OpenwireConfig::default());
     assert_eq!(client(network, A, "x").1, "ConnectionControl");
 }
 
 #[test]
 fn clients_hear_of_a_peer_that_returns_and_on_request_of_one_that_goes() {
     for (update_on_remove, at_removal) in [(false, &[][..]), (true, &[WITHOUT_B])] {
-        let network = &mut network(ClusterClientOptions {
-            update_on_remove,
+        let network = &mut network(OpenwireConfig {
+            update_cluster_clients_on_remove: update_on_remove,
             ..updating()
         });
         let (mut client, _) = client(network, A, "x");
@@ -114,9 +115,9 @@ fn clients_hear_of_a_peer_that_returns_and_on_request_of_one_that_goes() {
 
 #[test]
 fn a_filter_chooses_peers_and_rebalanced_clients_take_turns() {
-    let network = &mut network(ClusterClientOptions {
-        rebalance: true,
-        peer_patterns: vec!["^x$".into(), "^[c-d]$".into()],
+    let network = &mut network(OpenwireConfig {
+        rebalance_cluster_clients: true,
+        update_cluster_filter: "x,[c-d]".into(),
         ..updating()
     });
     assert_eq!(

@@ -52,12 +52,12 @@ pub fn broker_properties(
         ("flushDiskType", "SYNC_FLUSH".to_owned()),
         ("listenPort", caller.host.port().to_string()),
         ("msgTraceTopicName", topic::TRACE.to_owned()),
-        ("namesrvAddr", settings.name_servers.join(";")),
+        ("namesrvAddr", settings.rocketmq.name_servers.join(";")),
         ("regionId", REGION.to_owned()),
         ("slaveReadEnable", "false".to_owned()),
         ("traceOn", "true".to_owned()),
         ("traceTopicEnable", "true".to_owned()),
-        ("useTLS", settings.name_server_tls.is_some().to_string()),
+        ("useTLS", settings.name_server_tls().is_some().to_string()),
     ]);
     properties.extend(
         tools::BROKER_KEYS

@@ -104,7 +104,7 @@ pub fn controller_metadata(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     scope.require_administrator()?;
-    if scope.shared.settings.name_server_only {
+    if scope.shared.settings.rocketmq.name_server_only {
         let remark = "the brokers elect their master themselves, and not exactly one is registered here: give -a the \
             address of the broker";
         let unknown = || RocketmqError::new(ResponseCode::ServiceNotAvailable, remark);

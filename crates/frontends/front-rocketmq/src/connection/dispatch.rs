@@ -284,14 +284,16 @@ impl ConnectionParts {
 
             Code::GetRouteInfoByTopic => route::route_of(request, scope),
             Code::GetBrokerClusterInfo => route::cluster_info(request, scope),
-            Code::GetAllTopicListFromNameServer if !scope.shared.settings.has_all_topic_list => {
+            Code::GetAllTopicListFromNameServer
+                if !scope.shared.settings.rocketmq.all_topic_list =>
+            {
                 Err(RocketmqError::new(ResponseCode::SystemError, "disable").into())
             }
             Code::GetTopicsByCluster
             | Code::GetUnitTopicList
             | Code::GetHasUnitSubTopicList
             | Code::GetHasUnitSubUnunitTopicList
-                if !scope.shared.settings.has_topic_list =>
+                if !scope.shared.settings.rocketmq.topic_list =>
             {
                 Err(RocketmqError::new(ResponseCode::SystemError, "disable").into())
             }

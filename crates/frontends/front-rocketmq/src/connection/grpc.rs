@@ -75,7 +75,7 @@ pub fn describe(
     let (groups, settings) = (&scope.shared.groups, &scope.shared.settings);
     let names = groups.all().map(|group| settings.broker_name(group));
     let mut description = GrpcDescription {
-        body_bytes_max: settings.message_bytes_max as i32,
+        body_bytes_max: settings.rocketmq.max_message_size as i32,
         broker_names: names.map(str::to_owned).collect(),
         user: scope.caller.identity.user_name().to_string(),
         ..GrpcDescription::default()
@@ -97,7 +97,7 @@ pub fn describe(
     }
     if let Some(name) = &header.group {
         scope.authorize(Action::Read, Resource::Group(name))?;
-        let auto_create = scope.shared.settings.auto_create_groups;
+        let auto_create = scope.shared.settings.rocketmq.auto_create_groups;
         let group = find(scope.cx.names, name, auto_create)?;
         description.group = from_slice(&group.spec.config).unwrap_or_default();
     }

@@ -60,7 +60,11 @@ impl<'c> RocketmqScope<'_, 'c> {
     /// A consumer group, which is created on first use if the settings allow that.
     #[inline]
     pub fn group(&self, name: &str) -> Result<&'c Arc<ConsumerGroup>, RequestError> {
-        find(self.cx.names, name, self.shared.settings.auto_create_groups)
+        find(
+            self.cx.names,
+            name,
+            self.shared.settings.rocketmq.auto_create_groups,
+        )
     }
 
     /// Asks for a message. The continuation must check the right to read it.
@@ -198,7 +202,7 @@ impl RocketmqConnection {
         let takes_large_frames =
             is_broker || caller.identity.is_authenticated() || cx.access.has_signing_users();
         // These connections need no credentials to stay open. Each request is still checked.
-        if is_broker || shared.settings.name_server_only {
+        if is_broker || shared.settings.rocketmq.name_server_only {
             caller.identity.admit();
         }
         let parts = ConnectionParts {

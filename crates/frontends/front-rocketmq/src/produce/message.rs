@@ -128,7 +128,7 @@ impl<'a> SystemProperties<'a> {
         if at <= now {
             return Ok(DeliveryTime::Now);
         }
-        let delay_ms_max = settings.timer_delay_ms_max;
+        let delay_ms_max = settings.rocketmq.timer_max_delay_ms;
         if at.since(now) > delay_ms_max {
             let remark = format!(
                 "timer message illegal, the delay time should not be bigger than the max delay \
@@ -148,7 +148,7 @@ pub fn tick_before(at: Millis) -> Millis {
 
 /// The delay of a level; levels beyond the last one count as the last.
 pub fn delay_ms(settings: &RocketmqSettings, level: usize) -> Option<u64> {
-    let levels = &settings.delay_levels_ms;
+    let levels = settings.rocketmq.delay_levels.milliseconds();
     levels.get(level.min(levels.len()).checked_sub(1)?).copied()
 }
 

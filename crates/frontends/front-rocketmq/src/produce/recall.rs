@@ -87,7 +87,7 @@ pub fn recall(
     if name.starts_with(topic::RETRY_PREFIX) {
         return Err(illegal("recall failed, a retry cannot be recalled").into());
     }
-    let delay_ms_max = scope.shared.settings.timer_delay_ms_max;
+    let delay_ms_max = scope.shared.settings.rocketmq.timer_max_delay_ms;
     if !(1..=delay_ms_max).contains(&handle.time.since(scope.cx.now)) {
         return Err(not_pending().into());
     }

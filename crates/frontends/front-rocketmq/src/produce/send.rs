@@ -344,7 +344,7 @@ pub fn check_size(
     properties: &str,
     settings: &RocketmqSettings,
 ) -> Result<(), RocketmqError> {
-    let bytes_max = settings.message_bytes_max;
+    let bytes_max = settings.rocketmq.max_message_size;
     if body.is_empty() || body.len() > bytes_max || properties.len() > PROPERTIES_BYTES_MAX {
         let remark = format!(
             "the message is illegal, maybe msg body or properties length not matched. msg body \

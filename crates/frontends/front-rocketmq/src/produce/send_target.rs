@@ -66,7 +66,7 @@ impl RocketmqCoordinator {
             let remark = "batch request does not support retry group";
             return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark).into());
         }
-        let group = find(names, name, self.settings.auto_create_groups)?;
+        let group = find(names, name, self.settings.rocketmq.auto_create_groups)?;
         let config = self.configs.of(group);
         let max = retries_max(
             header.max_reconsume_times,
@@ -125,7 +125,7 @@ fn missing_topic(
         TopicLookup::Taken | TopicLookup::Absent => None,
     };
     let usable = template.filter(|template| {
-        shared.settings.auto_create_topics && template.permissions & topic::INHERIT != 0
+        shared.settings.rocketmq.auto_create_topics && template.permissions & topic::INHERIT != 0
     });
     match usable {
         Some(template) => {

@@ -122,7 +122,7 @@ impl FoundRoutes {
 impl RocketmqCoordinator {
     /// The readable queues of a topic on foreign brokers, as broker name and queue id. `None` if they are unknown.
     pub fn foreign_queues(&self, topic: &str) -> Option<Vec<(&str, u32)>> {
-        let told = match self.settings.name_servers.is_empty() {
+        let told = match self.settings.rocketmq.name_servers.is_empty() {
             true => &[],
             false => self.registry.routes.queues_of(topic)?,
         };

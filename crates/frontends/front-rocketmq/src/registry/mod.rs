@@ -48,7 +48,9 @@ pub(super) struct BrokerRegistry {
 impl RocketmqSettings {
     /// Whether foreign brokers or name servers are configured.
     pub fn has_foreign_peers(&self) -> bool {
-        self.name_server_only || !self.allowed_brokers.is_empty() || !self.name_servers.is_empty()
+        self.rocketmq.name_server_only
+            || !self.rocketmq.allowed_brokers.is_empty()
+            || !self.rocketmq.name_servers.is_empty()
     }
 }
 

@@ -49,8 +49,9 @@ struct DialledNameServer {
 impl Registrar {
     /// `None` without name servers.
     pub fn new(settings: &RocketmqSettings) -> Option<Registrar> {
-        let names = settings.name_servers.iter().enumerate();
-        let distinct = names.filter(|(at, name)| !settings.name_servers[..*at].contains(name));
+        let names = settings.rocketmq.name_servers.iter().enumerate();
+        let distinct =
+            names.filter(|(at, name)| !settings.rocketmq.name_servers[..*at].contains(name));
         let name_servers =
             Vec::from_iter(distinct.map(|(_, name)| DialledNameServer::new(name, settings)));
         (!name_servers.is_empty()).then(|| Registrar {
@@ -195,7 +196,7 @@ impl DialledNameServer {
             name: name.into(),
             endpoint: Endpoint {
                 is_internal: true,
-                tls: settings.name_server_tls.clone(),
+                tls: settings.name_server_tls(),
                 ..Endpoint::new(Protocol::Rocketmq, host, port.parse().unwrap_or(0))
             },
             dialled: None,

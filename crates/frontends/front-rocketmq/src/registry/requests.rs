@@ -56,7 +56,7 @@ pub fn take_for_registry(
         return RegistryVerdict::Ordinary;
     };
     let (settings, brokers) = (&scope.shared.settings, &scope.shared.registry.brokers);
-    let is_alone = settings.name_server_only;
+    let is_alone = settings.rocketmq.name_server_only;
     let is_allowed = || is_allowed_broker(scope.caller, settings);
     let names_foreign = || {
         let name = command.ext.get("brokerName");
@@ -275,7 +275,7 @@ fn foreign_members(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
     let settings = &scope.shared.settings;
-    if !settings.name_server_only && !is_allowed_broker(scope.caller, settings) {
+    if !settings.rocketmq.name_server_only && !is_allowed_broker(scope.caller, settings) {
         scope.authenticate(command)?;
     }
     let header = directory::MemberGroup::parse(&command.ext)?;
@@ -343,7 +343,9 @@ fn awaits_route(
     command: &CommandRef<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> bool {
-    if scope.shared.settings.name_servers.is_empty() || scope.authenticate(command).is_err() {
+    if scope.shared.settings.rocketmq.name_servers.is_empty()
+        || scope.authenticate(command).is_err()
+    {
         return false;
     }
     let Ok(body) = from_slice::<QueryAssignmentBody>(command.body) else {
@@ -436,15 +438,18 @@ fn check_foreign(name: &str, settings: &RocketmqSettings) -> Result<(), Rocketmq
 }
 
 fn is_own_name(name: &str, settings: &RocketmqSettings) -> bool {
-    !settings.name_server_only && settings.broker_names().any(|own| own == name)
+    !settings.rocketmq.name_server_only && settings.broker_names().any(|own| own == name)
 }
 
 /// Whether a request needs no credentials. Clients of foreign brokers have none for this server, and must get the
 /// same routes as all others.
 fn is_public(code: RequestCode, settings: &RocketmqSettings) -> bool {
-    match settings.name_server_only {
+    match settings.rocketmq.name_server_only {
         true => is_list(code) && settings.has_public_lists,
-        false => code == RequestCode::GetRouteInfoByTopic && !settings.allowed_brokers.is_empty(),
+        false => {
+            code == RequestCode::GetRouteInfoByTopic
+                && !settings.rocketmq.allowed_brokers.is_empty()
+        }
     }
 }
 

@@ -133,7 +133,8 @@ pub fn topic_list(
         _ => None,
     };
     let (cluster, settings) = (cluster.as_deref(), &scope.shared.settings);
-    let is_ours = !settings.name_server_only && cluster.is_none_or(|it| *it == *settings.cluster);
+    let is_ours =
+        !settings.rocketmq.name_server_only && cluster.is_none_or(|it| *it == *settings.cluster);
     let topics = topic::all(scope.cx.names)
         .filter(|(it, _)| is_ours && scope.caller.sees_topic(&it.spec.name, scope.cx));
     let mut topic_list = topics
@@ -158,7 +159,7 @@ pub fn system_topics(
         .filter(|(_, partitions)| of_broker && partitions.system)
         .map(|(address, _)| address.spec.name.to_string())
         .collect();
-    let has_broker = !scope.shared.settings.name_server_only;
+    let has_broker = !scope.shared.settings.rocketmq.name_server_only;
     if !of_broker && has_broker {
         topic_list.push(scope.shared.settings.cluster.to_string());
         topic_list.extend(scope.shared.settings.broker_names().map(str::to_owned));

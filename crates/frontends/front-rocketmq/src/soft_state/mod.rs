@@ -138,7 +138,7 @@ impl RocketmqCoordinator {
         state.locks.load(&mut self.locks, cx);
         state.groups.load(&mut self.clients, cx);
         state.brokers.load(&mut self.registry.brokers, cx);
-        if !self.settings.name_server_only {
+        if !self.settings.rocketmq.name_server_only {
             for own in self.settings.broker_names() {
                 self.registry.brokers.forget(own);
             }

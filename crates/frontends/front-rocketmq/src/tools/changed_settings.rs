@@ -112,12 +112,12 @@ fn name_server_properties(
         ("clusterTest", "false".to_owned()),
         (
             "enableAllTopicList",
-            shared.settings.has_all_topic_list.to_string(),
+            shared.settings.rocketmq.all_topic_list.to_string(),
         ),
         ("enableControllerInNamesrv", "false".to_owned()),
         (
             "enableTopicList",
-            shared.settings.has_topic_list.to_string(),
+            shared.settings.rocketmq.topic_list.to_string(),
         ),
         (
             "listenPort",
@@ -183,7 +183,12 @@ fn settings_edit(
     let mut edit = SettingsEdit::default();
     for (name, text) in parse(request.command.body)? {
         let wrong = |expected: String| format!("{name} must be {expected}, not \"{text}\"");
-        if configured.fixed_settings.iter().any(|fixed| fixed == name) {
+        if configured
+            .rocketmq
+            .fixed_settings
+            .iter()
+            .any(|fixed| fixed == name)
+        {
             return Err(format!(
                 "{name} is in configBlackList (rocketmq.fixed_settings)"
             ));

@@ -35,6 +35,7 @@ pub fn parameter_name(namespace: &str, key: &str) -> String {
 /// `orderTopicConf` of a route.
 pub fn order_of(settings: &RocketmqSettings, topology: &Topology, topic: &str) -> Option<String> {
     let name = settings
+        .rocketmq
         .order_messages
         .then(|| parameter_name(ORDER_NAMESPACE, topic))?;
     topology

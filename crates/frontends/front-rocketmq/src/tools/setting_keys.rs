@@ -6,21 +6,13 @@ use std::ops::RangeInclusive;
 
 use declarations::rocketmq::changed_settings::{RESERVED_TIME, UNLIMITED_HOURS, shown_hours};
 use declarations::rocketmq::topic::QUEUES_MAX;
+use settings::DelayLevels;
+use settings::rocketmq::{CHECK_INTERVAL_MS_MIN, CHECKS_MAX, DURATION_MS_MAX, MESSAGE_SIZE_MAX};
 
 use crate::settings::RocketmqSettings;
 
 /// The key that each broker group has for itself. It is in no file.
 pub const PERMISSION: &str = "brokerPermission";
-
-const DURATION_MS_MAX: u64 = 3650 * 86_400_000;
-const LEVELS_MAX: usize = 1024;
-/// The units of a delay level, the largest first.
-const UNITS: [(char, u64); 4] = [
-    ('d', 86_400_000),
-    ('h', 3_600_000),
-    ('m', 60_000),
-    ('s', 1000),
-];
 
 pub struct SettingKey {
     pub name: &'static str,
@@ -32,19 +24,20 @@ pub struct SettingKey {
 pub const BROKER_KEYS: &[SettingKey] = &[
     SettingKey {
         name: "autoCreateSubscriptionGroup",
-        get: |it| it.auto_create_groups.to_string(),
-        set: |it, text| boolean(text).map(|value| it.auto_create_groups = value),
+        get: |it| it.rocketmq.auto_create_groups.to_string(),
+        set: |it, text| boolean(text).map(|value| it.rocketmq.auto_create_groups = value),
     },
     SettingKey {
         name: "autoCreateTopicEnable",
-        get: |it| it.auto_create_topics.to_string(),
-        set: |it, text| boolean(text).map(|value| it.auto_create_topics = value),
+        get: |it| it.rocketmq.auto_create_topics.to_string(),
+        set: |it, text| boolean(text).map(|value| it.rocketmq.auto_create_topics = value),
     },
     SettingKey {
         name: "defaultTopicQueueNums",
-        get: |it| it.template_queues.to_string(),
+        get: |it| it.rocketmq.default_queues.to_string(),
         set: |it, text| {
-            number(text, 1..=QUEUES_MAX as u64).map(|value| it.template_queues = value as u32)
+            number(text, 1..=QUEUES_MAX as u64)
+                .map(|value| it.rocketmq.default_queues = value as u32)
         },
     },
     SettingKey {
@@ -68,52 +61,55 @@ pub const BROKER_KEYS: &[SettingKey] = &[
     },
     SettingKey {
         name: "maxMessageSize",
-        get: |it| it.message_bytes_max.to_string(),
+        get: |it| it.rocketmq.max_message_size.to_string(),
         set: |it, text| {
-            number(text, 1..=15 << 20).map(|value| it.message_bytes_max = value as usize)
+            number(text, 1..=MESSAGE_SIZE_MAX)
+                .map(|value| it.rocketmq.max_message_size = value as usize)
         },
     },
     SettingKey {
         name: "messageDelayLevel",
-        get: |it| Vec::from_iter(it.delay_levels_ms.iter().copied().map(level_text)).join(" "),
-        set: |it, text| levels(text).map(|value| it.delay_levels_ms = value),
+        get: |it| levels_text(&it.rocketmq.delay_levels),
+        set: |it, text| levels(text).map(|value| it.rocketmq.delay_levels = value),
     },
     SettingKey {
         name: "timerMaxDelaySec",
-        get: |it| (it.timer_delay_ms_max / 1000).to_string(),
+        get: |it| (it.rocketmq.timer_max_delay_ms / 1000).to_string(),
         set: |it, text| {
             number(text, 0..=DURATION_MS_MAX / 1000)
-                .map(|value| it.timer_delay_ms_max = value * 1000)
+                .map(|value| it.rocketmq.timer_max_delay_ms = value * 1000)
         },
     },
     SettingKey {
         name: "transactionCheckInterval",
-        get: |it| it.transactions.check_interval_ms.to_string(),
+        get: |it| it.rocketmq.transaction_check_interval_ms.to_string(),
         set: |it, text| {
-            number(text, 100..=DURATION_MS_MAX)
-                .map(|value| it.transactions.check_interval_ms = value)
+            number(text, CHECK_INTERVAL_MS_MIN..=DURATION_MS_MAX)
+                .map(|value| it.rocketmq.transaction_check_interval_ms = value)
         },
     },
     SettingKey {
         name: "transactionCheckMax",
-        get: |it| it.transactions.checks_max.to_string(),
+        get: |it| it.rocketmq.transaction_check_max.to_string(),
         set: |it, text| {
-            number(text, 1..=i32::MAX as u64).map(|value| it.transactions.checks_max = value as u32)
+            number(text, 1..=CHECKS_MAX)
+                .map(|value| it.rocketmq.transaction_check_max = value as u32)
         },
     },
     SettingKey {
         name: "transactionTimeOut",
-        get: |it| it.transactions.timeout_ms.to_string(),
+        get: |it| it.rocketmq.transaction_timeout_ms.to_string(),
         set: |it, text| {
-            number(text, 0..=DURATION_MS_MAX).map(|value| it.transactions.timeout_ms = value)
+            number(text, 0..=DURATION_MS_MAX)
+                .map(|value| it.rocketmq.transaction_timeout_ms = value)
         },
     },
 ];
 
 pub const NAME_SERVER_KEYS: &[SettingKey] = &[SettingKey {
     name: "orderMessageEnable",
-    get: |it| it.order_messages.to_string(),
-    set: |it, text| boolean(text).map(|value| it.order_messages = value),
+    get: |it| it.rocketmq.order_messages.to_string(),
+    set: |it, text| boolean(text).map(|value| it.rocketmq.order_messages = value),
 }];
 
 pub fn find(name: &str) -> Option<&'static SettingKey> {
@@ -143,26 +139,16 @@ fn hours_of_day(text: &str) -> Result<BTreeSet<u64>, String> {
     hours.ok_or_else(|| "hours from 00 to 23, with ; between them".to_owned())
 }
 
-fn levels(text: &str) -> Result<Vec<u64>, String> {
-    let level = |word: &str| {
-        let (count, ms) = UNITS
-            .iter()
-            .find_map(|(unit, ms)| Some((word.strip_suffix(*unit)?, ms)))?;
-        Some(number(count, 0..=DURATION_MS_MAX / ms).ok()? * ms)
-    };
-    let found: Option<Vec<u64>> = text.split_whitespace().map(level).collect();
-    let found = found.filter(|levels| (1..=LEVELS_MAX).contains(&levels.len()));
-    found.ok_or_else(|| {
-        format!("1 to {LEVELS_MAX} delays such as \"1s 5m 2h 1d\", each of at most ten years")
-    })
+fn levels(text: &str) -> Result<DelayLevels, String> {
+    let wanted = "1 to 1024 delays such as \"1s 5m 2h 1d\", each of at most ten years";
+    text.parse().map_err(|_| wanted.to_owned())
 }
 
-fn level_text(delay_ms: u64) -> String {
-    let exact = UNITS
-        .into_iter()
-        .find(|(_, ms)| delay_ms.is_multiple_of(*ms));
-    let (unit, ms) = exact.unwrap_or(('s', 1000));
-    format!("{}{unit}", delay_ms / ms)
+/// Tools see each delay in the largest unit that divides it, which for 0 is days.
+fn levels_text(levels: &DelayLevels) -> String {
+    let text = levels.to_string();
+    let words = text.split(' ').map(|it| if it == "0s" { "0d" } else { it });
+    Vec::from_iter(words).join(" ")
 }
 
 #[cfg(test)]

@@ -242,7 +242,7 @@ impl RocketmqCoordinator {
                 .push(wanted, Arc::default(), ChangeWaiter::Nobody, cx);
         }
         self.halves
-            .check_by(cx.now.plus(settings.transactions.check_interval_ms));
+            .check_by(cx.now.plus(settings.rocketmq.transaction_check_interval_ms));
         self.settings = Arc::new(settings);
     }
 }

@@ -33,8 +33,8 @@ impl RocketmqCoordinator {
 
     /// Checks the producers of overdue half messages, and advances the cursors.
     fn check_round(&mut self, cx: &mut Context<'_>) {
-        let settings = self.settings.transactions;
-        let next_round = cx.now.plus(settings.check_interval_ms);
+        let interval_ms = self.settings.rocketmq.transaction_check_interval_ms;
+        let next_round = cx.now.plus(interval_ms);
         self.halves.begin_round(next_round);
         if let Some(partition) = topic::partition(cx.names, topic::OP_HALF, 0) {
             // Query the decisions first: the half messages that they refer to were stored earlier.
@@ -44,9 +44,10 @@ impl RocketmqCoordinator {
             });
         }
         let mut notes = Vec::new();
-        let due = self.halves.due(&settings, cx.now);
+        let checks_max = self.settings.rocketmq.transaction_check_max;
+        let due = self.halves.due(&self.settings.rocketmq, cx.now);
         for position in due.into_iter().take(CHECKS_MAX) {
-            let step = self.halves.begin_step(position, settings.checks_max);
+            let step = self.halves.begin_step(position, checks_max);
             let Some((message, step)) = step else {
                 continue;
             };

@@ -11,9 +11,9 @@ use broker::user_shares::UserShares;
 use declarations::rocketmq::error::RocketmqError;
 use remoting::ResponseCode;
 use remoting::header::send::EndTransaction;
+use settings::RocketmqConfig;
 
 use crate::produce::message::SystemProperties;
-use crate::settings::TransactionSettings;
 
 /// The largest share of a user in the undecided messages; every check round visits them all.
 const UNDECIDED_MAX: usize = 100_000;
@@ -76,8 +76,8 @@ impl HalfMessage {
         self.checks
     }
 
-    fn is_due(&self, settings: &TransactionSettings, now: Millis) -> bool {
-        let age_min_ms = self.immunity_ms.unwrap_or(settings.timeout_ms);
+    fn is_due(&self, settings: &RocketmqConfig, now: Millis) -> bool {
+        let age_min_ms = self.immunity_ms.unwrap_or(settings.transaction_timeout_ms);
         !self.is_deciding && now.since(self.received) >= age_min_ms
     }
 
@@ -298,7 +298,7 @@ impl HalfMessages {
     }
 
     /// The messages whose producers must be checked now.
-    pub fn due(&self, settings: &TransactionSettings, now: Millis) -> Vec<Position> {
+    pub fn due(&self, settings: &RocketmqConfig, now: Millis) -> Vec<Position> {
         let due =
             |(_, (_, half)): &(&Position, &(MessageRef, HalfMessage))| half.is_due(settings, now);
         self.undecided
@@ -477,7 +477,7 @@ mod tests {
     fn producers_are_checked_after_the_timeout() {
         let mut halves = HalfMessages::default();
         add(&mut halves, 3);
-        let settings = TransactionSettings::default();
+        let settings = RocketmqConfig::default();
         assert_eq!(halves.due(&settings, Millis(6_099)), []);
         assert_eq!(halves.due(&settings, Millis(6_100)), [Position(3)]);
         for note in [

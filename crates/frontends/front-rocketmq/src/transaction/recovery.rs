@@ -133,7 +133,7 @@ impl RocketmqCoordinator {
                 if goes_on {
                     self.read_next_batch(task, topic::OP_HALF, result.next, cx);
                 } else {
-                    let interval_ms = self.settings.transactions.check_interval_ms;
+                    let interval_ms = self.settings.rocketmq.transaction_check_interval_ms;
                     self.halves.end_recovery(cx.now.plus(interval_ms));
                 }
             }

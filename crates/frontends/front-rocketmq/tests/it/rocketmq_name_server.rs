@@ -6,6 +6,7 @@ use remoting::body::{
     RegisterBody, TopicConfig, TopicList, TopicRouteData, deflate_register, from_slice, to_vec,
 };
 use remoting::{RequestCode as Code, Version};
+use settings::RocketmqConfig;
 
 use testbed::harness::GatewayHarness;
 use testbed::rocketmq_client::{ReceivedCommand, RocketmqTestClient, harness};
@@ -25,7 +26,10 @@ pub fn world_with(settings: RocketmqSettings) -> GatewayHarness {
 /// Brokers in 10.0.0.0/8 may register.
 pub fn allowing() -> RocketmqSettings {
     RocketmqSettings {
-        allowed_brokers: vec![([10, 0, 0, 0].into(), 8)],
+        rocketmq: RocketmqConfig {
+            allowed_brokers: vec!["10.0.0.0/8".parse().unwrap()],
+            ..RocketmqConfig::default()
+        },
         ..RocketmqSettings::default()
     }
 }
@@ -344,7 +348,10 @@ fn a_broker_leaves_with_its_last_connection_or_by_silence() {
 #[test]
 fn a_name_server_alone_has_no_broker() {
     let world = &mut world_with(RocketmqSettings {
-        name_server_only: true,
+        rocketmq: RocketmqConfig {
+            name_server_only: true,
+            ..allowing().rocketmq
+        },
         ..allowing()
     });
     assert_eq!(route(world, "TBW102"), "");
@@ -374,7 +381,10 @@ fn a_name_server_alone_has_no_broker() {
 #[test]
 fn a_stranger_that_reads_no_answers_is_disconnected_at_4_mb() {
     let world = &mut world_with(RocketmqSettings {
-        name_server_only: true,
+        rocketmq: RocketmqConfig {
+            name_server_only: true,
+            ..allowing().rocketmq
+        },
         ..allowing()
     });
     let topics = Vec::from_iter((0..500).map(|number| format!("{number:0>500}")));

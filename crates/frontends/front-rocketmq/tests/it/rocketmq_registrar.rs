@@ -9,6 +9,7 @@ use gateway::frontend::{CloseMode, Peer, Protocol};
 use gateway::serving::{NodeAddresses, ServingNode, ServingNodes};
 use remoting::{FrameWriter, Opaque, Prefix, RemotingDecoder, Serialization};
 use remoting::{RequestCode as Code, ResponseCode, Version};
+use settings::RocketmqConfig;
 
 use crate::rocketmq_name_server::{
     allowed, allowing, assigned, assignment_body, register, route, world_with,
@@ -41,7 +42,10 @@ impl RegistrarWorld {
 
     fn at(further_brokers: &[&str], [local, remote, bound]: [&str; 3]) -> RegistrarWorld {
         let mut name_server = world_with(RocketmqSettings {
-            name_server_only: true,
+            rocketmq: RocketmqConfig {
+                name_server_only: true,
+                ..allowing().rocketmq
+            },
             ..allowing()
         });
         let addresses = NodeAddresses {
@@ -50,7 +54,10 @@ impl RegistrarWorld {
         };
         let mut world = RegistrarWorld {
             broker: world_with(RocketmqSettings {
-                name_servers: vec!["names:9876".into()],
+                rocketmq: RocketmqConfig {
+                    name_servers: vec!["names:9876".into()],
+                    ..RocketmqConfig::default()
+                },
                 further_brokers: further_brokers.iter().map(|it| (*it).into()).collect(),
                 ..RocketmqSettings::default()
             }),

@@ -4,6 +4,7 @@ use front_rocketmq::{RocketmqFrontend, RocketmqSettings};
 use gateway::frontend::{Frontend, Protocol};
 use remoting::body::{TopicRouteData, from_slice};
 use remoting::{RequestCode as Code, ResponseCode};
+use settings::RocketmqConfig;
 
 use testbed::harness::GatewayHarness;
 use testbed::rocketmq_client::{RocketmqTestClient, harness, send_fields};
@@ -27,7 +28,10 @@ fn the_template_has_the_configured_queues_and_is_absent_without_automatic_creati
     let world = &mut harness();
     for (template_queues, topic, created) in [(2, "Few", 2), (32, "Many", 20)] {
         let settings = RocketmqSettings {
-            template_queues,
+            rocketmq: RocketmqConfig {
+                default_queues: template_queues,
+                ..RocketmqConfig::default()
+            },
             ..RocketmqSettings::default()
         };
         let client = &mut restart(world, settings);
@@ -47,8 +51,11 @@ fn the_template_has_the_configured_queues_and_is_absent_without_automatic_creati
         assert_eq!(queues(world, client, topic), Some(created));
     }
     let settings = RocketmqSettings {
-        auto_create_topics: false,
-        auto_create_groups: false,
+        rocketmq: RocketmqConfig {
+            auto_create_topics: false,
+            auto_create_groups: false,
+            ..RocketmqConfig::default()
+        },
         ..RocketmqSettings::default()
     };
     let client = &mut restart(world, settings);
@@ -77,9 +84,12 @@ fn lower_limits_refuse_new_messages_and_no_stored_one() {
         assert_eq!(client.send(world, "T", 0, properties, body).code, 0);
     }
     let settings = RocketmqSettings {
-        message_bytes_max: 4,
-        timer_delay_ms_max: 5_000,
-        delay_levels_ms: vec![2_000],
+        rocketmq: RocketmqConfig {
+            max_message_size: 4,
+            timer_max_delay_ms: 5_000,
+            delay_levels: "2s".parse().unwrap(),
+            ..RocketmqConfig::default()
+        },
         ..RocketmqSettings::default()
     };
     let client = &mut restart(world, settings.clone());

@@ -5,6 +5,7 @@ use gateway::frontend::Protocol;
 use gateway::refused_change::ChangeKind;
 use remoting::RequestCode as Code;
 use remoting::body::{TopicRouteData, from_slice};
+use settings::RocketmqConfig;
 
 use testbed::harness::GatewayHarness;
 use testbed::harness_access::SIGNING_SECRET;
@@ -99,7 +100,10 @@ fn a_changed_setting_holds_until_the_configuration_changes() {
         [13, 17]
     );
     broker.restart(RocketmqSettings {
-        message_bytes_max: 5,
+        rocketmq: RocketmqConfig {
+            max_message_size: 5,
+            ..RocketmqConfig::default()
+        },
         ..RocketmqSettings::default()
     });
     assert_eq!(broker.setting("maxMessageSize"), "5");
@@ -166,8 +170,11 @@ fn one_wrong_setting_is_named_and_nothing_is_changed() {
 fn the_configuration_can_keep_settings_and_lists_from_tools() {
     let mut broker = AdministeredBroker::new();
     broker.restart(RocketmqSettings {
-        fixed_settings: vec!["fileReservedTime".into()],
-        has_all_topic_list: false,
+        rocketmq: RocketmqConfig {
+            fixed_settings: vec!["fileReservedTime".into()],
+            all_topic_list: false,
+            ..RocketmqConfig::default()
+        },
         ..RocketmqSettings::default()
     });
     let answer = broker.ask(Code::UpdateBrokerConfig, "", "fileReservedTime=1");
@@ -181,7 +188,10 @@ fn the_configuration_can_keep_settings_and_lists_from_tools() {
     };
     assert_eq!(lists(&mut broker), [1, 0]);
     broker.restart(RocketmqSettings {
-        has_topic_list: false,
+        rocketmq: RocketmqConfig {
+            topic_list: false,
+            ..RocketmqConfig::default()
+        },
         ..RocketmqSettings::default()
     });
     assert_eq!(lists(&mut broker), [0, 1]);

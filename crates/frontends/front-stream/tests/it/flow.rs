@@ -2,6 +2,7 @@
 
 use front_stream::StreamSettings;
 use gateway::frontend::{ProcessMemory, Protocol};
+use settings::{AmqpConfig, StreamConfig};
 use testbed::amqp_client::AmqpTestClient;
 use testbed::harness::GatewayHarness;
 use testbed::stream_client::{StreamPeer, harness, harness_with};
@@ -22,8 +23,11 @@ fn published(world: &mut GatewayHarness) -> u64 {
 #[test]
 fn a_connection_with_many_unconfirmed_entries_is_not_read() {
     let world = &mut harness_with(StreamSettings {
-        unconfirmed_max: 3,
-        unblocking_margin: 1,
+        stream: StreamConfig {
+            initial_credits: 3,
+            credits_required_for_unblocking: 1,
+            ..StreamConfig::default()
+        },
         ..StreamSettings::default()
     });
     let (mut flood, mut other) = (publisher(world), publisher(world));
@@ -119,9 +123,15 @@ fn a_closed_connection_frees_the_unpacker() {
 #[test]
 fn sizes_have_limits() {
     let world = &mut harness_with(StreamSettings {
-        message_bytes_max: 100,
-        batch_bytes_max: 200,
-        partitions_max: 2,
+        amqp: AmqpConfig {
+            max_message_size: 100,
+            ..AmqpConfig::default()
+        },
+        stream: StreamConfig {
+            max_uncompressed_sub_entry_batch_size: 200,
+            max_super_stream_partitions: 2,
+            ..StreamConfig::default()
+        },
         ..StreamSettings::default()
     });
     let mut peer = publisher(world);
@@ -259,7 +269,10 @@ fn readers_that_take_nothing_share_the_bound_of_unsent_output() {
 #[test]
 fn a_frame_that_has_waited_does_not_overtake_a_refused_one() {
     let world = &mut harness_with(StreamSettings {
-        unconfirmed_max: 1,
+        stream: StreamConfig {
+            initial_credits: 1,
+            ..StreamConfig::default()
+        },
         ..StreamSettings::default()
     });
     let (mut peer, mut reader) = (publisher(world), StreamPeer::open(world));
@@ -308,7 +321,10 @@ fn every_kind_of_refused_entry_drops_a_publisher_with_a_name() {
         &long_filter,
     ] {
         let world = &mut harness_with(StreamSettings {
-            message_bytes_max: 1000,
+            amqp: AmqpConfig {
+                max_message_size: 1000,
+                ..AmqpConfig::default()
+            },
             ..StreamSettings::default()
         });
         let mut peer = StreamPeer::open(world);

@@ -4,16 +4,20 @@ use amqp::SaslMechanism;
 use broker::topology::{TopologyChange, UserSpec};
 use front_stream::StreamSettings;
 use gateway::frontend::TlsIdentity;
+use settings::AmqpConfig;
 use testbed::stream_client::{StreamPeer, harness, harness_with};
 
 #[test]
 fn the_mechanisms_are_those_of_amqp() {
     let world = &mut harness_with(StreamSettings {
-        mechanisms: vec![
-            SaslMechanism::External,
-            SaslMechanism::Anonymous,
-            SaslMechanism::ChallengeDemo,
-        ],
+        amqp: AmqpConfig {
+            auth_mechanisms: vec![
+                SaslMechanism::External,
+                SaslMechanism::Anonymous,
+                SaslMechanism::ChallengeDemo,
+            ],
+            ..AmqpConfig::default()
+        },
         ..StreamSettings::default()
     });
     let user_of = |world: &testbed::harness::GatewayHarness, peer: &StreamPeer| {
