@@ -1,4 +1,5 @@
 //! Links the functions of a busy server next to each other: see `docs/decisions/allocator.md`.
+//! Links a debug build at a fixed address, so that it starts faster.
 
 use std::env;
 use std::fs;
@@ -12,6 +13,11 @@ fn main() -> Result<(), String> {
     println!("cargo::rerun-if-changed={LIST}");
     let variable = |name| env::var(name).unwrap_or_default();
     let linker = variable("CARGO_ENCODED_RUSTFLAGS") + &variable("RUSTC_LINKER");
+    // An unoptimized binary has 400,000 relocations, and the tests start it thousands of times.
+    let is_static = variable("CARGO_CFG_TARGET_FEATURE").contains("crt-static");
+    if variable("PROFILE") == "debug" && variable("TARGET").ends_with("linux-gnu") && !is_static {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
     // The static binary is linked by zig, which was not tried with a script.
     let is_wanted = variable("PROFILE") == "release" && variable("TARGET").ends_with("linux-gnu");
     if !is_wanted || OTHER_LINKERS.iter().any(|name| linker.contains(name)) {
