@@ -88,6 +88,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "gateway",
             "jms",
             "openwire",
+            "settings",
             "stomp",
         ],
     ),
@@ -102,18 +103,19 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "gateway",
             "jms",
             "openwire",
+            "settings",
         ],
     ),
     (
         "front-mqtt",
         &[
-            "amqp",
             "broker",
             "declarations",
             "formats",
             "gateway",
             "jms",
             "mqtt",
+            "settings",
         ],
     ),
     (
@@ -124,6 +126,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "declarations",
             "formats",
             "gateway",
+            "settings",
             "stream",
         ],
     ),
@@ -137,12 +140,20 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "gateway",
             "jms",
             "openwire",
+            "settings",
             "stomp",
         ],
     ),
     (
         "front-rocketmq",
-        &["broker", "declarations", "formats", "gateway", "remoting"],
+        &[
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "remoting",
+            "settings",
+        ],
     ),
     (
         "bridge",
@@ -174,7 +185,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("terminal", &[]),
-    ("config", &["amqp", "patterns"]),
+    ("settings", &["amqp", "patterns"]),
+    ("config", &["amqp", "patterns", "settings"]),
     ("api", &["config"]),
     ("logins", &["broker", "config", "gateway", "patterns"]),
     (
@@ -291,7 +303,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     // It has no protocol code, and is built before the server.
-    ("conformance", &[]),
+    ("conformance", &["support"]),
     ("lossy-disk", &["config", "server", "store", "troika"]),
     (
         "instruction-counts",
@@ -303,22 +315,29 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "formats",
             "front-amqp",
             "front-amqp10",
+            "front-mqtt",
             "front-openwire",
             "front-rocketmq",
+            "front-stream",
             "gateway",
+            "mqtt",
             "openwire",
             "remoting",
+            "stomp",
             "store",
+            "stream",
         ],
     ),
     (
         "testbed",
         &[
             "amqp",
+            "amqp10",
             "broker",
             "declarations",
             "formats",
             "front-amqp",
+            "front-amqp10",
             "front-mqtt",
             "front-openwire",
             "front-rocketmq",
@@ -332,9 +351,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "stream",
         ],
     ),
-    // It has only tests.
+    ("support", &[]),
+    // These have only tests.
+    ("simulator", &[]),
     ("rights-and-cost", &[]),
-    ("xtask", &["conformance"]),
+    ("xtask", &["conformance", "support"]),
 ];
 
 /// The third-party crates that the pure crates may use.
@@ -384,6 +405,7 @@ const WITHOUT_IO: &[&str] = &[
     "stomp",
     "stream",
     "patterns",
+    "settings",
     "broker",
     "formats",
     "declarations",
@@ -601,6 +623,12 @@ fn the_command_lines_compile_without_the_broker() {
 fn the_domain_has_no_protocol_word() {
     check(&["broker"], PROTOCOL_WORDS);
     check(&["store"], PROTOCOL_WORDS);
+}
+
+#[test]
+fn only_the_simulator_reaches_into_the_engine() {
+    let hooks = ["engine::simulation", "node_mut(", "store_mut("];
+    check(&["server", "control", "http", "troika"], &hooks);
 }
 
 /// The files of `server` that may name a protocol or a listener.

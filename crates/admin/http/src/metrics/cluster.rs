@@ -37,7 +37,11 @@ pub(super) fn write(status: &ClusterStatus, out: &mut MetricsText<'_>) -> Scrape
         "Voters that can fail while the others go on; -1 without a majority",
         spare,
     )?;
-    out.gauge((PREFIX, "relies_on_witness"), "1 while the witness stands in for a member with data, so that confirms have one copy less, else 0", f64::from(status.relies_on_witness))?;
+    out.gauge(
+        (PREFIX, "relies_on_witness"),
+        "1 while the witness stands in for a member with data, so that confirms have one copy less, else 0",
+        f64::from(status.relies_on_witness),
+    )?;
     out.gauge(
         (PREFIX, "pair_is_alone"),
         "1 while this node of a pair confirms without the other, else 0",
