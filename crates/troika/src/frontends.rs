@@ -36,36 +36,37 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
         FrontendKind::Amqp => FrontendSpec {
             create: |it, jms| {
                 let frontend = AmqpFrontend::new(amqp_settings(it.config, it.node));
-                Box::new(frontend.with_stomp(it.config.stomp.clone(), jms.clone()))
+                frontend
+                    .with_stomp(it.config.stomp.clone(), jms.clone())
+                    .boxed()
             },
             vhost: None,
         },
         FrontendKind::Openwire => FrontendSpec {
-            create: |it, jms| Box::new(OpenwireFrontend::new(openwire_settings(it), jms.clone())),
+            create: |it, jms| OpenwireFrontend::new(openwire_settings(it), jms.clone()).boxed(),
             vhost: Some(|listeners| &listeners.openwire_vhost),
         },
         FrontendKind::Rocketmq => FrontendSpec {
-            create: |it, _| Box::new(RocketmqFrontend::new(rocketmq_settings(it.config))),
+            create: |it, _| RocketmqFrontend::new(rocketmq_settings(it.config)).boxed(),
             vhost: Some(|listeners| &listeners.remoting_vhost),
         },
         FrontendKind::Amqp10 => FrontendSpec {
             create: |it, jms| {
-                Box::new(Amqp10Frontend::new(
-                    amqp10_settings(&it.config.amqp, it.node),
-                    jms.clone(),
-                ))
+                Amqp10Frontend::new(amqp10_settings(&it.config.amqp, it.node), jms.clone()).boxed()
             },
             vhost: Some(|listeners| &listeners.openwire_vhost),
         },
         FrontendKind::Mqtt => FrontendSpec {
             create: |it, jms| {
                 let frontend = MqttFrontend::new(mqtt_settings(it.config, it.node), jms.clone());
-                Box::new(frontend.with_certified_ids(certified_client_id(&it.config.mqtt)))
+                frontend
+                    .with_certified_ids(certified_client_id(&it.config.mqtt))
+                    .boxed()
             },
             vhost: None,
         },
         FrontendKind::Stream => FrontendSpec {
-            create: |it, _| Box::new(StreamFrontend::new(stream_settings(it.config))),
+            create: |it, _| StreamFrontend::new(stream_settings(it.config)).boxed(),
             vhost: None,
         },
         FrontendKind::Bridges => FrontendSpec {

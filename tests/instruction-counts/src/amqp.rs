@@ -149,7 +149,7 @@ fn measure(world: &mut ConversationWorld, requests: &[Vec<u8>], answer_bytes_min
 fn open_world() -> ConversationWorld {
     let mut world = ConversationWorld::new(
         Protocol::Amqp,
-        Box::new(AmqpFrontend::new(AmqpSettings::default())),
+        AmqpFrontend::new(AmqpSettings::default()).boxed(),
     );
     let mut out = Vec::new();
     let mut client = AmqpClient::connect(AmqpClientOptions::default(), &mut out);

@@ -72,7 +72,7 @@ pub fn exchange_messages(count: u64) {
 /// A connection with a link to a durable queue, and one from it.
 fn open_world() -> (ConversationWorld, Amqp10LinkId, Amqp10LinkId) {
     let frontend = Amqp10Frontend::new(Amqp10Settings::default(), Default::default());
-    let mut world = ConversationWorld::new(Protocol::Amqp10, Box::new(frontend));
+    let mut world = ConversationWorld::new(Protocol::Amqp10, frontend.boxed());
     let mut out = Vec::new();
     let mut client = Amqp10Client::connect(Amqp10ClientOptions::default(), &mut out);
     while !client.is_open() {

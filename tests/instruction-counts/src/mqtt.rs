@@ -37,7 +37,7 @@ pub fn exchange_messages(count: u64) {
 /// A connection that has subscribed to [`TOPIC`].
 fn open_world() -> ConversationWorld {
     let frontend = MqttFrontend::new(Default::default(), Default::default());
-    let mut world = ConversationWorld::new(Protocol::Mqtt, Box::new(frontend));
+    let mut world = ConversationWorld::new(Protocol::Mqtt, frontend.boxed());
     let mut buffer = Vec::new();
     let mut client = MqttClient::connect(&MqttConnect {
         properties: MqttProperties::write([MqttProperty::SessionExpiry(3600)], &mut buffer),

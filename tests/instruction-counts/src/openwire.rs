@@ -26,7 +26,7 @@ pub fn frontend() -> Box<dyn Frontend> {
         openwire: Default::default(),
         networks: Default::default(),
     };
-    Box::new(OpenwireFrontend::new(settings, Default::default()))
+    OpenwireFrontend::new(settings, Default::default()).boxed()
 }
 
 pub fn exchange_messages(count: u64) {

@@ -11,7 +11,7 @@ use crate::{BATCH, BODY};
 pub fn exchange_messages(count: u64) {
     let mut world = ConversationWorld::new(
         Protocol::Rocketmq,
-        Box::new(RocketmqFrontend::new(RocketmqSettings::default())),
+        RocketmqFrontend::new(RocketmqSettings::default()).boxed(),
     );
     let fields = [
         ("a", "PG"),

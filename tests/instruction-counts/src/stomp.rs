@@ -1,7 +1,7 @@
 //! STOMP 1.2 in either dialect: persistent sends with receipts, and one cumulative ACK for each batch.
 
 use front_amqp::AmqpFrontend;
-use gateway::frontend::{Frontend, Protocol, StompDialect};
+use gateway::frontend::{Protocol, StompDialect};
 use stomp::{StompCommand, StompVersion, StompWriter};
 
 use crate::world::ConversationWorld;
@@ -28,10 +28,10 @@ pub fn exchange_messages(dialect: StompDialect, count: u64) {
 
 /// A connection that has subscribed to [`DESTINATION`].
 fn open_world(dialect: StompDialect) -> ConversationWorld {
-    let (frontend, prefetch): (Box<dyn Frontend>, _) = match dialect {
+    let (frontend, prefetch) = match dialect {
         StompDialect::Activemq => (crate::openwire::frontend(), "activemq.prefetchSize"),
         StompDialect::Rabbitmq => (
-            Box::new(AmqpFrontend::new(Default::default())),
+            AmqpFrontend::new(Default::default()).boxed(),
             "prefetch-count",
         ),
     };

@@ -42,7 +42,7 @@ pub fn exchange_messages(count: u64) {
 /// A connection with a publisher and a subscription, which both have the id 0.
 fn open_world() -> (ConversationWorld, StreamClient) {
     let frontend = StreamFrontend::new(Default::default());
-    let mut world = ConversationWorld::new(Protocol::Stream, Box::new(frontend));
+    let mut world = ConversationWorld::new(Protocol::Stream, frontend.boxed());
     let mut client = StreamClient::connect(&StreamLogin::GUEST);
     client.request(StreamRequest::Create {
         stream: STREAM,

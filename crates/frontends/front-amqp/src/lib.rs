@@ -70,7 +70,7 @@ use broker::id::{SessionId, Token};
 use broker::topology::TopologyFact;
 use declarations::rabbitmq::federation;
 use declarations::rabbitmq::parameter::CLUSTER_NAME;
-use gateway::frontend::{Alarms, Context, FrontendHooks, Peer, Protocol};
+use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::FrontendTable;
 use gateway::shell::{CloseReason, Connection, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
@@ -96,6 +96,11 @@ impl AmqpFrontend {
             shared: AmqpCoordinator::new(settings),
             shell: Shell::default(),
         }
+    }
+
+    /// Has the generic shell compiled in this crate, for speed. The caller may be compiled for size.
+    pub fn boxed(self) -> Box<dyn Frontend> {
+        Box::new(self)
     }
 
     /// Sets what STOMP clients need. `jms` is the state that the OpenWire front end has, too.

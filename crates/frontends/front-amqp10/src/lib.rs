@@ -42,7 +42,7 @@ use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
-use gateway::frontend::{Context, FrontendHooks, Peer};
+use gateway::frontend::{Context, Frontend, FrontendHooks, Peer};
 use gateway::operated::FrontendTable;
 use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
@@ -69,6 +69,11 @@ impl Amqp10Frontend {
             shared: Amqp10Shared::new(settings, jms),
             shell: Shell::default(),
         }
+    }
+
+    /// Has the generic shell compiled in this crate, for speed. The caller may be compiled for size.
+    pub fn boxed(self) -> Box<dyn Frontend> {
+        Box::new(self)
     }
 
     #[inline]

@@ -55,7 +55,7 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use broker::topology::TopologyFact;
 use gateway::access::locked_out;
 use gateway::clock::Clocks;
-use gateway::frontend::{Context, FrontendHooks, Peer};
+use gateway::frontend::{Context, Frontend, FrontendHooks, Peer};
 use gateway::operated::FrontendTable;
 use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
@@ -85,6 +85,11 @@ impl MqttFrontend {
         }
     }
 
+    /// Has the generic shell compiled in this crate, for speed. The caller may be compiled for size.
+    pub fn boxed(self) -> Box<dyn Frontend> {
+        Box::new(self)
+    }
+
     /// With a reader, a client must have the id that its certificate names.
     pub fn with_certified_ids(mut self, reader: Option<CertifiedClientId>) -> MqttFrontend {
         self.shared.logins.certified_id = reader;
@@ -111,6 +116,18 @@ impl MqttFrontend {
             connection.resume_input(scope);
             done.ok()
         })?
+    }
+
+    /// Kept out of [`Service::follow_up`], which runs for each message.
+    #[cold]
+    fn run_orders(&mut self, cx: &mut Context<'_>) {
+        while let Some((session, order)) = self.shared.orders.pop_front() {
+            match order {
+                MqttOrder::Open => _ = self.with(session, cx, MqttConnection::open),
+                MqttOrder::Close(fault) => _ = self.with::<()>(session, cx, |_, _| Err(fault)),
+                MqttOrder::Decline(message) => self.decline(session, &message, cx),
+            }
+        }
     }
 
     fn fail_all(&mut self, sessions: Vec<SessionId>, fault: &MqttFault, cx: &mut Context<'_>) {
@@ -154,14 +171,9 @@ impl Service for MqttFrontend {
         self.with(session, cx, |it, scope| it.signal(signal, scope));
     }
 
-    #[inline]
     fn follow_up(&mut self, cx: &mut Context<'_>) {
-        while let Some((session, order)) = self.shared.orders.pop_front() {
-            match order {
-                MqttOrder::Open => _ = self.with(session, cx, MqttConnection::open),
-                MqttOrder::Close(fault) => _ = self.with::<()>(session, cx, |_, _| Err(fault)),
-                MqttOrder::Decline(message) => self.decline(session, &message, cx),
-            }
+        if !self.shared.orders.is_empty() {
+            self.run_orders(cx);
         }
     }
 

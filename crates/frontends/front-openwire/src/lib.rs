@@ -66,7 +66,7 @@ use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
 use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
-use gateway::frontend::{Context, FrontendHooks, Peer, Protocol};
+use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::FrontendTable;
 use gateway::serving::ServingNodes;
 use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
@@ -96,6 +96,11 @@ impl OpenwireFrontend {
             jms,
             shell: Shell::default(),
         }
+    }
+
+    /// Has the generic shell compiled in this crate, for speed. The caller may be compiled for size.
+    pub fn boxed(self) -> Box<dyn Frontend> {
+        Box::new(self)
     }
 
     /// Runs `work` with the coordinator and all connections.

@@ -53,7 +53,7 @@ use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::TopologyFact;
 use gateway::clock::{Clocks, SteadyTime};
 use gateway::dial::DialFailure;
-use gateway::frontend::{Context, DiskUsage, FrontendHooks, Peer, Protocol};
+use gateway::frontend::{Context, DiskUsage, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::guard::SessionCommand;
 use gateway::operated::FrontendTable;
 use gateway::resume::Interruption;
@@ -97,6 +97,11 @@ impl RocketmqFrontend {
             next_sweep: SteadyTime(0),
             has_nodes: false,
         }
+    }
+
+    /// Has the generic shell compiled in this crate, for speed. The caller may be compiled for size.
+    pub fn boxed(self) -> Box<dyn Frontend> {
+        Box::new(self)
     }
 
     /// Runs `work` on one connection, unless it is closed.

@@ -52,7 +52,7 @@ use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
-use gateway::frontend::{Context, FrontendHooks, Peer, ProcessMemory};
+use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, ProcessMemory};
 use gateway::operated::FrontendTable;
 use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
 
@@ -74,6 +74,11 @@ impl StreamFrontend {
             shared: StreamShared::new(settings),
             shell: Shell::default(),
         }
+    }
+
+    /// Has the generic shell compiled in this crate, for speed. The caller may be compiled for size.
+    pub fn boxed(self) -> Box<dyn Frontend> {
+        Box::new(self)
     }
 
     fn with<T>(
