@@ -91,7 +91,7 @@ fn serve() -> Result<(), String> {
         .with_ansi(false)
         .init();
     let disk = Arc::new(ForgetfulDisk::new(config.data_dir.0.as_path(), limits));
-    server::lifecycle::serve(disk, &config, troika::server_parts(), Arc::default())
+    server::serve(disk, &config, troika::server_parts(), Arc::default())
         .map_err(|error| error.to_string())
 }
 

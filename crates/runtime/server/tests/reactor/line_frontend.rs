@@ -19,6 +19,7 @@
 //! During an alarm, a session is blocked after its first publish, as in AMQP.
 
 use std::collections::HashMap;
+use std::io::BufRead;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -641,7 +641,7 @@ fn serve_in_a_process_of_its_own() {
         return;
     };
     let disk = Arc::new(FileDisk::new(&data_dir));
-    let served = server::lifecycle::serve(
+    let served = server::serve(
         disk,
         &config(Path::new(&data_dir)),
         line_parts(),

@@ -189,7 +189,7 @@ fn serve_as_a_planted_member() {
         ..ServerParts::without_services(|_| crate::served(planted(&FrontendProbe::default())))
     };
     let disk = Arc::new(FileDisk::new(&data_dir));
-    server::lifecycle::serve(disk, &config, parts, Arc::default()).unwrap();
+    server::serve(disk, &config, parts, Arc::default()).unwrap();
 }
 
 struct PlantedMember {

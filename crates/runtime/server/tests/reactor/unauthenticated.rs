@@ -1,7 +1,7 @@
 //! Limits for unauthenticated peers: their memory, and the number of their connections.
 
 use std::collections::HashSet;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::sync::atomic::Ordering;
 
 use broker::event::Event;

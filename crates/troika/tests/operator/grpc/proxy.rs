@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use ::grpc::proto::code;
-use ::server::grpc_clients::GRPC_UPGRADE;
+use ::server::net::grpc_clients::GRPC_UPGRADE;
 
 use super::client::GrpcCaller;
 use super::order;

@@ -24,7 +24,6 @@ use server::nodes::relay::header::{ClientTls, RelayHeader};
 use store::Rng;
 
 use super::nodes::{RelayingNodes, SECRET, TIMEOUT};
-use crate::replay;
 use crate::waiting::DEADLINE;
 
 fn random_header(rng: &mut Rng) -> RelayHeader {
