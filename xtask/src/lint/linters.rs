@@ -206,15 +206,15 @@ fn gofmt(root: &Path, files: &[&Path]) -> Result<(), String> {
 /// It checks the package of each file. A file outside a module is a package of its own.
 fn go_vet(root: &Path, files: &[&Path]) -> Result<(), String> {
     system::install(&[system::GO])?;
-let mut checked = BTreeSet::new();
+    let mut checked = BTreeSet::new();
     each(files.iter().map(|file| {
         let file = root.join(file);
         let dir = file.parent().unwrap_or(root);
         let is_in_module = dir.ancestors().any(|dir| dir.join("go.mod").exists());
         let package = if is_in_module { dir } else { &file };
-if !checked.insert(package.to_owned()) {
-return Ok(());
-}
+        if !checked.insert(package.to_owned()) {
+            return Ok(());
+        }
         quiet(toolchain::go().arg("vet").arg(package).current_dir(dir))
     }))
 }

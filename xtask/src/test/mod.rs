@@ -87,8 +87,8 @@ impl TestRun<'_> {
                 return;
             }
             if has_scenarios {
-threads.spawn(|| phases.run("scenarios", Normal, |phase| self.scenarios(phase)));
-}
+                threads.spawn(|| phases.run("scenarios", Normal, |phase| self.scenarios(phase)));
+            }
             threads.spawn(|| self.rust_tests_and_lints(&rust));
             // Parts install Debian packages, too, and only one program at a time can do so.
             clients.join().expect("no panic");
@@ -111,7 +111,8 @@ threads.spawn(|| phases.run("scenarios", Normal, |phase| self.scenarios(phase)))
     }
 
     fn build_servers(&self, phase: &TestPhase, packages: &[String]) -> Result<(), String> {
-        let is_release = |package: &&String| self.options.tier == Tier::Long && *package == "troika";
+        let is_release =
+            |package: &&String| self.options.tier == Tier::Long && *package == "troika";
         let (release, dev): (Vec<&String>, _) = packages.iter().partition(is_release);
         for (profile, packages) in [("--profile=release", release), ("--profile=dev", dev)] {
             let mut words = vec!["build", "--quiet", profile];
@@ -130,17 +131,21 @@ threads.spawn(|| phases.run("scenarios", Normal, |phase| self.scenarios(phase)))
         harness.arg("--troika").arg(self.options.troika());
         phase.read(&mut harness, |line| {
             self.times.lock().expect("no panic").read_scenario(line);
-match read_totals(line) {
-None => println!("{line}"),
-totals => *self.scenario_totals.lock().expect("no panic") = totals,
-}
+            match read_totals(line) {
+                None => println!("{line}"),
+                totals => *self.scenario_totals.lock().expect("no panic") = totals,
+            }
         })
     }
 
     fn rust_tests_and_lints(&self, rust: &RustTests) {
         let phases = &self.phases;
-// A scenario under load costs more CPU time the longer it takes, so the many of a higher tier have precedence.
-let priority = if self.options.tier == Tier::Short { Normal } else { Low };
+        // A scenario under load costs more CPU time the longer it takes, so the many of a higher tier have precedence.
+        let priority = if self.options.tier == Tier::Short {
+            Normal
+        } else {
+            Low
+        };
         let programs = match rust.is_empty() {
             true => None,
             false => phases.run("build the Rust tests", priority, |phase| rust.build(phase)),

@@ -60,7 +60,12 @@ impl<'a> TestOptions<'a> {
         let tier = named.map_or(tier, |part| tier.max(part.tier));
         harness_words.push(tier.flag());
         harness_words.extend(filter.into_iter().flat_map(|text| ["--filter", text]));
-        Ok(TestOptions { scope, filter, tier, harness_words })
+        Ok(TestOptions {
+            scope,
+            filter,
+            tier,
+            harness_words,
+        })
     }
 
     pub fn chooses(&self, part: &TestPart) -> bool {
@@ -69,7 +74,11 @@ impl<'a> TestOptions<'a> {
 
     /// The server of scenarios and packages.
     pub fn troika(&self) -> PathBuf {
-        let profile = if self.tier == Tier::Long { "release" } else { "debug" };
+        let profile = if self.tier == Tier::Long {
+            "release"
+        } else {
+            "debug"
+        };
         target().join(profile).join("troika")
     }
 }
@@ -85,15 +94,15 @@ mod tests {
             (Tests, "", "--short", 0),
             (Tests, "--jobs 3", "--jobs 3 --short", 0),
             (Tests, "--ci --io-threads on", "--io-threads on --ci", 2),
-(Tests, "--all", "--all", 3),
+            (Tests, "--all", "--all", 3),
             (Everything, "", "--ci", 2),
-(Everything, "--all", "--all", 3),
+            (Everything, "--all", "--all", 3),
             (Tests, "--filter console", "--all --filter console", 1),
             (Tests, "--long", "--long", parts::ALL.len()),
         ] {
             let words = Vec::from_iter(words.split_whitespace());
             let options = TestOptions::parse(&words, scope).unwrap();
-assert_eq!(options.harness_words.join(" "), scenarios, "{words:?}");
+            assert_eq!(options.harness_words.join(" "), scenarios, "{words:?}");
             let chosen = parts::ALL.iter().filter(|part| options.chooses(part));
             assert_eq!(chosen.count(), parts, "{words:?}");
         }
@@ -102,7 +111,10 @@ assert_eq!(options.harness_words.join(" "), scenarios, "{words:?}");
     #[test]
     fn only_its_whole_name_selects_a_long_part() {
         let tier = |text| TestOptions::parse(&["--filter", text], Tests).unwrap().tier;
-        assert_eq!([tier("hot"), tier("hot functions")], [Tier::All, Tier::Long]);
+        assert_eq!(
+            [tier("hot"), tier("hot functions")],
+            [Tier::All, Tier::Long]
+        );
     }
 
     #[test]

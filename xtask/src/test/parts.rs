@@ -68,10 +68,10 @@ pub static ALL: [TestPart; 9] = [
         needs_root: true,
         ..TestPart::new("packages", package::check)
     },
-TestPart {
-tier: Tier::All,
-..TestPart::new("cargo doc", |_| lint::documentation())
-},
+    TestPart {
+        tier: Tier::All,
+        ..TestPart::new("cargo doc", |_| lint::documentation())
+    },
     TestPart {
         tier: Tier::Long,
         needs: &[Tool(system::VALGRIND)],

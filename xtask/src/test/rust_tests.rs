@@ -56,7 +56,7 @@ impl<'a> RustTests<'a> {
         };
         Ok(RustTests {
             filter,
-tier,
+            tier,
             builds,
             documented: documented.map(|target| target.package.clone()).collect(),
         })
@@ -104,7 +104,7 @@ tier,
                         command.args(["-Zunstable-options", "--report-time"]);
                         command.env("RUSTC_BOOTSTRAP", "1");
                         command.env("CARGO_MANIFEST_DIR", &program.home);
-command.envs((self.tier >= Tier::All).then_some(("TROIKA_ALL_SEEDS", "1")));
+                        command.envs((self.tier >= Tier::All).then_some(("TROIKA_ALL_SEEDS", "1")));
                         run(command.args(self.filter).current_dir(&program.home));
                     }
                 });
