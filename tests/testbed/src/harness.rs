@@ -663,8 +663,9 @@ impl GatewayHarness {
     pub fn read_turn(&mut self, ms: u64) {
         let event_loop = &mut self.event_loop;
         event_loop.now = event_loop.now.plus(ms);
-        let sessions: Vec<SessionId> = event_loop.connections.sessions();
-        for session in sessions {
+        let Ok(()) = event_loop.begin_turn(|_| self.alarms);
+        let mut sessions = event_loop.connections.sessions().into_iter();
+        while let Some(session) = sessions.next().or_else(|| event_loop.next_to_read()) {
             let bytes_max = event_loop.read_bytes_max(session).unwrap_or(0);
             let connection = event_loop.connections.of(session).expect("connected");
             let count = connection.at_peer.len().min(bytes_max).min(READ_BYTES);
@@ -677,7 +678,8 @@ impl GatewayHarness {
                 event_loop.offer_unread(session);
             }
         }
-        let Ok(_) = event_loop.turn(|_| self.alarms);
+        let Ok(_) = event_loop.submit();
+        let Ok(_) = event_loop.commit();
         event_loop.take_released();
     }
 

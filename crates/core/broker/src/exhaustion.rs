@@ -55,38 +55,6 @@ pub struct Exhaustions(Arc<MatcherRecord>);
 #[derive(Debug, Default)]
 struct MatcherRecord {
     kinds: [ExhaustionsOfKind; MatcherKind::ALL.len()],
-    filter_steps: FilterSteps,
-}
-
-/// The steps that filters have taken in one read from a connection, or in one step of the node.
-#[derive(Debug, Default)]
-pub struct FilterSteps(AtomicU64);
-
-impl FilterSteps {
-    /// About a millisecond.
-    const IN_TURN: u64 = 1 << 18;
-
-    #[inline]
-    pub fn reset(&self) {
-        self.0.store(0, Ordering::Relaxed);
-    }
-
-    pub(crate) fn add(&self, steps: u64) {
-        if steps > 0 {
-            self.0.fetch_add(steps, Ordering::Relaxed);
-        }
-    }
-
-    /// Other work of this step has used up the turn.
-    pub(crate) fn end_turn(&self) {
-        self.add(FilterSteps::IN_TURN);
-    }
-
-    /// Whether other connections go first. Stays true until the reset.
-    #[inline]
-    pub fn is_turn_over(&self) -> bool {
-        self.0.load(Ordering::Relaxed) >= FilterSteps::IN_TURN
-    }
 }
 
 #[derive(Debug, Default)]
@@ -112,11 +80,6 @@ impl Exhaustions {
     #[inline]
     pub fn count(&self, kind: MatcherKind) -> u64 {
         self.0.kinds[kind as usize].count.load(Ordering::Acquire)
-    }
-
-    #[inline]
-    pub fn filter_steps(&self) -> &FilterSteps {
-        &self.0.filter_steps
     }
 
     pub fn latest(&self, kind: MatcherKind) -> Option<ExhaustedMatch> {

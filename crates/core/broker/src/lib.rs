@@ -66,5 +66,6 @@ pub mod streams;
 pub mod timeline;
 pub mod topology;
 pub mod user_shares;
+pub mod work;
 
 pub use patterns::budget;

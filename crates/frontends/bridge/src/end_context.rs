@@ -73,6 +73,8 @@ pub(crate) struct LinkCore {
     pub sent_before: u64,
     /// The link is about to stop.
     pub is_draining: bool,
+    /// Its messages have used the share of a turn. The others follow when the log has no backlog.
+    pub is_interrupted: bool,
     pub origin: Option<LinkOrigin>,
 }
 

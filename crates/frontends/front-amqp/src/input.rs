@@ -17,6 +17,7 @@ use amqp::frame::{Frame, FrameKind, Split};
 use amqp::method::leading_ids;
 use amqp::{AmqpEvent, AmqpLimits, AmqpMachine, AmqpStep, ChannelNumber};
 use declarations::rabbitmq::error::AmqpError;
+use gateway::shell::Input;
 
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
 use crate::parked::{ParkedFrames, ParkedFull};
@@ -38,6 +39,8 @@ pub(crate) struct AmqpInput {
     undecided: Option<Box<UndecidedEvent>>,
     /// The server does not read the socket.
     is_read_paused: bool,
+    /// Parked frames have used the share of a turn. The next read continues them.
+    is_interrupted: bool,
 }
 
 /// What the next frame of the socket waits for.
@@ -68,6 +71,7 @@ impl AmqpInput {
             hold: None,
             undecided: None,
             is_read_paused: false,
+            is_interrupted: false,
         }
     }
 
@@ -79,14 +83,16 @@ impl AmqpInput {
     /// Processes input until it must wait; returns the number of bytes processed.
     pub fn read(
         &mut self,
-        bytes: &[u8],
+        input: Input<'_>,
         connection: &mut AmqpConnection,
         scope: &mut AmqpScope<'_, '_>,
     ) -> usize {
         let mut consumed = 0;
-        self.hold = None;
-        while !connection.is_paused() && self.undecided.is_none() && !scope.cx.is_turn_over() {
-            let rest = bytes.get(consumed..).unwrap_or_default();
+        (self.hold, self.is_interrupted) = (None, false);
+        while !connection.is_paused()
+            && self.undecided.is_none()
+            && let Some(rest) = input.next_frame(consumed, scope.cx)
+        {
             let admitted = match self.frame_during_alarm(rest, connection, scope) {
                 None => rest,
                 Some(next) if next.is_message && !self.machine.is_suspended(next.channel) => {
@@ -136,7 +142,7 @@ impl AmqpInput {
             self.apply_notices(connection);
         }
         match connection.phase() {
-            AmqpConnectionPhase::Closed => bytes.len(),
+            AmqpConnectionPhase::Closed => input.end(),
             _ => consumed,
         }
     }
@@ -177,6 +183,7 @@ impl AmqpInput {
     pub fn update(&mut self, connection: &mut AmqpConnection, scope: &mut AmqpScope<'_, '_>) {
         self.apply_notices(connection);
         while !self.answered.is_empty()
+            && !self.is_interrupted
             && !connection.is_paused()
             && self.undecided.is_none()
             && let Some(channel) = self.answered.pop_front()
@@ -227,6 +234,13 @@ impl AmqpInput {
             if frames.is_empty() {
                 self.machine.resume_channel(channel);
                 return;
+            }
+            if scope.cx.is_turn_over() {
+                self.is_interrupted = true;
+                scope
+                    .cx
+                    .continue_later(connection.session, connection.client.user());
+                return self.answered.push_front(channel);
             }
             let admitted = match self.frame_during_alarm(frames, connection, scope) {
                 None => frames,

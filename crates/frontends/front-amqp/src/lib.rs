@@ -72,7 +72,7 @@ use declarations::rabbitmq::federation;
 use declarations::rabbitmq::parameter::CLUSTER_NAME;
 use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::FrontendTable;
-use gateway::shell::{CloseReason, Connection, Revocation, Service, Shell, Signal};
+use gateway::shell::{CloseReason, Connection, Input, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
 
 use connection::{AmqpConnection, AmqpScope};
@@ -176,8 +176,13 @@ impl Service for AmqpFrontend {
         self.shell.insert(session, slot);
     }
 
-    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
-        self.with(session, cx, |slot, scope| slot.read(bytes, scope))
+    fn read(
+        &mut self,
+        session: SessionId,
+        input: Input<'_>,
+        cx: &mut Context<'_>,
+    ) -> Option<usize> {
+        self.with(session, cx, |slot, scope| slot.read(input, scope))
     }
 
     fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>) {

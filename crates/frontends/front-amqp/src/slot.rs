@@ -7,7 +7,7 @@ use broker::id::NamespaceId;
 use gateway::access::User;
 use gateway::clock::SteadyTime;
 use gateway::report::ConsumerReport;
-use gateway::shell::{CloseReason, Connection, Signal};
+use gateway::shell::{CloseReason, Connection, Input, Signal};
 
 use crate::connection::{AmqpConnection, AmqpScope};
 use crate::consumer_timeout::OverdueDeliveries;
@@ -26,15 +26,16 @@ pub(crate) struct AmqpSlot {
 
 impl AmqpSlot {
     #[inline]
-    pub fn read(&mut self, bytes: &[u8], scope: &mut AmqpScope<'_, '_>) -> usize {
+    pub fn read(&mut self, input: Input<'_>, scope: &mut AmqpScope<'_, '_>) -> usize {
         if let Some(stomp) = &mut self.stomp {
-            return stomp.read(bytes, &mut self.connection, scope);
+            return stomp.read(input, &mut self.connection, scope);
         }
-        if self.connection.passes_on(bytes, scope) {
+        let first = input.next_frame(0, scope.cx);
+        if first.is_some_and(|bytes| self.connection.passes_on(bytes, scope)) {
             return 0;
         }
         self.connection.liveness.count_input(scope.cx);
-        self.input.read(bytes, &mut self.connection, scope)
+        self.input.read(input, &mut self.connection, scope)
     }
 
     #[inline]

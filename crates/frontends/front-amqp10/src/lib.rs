@@ -44,7 +44,7 @@ use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer};
 use gateway::operated::FrontendTable;
-use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
 
 use client::Amqp10ClientState;
@@ -121,8 +121,13 @@ impl Service for Amqp10Frontend {
         self.shell.insert(session, slot);
     }
 
-    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
-        self.with(session, cx, |it, scope| it.read(bytes, scope))
+    fn read(
+        &mut self,
+        session: SessionId,
+        input: Input<'_>,
+        cx: &mut Context<'_>,
+    ) -> Option<usize> {
+        self.with(session, cx, |it, scope| it.read(input, scope))
     }
 
     fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>) {

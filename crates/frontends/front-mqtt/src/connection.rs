@@ -10,7 +10,7 @@ use broker::refusal::Refusal;
 use gateway::clock::SteadyTime;
 use gateway::frontend::{Peer, UNAUTHENTICATED_BYTES_MAX};
 use gateway::guard::Rights;
-use gateway::shell::{InputGate, coarse};
+use gateway::shell::{Input, InputGate, coarse};
 use mqtt::{MqttDecoder, MqttMalformed, MqttPacket, MqttReason, MqttVersion};
 
 use crate::directory::MqttClientKey;
@@ -51,7 +51,6 @@ pub(crate) struct MqttConnection {
     pub feeds: MqttFeeds,
     pub counters: ClientCounters,
     pub awaits_alarm: bool,
-    pub awaits_copies: bool,
     /// The next packet, or the opening of the session, waits for an outside backend.
     pub awaits_rights: bool,
     /// Whether there is something to do when the batch ends.
@@ -99,7 +98,6 @@ impl MqttConnection {
             feeds: MqttFeeds::default(),
             counters: ClientCounters::default(),
             awaits_alarm: false,
-            awaits_copies: false,
             awaits_rights: false,
             has_work: false,
             input: InputGate::Open,
@@ -172,14 +170,17 @@ impl MqttConnection {
     /// Returns the number of consumed bytes.
     pub fn read(
         &mut self,
-        bytes: &[u8],
+        input: Input<'_>,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<usize, MqttFault> {
         self.count_input(scope.cx.steady_now());
-        let mut rest = bytes;
-        while !rest.is_empty() && !self.blocks_input() && !scope.cx.is_turn_over() {
+        let mut at = 0;
+        while at < input.end()
+            && !self.blocks_input()
+            && let Some(rest) = input.next_frame(at, scope.cx)
+        {
             if matches!(self.phase, MqttPhase::Ending | MqttPhase::Ended) {
-                return Ok(bytes.len());
+                return Ok(input.end());
             }
             let (packet, size) = match self.decoder.decode(rest) {
                 Ok(Some(decoded)) => decoded,
@@ -189,7 +190,7 @@ impl MqttConnection {
                 }
                 Err(malformed) => {
                     self.refuse_malformed(rest, malformed, scope);
-                    return Ok(bytes.len());
+                    return Ok(input.end());
                 }
             };
             if scope.shell.alarms.any() && matches!(packet, MqttPacket::Publish(_)) {
@@ -201,14 +202,14 @@ impl MqttConnection {
                 break;
             }
             self.take_packet(&packet, scope)?;
-            rest = &rest[size..];
+            at += size;
         }
-        if !rest.is_empty() && self.blocks_input() {
+        if at < input.end() && self.blocks_input() {
             self.input.pause(self.session, scope.cx);
         } else {
             self.input.open(self.session, scope.cx);
         }
-        Ok(bytes.len() - rest.len())
+        Ok(at)
     }
 
     fn expect_connect(&self, bytes: &[u8], scope: &mut MqttScope<'_, '_>) {
@@ -272,7 +273,6 @@ impl MqttConnection {
             MqttPhase::Running => {
                 self.pending.is_some()
                     || self.awaits_alarm
-                    || self.awaits_copies
                     || self.awaits_rights
                     || self.incoming.unanswered() >= ANSWERS_MAX
             }
@@ -364,10 +364,6 @@ impl MqttConnection {
                 Err(refusal @ Refusal::LimitReached { .. }) => Err(refusal.into()),
                 Ok(_) | Err(_) => Ok(()),
             },
-            (MqttToken::Copies, Running) => {
-                self.awaits_copies = false;
-                Ok(())
-            }
             (MqttToken::End, Ending) => {
                 self.ended(scope);
                 Ok(())

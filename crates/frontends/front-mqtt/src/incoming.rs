@@ -246,13 +246,6 @@ impl MqttConnection {
             counters.publish(publish.topic.len() + publish.payload.len());
             counters.dropped += u64::from(!outcome.has_route && !publish.retain);
         }
-        // A few bytes of input can cause many copies.
-        if outcome.is_submitted && cx.commands.has_many_copies() {
-            self.awaits_copies = true;
-            let token = MqttToken::Copies.into();
-            cx.commands
-                .push(self.session, SessionCommand::Barrier { token });
-        }
         if scope.shell.is_traced(scope.cx) {
             self.trace_publish(publish, scope);
         }

@@ -57,7 +57,7 @@ use gateway::access::locked_out;
 use gateway::clock::Clocks;
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer};
 use gateway::operated::FrontendTable;
-use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
 use mqtt::MqttReason;
 
@@ -156,8 +156,13 @@ impl Service for MqttFrontend {
         self.shell.insert(session, connection);
     }
 
-    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
-        self.with(session, cx, |it, scope| it.read(bytes, scope))
+    fn read(
+        &mut self,
+        session: SessionId,
+        input: Input<'_>,
+        cx: &mut Context<'_>,
+    ) -> Option<usize> {
+        self.with(session, cx, |it, scope| it.read(input, scope))
     }
 
     fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>) {

@@ -20,8 +20,6 @@ pub(crate) enum MqttToken {
     Attach,
     Will,
     Retained,
-    /// The broker has stored the messages for whose many copies the input waits.
-    Copies,
     End,
     /// A page of the wills of the namespace with this id.
     Wills(u64),
@@ -42,7 +40,6 @@ impl From<MqttToken> for Token {
             MqttToken::Retained => (8, 0),
             MqttToken::End => (9, 0),
             MqttToken::Wills(number) => (10, number),
-            MqttToken::Copies => (11, 0),
         };
         Token(kind << KIND_SHIFT | number)
     }
@@ -63,7 +60,6 @@ impl From<Token> for MqttToken {
             8 => MqttToken::Retained,
             9 => MqttToken::End,
             10 => MqttToken::Wills(number),
-            11 => MqttToken::Copies,
             _ => MqttToken::Ignored,
         }
     }

@@ -18,11 +18,11 @@ use broker::map::IdMap;
 use broker::record::Envelope;
 use broker::retained::{RetainedCommand, RetainedKeys, RetainedSet};
 use broker::user_shares::UserShares;
+use broker::work::{TURN, cost};
 use formats::language::StoredLanguage;
 use gateway::access::User;
 use gateway::clock::SteadyTime;
 use gateway::guard::{Exception, SendPermit};
-use gateway::shell::STEPS_PER_TICK_MAX;
 use mqtt::{MqttProperties, MqttPublish, MqttWill, Qos};
 
 use crate::directory::MqttClientKey;
@@ -265,7 +265,10 @@ impl MqttScope<'_, '_> {
 
     pub fn publish_due_wills(&mut self) {
         let now = self.cx.steady_now();
-        for _ in 0..STEPS_PER_TICK_MAX {
+        let work = self.cx.topology.work();
+        let share = work.share_of(TURN);
+        while !work.has_used(share) {
+            work.charge(cost::CHANGE);
             let first = self.shared.wills.by_time.first();
             let Some((_, client)) = first.filter(|(due, _)| *due <= now) else {
                 return;

@@ -69,7 +69,7 @@ use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::FrontendTable;
 use gateway::serving::ServingNodes;
-use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
 use jms::{HOUSEKEEPING_SESSION, SharedJms, is_followed};
 
 use crate::connection::OpenwireConnection;
@@ -216,8 +216,13 @@ impl Service for OpenwireFrontend {
         self.with(session, cx, |_, scope| scope.open());
     }
 
-    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
-        self.with(session, cx, |it, scope| it.read(bytes, scope))
+    fn read(
+        &mut self,
+        session: SessionId,
+        input: Input<'_>,
+        cx: &mut Context<'_>,
+    ) -> Option<usize> {
+        self.with(session, cx, |it, scope| it.read(input, scope))
     }
 
     fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>) {

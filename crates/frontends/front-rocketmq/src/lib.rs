@@ -58,7 +58,7 @@ use gateway::guard::SessionCommand;
 use gateway::operated::FrontendTable;
 use gateway::resume::Interruption;
 use gateway::serving::{ServingNodes, SlaveProgress};
-use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
 
 use connection::{ConnectionParts, RocketmqConnection, RocketmqScope};
 use coordinator::RocketmqCoordinator;
@@ -271,9 +271,17 @@ impl Service for RocketmqFrontend {
         self.shell.insert(session, connection);
     }
 
-    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
-        let consumed = self.with(session, cx, |it, scope| it.receive(bytes, scope));
+    fn read(
+        &mut self,
+        session: SessionId,
+        input: Input<'_>,
+        cx: &mut Context<'_>,
+    ) -> Option<usize> {
+        let consumed = self.with(session, cx, |it, scope| it.receive(input, scope));
         consumed.or_else(|| {
+            let Some(bytes) = input.next_frame(0, cx) else {
+                return Some(0);
+            };
             let routes = &mut self.shared.registry.routes;
             Some(
                 self.registrar

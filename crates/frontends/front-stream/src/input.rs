@@ -1,7 +1,7 @@
 //! Reads the frames of a connection, holds them back, and knows which module takes each.
 
 use gateway::frontend::{UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX};
-use gateway::shell::InputGate;
+use gateway::shell::{Input, InputGate};
 use stream::{StreamCode, StreamFrame, StreamKey, StreamRequest, StreamResponse};
 
 use crate::connection::{StreamConnection, StreamPhase};
@@ -29,15 +29,16 @@ pub(crate) enum StreamWait {
 
 impl StreamConnection {
     /// Returns the number of consumed bytes.
-    pub fn read(&mut self, bytes: &[u8], scope: &mut StreamScope<'_, '_>) -> usize {
+    pub fn read(&mut self, input: Input<'_>, scope: &mut StreamScope<'_, '_>) -> usize {
         if self.is_open() {
             self.last_input = scope.cx.steady_now();
         }
-        let (mut rest, mut offsets) = (bytes, CollectedOffsets::default());
-        while !rest.is_empty()
+        let (mut at, mut offsets) = (0, CollectedOffsets::default());
+        while at < input.end()
             && !self.has_ended()
             && !self.is_held()
             && !self.has_many_unsent(scope)
+            && let Some(rest) = input.next_frame(at, scope.cx)
         {
             let (frame, size) = match StreamFrame::decode(rest, self.frame_bytes_max(scope)) {
                 Ok(Some(decoded)) => decoded,
@@ -60,20 +61,23 @@ impl StreamConnection {
                 break;
             }
             self.take_frame(frame, &mut offsets, scope);
-            rest = &rest[size..];
+            at += size;
         }
         self.store_offsets(&mut offsets, scope);
         if self.has_ended() {
+            let Some(rest) = input.next_frame(at, scope.cx) else {
+                return at;
+            };
             self.discard(rest, scope);
-            return bytes.len();
+            return input.end();
         }
-        self.has_unread = !rest.is_empty();
+        self.has_unread = at < input.end();
         if self.is_held() && (self.has_unread || self.unfinished.is_some()) {
             self.input.pause(self.session, scope.cx);
         } else {
             self.input.open(self.session, scope.cx);
         }
-        bytes.len() - rest.len()
+        at
     }
 
     pub fn end_wait(&mut self, ended: &StreamWait) {

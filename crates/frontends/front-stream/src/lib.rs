@@ -54,7 +54,7 @@ use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, ProcessMemory};
 use gateway::operated::FrontendTable;
-use gateway::shell::{Connection, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
 
 use connection::StreamConnection;
 use input::StreamWait;
@@ -122,8 +122,13 @@ impl Service for StreamFrontend {
         self.shell.insert(session, connection);
     }
 
-    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize> {
-        self.with(session, cx, |it, scope| it.read(bytes, scope))
+    fn read(
+        &mut self,
+        session: SessionId,
+        input: Input<'_>,
+        cx: &mut Context<'_>,
+    ) -> Option<usize> {
+        self.with(session, cx, |it, scope| it.read(input, scope))
     }
 
     fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>) {

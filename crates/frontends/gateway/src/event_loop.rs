@@ -5,7 +5,8 @@
 //! - [`begin_turn`](EventLoop::begin_turn): completions of the log, alarms, timers, rations of deliveries
 //! - new and closed connections, and new bytes of clients: as many as
 //!   [`read_bytes_max`](EventLoop::read_bytes_max) allows
-//! - [`submit`](EventLoop::submit): rounds until there are no more commands
+//! - [`next_to_read`](EventLoop::next_to_read): the input that has waited for its turn
+//! - [`submit`](EventLoop::submit): rounds until there are no more commands, or the budget is used
 //! - [`commit`](EventLoop::commit): sync the log; if that is done at once, submit the answers
 //!
 //! A round:
@@ -28,17 +29,16 @@
 
 mod output;
 mod recording;
-
-use std::collections::BTreeSet;
+mod turns;
 
 use broker::command_batch::{Command, CommandBatch};
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
-use broker::exhaustion::FilterSteps;
 use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
 use broker::node::{Node, PublisherPace};
 use broker::timeline::{ClientDescription, TimelineRecorder};
 use broker::topology::Topology;
+use broker::work::cost;
 
 use crate::access::{Access, RightsDecision, RightsQuestion};
 use crate::clock::Clocks;
@@ -52,8 +52,10 @@ use crate::frontend::{
 use crate::frontends::Frontends;
 use crate::guard::{Decisions, GuardedCommands};
 use crate::input_shares::InputShares;
+use crate::input_turns::WaitingInput;
 use crate::internal_event::{InternalEvent, RecordReaders};
 use crate::output_budget::OutputBudget;
+use turns::Turns;
 
 /// Rounds in one call of [`EventLoop::submit`]. Sockets must be polled in between.
 const ROUNDS_MAX: usize = 16;
@@ -179,10 +181,7 @@ pub struct EventLoop<E, C, A> {
     decisions: Decisions,
     shares: InputShares,
     expiries: Expiries,
-    /// Connections whose input waits for the next turn: see [`Context::is_turn_over`].
-    interrupted: BTreeSet<SessionId>,
-    /// Those that have gone on in this turn.
-    continued: Vec<SessionId>,
+    turns: Turns,
     entropy: Box<dyn FnMut() -> u64>,
     next_consumer: u64,
 }
@@ -197,9 +196,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         entropy: impl FnMut() -> u64 + 'static,
     ) -> EventLoop<E, C, A> {
         EventLoop {
+            commands: CommandBatch::charging(engine.topology().work()),
             engine,
             connections,
-            commands: CommandBatch::default(),
             internal_events: Vec::new(),
             record_readers: RecordReaders::All,
             now: Millis(0),
@@ -213,8 +212,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             decisions: Decisions::default(),
             shares: InputShares::default(),
             expiries: Expiries::default(),
-            interrupted: BTreeSet::new(),
-            continued: Vec::new(),
+            turns: Turns::default(),
             entropy: Box::new(entropy),
             next_consumer: 0,
         }
@@ -224,13 +222,13 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// the caller has dropped their connections without [`EventLoop::closed`].
     pub fn begin_lead(&mut self, frontends: Frontends) {
         self.frontends = frontends;
-        self.commands = CommandBatch::default();
+        self.commands = CommandBatch::charging(self.work());
         self.internal_events.clear();
         self.alarms = Alarms::NONE;
         self.decisions = Decisions::default();
         self.shares = InputShares::default();
         self.expiries = Expiries::default();
-        self.interrupted.clear();
+        self.turns = Turns::default();
         if let Some(budget) = self.connections.output_budget_mut() {
             budget.forget_all();
         }
@@ -249,7 +247,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// When the next turn is due if nothing else happens.
     pub fn deadline(&self) -> Option<Millis> {
-        let interrupted = (!self.interrupted.is_empty()).then_some(self.now);
+        let interrupted = self.has_waiting_input().then_some(self.now);
         let output = self.connections.output_budget();
         let output = output.and_then(OutputBudget::deadline);
         let own = [
@@ -276,15 +274,21 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// A turn without new connections and bytes. `false`: there was nothing to do. Connections
     /// without sockets report new bytes as resumed, so that this is all they need.
     pub fn turn(&mut self, alarms: impl FnOnce(&E) -> Alarms) -> Result<bool, E::Error> {
+        let share = self.work().share();
         self.begin_turn(alarms)?;
+        while let Some(session) = self.next_to_read() {
+            self.turns.continued.push(session);
+        }
         let submitted = self.submit()?;
         let committed = self.commit()?;
-        Ok(submitted.or(committed).is_some() || !self.interrupted.is_empty())
+        let may_have_more = self.has_waiting_input() || self.work().has_used(share);
+        Ok(submitted.or(committed).is_some() || may_have_more)
     }
 
     /// [`EventLoop::now`] must be set before. `alarms` returns those that are raised.
     pub fn begin_turn(&mut self, alarms: impl FnOnce(&E) -> Alarms) -> Result<(), E::Error> {
         self.complete()?;
+        self.renew_budgets();
         let alarms = alarms(&self.engine);
         if std::mem::replace(&mut self.alarms, alarms) != alarms {
             self.engine.set_alarm(alarms.any());
@@ -296,17 +300,16 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 frontend.tick(cx);
             }
         });
-        while let Some(session) = self.expiries.take_due(self.now, self.ahead_ms) {
-            self.with_frontend(session, |frontend, cx| frontend.grants_expired(session, cx));
-        }
+        self.with_context(|frontends, cx| {
+            while let Some(session) = cx.expiries.take_due(cx.now, cx.ahead_ms) {
+                let frontend = frontends.enter(session, cx);
+                (frontend.expect("every connection has a front end")).grants_expired(session, cx);
+            }
+        });
         self.check_output();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
         while let Some(session) = self.decisions.take_overdue(self.now) {
             self.try_again(session);
-        }
-        for session in std::mem::take(&mut self.interrupted) {
-            self.continued.push(session);
-            self.offer_unread(session);
         }
         Ok(())
     }
@@ -328,9 +331,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             messages = Some(messages.unwrap_or(0) + stored);
             self.connections.relieve(&mut self.commands);
             let records = self.internal_events.iter().map(InternalEvent::record_bytes);
-            if records.sum::<usize>() > INTERNAL_RECORDS_BYTES_MAX
-                || self.filter_steps().is_turn_over()
-            {
+            if records.sum::<usize>() > INTERNAL_RECORDS_BYTES_MAX || self.is_turn_used() {
                 break;
             }
         }
@@ -371,9 +372,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     }
 
     /// How many new bytes of a connection this turn may take. `None`: none, until
-    /// [`EventLoop::take_released`] names it.
+    /// [`EventLoop::take_released`] or [`EventLoop::next_to_read`] names it.
     pub fn read_bytes_max(&mut self, session: SessionId) -> Option<usize> {
-        if self.interrupted.contains(&session) || self.decisions.holds(session) {
+        if self.decisions.holds(session) || !self.has_turn(session, WaitingInput::InSocket) {
             return None;
         }
         let pace = self.engine.publisher_pace(session, self.now);
@@ -389,27 +390,35 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub fn take_released(&mut self) -> Vec<SessionId> {
         let pace = |session| self.engine.publisher_pace(session, self.now);
         let mut released = self.shares.release(self.now, pace);
-        released.append(&mut self.continued);
+        released.append(&mut self.turns.continued);
         released
     }
 
     /// Passes bytes of a connection to its front end. Returns how many were consumed.
     pub fn received(&mut self, session: SessionId, bytes: &[u8]) -> usize {
-        if self.interrupted.contains(&session) || self.decisions.holds(session) {
+        if self.decisions.holds(session) || !self.has_turn(session, WaitingInput::Received) {
             return 0;
         }
         let earlier = self.commands.len();
+        let (spent, backlog) = (self.work().spent(), self.commands.backlog());
         self.commands.begin_read(bytes.len());
         self.frontends.senders.add(session);
         let (consumed, is_turn_over) = self.with_frontend(session, |frontend, cx| {
-            cx.topology.exhaustions().filter_steps().reset();
             (frontend.received(session, bytes, cx), cx.is_turn_over())
         });
         if bytes.len() - consumed >= UNAUTHENTICATED_BYTES_MAX {
             self.expect_token(session);
         }
-        if is_turn_over {
-            self.interrupted.insert(session);
+        let commands = (self.commands.len() - earlier) as u64;
+        self.work()
+            .charge(cost::READ + cost::bytes(consumed) + commands * cost::COMMAND);
+        let (spent, backlog) = (
+            self.work().spent() - spent,
+            self.commands.backlog() - backlog,
+        );
+        self.turns.input.count_read(session, spent, backlog);
+        if is_turn_over && consumed < bytes.len() {
+            self.interrupt(session);
         }
         let pace = self.engine.publisher_pace(session, self.now);
         let publishes = self.commands.publishes_after(earlier);
@@ -434,14 +443,16 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         }
     }
 
-    /// Passes the unread bytes of a connection to its front end.
-    pub fn offer_unread(&mut self, session: SessionId) {
+    /// Passes the unread bytes of a connection to its front end. Returns whether there were any.
+    pub fn offer_unread(&mut self, session: SessionId) -> bool {
         let unread = self.connections.take_unread(session);
+        let has_unread = !unread.is_empty();
         let consumed = match unread.is_empty() {
             true => 0,
             false => self.received(session, &unread),
         };
         self.connections.keep_unread(session, unread, consumed);
+        has_unread
     }
 
     /// The answer to an [`Access::ask`]. The connection may be closed.
@@ -458,7 +469,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// Whether a connection waits for a backend, or has not gone on since the answer.
     pub fn awaits_decisions(&self) -> bool {
-        self.decisions.open_questions() > 0 || !self.interrupted.is_empty()
+        self.decisions.open_questions() > 0 || self.turns.input.waiting().len() > 0
     }
 
     /// For tests: the last right that a front end has checked without a [rehearsal](crate::guard::Rehearsal).
@@ -468,7 +479,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// A connection waits no longer for decisions. Its input follows in the next turn.
     fn try_again(&mut self, session: SessionId) {
-        self.interrupted.insert(session);
+        self.interrupt(session);
         self.with_frontend(session, |frontend, cx| {
             frontend.showed_life(session, cx);
             frontend.rights_decided(session, cx);
@@ -485,11 +496,12 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub fn closed(&mut self, session: SessionId) {
         self.shares.closed(session);
         self.expiries.leave(session);
-        self.interrupted.remove(&session);
+        self.work().charge(cost::CLOSE);
         if let Some(recorder) = self.engine.timeline_recorder() {
             recorder.connection_closed(session);
         }
         self.with_frontend(session, |frontend, cx| frontend.closed(session, cx));
+        self.turns.input.closed(session);
         self.decisions.forget(session);
         if let Some(budget) = self.connections.output_budget_mut() {
             budget.forget(session);
@@ -512,6 +524,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// Informs the broker and the front ends that the server stops.
     pub fn stopping(&mut self) {
+        self.turns.is_stopping = true;
         self.commands
             .push(SessionId::default(), Command::DismissAll);
         self.for_each_frontend(|frontend, cx| frontend.stopping(cx));
@@ -539,18 +552,15 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             return Ok(None);
         }
         self.must_advance = false;
-        self.filter_steps().reset();
+        let spent = self.work().spent();
         self.ration_deliveries();
         let batch = self.commands.take();
         self.flow_watch.count(&batch, self.now);
         let messages = self.engine.step(batch, self.now)?;
         self.finish_recording();
         self.dispatch();
+        self.turns.rounds_spent += self.work().spent() - spent;
         Ok(Some(messages))
-    }
-
-    fn filter_steps(&self) -> &FilterSteps {
-        self.engine.topology().exhaustions().filter_steps()
     }
 
     /// Lets the front ends write what they collected.
@@ -631,6 +641,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             entropy: &mut *self.entropy,
             next_consumer: &mut self.next_consumer,
             expiries: &mut self.expiries,
+            turns: &mut self.turns.input,
+            share: topology.work().share(),
         };
         let result = act(&mut self.frontends, &mut cx);
         self.frontends.end_call();

@@ -153,6 +153,11 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// front end with browser clients and a limit for silence needs this.
     fn showed_life(&mut self, _session: SessionId, _cx: &mut Context<'_>) {}
 
+    /// The [id](User::id) of a connection's user. Users take turns when the event loop is busy.
+    fn user_of(&self, _session: SessionId) -> Option<&std::sync::Arc<str>> {
+        None
+    }
+
     /// An event for a session of this front end.
     fn event(&mut self, event: Event, cx: &mut Context<'_>);
 

@@ -32,6 +32,7 @@ pub mod frontend_call;
 pub mod frontends;
 pub mod guard;
 mod input_shares;
+mod input_turns;
 pub mod internal_event;
 pub mod limited_counts;
 pub mod mqtt_report;

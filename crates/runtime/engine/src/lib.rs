@@ -591,6 +591,8 @@ impl Engine for BrokerEngine {
         if let Some(member) = &mut self.member {
             member.collect_digest(&mut self.node);
             member.stepped(self.node.applied(), &mut self.effects.events);
+            // A handover waits for them, although the node may not decide.
+            member.has_work |= self.node.has_entries_to_apply();
         }
         for load in std::mem::take(&mut self.effects.loads) {
             self.load(load);

@@ -116,7 +116,8 @@ const LISTENERS: usize = usize::MAX - LISTENERS_MAX;
 /// Seven listeners at every address.
 const LISTENERS_MAX: usize = 4096;
 pub(crate) const LINKS: Range<usize> = LISTENERS - links::LINK_TOKENS..LISTENERS;
-const EVENTS_MAX: usize = 1024;
+/// The events of one poll. A client must not wait for several turns in the kernel's list, behind a fleet that drops.
+const EVENTS_MAX: usize = 16_384;
 
 /// Extra polls of the sockets before a group is committed in this thread, as long as they find
 /// something: clients that were answered in the last turn send their next request just now.
@@ -187,6 +188,8 @@ pub(crate) struct Reactor {
     /// Space for unread bytes and one read behind them.
     scratch: Vec<u8>,
     lingering: LingeringSockets,
+    /// The sockets that this turn has closed because their peers have.
+    hang_ups: usize,
     /// Queries and commands of other threads.
     mailbox: ControlMailbox,
     requests: Arc<ReactorRequests>,
@@ -208,6 +211,13 @@ struct TurnWork {
     reads: usize,
     messages: usize,
     has_output: bool,
+}
+
+impl TurnWork {
+    fn count_read(&mut self, bytes: usize) {
+        self.read_bytes += bytes;
+        self.reads += usize::from(bytes > 0);
+    }
 }
 
 impl Reactor {
@@ -267,6 +277,7 @@ impl Reactor {
             stream_rest: StreamRest::default(),
             scratch: vec![0; 2 * READ_BYTES],
             lingering: LingeringSockets::default(),
+            hang_ups: 0,
             lead,
             mailbox,
             requests,
@@ -357,6 +368,7 @@ impl Reactor {
         self.poll(timeout)?;
         let start = Instant::now();
         self.update_now();
+        self.hang_ups = 0;
         self.note_readiness();
         self.receive_from_peers()?;
         let work = match self.may_serve() {
@@ -401,7 +413,7 @@ impl Reactor {
         }
         self.flush();
         self.release_held();
-        self.close_ended();
+        self.close_ended(sockets::CLOSES_MAX);
         self.linger();
         Ok(work)
     }
@@ -417,7 +429,7 @@ impl Reactor {
             self.time_out_handshakes(start);
             self.accept();
             self.flush();
-            self.close_ended();
+            self.close_ended(sockets::CLOSES_MAX);
             self.linger();
         }
         Ok(TurnWork::default())
@@ -518,7 +530,10 @@ impl Reactor {
     /// Polls once more before a small group commit in this thread, to batch late arrivals.
     fn poll_late_arrivals(&mut self, work: &mut TurnWork) -> Result<(), ServerError> {
         for _ in 0..EXTRA_POLLS_MAX {
-            if work.messages < 2 || !self.event_loop.engine.commits_inline() {
+            if work.messages < 2
+                || self.event_loop.is_turn_used()
+                || !self.event_loop.engine.commits_inline()
+            {
                 return Ok(());
             }
             self.poll(Some(Duration::ZERO))?;

@@ -11,6 +11,7 @@ use super::{CommandBatch, Destination};
 use crate::id::SessionId;
 use crate::record::Envelope;
 use crate::refusal::Refusal;
+use crate::work::cost;
 
 /// The copies that a command batch has made.
 #[derive(Debug, Default)]
@@ -18,7 +19,8 @@ pub struct MessageCopies {
     session: Option<SessionId>,
     /// The bytes copied for that session, or for the open transaction.
     bytes: usize,
-    batch_bytes: usize,
+    /// See [`CommandBatch::backlog`].
+    backlog: u64,
     /// The open transaction has exceeded the limit, and takes no more messages.
     pub(super) is_exceeded: bool,
 }
@@ -29,10 +31,6 @@ impl MessageCopies {
     pub const COUNT_MAX: usize = 256;
     /// What a further destination counts.
     pub const DESTINATION_BYTES: usize = size_of::<Destination>();
-    /// From this number on, each destination of a message counts these bytes towards
-    /// [`CommandBatch::has_many_copies`]. That is true after 131,072 of them.
-    const MANY_DESTINATIONS: usize = 256;
-    const MANY_DESTINATIONS_BYTES: usize = 64;
     /// What the envelope of a copy counts: an address, a key and some numbers.
     const ENVELOPE_BYTES: usize = 600;
 
@@ -62,14 +60,6 @@ impl MessageCopies {
         }
     }
 
-    /// The node stores a batch in one step. So the senders of messages for many queues wait, like those of copies.
-    #[inline]
-    pub(super) fn count_destinations(&mut self, count: usize) {
-        if count >= Self::MANY_DESTINATIONS {
-            self.batch_bytes += count * Self::MANY_DESTINATIONS_BYTES;
-        }
-    }
-
     /// A transaction begins or ends.
     pub(super) fn restart(&mut self) {
         (self.bytes, self.is_exceeded) = (0, false);
@@ -85,9 +75,26 @@ impl CommandBatch {
         }
     }
 
-    /// Whether the batch has so many copies that their senders should wait until it is stored.
-    pub fn has_many_copies(&self) -> bool {
-        self.copies.batch_bytes >= super::MessageBatch::BYTES_MAX
+    /// What this batch adds to the [backlog](crate::work::WorkAccount::backlog).
+    #[inline]
+    pub fn backlog(&self) -> u64 {
+        self.copies.backlog
+    }
+
+    /// Charges the sender for work that its commands will cause.
+    pub fn charge(&self, units: u64) {
+        if let Some(work) = &self.work {
+            work.charge(units);
+        }
+    }
+
+    /// The first destination of a message is in the price of its command.
+    pub(super) fn charge_destinations(&mut self, count: usize, is_logged: bool) {
+        let units = (count as u64 - 1) * cost::DESTINATION;
+        self.charge(units);
+        if is_logged {
+            self.copies.backlog += units;
+        }
     }
 
     /// Counts copies before they are made. If they exceed the limit, returns false; an open transaction is then
@@ -99,7 +106,8 @@ impl CommandBatch {
             return false;
         }
         (self.copies.session, self.copies.bytes) = (Some(session), total);
-        self.copies.batch_bytes += bytes;
+        self.copies.backlog += cost::bytes(bytes);
+        self.charge(cost::bytes(bytes));
         true
     }
 }

@@ -8,6 +8,7 @@ use crate::index_entry::EntryFlags;
 use crate::record::Envelope;
 use crate::shard_state::{Bucket, HolderKey};
 use crate::streams::PackedPlace;
+use crate::work::cost;
 
 /// The destination of one copy of a message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -263,6 +264,11 @@ impl MessageBatch {
     /// The size of the records, and of their lists of destinations.
     pub(crate) fn bytes(&self) -> usize {
         self.records.len() + self.destinations * Self::DESTINATION_BYTES_MAX
+    }
+
+    /// The work of adding the messages with several destinations to their queues.
+    pub(crate) fn fan_out_cost(&self) -> u64 {
+        self.destinations as u64 * cost::DESTINATION
     }
 
     /// Adds a message and returns its slot. The parts of `native` are written back to back after

@@ -37,6 +37,7 @@ use crate::id::{SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
 use crate::record::Envelope;
 use crate::topology::Hold;
+use crate::work::WorkAccount;
 
 /// All commands of one reactor iteration.
 #[derive(Debug, Default)]
@@ -59,6 +60,8 @@ pub struct CommandBatch {
     read_record_bytes: Option<usize>,
     /// The node records [timelines](crate::timeline).
     is_recorded: bool,
+    /// `None` if no event loop collects this batch.
+    work: Option<WorkAccount>,
 }
 
 /// A message to store, already routed.
@@ -107,6 +110,14 @@ impl ProducerSequence<'_> {
 }
 
 impl CommandBatch {
+    /// An empty batch. It and those that follow it charge copies and destinations to `work`.
+    pub fn charging(work: &WorkAccount) -> CommandBatch {
+        CommandBatch {
+            work: Some(work.clone()),
+            ..CommandBatch::default()
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.commands.is_empty()
     }
@@ -148,6 +159,7 @@ impl CommandBatch {
                 count => count.next_power_of_two().min(MessageBatch::MESSAGES_MAX),
             },
             is_recorded: self.is_recorded,
+            work: self.work.take(),
             ..CommandBatch::default()
         };
         std::mem::replace(self, next)
@@ -215,7 +227,6 @@ impl CommandBatch {
                 return;
             }
         }
-        self.copies.count_destinations(publish.destinations.len());
         let mut copies = PerShard::default();
         for shard in ShardId::ALL {
             let destinations = match Destinations::within(publish.destinations, shard) {
@@ -229,6 +240,9 @@ impl CommandBatch {
                 batch: number as u32,
                 slot,
             });
+        }
+        if publish.destinations.len() > 1 {
+            self.charge_destinations(publish.destinations.len(), copies[ShardId::LOG].is_some());
         }
         let producer = publish.producer.map(|p| (Box::from(p.name), p.sequence));
         self.push(

@@ -6,14 +6,16 @@ use super::filters::FilterEvaluator;
 use super::lag::DeliveryLag;
 use super::leads::FloodLeads;
 use super::rations::DeliveryRations;
+use super::visits::RECEIVERS_MAX;
 use super::{Dispatch, PendingFacts, PendingLoads, QueueDispatch, RECORDS_MAX, StallReason};
 use crate::command_batch::Destination;
 use crate::drops::DropCounters;
-use crate::event::{Effects, Records};
+use crate::event::{Effects, Event, Records};
 use crate::filter::Predicate;
 use crate::id::{Millis, Position, QueueId, ShardId};
 use crate::index_entry::IndexEntry;
 use crate::shard_state::{AnnotationTable, EntryLookup, QueueState, ShardState};
+use crate::work::cost;
 
 /// One step of one queue examines at most this many messages.
 const ENTRIES_EXAMINED_MAX: u32 = 4096;
@@ -54,6 +56,8 @@ pub(super) struct DeliveryStep<'a> {
     pub entries_left: u32,
     /// How much more this step and those of the next queues may deliver.
     pub bytes_left: &'a mut u64,
+    /// A delivery counts at least this much, so that a step serves only a part of a crowd of consumers.
+    pub delivery_bytes_min: u64,
     /// How many records and bytes the queue may load at the same time.
     pub ahead_messages_max: usize,
     pub ahead_bytes_max: u64,
@@ -94,6 +98,8 @@ impl Dispatch {
         let ahead_bytes_max = AHEAD_BYTES_MAX.min(self.pending_loads.share_of(loading));
         let delivered_before = queue.counters.deliveries.delivered;
         let bytes_before = *bytes_left;
+        let (events_before, receivers) = (effects.events.len(), queue.consumers.receivers());
+        let is_crowded = receivers > 2 * RECEIVERS_MAX;
         let mut step = DeliveryStep {
             id,
             shard: self.shard,
@@ -113,6 +119,7 @@ impl Dispatch {
             drops: &mut self.drops,
             entries_left: ENTRIES_EXAMINED_MAX,
             bytes_left,
+            delivery_bytes_min: u64::from(is_crowded) * bytes_before / (2 * RECEIVERS_MAX as u64),
             ahead_messages_max,
             ahead_bytes_max,
             waits_for_removals: queue.waits_for_removals,
@@ -122,6 +129,7 @@ impl Dispatch {
         if known.is_stream() {
             queue.report_active(&self.consumers, step.effects);
             let must_go_on = step.serve_readers(&mut queue, &mut self.consumers, &self.sessions);
+            self.spent += step.cost(events_before, bytes_before, receivers);
             return self.keep(id, queue, must_go_on);
         }
         queue.marks.catch_up(known, now);
@@ -157,6 +165,7 @@ impl Dispatch {
         let delayed = queue.delayed.first().map(|(at, _)| *at);
         let check = expiry.into_iter().chain(delayed).min();
         let must_go_on = step.is_over() || !queue.consumers.parked.has_evaluated_all(known);
+        self.spent += step.cost(events_before, bytes_before, receivers);
         if check != queue.check {
             if let Some(at) = queue.check {
                 self.checks.remove(&(at, id));
@@ -196,6 +205,19 @@ impl Dispatch {
 }
 
 impl DeliveryStep<'_> {
+    /// The work of this step, with the writes to sockets that it causes.
+    fn cost(&self, events_before: usize, bytes_before: u64, receivers: usize) -> u64 {
+        let (earlier, own) = self.effects.events.split_at(events_before);
+        // The queues of one connection share a write.
+        let is_shared = earlier.last().map(Event::session) == own.first().map(Event::session);
+        let writes = own.len().min(receivers).saturating_sub(is_shared.into());
+        cost::QUEUE_VISIT
+            + u64::from(ENTRIES_EXAMINED_MAX - self.entries_left) * cost::DELIVERY
+            + writes as u64 * cost::WRITE
+            + cost::bytes((bytes_before - *self.bytes_left) as usize)
+            + self.filters.take_cost()
+    }
+
     /// Whether the rest must wait for the next step.
     pub fn is_over(&self) -> bool {
         self.entries_left == 0 || *self.bytes_left == 0

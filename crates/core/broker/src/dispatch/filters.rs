@@ -9,17 +9,20 @@ use crate::filter::{FilterAllowance, Predicate};
 use crate::id::Millis;
 use crate::properties::Properties;
 use crate::record::Record;
+use crate::work::{SHARE, cost};
 
 /// So many steps of an evaluation are a part of examining a message, and do not count.
 const FREE_STEPS: u64 = 256;
-/// After so many steps of filters, about a millisecond, a scan or the reads of a step let others go first.
-const STEPS_IN_TURN: u64 = 1 << 18;
+/// After so many steps of filters, a scan or the reads of a step let others go first.
+const STEPS_IN_TURN: u64 = SHARE / cost::FILTER_STEP;
 
 /// Counts the steps of filters. Keeps where one has used up its steps, until the node adds the names.
 #[derive(Debug, Default)]
 pub(crate) struct FilterEvaluator {
     exhausted: RefCell<Vec<Destination>>,
     spent: Cell<u64>,
+    /// The work that is not charged yet.
+    units: Cell<u64>,
     /// The time of the current step.
     pub now: Option<Millis>,
 }
@@ -32,15 +35,17 @@ impl FilterEvaluator {
             filter.try_matches_within(message, self.now, FilterAllowance::FULL, &mut steps);
         self.spent
             .set(self.spent() + steps.saturating_sub(FREE_STEPS));
+        self.units
+            .update(|units| units + cost::FILTER + steps * cost::FILTER_STEP);
         matches.unwrap_or_else(|OutOfSteps| {
             self.exhausted.borrow_mut().push(of);
             false
         })
     }
 
-    /// The steps that have counted since the last call.
-    pub fn take_spent(&mut self) -> u64 {
-        self.spent.take()
+    /// The cost of the evaluations since the last call.
+    pub fn take_cost(&self) -> u64 {
+        self.units.take()
     }
 
     /// The steps that have counted so far.

@@ -54,6 +54,7 @@ mod sizes;
 mod stream;
 mod stream_chunks;
 mod stream_takeover;
+mod visits;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -66,7 +67,7 @@ use crate::shard_state::{AnnotationTable, Fact, QueueState, ShardState};
 use awaited_records::AwaitedRecords;
 use consumers::{ConsumerTable, SessionDispatch};
 use delivery_marks::DeliveryMarks;
-use delivery_step::{DELIVERED_BYTES_MAX, fresh_bytes_max};
+use delivery_step::DELIVERED_BYTES_MAX;
 pub(crate) use demand::DemandWatch;
 use dismissals::Dismissals;
 use expiry_sweep::ExpirySweep;
@@ -91,9 +92,6 @@ pub(crate) use reads::Reads;
 const RESUMED_QUEUES_MAX: usize = 64;
 /// One step looks at most at this many queues whose first message has expired or is due again.
 const DUE_QUEUES_MAX: usize = 4096;
-/// One step visits at most this many queues with work, besides those whose records were just loaded. A message for
-/// more is delivered in several turns: each queue can cost a write to a socket, which takes about 15 µs.
-const VISITED_QUEUES_MAX: usize = 1024;
 
 pub struct Dispatch {
     shard: ShardId,
@@ -104,6 +102,10 @@ pub struct Dispatch {
     pub(crate) dismissals: Dismissals,
     /// Queues that may have a message to deliver.
     dirty: VecDeque<QueueId>,
+    /// Queues that have got a message together with many others: see [`visits`].
+    crowd: VecDeque<QueueId>,
+    /// The [work](crate::work) of this step so far.
+    spent: u64,
     /// Queues that wait for a record or a page.
     stalled: Vec<QueueId>,
     /// Queues that wait until others load less.
@@ -152,6 +154,8 @@ impl Dispatch {
             sessions: IdMap::default(),
             dismissals: Dismissals::default(),
             dirty: VecDeque::new(),
+            crowd: VecDeque::new(),
+            spent: 0,
             stalled: Vec::new(),
             waiting: VecDeque::new(),
             loading: 0,
@@ -226,6 +230,7 @@ impl Dispatch {
 
     pub fn has_work(&self) -> bool {
         !self.dirty.is_empty()
+            || !self.crowd.is_empty()
             || !self.pending_facts.is_empty()
             || self.reads.has_work()
             || self.group_leases.has_work()
@@ -343,14 +348,14 @@ impl Dispatch {
         self.pending_loads.released(message);
     }
 
-    /// Delivers messages and handles everything that is due. Returns whether more queues had work than a step visits.
+    /// Delivers messages and handles everything that is due. Returns the cost of that [work](crate::work).
     pub fn advance(
         &mut self,
         shard_state: &ShardState,
         now: Millis,
         records: &dyn Records,
         effects: &mut Effects,
-    ) -> bool {
+    ) -> u64 {
         self.pending_loads.advance(now);
         self.filters.now = Some(now);
         self.lag.advance(now);
@@ -372,30 +377,10 @@ impl Dispatch {
         }
         // Queues that have just got their records load more only behind those that wait.
         self.pending_loads.has_waiting = !self.waiting.is_empty();
-        let (mut fresh_left, mut loaded_left) =
-            (fresh_bytes_max(self.dirty.len()), DELIVERED_BYTES_MAX);
-        let is_crowded = self.dirty.len() > VISITED_QUEUES_MAX;
-        // Visits each queue once; a queue that stays dirty continues in the next step, behind those
-        // that were not visited.
-        for visited in 0..self.dirty.len() {
-            if fresh_left == 0 || loaded_left == 0 || visited == VISITED_QUEUES_MAX {
-                if has_loaded {
-                    self.deliver_loaded(shard_state, now, records, effects);
-                }
-                break;
-            }
-            let Some(queue) = self.dirty.pop_front() else {
-                break;
-            };
-            if let Some(state) = self.queues.get_mut(&queue) {
-                state.is_dirty = false;
-                let bytes_left = match state.was_loaded {
-                    true => &mut loaded_left,
-                    false => &mut fresh_left,
-                };
-                self.deliver_step(queue, shard_state, now, records, bytes_left, effects);
-            }
+        if !self.visit_dirty(shard_state, now, records, effects) && has_loaded {
+            self.deliver_loaded(shard_state, now, records, effects);
         }
+        self.visit_crowd(shard_state, now, records, effects);
         self.pending_loads.has_waiting = false;
         // These queues mostly request records. Others must not use up their share.
         let mut bytes_left = DELIVERED_BYTES_MAX;
@@ -440,7 +425,7 @@ impl Dispatch {
         };
         self.awaited.advance(now, &self.pending_loads, is_free);
         self.pending_loads.send_requests(effects);
-        is_crowded
+        std::mem::take(&mut self.spent) + self.filters.take_cost()
     }
 
     /// [`Dispatch::advance`] for a node that only serves reads of partitions.

@@ -252,7 +252,7 @@ impl DeliveryStep<'_> {
             ack_timeout_ms,
             can_own_groups,
         } = to;
-        self.count_bytes(entry.size().into());
+        self.count_bytes(self.delivery_bytes_min.max(entry.size().into()));
         let mut in_group = InMessageGroup::No;
         if let Some(group) = group {
             let groups = queue.message_groups.get_or_insert_default();

@@ -198,7 +198,7 @@ impl DeliveryStep<'_> {
             at = consumer.rank;
             if is_served(queue, id, consumer, sessions) {
                 let bytes = self.take_turn(queue, id, consumer);
-                self.count_bytes(bytes);
+                self.count_bytes(bytes.max(self.delivery_bytes_min));
             } else {
                 if !has_turn(queue, id, consumer) {
                     consumer.end_fetch();

@@ -28,6 +28,7 @@ impl Node {
         self.note_congesting(&batch);
         self.note_filling(&batch);
         self.note_floods(&batch);
+        let backlog = batch.backlog();
         let CommandBatch {
             commands, batches, ..
         } = batch;
@@ -72,6 +73,7 @@ impl Node {
         for shard in self.shards.values_mut() {
             context.writes[shard.id].flush(shard, now, context.effects);
         }
+        self.add_backlog(backlog);
     }
 
     /// Why a publish or a whole transaction is refused. `rest` has the commands that follow.

@@ -14,6 +14,7 @@ use crate::bytes::Undecodable;
 use crate::command_batch::MessageHead;
 use crate::id::{Index, Millis, ShardId};
 use crate::shard_state::{Fact, TransactionDecision};
+use crate::work::cost;
 
 /// What belonged to a lead that has ended. To drop it takes time in proportion to the number of queues, so
 /// a caller that must not stall does that on another thread.
@@ -61,10 +62,12 @@ impl Node {
         for fact in facts {
             if let Fact::Topology(fact) = fact {
                 self.visible.apply_read(fact)?;
+                self.visible.work().charge(cost::CHANGE);
             }
         }
         let state = &mut self.shards[ShardId::LOG].state;
         let applied = state.apply(index, time, heads, facts);
+        self.visible.work().charge(applied.cost(heads.len()));
         if self.reading.is_some() {
             self.replayed_for_readers(facts, &applied.partitions);
         }

@@ -28,6 +28,7 @@
 //! between the two, the message is redelivered; the commit was not answered in this case.
 
 mod auto_delete;
+mod backlog;
 mod batch_context;
 mod bookmark;
 mod branches;
@@ -116,6 +117,7 @@ use crate::topology::{
     AddressSpec, ImplicitBindingRule, PartitionsSpec, QueueOptions, Route, Topology, TopologyFact,
     TopologyLimits,
 };
+use backlog::Backlog;
 use branches::BranchTable;
 pub use checkpoint::{NodeCheckpoint, NodeSnapshot};
 use created_objects::CreatedObjects;
@@ -228,6 +230,7 @@ pub struct Node {
     /// Requested records of messages to be forwarded.
     pending_loads: PendingLoads,
     deferred_work: DeferredWork,
+    backlog: Backlog,
     /// The time of the last `advance`.
     advanced: Millis,
     /// New messages for the log are refused.
@@ -315,6 +318,7 @@ impl Node {
             pending_barriers: PendingBarriers::default(),
             pending_loads: PendingLoads::default(),
             deferred_work: DeferredWork::default(),
+            backlog: Backlog::default(),
             advanced: Millis(0),
             disk_full: false,
             has_alarm: false,
@@ -388,13 +392,7 @@ impl Node {
         }
         self.take_removals();
         let version = self.visible.version();
-        for shard in ShardId::ALL {
-            while !self.is_entry_held(shard)
-                && let Some(pending) = self.shards[shard].next_to_apply()
-            {
-                self.apply(pending, shard, now, effects);
-            }
-        }
+        self.apply_durable(now, effects);
         if self.visible.version() != version {
             self.share_topology();
         }
@@ -402,11 +400,8 @@ impl Node {
         self.pending_loads.advance(now);
         self.trim(now, effects);
         for shard in self.shards.values_mut() {
-            if shard.dispatch.advance(&shard.state, now, records, effects) {
-                self.visible.exhaustions().filter_steps().end_turn();
-            }
-            let steps = shard.dispatch.filters.take_spent();
-            self.visible.exhaustions().filter_steps().add(steps);
+            let units = shard.dispatch.advance(&shard.state, now, records, effects);
+            self.visible.work().charge(units);
             while let Some(source) = shard.dispatch.filters.next_exhausted() {
                 self.visible.note_exhausted_consumer(source);
             }
@@ -468,6 +463,7 @@ impl Node {
                 Fact::Topology(change) => {
                     self.record_topology(change, now);
                     self.visible.apply(change);
+                    self.visible.work().charge(crate::work::cost::CHANGE);
                     self.unshared_facts += 1;
                     if let Some(logged) = &mut self.logged
                         && change.durability() == Durability::Durable
@@ -523,7 +519,8 @@ impl Node {
         if source == ShardId::LOG {
             self.page_cache.stored(&pending.heads);
         }
-        self.shards[source].apply(pending, effects);
+        let units = self.shards[source].apply(pending, effects);
+        self.visible.work().charge(units);
         if self.recorder.is_on() {
             self.record_stored(source);
         }
@@ -535,6 +532,7 @@ impl Node {
 
     pub fn has_work(&self) -> bool {
         self.shards.values().any(Shard::has_work)
+            || self.has_entries_to_apply()
             || !self.republisher.is_empty()
             || !self.refused.is_empty() && self.can_republish()
             || self.pending_barriers.is_ready(&self.shards)

@@ -115,7 +115,9 @@ impl Republisher {
     pub(super) fn is_full(&self) -> bool {
         let mut batches = self.0.values().map(|entry| &entry.batch);
         batches.any(|batch| {
-            batch.heads.len() >= REPUBLISHED_MAX || batch.bytes() >= MessageBatch::BYTES_MAX
+            batch.heads.len() >= REPUBLISHED_MAX
+                || batch.bytes() >= MessageBatch::BYTES_MAX
+                || batch.fan_out_cost() >= crate::work::TURN
         })
     }
 

@@ -400,7 +400,9 @@ impl Shard {
         self.has_log() && self.next.0 > self.synced.0 + 1
     }
 
-    pub fn apply(&mut self, pending: PendingEntry, effects: &mut Effects) {
+    /// Returns the cost of the work.
+    pub fn apply(&mut self, pending: PendingEntry, effects: &mut Effects) -> u64 {
+        let mut units = 0;
         let PendingEntry {
             index,
             time,
@@ -414,6 +416,7 @@ impl Shard {
         if let Some(index) = index {
             let released = self.released_by(index, &heads, &facts);
             let applied = self.state.apply(index, time, &heads, &facts);
+            units = applied.cost(heads.len());
             // The messages of an undecided transaction are not stored yet.
             if !self.state.has_undecided() {
                 self.incoming_keys.applied(index);
@@ -428,9 +431,8 @@ impl Shard {
             for (queue, position) in applied.returned {
                 self.dispatch.returned(queue, position, &self.state);
             }
-            for queue in applied.queues {
-                self.dispatch.mark_dirty(queue, &self.state);
-            }
+            self.dispatch
+                .mark_changed(&applied.queues, &heads, &self.state);
             for partition in applied.partitions {
                 self.dispatch.reads.partition_grown(partition);
                 self.dispatch.group_leases.partition_grown(partition);
@@ -467,6 +469,7 @@ impl Shard {
                 result,
             });
         }
+        units
     }
 
     /// Drops decided values that are now applied, unless a newer value was decided since.

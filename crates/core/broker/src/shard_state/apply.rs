@@ -15,6 +15,7 @@ use crate::id::{
 };
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::topology::{BindingTargetName, TopologyFact};
+use crate::work::cost;
 
 /// The queues and partitions that a log entry changed.
 #[derive(Debug, Default)]
@@ -45,6 +46,11 @@ pub struct SettledRange {
 }
 
 impl AppliedChanges {
+    /// The work of applying the entry, which had this many messages.
+    pub(crate) fn cost(&self, messages: usize) -> u64 {
+        (messages.max(self.queues.len()) + self.settled.len()) as u64 * cost::DESTINATION
+    }
+
     fn touch(&mut self, queue: QueueId) {
         if self.queues.last() != Some(&queue) {
             self.queues.push(queue);

@@ -130,6 +130,7 @@ impl Topology {
     /// Takes the place of a topology that also has volatile objects.
     pub(crate) fn replacing(mut self, whole: &Topology) -> Topology {
         self.counters = whole.counters;
+        self.work = whole.work.clone();
         self.is_replicated = whole.is_replicated;
         // Caches that were derived from an earlier version are void.
         self.version = whole.version + 1;

@@ -91,6 +91,7 @@ use crate::exhaustion::Exhaustions;
 use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
 };
+use crate::work::WorkAccount;
 
 pub use access_rule::{
     ACCESS_RULES_MAX, AccessLayer, AccessRule, RuledKind, RuledOperation, RuledRequest,
@@ -224,6 +225,7 @@ pub struct Topology {
     /// Decides which facts may be logged. Applying does not depend on it.
     machine_version: u32,
     exhaustions: Exhaustions,
+    work: WorkAccount,
     counters: IdCounters,
     /// Every namespace has these.
     predeclared: Arc<[AddressSpec]>,
@@ -260,6 +262,12 @@ pub struct Topology {
 }
 
 impl Topology {
+    /// The account that all snapshots share.
+    #[inline]
+    pub fn work(&self) -> &WorkAccount {
+        &self.work
+    }
+
     /// Creates a topology that contains only the default namespace with the predeclared addresses.
     /// These are stored in no log and no checkpoint. The one with the empty name is the default
     /// address: it routes to the queue named by the key, and has no bindings.
@@ -280,6 +288,7 @@ impl Topology {
         };
         let mut topology = Topology {
             exhaustions: Exhaustions::default(),
+            work: WorkAccount::default(),
             version: 0,
             access_version: 0,
             implicit_binding,

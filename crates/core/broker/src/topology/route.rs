@@ -12,6 +12,7 @@ use crate::budget::OutOfSteps;
 use crate::filter::{FilterAllowance, Predicate};
 use crate::id::{AddressId, QueueId};
 use crate::properties::{Properties, Value};
+use crate::work::cost;
 
 /// The steps that all filters on the way of one message share: some tenths of a second. Beyond, only small ones match.
 const SHARED_FILTER_STEPS_MAX: u64 = 1 << 26;
@@ -41,6 +42,8 @@ pub struct Route {
     pub differs_per_message: bool,
     /// How many index nodes and bindings were examined.
     pub steps: u64,
+    /// How many of them the account of work has.
+    charged_steps: u64,
     /// The steps of the filters that this message has met.
     filter_steps: u64,
     pub(super) by_rules: Option<Box<RuleWalk>>,
@@ -64,7 +67,7 @@ impl Route {
         self.histories.clear();
         self.deduplicating.clear();
         self.differs_per_message = false;
-        self.steps = 0;
+        (self.steps, self.charged_steps) = (0, 0);
         self.filter_steps = 0;
         self.work.clear();
         self.visited.clear();
@@ -87,7 +90,7 @@ impl Route {
         let mut steps = 0;
         let passes = filter.try_matches_within(properties, None, allowance, &mut steps);
         self.filter_steps += steps;
-        topology.exhaustions.filter_steps().add(steps);
+        topology.work.charge(steps * cost::FILTER_STEP);
         passes
     }
 
@@ -203,6 +206,8 @@ impl Topology {
         if let Some(rules) = &self.rules {
             self.follow_rules(rules, properties, out);
         }
+        let steps = out.steps - std::mem::replace(&mut out.charged_steps, out.steps);
+        self.work.charge(steps * cost::INDEX_STEP);
         if out.queues.len() > 1 {
             out.queues.sort_unstable();
             out.queues.dedup();

@@ -206,15 +206,11 @@ fn a_message_for_many_queues_is_delivered_in_several_steps() {
     let envelope = Envelope::new(Language(1), "keys", "k", test.now);
     test.publish(S, None, &envelope, &destinations, "m");
     test.run();
-    assert_eq!((test.events.len(), test.delivered_max), (QUEUES, 1024));
+    assert_eq!((test.events.len(), test.delivered_max), (QUEUES, 113));
     assert_eq!(test.released, ["m"]);
     let sent = (1..).find(|_| {
         test.publish(S, None, &envelope, &destinations, "m");
-        test.commands.has_many_copies()
+        test.commands.backlog() >= broker::work::BACKLOG_MAX
     });
-    assert_eq!(
-        sent,
-        Some(27),
-        "its sender waits before 150,000 destinations"
-    );
+    assert_eq!(sent, Some(9), "its sender waits before 50,000 destinations");
 }

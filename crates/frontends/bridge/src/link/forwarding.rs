@@ -1,5 +1,7 @@
 //! Moves messages from the window to the target, and settles the source.
 
+use broker::work::BACKLOG_MAX;
+use gateway::clock::SteadyTime;
 use gateway::dial::Backoff;
 
 use super::{Link, LinkScope};
@@ -24,9 +26,21 @@ impl Link {
             && self.target.end.as_ref().is_some_and(|it| it.is_local())
     }
 
+    /// When an interrupted link tries again. No event reports the end of a backlog.
+    pub(super) fn continues_at(&self, scope: &LinkScope<'_, '_>) -> Option<SteadyTime> {
+        let wait_ms = u64::from(is_backlogged(scope));
+        self.core
+            .is_interrupted
+            .then(|| scope.cx.steady_now().plus(wait_ms))
+    }
+
     /// Gives the target all messages that it may have now.
     pub(super) fn forward(&mut self, scope: &mut LinkScope<'_, '_>) {
         self.retry_refused(scope);
+        self.core.is_interrupted &= is_backlogged(scope);
+        if self.core.is_interrupted {
+            return;
+        }
         let is_staging = self.is_staging();
         let first = self.core.window.sendable();
         let is_ready = self.target.end_state() == Some(EndState::Ready);
@@ -155,6 +169,10 @@ impl Link {
     }
 }
 
+fn is_backlogged(scope: &LinkScope<'_, '_>) -> bool {
+    scope.cx.topology.work().backlog() >= BACKLOG_MAX
+}
+
 /// Sends the messages before number `end`, and lists the receipts of those that were not refused at once.
 fn send_until(
     end: u64,
@@ -173,6 +191,10 @@ fn send_until(
         if !cx.link.window.is_held() {
             cx.shared.receipts.push(receipt);
             cx.link.sent_before = cx.link.sent_before.max(number + 1);
+        }
+        if cx.cx.is_turn_over() {
+            cx.link.is_interrupted = true;
+            break;
         }
     }
     Ok(())

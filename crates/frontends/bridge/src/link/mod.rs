@@ -71,6 +71,7 @@ impl Link {
             finished: 0,
             sent_before: 0,
             is_draining: false,
+            is_interrupted: false,
             origin: None,
         };
         Link {
@@ -195,6 +196,7 @@ impl Link {
         self.note_state(scope);
         let deadlines = [
             is_busy.then_some(scope.cx.steady_now()),
+            self.continues_at(scope),
             self.source.deadline(),
             self.target.deadline(),
             self.source.state.calls.wake_at,

@@ -50,7 +50,7 @@ use std::collections::VecDeque;
 
 use amqp::{AmqpEvent, ChannelNumber, Method};
 use gateway::frontend::{CloseMode, Context};
-use gateway::shell::Liveness;
+use gateway::shell::{Input, Liveness};
 use settings::StompConfig;
 use stomp::{StompCommand, StompDecoder, StompFrame, StompLimits, StompWriter};
 
@@ -141,7 +141,7 @@ impl StompAdapter {
     /// Executes frames from the front of `bytes`. Returns how many bytes are completed.
     pub fn read(
         &mut self,
-        bytes: &[u8],
+        input: Input<'_>,
         conn: &mut AmqpConnection,
         scope: &mut AmqpScope<'_, '_>,
     ) -> usize {
@@ -150,36 +150,36 @@ impl StompAdapter {
         loop {
             self.advance(conn, scope);
             if self.is_over(conn) {
-                return bytes.len();
+                return input.end();
             }
             if self.waits(conn) {
                 // Many clients close the socket right after a SEND. The server must not see that yet.
-                if at < bytes.len() {
+                if at < input.end() {
                     self.is_held = true;
                     scope.cx.connections.pause_reading(conn.session);
                 }
                 return at;
             }
-            if scope.cx.is_turn_over() {
+            let Some(rest) = input.next_frame(at, scope.cx) else {
                 return at;
-            }
-            if self.connects_implicitly(&bytes[at..], conn, scope) {
+            };
+            if self.connects_implicitly(rest, conn, scope) {
                 continue;
             }
-            let input = match self.decoder.decode(&bytes[at..]) {
-                Ok(Some(input)) => input,
+            let decoded = match self.decoder.decode(rest) {
+                Ok(Some(decoded)) => decoded,
                 Ok(None) => return at,
                 Err(malformed) => {
                     self.abort("Bad frame", &malformed.to_string(), conn, scope);
                     continue;
                 }
             };
-            let progress = match &input.frame {
+            let progress = match &decoded.frame {
                 Some(frame) => self.handle_frame(frame, conn, scope),
                 None => FrameProgress::Consumed,
             };
             if progress == FrameProgress::Consumed {
-                at += input.consumed;
+                at += decoded.consumed;
                 self.decoder.advance();
                 self.is_prepared = false;
             }

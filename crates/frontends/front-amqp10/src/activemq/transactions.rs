@@ -366,7 +366,7 @@ pub(super) fn atomically(
     }
     let token = scope.client.answers.new_token();
     scope.cx.commands.commit(session, token);
-    match scope.cx.commands.has_many_copies() {
+    match scope.cx.commands.fills_backlog() {
         true => SendPause::Short(token),
         false => SendPause::Long(token),
     }

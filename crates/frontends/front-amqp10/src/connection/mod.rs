@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use amqp10::{AMQP_HEADER, Begin, Frame, FrameType, Performative, SASL_HEADER, condition};
 use broker::id::Token;
 use gateway::frontend::UNAUTHENTICATED_BYTES_MAX;
+use gateway::shell::Input;
 
 use crate::client::Amqp10ClientState;
 use crate::error::Amqp10Error;
@@ -71,24 +72,27 @@ impl Amqp10Connection {
     }
 
     /// Handles input until it must wait. Returns the number of bytes handled.
-    pub fn read(&mut self, bytes: &[u8], scope: &mut Amqp10Scope<'_, '_>) -> usize {
+    pub fn read(&mut self, input: Input<'_>, scope: &mut Amqp10Scope<'_, '_>) -> usize {
         scope.client.liveness.count_input(scope.cx);
-        let mut rest = bytes;
-        while !rest.is_empty() && self.phase != Amqp10Phase::Closed && !scope.cx.is_turn_over() {
+        let mut at = 0;
+        while at < input.end()
+            && self.phase != Amqp10Phase::Closed
+            && let Some(rest) = input.next_frame(at, scope.cx)
+        {
             if self.waits(scope.client) {
                 self.is_read_paused = true;
                 scope.cx.connections.pause_reading(scope.client.session);
                 break;
             }
             match self.read_one(rest, scope) {
-                Some(size) => rest = &rest[size..],
+                Some(size) => at += size,
                 None => break,
             }
             self.close_if_failed(scope);
         }
         match self.phase == Amqp10Phase::Closed {
-            true => bytes.len(),
-            false => bytes.len() - rest.len(),
+            true => input.end(),
+            false => at,
         }
     }
 

@@ -3,6 +3,7 @@
 
 use declarations::activemq::error::OpenwireError;
 use gateway::frontend::{CloseMode, UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX};
+use gateway::shell::Input;
 use openwire::{
     BaseCommand, ExceptionClass, OpenwireCommand, OpenwireMalformed, SIZE_PREFIX_BYTES, split_frame,
 };
@@ -18,17 +19,17 @@ const LIST_TYPE: u8 = 92;
 const LIST_BYTES_MAX: usize = 4 << 20;
 
 impl OpenwireConnection {
-    /// Executes commands from the front of `bytes`. Returns how many bytes are completed.
-    pub fn read(&mut self, bytes: &[u8], scope: &mut OpenwireScope<'_, '_>) -> usize {
+    /// Executes commands from the front of `input`. Returns how many bytes are completed.
+    pub fn read(&mut self, input: Input<'_>, scope: &mut OpenwireScope<'_, '_>) -> usize {
         scope.wire.liveness.count_input(scope.cx);
-        if let Some(consumed) = self.with_stomp(|stomp, conn| stomp.read(bytes, conn, scope)) {
+        if let Some(consumed) = self.with_stomp(|stomp, conn| stomp.read(input, conn, scope)) {
             return consumed;
         }
         let mut at = 0;
         while !scope.wire.waiting.is_blocked()
             && !scope.wire.lifecycle.is_closing()
             && !self.blocked_sends.is_read_paused()
-            && !scope.cx.is_turn_over()
+            && let Some(rest) = input.next_frame(at, scope.cx)
         {
             // The rest is offered again when the output is sent.
             if !scope.client.is_authenticated()
@@ -36,7 +37,6 @@ impl OpenwireConnection {
             {
                 return at;
             }
-            let rest = bytes.get(at..).unwrap_or_default();
             let decoded = match is_early_list(rest, scope.wire) {
                 true => match self.log_in_behind_list(rest, scope) {
                     Ok(true) => continue,
@@ -49,7 +49,7 @@ impl OpenwireConnection {
                 Ok(None) => return at,
                 Err(malformed) => {
                     handle_malformed(&malformed, scope);
-                    return bytes.len();
+                    return input.end();
                 }
             };
             let step = match received.command {
@@ -69,7 +69,7 @@ impl OpenwireConnection {
             self.resume_blocked(scope);
         }
         if scope.wire.lifecycle.is_closing() {
-            bytes.len()
+            input.end()
         } else {
             at
         }

@@ -1,6 +1,7 @@
 //! Reads frames from the connection's input, one at a time.
 
 use declarations::activemq::error::OpenwireError;
+use gateway::shell::Input;
 use stomp::{StompCommand, StompFrame};
 
 use super::StompConnection;
@@ -13,7 +14,7 @@ impl StompConnection {
     /// Executes frames from the front of `bytes`. Returns how many bytes are completed.
     pub fn read(
         &mut self,
-        bytes: &[u8],
+        input: Input<'_>,
         conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> usize {
@@ -23,20 +24,20 @@ impl StompConnection {
         loop {
             if scope.wire.lifecycle.is_closing() || self.is_disconnecting {
                 self.set_read_paused(false, conn, scope);
-                return bytes.len();
+                return input.end();
             }
             let waits = scope.wire.waiting.is_blocked()
                 || conn.blocked_sends.is_read_paused()
                 || scope.wire.stomp().requests.is_full();
             if waits {
-                self.set_read_paused(at < bytes.len(), conn, scope);
+                self.set_read_paused(at < input.end(), conn, scope);
                 return at;
             }
-            if scope.cx.is_turn_over() {
+            let Some(rest) = input.next_frame(at, scope.cx) else {
                 return at;
-            }
-            let input = match self.decoder.decode(&bytes[at..]) {
-                Ok(Some(input)) => input,
+            };
+            let decoded = match self.decoder.decode(rest) {
+                Ok(Some(decoded)) => decoded,
                 Ok(None) => {
                     self.set_read_paused(false, conn, scope);
                     return at;
@@ -46,7 +47,7 @@ impl StompConnection {
                     continue;
                 }
             };
-            let progress = match &input.frame {
+            let progress = match &decoded.frame {
                 Some(frame) => self.handle_frame(frame, conn, scope),
                 None => CommandProgress::Done,
             };
@@ -55,7 +56,7 @@ impl StompConnection {
                 self.set_read_paused(true, conn, scope);
                 return at;
             }
-            at += input.consumed;
+            at += decoded.consumed;
             self.decoder.advance();
             self.requested = None;
             conn.resume_blocked(scope);

@@ -161,7 +161,7 @@ impl OpenwireScope<'_, '_> {
 
     /// A few bytes of input can cause many copies. So the next command waits until they are stored.
     pub fn await_copies(&mut self) {
-        if self.cx.commands.has_many_copies() {
+        if self.cx.commands.fills_backlog() {
             self.await_earlier(OpenwireToken::Continue);
         }
     }

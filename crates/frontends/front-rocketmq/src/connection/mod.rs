@@ -25,7 +25,7 @@ use gateway::clock::SteadyTime;
 use gateway::frontend::{Alarms, Context, Peer};
 use gateway::guard::{Exception, PermitSource, PermittedCommand};
 use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport};
-use gateway::shell::{CloseReason, Connection, Signal};
+use gateway::shell::{CloseReason, Connection, Input, Signal};
 
 use crate::consume::RocketmqConsumer;
 use crate::coordinator::RocketmqCoordinator;
@@ -240,18 +240,17 @@ impl RocketmqConnection {
 
 impl ConnectionParts {
     /// Processes input from the front; returns the number of bytes processed.
-    pub fn receive(&mut self, bytes: &[u8], scope: &mut RocketmqScope<'_, '_>) -> usize {
-        let mut rest = bytes;
-        while !scope.cx.is_turn_over()
+    pub fn receive(&mut self, input: Input<'_>, scope: &mut RocketmqScope<'_, '_>) -> usize {
+        let mut at = 0;
+        while let Some(rest) = input.next_frame(at, scope.cx)
             && let Some((size, command)) = self.input.next_frame(rest, scope)
         {
-            let frame;
-            (frame, rest) = rest.split_at(size);
-            self.handle_command(frame, &command, scope);
+            at += size;
+            self.handle_command(&rest[..size], &command, scope);
         }
         match self.input.is_closing() {
-            true => bytes.len(),
-            false => bytes.len() - rest.len(),
+            true => input.end(),
+            false => at,
         }
     }
 

@@ -6,12 +6,14 @@ use broker::event::{Delivery, Records};
 use broker::id::{ConsumerId, MessageRef, Millis, QueueId, ReactorId, SessionId, Token};
 use broker::record::Record;
 use broker::topology::{Namespace, Topology, TopologyChange, TopologyScope};
+use broker::work::WorkShare;
 
 use super::{AdvertisedAddress, Connections, Peer, ReplacedConnection};
 use crate::access::{Access, Credentials, Denied, User};
 use crate::clock::{Clocks, SteadyTime};
 use crate::expiry::Expiries;
 use crate::guard::{Decisions, Exception, GuardedCommands};
+use crate::input_turns::InputTurns;
 
 /// What a front end may use during a call.
 pub struct Context<'a> {
@@ -41,6 +43,9 @@ pub struct Context<'a> {
     /// Consumer ids are unique per process, across all front ends.
     pub next_consumer: &'a mut u64,
     pub(crate) expiries: &'a mut Expiries,
+    pub(crate) turns: &'a mut InputTurns,
+    /// The work that this call may do.
+    pub(crate) share: WorkShare,
 }
 
 impl<'a> Context<'a> {
@@ -50,11 +55,17 @@ impl<'a> Context<'a> {
         self.clocks.to_steady(self.now)
     }
 
-    /// Whether [`received`](super::Frontend::received) must stop before the next frame, because routing has taken
-    /// long. The rest is offered again in the next turn, and the socket is not read until then.
+    /// Whether this call has used its share of [work](broker::work). [`Input`](crate::shell::Input) asks for the frames
+    /// of a socket. A front end asks itself only if it works through something that it has kept.
     #[inline]
     pub fn is_turn_over(&self) -> bool {
-        self.topology.exhaustions().filter_steps().is_turn_over()
+        self.topology.work().has_used(self.share)
+    }
+
+    /// Asks for a read in a later turn, even without new bytes. The socket is not read until then.
+    pub fn continue_later(&mut self, session: SessionId, user: Option<&User>) {
+        self.turns
+            .interrupt(session, user.map(|it| it.id().clone()));
     }
 
     /// Sets how much output the front end keeps for a connection, outside [`Connections::out`]. It counts for the

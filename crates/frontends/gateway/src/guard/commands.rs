@@ -8,6 +8,7 @@ use broker::id::{ConsumerId, SessionId, Token};
 use broker::record::Envelope;
 use broker::streams::{AppendedEntry, StreamAppend};
 use broker::topology::Hold;
+use broker::work::cost;
 
 use super::SendPermit;
 
@@ -92,7 +93,16 @@ impl<'a> GuardedCommands<'a> {
 
     #[inline]
     pub fn push(&mut self, session: SessionId, command: impl Into<PermittedCommand>) {
-        self.0.push(session, command.into().0);
+        let command = command.into().0;
+        if let Command::ChangeAll { changes, .. } = &command {
+            self.0.charge(changes.len() as u64 * cost::CHANGE);
+        } else if matches!(
+            command,
+            Command::Change { .. } | Command::DeleteQueue { .. }
+        ) {
+            self.0.charge(cost::CHANGE);
+        }
+        self.0.push(session, command);
     }
 
     /// # Panics

@@ -35,7 +35,9 @@ impl GuardedCommands<'_> {
         self.0.copied_bytes(session)
     }
 
-    pub fn has_many_copies(&self) -> bool {
-        self.0.has_many_copies()
+    /// Whether this batch alone fills the [backlog](broker::work::WorkAccount::backlog). Sends that a front end has
+    /// kept must then wait until it is stored.
+    pub fn fills_backlog(&self) -> bool {
+        self.0.backlog() >= broker::work::BACKLOG_MAX
     }
 }

@@ -16,13 +16,17 @@
 //! # Invariants
 //!
 //! - Connections get a signal in an order that depends on no hash.
-//! - A tick sends at most [`STEPS_PER_TICK_MAX`] signals. The others follow in the next turns.
+//! - A protocol gets its [`Input`] frame by frame, until the connection has used its share of [work](broker::work).
+//! - Timers and evictions have a budget of work, too. The rest follows in the next turns.
 //! - Only a stop and the deletion of a virtual host walk all connections.
 //!
 //! # Caveats
 //!
-//! The connections of a deleted user or virtual host are all closed in one turn.
+//! An evicted connection that waits for its turn to close can still get what other connections pass to it without the
+//! broker, such as a direct reply.
 
+mod evictions;
+mod input;
 mod input_gate;
 mod liveness;
 mod reactions;
@@ -31,12 +35,10 @@ mod signal;
 mod state;
 mod table;
 
+pub use input::Input;
 pub use input_gate::InputGate;
 pub use liveness::{Liveness, LivenessCheck, coarse};
 pub use service::{Connection, Revocation, Service};
 pub use signal::{CloseReason, Signal};
 pub use state::ShellState;
 pub use table::Shell;
-
-/// The timers and reviews of permissions that one front end handles in one turn.
-pub const STEPS_PER_TICK_MAX: usize = 1024;

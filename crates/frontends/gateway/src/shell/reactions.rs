@@ -1,12 +1,16 @@
 //! The one [`Frontend`] of all protocols: which connections each call of the event loop concerns.
 
+use std::sync::Arc;
+
 use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId};
 use broker::shared_table::{SharedTable, TableReport};
 use broker::topology::{Topology, TopologyFact};
+use broker::work::{TURN, cost};
 
-use super::{CloseReason, Connection, Revocation, STEPS_PER_TICK_MAX, Service, Signal};
+use super::evictions::{Eviction, close_if_evicted, close_some};
+use super::{CloseReason, Connection, Input, Revocation, Service, Signal};
 use crate::access::{Denied, User, locked_out};
 use crate::clock::Clocks;
 use crate::frontend::{Alarms, Context, Frontend, Peer};
@@ -18,13 +22,19 @@ impl<S: Service> Frontend for S {
     }
 
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
-        let consumed = self.read(session, bytes, cx);
+        close_if_evicted(self, session, cx);
+        let consumed = self.read(session, Input(bytes), cx);
         self.follow_up(cx);
         consumed.unwrap_or(bytes.len())
     }
 
+    fn user_of(&self, session: SessionId) -> Option<&Arc<str>> {
+        self.shell().get(session)?.user()
+    }
+
     fn event(&mut self, event: Event, cx: &mut Context<'_>) {
         if let Some(session) = event.session() {
+            close_if_evicted(self, session, cx);
             self.on_event(session, event, cx);
             self.follow_up(cx);
         }
@@ -43,7 +53,7 @@ impl<S: Service> Frontend for S {
     }
 
     fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        self.close_all(&[session], CloseReason::Expired, cx);
+        Eviction::Expired.begin(self, &[session], cx);
     }
 
     fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
@@ -61,6 +71,7 @@ impl<S: Service> Frontend for S {
     }
 
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        close_if_evicted(self, session, cx);
         self.shell_mut().socket_closed(session);
         send(self, session, Signal::Closed, cx);
     }
@@ -69,10 +80,11 @@ impl<S: Service> Frontend for S {
         self.on_topology(fact, cx);
         self.follow_up(cx);
         if let TopologyFact::NamespaceClosed { id } = fact {
-            self.close_all(&self.sessions_in(*id, cx), CloseReason::VhostDeleted, cx);
+            let sessions = self.sessions_in(*id, cx);
+            Eviction::VhostDeleted.begin(self, &sessions, cx);
         } else if let Some((user, state)) = locked_out(fact) {
-            let reason = CloseReason::LockedOut { user, state };
-            self.close_all(&self.sessions_of(user), reason, cx);
+            let sessions = self.sessions_of(user);
+            Eviction::LockedOut(user.into(), state).begin(self, &sessions, cx);
         } else if S::REVOCATION == Revocation::EndsConsumers
             && let Some(user) = user_with_changed_rights(fact)
         {
@@ -92,9 +104,12 @@ impl<S: Service> Frontend for S {
     }
 
     fn tick(&mut self, cx: &mut Context<'_>) {
+        close_some(self, cx);
         self.on_tick(cx);
         self.follow_up(cx);
-        for _ in 0..STEPS_PER_TICK_MAX {
+        let work = cx.topology.work();
+        let share = work.share_of(TURN);
+        while !work.has_used(share) {
             let indexes = &mut self.shell_mut().indexes;
             if let Some(&(at, session)) = indexes.timers.first()
                 && at <= cx.steady_now()
@@ -107,12 +122,13 @@ impl<S: Service> Frontend for S {
             } else {
                 break;
             }
+            work.charge(cost::WRITE);
         }
     }
 
     fn deadline(&self, clocks: Clocks) -> Option<Millis> {
         let indexes = &self.shell().indexes;
-        if !indexes.unreviewed.is_empty() {
+        if !indexes.unreviewed.is_empty() || !indexes.evicted.is_empty() {
             return Some(Millis(0));
         }
         let timer = indexes.timers.first().map(|(at, _)| *at);
@@ -160,6 +176,7 @@ impl<S: Service> Frontend for S {
 }
 
 fn send(service: &mut impl Service, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>) {
+    close_if_evicted(service, session, cx);
     service.on_signal(session, signal, cx);
     service.follow_up(cx);
 }

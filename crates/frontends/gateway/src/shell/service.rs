@@ -6,7 +6,7 @@ use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId};
 use broker::topology::TopologyFact;
 
-use super::{CloseReason, Shell, Signal};
+use super::{CloseReason, Input, Shell, Signal};
 use crate::clock::{Clocks, SteadyTime};
 use crate::frontend::{Alarms, Context, FrontendHooks, Peer};
 use crate::operated::{FrontendTable, OperatedFrontend};
@@ -65,7 +65,8 @@ pub trait Service: OperatedFrontend + FrontendHooks + Sized + 'static {
     fn accept(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>);
 
     /// See [`Frontend::received`](crate::frontend::Frontend::received). `None` discards all bytes.
-    fn read(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> Option<usize>;
+    fn read(&mut self, session: SessionId, input: Input<'_>, cx: &mut Context<'_>)
+    -> Option<usize>;
 
     /// Handles an event for a connection, or for a session of the front end itself.
     fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>);
@@ -124,6 +125,7 @@ pub trait Service: OperatedFrontend + FrontendHooks + Sized + 'static {
         let count = self.shell().indexes.unfinished.len();
         for _ in 0..count {
             if let Some(session) = self.shell_mut().take_unfinished() {
+                super::evictions::close_if_evicted(self, session, cx);
                 self.on_signal(session, Signal::BatchEnd, cx);
                 self.follow_up(cx);
             }

@@ -1,11 +1,12 @@
 //! The connections of one front end, and the indexes that find those which need a signal.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use broker::id::SessionId;
 use broker::map::IdMap;
 
+use super::evictions::Eviction;
 use super::{Connection, ShellState};
 use crate::clock::SteadyTime;
 use crate::frontend::Context;
@@ -33,6 +34,8 @@ pub(super) struct Indexes {
     pub blocked: BTreeSet<SessionId>,
     /// Connections whose user's permissions have changed.
     pub unreviewed: BTreeSet<SessionId>,
+    /// Connections that have lost their rights, and are not closed yet.
+    pub evicted: BTreeMap<SessionId, Eviction>,
 }
 
 /// What the indexes contain about one connection.

@@ -1,17 +1,18 @@
 //! A member that does not lead: it applies committed entries, and keeps its memory and its log small.
 
 use broker::id::Millis;
+use broker::work::{TURN, cost};
 use cluster::{DigestRequest, Standing};
 
 use super::{LeadChange, member_of};
 use crate::{BrokerEngine, EngineError, restore};
 
-/// One call applies no further entry after this many bytes, so that heartbeats are answered in time.
-const APPLIED_BYTES_MAX: usize = 2 << 20;
-/// An entry counts as at least this many bytes.
-const ENTRY_BYTES_MIN: usize = 1 << 10;
-/// A digest counts as this many more.
-const DIGEST_BYTES: usize = APPLIED_BYTES_MAX / 4;
+/// One call applies no further entry after this much work, so that heartbeats are answered in time. It is more than a
+/// leader decides in a turn, so a follower catches up.
+const APPLIED_COST_MAX: u64 = 2 * TURN;
+/// The cost of an entry without its content.
+const ENTRY_COST: u64 = 2_000;
+const DIGEST_COST: u64 = APPLIED_COST_MAX / 4;
 /// One call loads at most this many pages that retention has trimmed.
 const TRIMMED_PAGES_MAX: usize = 32;
 
@@ -47,21 +48,22 @@ impl BrokerEngine {
 
     fn apply_committed(&mut self) -> Result<(), EngineError> {
         let member = member_of(&mut self.member);
-        let mut applied_bytes = 0;
-        while applied_bytes < APPLIED_BYTES_MAX
+        let work = self.node.topology().work().clone();
+        let share = work.share_of(APPLIED_COST_MAX);
+        while !work.has_used(share)
             && let Some(entry) = member.replica.next_to_apply(&mut self.records.store)
         {
             restore::apply(&mut self.node, &entry)?;
             member.replica.applied(entry.index());
             if let Some(request) = DigestRequest::of_entry(&entry) {
                 member.digest_now(&self.node, entry.index(), request);
-                applied_bytes += DIGEST_BYTES;
+                work.charge(DIGEST_COST);
             }
             let bytes = entry.memory_bytes();
-            applied_bytes += bytes.max(ENTRY_BYTES_MIN);
+            work.charge(ENTRY_COST + cost::bytes(bytes));
             self.bytes_until_eviction = self.bytes_until_eviction.saturating_sub(bytes);
         }
-        member.has_work = applied_bytes >= APPLIED_BYTES_MAX;
+        member.has_work = work.has_used(share);
         Ok(())
     }
 }

@@ -37,7 +37,7 @@ impl Reactor {
         }
         match joined {
             Some(offered) => self.offer_and_keep(session, offered),
-            None => self.event_loop.offer_unread(session),
+            None => _ = self.event_loop.offer_unread(session),
         }
         chunk.advance(count);
         if let Some(connection) = self.event_loop.connections.at(slot) {

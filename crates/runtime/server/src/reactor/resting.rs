@@ -27,7 +27,7 @@ impl Reactor {
         let wants_more = may_rest && work.read_bytes < BATCH_BYTES;
         let is_quiet = wants_more && work.reads > 0 && !work.has_output;
         let streamed = self.stream_rest.pause(start, end, is_quiet);
-        if connections.has_ready() {
+        if connections.has_ready() || self.event_loop.has_waiting_input() {
             return;
         }
         let sync_due = || engine.sync_pause_end().filter(|_| may_rest);

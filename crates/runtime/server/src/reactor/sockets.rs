@@ -3,9 +3,10 @@
 use std::time::Instant;
 
 use broker::id::SessionId;
+use broker::work::{TURN, cost};
 use gateway::dial::is_bridge_session;
 use gateway::first_bytes;
-use gateway::frontend::{CloseMode, Peer};
+use gateway::frontend::{CloseMode, Connections, Peer};
 
 use super::{DISCOVERY, LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER};
 use crate::net::connection::{Connection, ConnectionStage, SocketRead};
@@ -15,6 +16,9 @@ use crate::net::linger::WriteSide;
 /// Limit of bytes that all unauthenticated peers together have sent in large frames. This allows
 /// four of the largest frames of RocketMQ, whose producers send a signed message first.
 const LARGE_FRAMES_BYTES_MAX: usize = 64 << 20;
+
+/// The sockets that one turn closes because their peers have, and again those that it closes for the front ends.
+pub(super) const CLOSES_MAX: usize = (TURN / cost::CLOSE) as usize;
 
 impl Reactor {
     pub(super) fn note_readiness(&mut self) {
@@ -72,21 +76,47 @@ impl Reactor {
     pub(super) fn read_ready(&mut self) -> TurnWork {
         let mut work = TurnWork::default();
         if self.disk_is_behind() {
+            // Input that is in memory already goes on. The sockets wait among the ready ones.
+            while let Some(slot) = self.next_to_read() {
+                self.event_loop.connections.queue_read(slot);
+            }
             return work;
         }
         let mut handshakes = Vec::new();
         for slot in self.event_loop.connections.take_ready() {
-            if self.defers_handshake(slot, &mut handshakes) {
+            if self.defers_hang_up(slot) || self.defers_handshake(slot, &mut handshakes) {
                 self.event_loop.connections.read_later(slot);
                 continue;
             }
-            let bytes = self.read(slot);
-            work.read_bytes += bytes;
-            work.reads += usize::from(bytes > 0);
+            work.count_read(self.read(slot));
+        }
+        while let Some(slot) = self.next_to_read() {
+            work.count_read(self.read(slot));
         }
         // The threads read on while these bytes are processed.
         self.event_loop.connections.post_io_orders();
         work
+    }
+
+    /// The next socket that has waited for its turn.
+    fn next_to_read(&mut self) -> Option<ConnectionSlot> {
+        while !self.only_greets() {
+            let session = self.event_loop.next_to_read()?;
+            if let Some(slot) = self.event_loop.connections.find(session) {
+                return Some(slot);
+            }
+        }
+        None
+    }
+
+    /// Whether the peer has closed its side, and this turn has closed enough sockets.
+    fn defers_hang_up(&mut self, slot: ConnectionSlot) -> bool {
+        self.hang_ups >= CLOSES_MAX
+            && self
+                .event_loop
+                .connections
+                .at(slot)
+                .is_some_and(|it| it.peer_closed)
     }
 
     /// Reads again from publishers that have waited for consumers.
@@ -276,18 +306,32 @@ impl Reactor {
         };
         match &mut connection.pending_close {
             Some(ending) => ending.peer_closed = true,
-            None => self.remove_connection(slot),
+            None if self.hang_ups >= CLOSES_MAX => {
+                let session = connection.session;
+                self.event_loop.connections.close(session, CloseMode::Now);
+            }
+            None => {
+                self.hang_ups += 1;
+                self.remove_connection(slot);
+            }
         }
     }
 
-    /// Closes the connections that were asked to close and are ready for it.
-    pub(super) fn close_ended(&mut self) {
+    /// Closes the connections that were asked to close and are ready for it, at most `count_max`.
+    pub(super) fn close_ended(&mut self, count_max: usize) {
         let ending = self.event_loop.connections.take_closing();
         if ending.is_empty() {
             return;
         }
         let now = Instant::now();
+        let count_min = self.event_loop.connections.count().checked_sub(count_max);
         for session in ending {
+            if Some(self.event_loop.connections.count()) <= count_min {
+                // The next turn must follow at once.
+                self.event_loop.must_advance = true;
+                self.event_loop.connections.keep_closing(session);
+                continue;
+            }
             let Some(slot) = self.event_loop.connections.find(session) else {
                 continue;
             };

@@ -64,7 +64,7 @@ impl Reactor {
         self.event_loop.stopping();
         self.finish_commands()?;
         self.close_clients();
-        self.close_ended();
+        self.close_ended(usize::MAX);
         self.await_internal_connections()?;
         self.linger_before_stop()?;
         self.update_now();
@@ -81,7 +81,7 @@ impl Reactor {
             self.event_loop.must_advance = true;
             self.turn()?;
             self.close_clients();
-            self.close_ended();
+            self.close_ended(usize::MAX);
             self.turn_until_applied(end)?;
             if self.may_serve() {
                 self.event_loop.engine.settle_marks();

@@ -1,0 +1,119 @@
+//! The account of work: an estimate of the event loop's processor time that needs no clock.
+//!
+//! ```text
+//! routing, filters, copies, ──charge──▶ WorkAccount ◀──has_used── reading, applying,
+//! deliveries, closing                                             rounds, timers
+//! ```
+//!
+//! Work is charged where it happens, at the prices in [`cost`]. One unit is about a nanosecond. A loop takes a
+//! [`WorkShare`], and leaves the rest for the next turn once that is used. A share is checked between two items, so a
+//! loop always makes progress, and exceeds its share by at most one item.
+//!
+//! # Invariants
+//!
+//! - The account decides when work is done, never its result. It is not stored or replicated.
+//! - The same calls give the same charges, so a simulation repeats.
+//!
+//! # Caveats
+//!
+//! All snapshots of a topology share one account. If another thread routes on a snapshot, it can end a share early.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The work of one connection, or of one job, before the others are served.
+pub const SHARE: u64 = 500_000;
+/// The work of the engine after which a turn begins no further round.
+pub const TURN: u64 = 4 * SHARE;
+/// At this [backlog](WorkAccount::backlog), the senders of messages with many copies wait for the log.
+pub const BACKLOG_MAX: u64 = 2 * TURN;
+
+/// The prices of work, in units of about a nanosecond.
+pub mod cost {
+    /// Finding the properties of a message for a filter.
+    pub const FILTER: u64 = 200;
+    /// One step in the evaluation of a filter.
+    pub const FILTER_STEP: u64 = 2;
+    /// One binding, or one node of an index of bindings.
+    pub const INDEX_STEP: u64 = 40;
+    /// Adding a message to one queue.
+    pub const DESTINATION: u64 = 100;
+    /// Decoding and executing an ordinary command.
+    pub const COMMAND: u64 = 200;
+    /// Looking whether a queue can deliver.
+    pub const QUEUE_VISIT: u64 = 700;
+    /// Examining a message of a queue, and delivering or removing it.
+    pub const DELIVERY: u64 = 150;
+    /// Converting a message to another protocol's format, without its [`bytes`].
+    pub const CONVERSION: u64 = 1_000;
+    /// Deciding or applying one change of the topology.
+    pub const CHANGE: u64 = 8_000;
+    /// A read from a socket, without its [`bytes`].
+    pub const READ: u64 = 2_000;
+    /// A write to a socket, without its [`bytes`].
+    pub const WRITE: u64 = 8_000;
+    /// Closing a socket, and ending its connection.
+    pub const CLOSE: u64 = 25_000;
+
+    /// Copying bytes.
+    #[inline]
+    pub const fn bytes(count: usize) -> u64 {
+        count as u64 / 2
+    }
+}
+
+/// A clone shares the account.
+#[derive(Clone, Debug, Default)]
+pub struct WorkAccount(Arc<Totals>);
+
+#[derive(Debug, Default)]
+struct Totals {
+    spent: AtomicU64,
+    backlog: AtomicU64,
+}
+
+/// An allowance of work. All charges after its creation count for it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WorkShare {
+    end: u64,
+}
+
+impl WorkAccount {
+    #[inline]
+    pub fn charge(&self, units: u64) {
+        self.0.spent.fetch_add(units, Ordering::Relaxed);
+    }
+
+    /// The sum of all charges.
+    #[inline]
+    pub fn spent(&self) -> u64 {
+        self.0.spent.load(Ordering::Relaxed)
+    }
+
+    /// An allowance of [`SHARE`].
+    #[inline]
+    pub fn share(&self) -> WorkShare {
+        self.share_of(SHARE)
+    }
+
+    #[inline]
+    pub fn share_of(&self, units: u64) -> WorkShare {
+        let end = self.spent().saturating_add(units);
+        WorkShare { end }
+    }
+
+    #[inline]
+    pub fn has_used(&self, share: WorkShare) -> bool {
+        self.spent() >= share.end
+    }
+
+    /// The work for copies and further destinations in log entries that are not applied yet.
+    #[inline]
+    pub fn backlog(&self) -> u64 {
+        self.0.backlog.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_backlog(&self, units: u64) {
+        self.0.backlog.store(units, Ordering::Relaxed);
+    }
+}
