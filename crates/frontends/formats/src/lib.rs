@@ -12,6 +12,7 @@
 
 pub mod amqp;
 pub mod amqp10;
+pub mod conversions;
 pub mod convert;
 pub mod identity;
 pub mod keys;

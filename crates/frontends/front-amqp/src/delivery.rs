@@ -19,10 +19,11 @@ impl AmqpConnection {
     pub fn deliver(&mut self, delivery: &Delivery, scope: &mut AmqpScope<'_, '_>) {
         let (frame_max, records) = (self.tuning.frame_max, scope.cx.records);
         let mut large = None;
+        let conversion = scope.cx.conversion(delivery);
         self.deliver_as(delivery, scope, |consumer, tag, record, out| {
             let added = AddedHeaders::of(delivery, consumer.queue_type);
             let channel = ChannelNumber(consumer.channel);
-            rendering::with_added(record, added, |properties, body| {
+            rendering::with_shared(record, added, conversion, |properties, body| {
                 encode::encode_deliver(
                     out,
                     channel,

@@ -74,7 +74,8 @@ impl MqttConnection {
                 .cx
                 .settle(self.session, queue, Positions::One(position), outcome);
         };
-        let message = MqttDelivery::of(&record, scope.shared.mapping, &scope.shared.exchange);
+        let (mapping, conversion) = (scope.shared.mapping, scope.cx.conversion(delivery));
+        let message = MqttDelivery::shared(&record, mapping, &scope.shared.exchange, conversion);
         let (key, label) = (record.envelope.key, record.envelope.copy_label);
         let is_own_queue = feed.share.is_none();
         let is_window_full =

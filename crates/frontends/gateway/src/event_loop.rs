@@ -642,6 +642,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             next_consumer: &mut self.next_consumer,
             expiries: &mut self.expiries,
             turns: &mut self.turns.input,
+            conversions: &self.turns.conversions,
             share: topology.work().share(),
         };
         let result = act(&mut self.frontends, &mut cx);

@@ -20,6 +20,7 @@ use broker::shard_state::ReleaseCounts;
 use broker::topology::{QueueType, Topology};
 
 use super::view::value_of;
+use crate::conversions::{Conversion, ConvertedForm};
 use crate::convert::to_amqp::AmqpMessage;
 use crate::convert::vouched::{ACQUIRED_COUNT, DELIVERY_COUNT};
 use crate::convert::{self, amqp10_to_amqp, from_mqtt};
@@ -85,19 +86,20 @@ pub fn with_native(record: &Record<'_>, look: impl FnOnce(&[u8], &[u8])) {
 
 /// The same for a delivered message.
 pub fn with_added(record: &Record<'_>, added: AddedHeaders, look: impl FnOnce(&[u8], &[u8])) {
+    with_shared(record, added, Conversion::default(), look);
+}
+
+/// Like [`with_added`], for a message that other subscribers may get, too.
+#[inline]
+pub fn with_shared(
+    record: &Record<'_>,
+    added: AddedHeaders,
+    conversion: Conversion<'_>,
+    look: impl FnOnce(&[u8], &[u8]),
+) {
     let envelope = &record.envelope;
-    let language = StoredLanguage::of(record);
-    if language != StoredLanguage::Amqp {
-        if language == StoredLanguage::Mqtt {
-            return from_mqtt::with_amqp(record, |written| {
-                with_converted(written, envelope, added, look)
-            });
-        }
-        let direct = (language == StoredLanguage::Amqp10).then(|| amqp10_to_amqp::write(record));
-        return match direct.flatten() {
-            Some(written) => with_converted(&written, envelope, added, look),
-            None => with_common_form(record, added, look),
-        };
+    if StoredLanguage::of(record) != StoredLanguage::Amqp {
+        return with_foreign(record, added, (ConvertedForm::Amqp, conversion), look);
     }
     let start = envelope.body.start as usize;
     let raw = record.native.get(..start).unwrap_or_default();
@@ -111,22 +113,61 @@ pub fn with_added(record: &Record<'_>, added: AddedHeaders, look: impl FnOnce(&[
 /// The same for STOMP clients and operators, who can read neither a body in the encoding of AMQP 1.0 nor binary
 /// correlation data.
 pub fn with_readable(record: &Record<'_>, added: AddedHeaders, look: impl FnOnce(&[u8], &[u8])) {
-    match matches!(
-        StoredLanguage::of(record),
-        StoredLanguage::Amqp10 | StoredLanguage::Mqtt
-    ) {
-        true => with_common_form(record, added, look),
-        false => with_added(record, added, look),
+    with_shared_readable(record, added, Conversion::default(), look);
+}
+
+/// Like [`with_readable`], for a message that other subscribers may get, too.
+pub fn with_shared_readable(
+    record: &Record<'_>,
+    added: AddedHeaders,
+    conversion: Conversion<'_>,
+    look: impl FnOnce(&[u8], &[u8]),
+) {
+    if StoredLanguage::of(record) == StoredLanguage::Amqp {
+        return with_added(record, added, look);
+    }
+    with_foreign(
+        record,
+        added,
+        (ConvertedForm::ReadableAmqp, conversion),
+        look,
+    );
+}
+
+fn with_foreign(
+    record: &Record<'_>,
+    added: AddedHeaders,
+    (form, conversion): (ConvertedForm, Conversion<'_>),
+    look: impl FnOnce(&[u8], &[u8]),
+) {
+    let shared = conversion.shared(form, record, || {
+        let (mut properties, mut body) = (Vec::new(), Vec::new());
+        convert_to(form, record, |it| {
+            (properties, body) = (it.properties.clone(), it.body.to_vec())
+        });
+        let (bytes, body) = (properties.len() + body.len(), body.into());
+        (AmqpMessage { properties, body }, bytes)
+    });
+    let look = |written: &AmqpMessage<'_>| with_converted(written, &record.envelope, added, look);
+    match shared {
+        Some(written) => look(written),
+        None => convert_to(form, record, look),
     }
 }
 
-fn with_common_form(record: &Record<'_>, added: AddedHeaders, look: impl FnOnce(&[u8], &[u8])) {
-    let portable = match StoredLanguage::of(record) == StoredLanguage::Amqp10 {
-        true => amqp10_to_amqp::common_form(record),
-        false => convert::portable(record),
+fn convert_to(form: ConvertedForm, record: &Record<'_>, look: impl FnOnce(&AmqpMessage<'_>)) {
+    let (language, is_direct) = (StoredLanguage::of(record), form == ConvertedForm::Amqp);
+    if is_direct && language == StoredLanguage::Mqtt {
+        return from_mqtt::with_amqp(record, look);
+    }
+    let portable = if language != StoredLanguage::Amqp10 {
+        convert::portable(record)
+    } else if is_direct && let Some(written) = amqp10_to_amqp::write(record) {
+        return look(&written);
+    } else {
+        amqp10_to_amqp::common_form(record)
     };
-    let written = convert::to_amqp::write(&portable, &record.envelope);
-    with_converted(&written, &record.envelope, added, look);
+    look(&convert::to_amqp::write(&portable, &record.envelope));
 }
 
 fn with_converted(

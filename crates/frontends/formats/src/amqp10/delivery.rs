@@ -14,6 +14,7 @@ use super::address::{ReplyAddress, TOPICS, jms_kind_number};
 use super::annotations::{DeliveryHead, annotations_in};
 use super::chunks::added_filter_value;
 use super::received::InvalidAmqp10Message;
+use crate::conversions::{Conversion, ConvertedForm};
 use crate::convert::{self, ReplyDestination, amqp_to_amqp10, to_amqp10};
 use crate::language::StoredLanguage;
 
@@ -57,6 +58,68 @@ pub fn write<'r>(
     head.push(code);
     head.extend_from_slice(&(content.len() as u32).to_be_bytes());
     content
+}
+
+/// A converted first delivery, and what its link has added.
+struct SharedDelivery {
+    offset: Option<Position>,
+    jms_source: Option<(DestinationKind, String)>,
+    head: Vec<u8>,
+    rest: Vec<u8>,
+}
+
+/// Like [`write()`], for a message that other subscribers may get, too.
+#[inline]
+pub fn write_shared<'r>(
+    record: &Record<'r>,
+    delivery: &Amqp10Delivery<'_>,
+    conversion: Conversion<'r>,
+    head: &mut Vec<u8>,
+) -> Cow<'r, [u8]> {
+    if StoredLanguage::of(record) != StoredLanguage::Amqp10
+        && let Some(shared) = shared(record, delivery, conversion)
+    {
+        head.extend_from_slice(&shared.head);
+        return Cow::Borrowed(&shared.rest);
+    }
+    write(record, delivery, head)
+}
+
+fn shared<'r>(
+    record: &Record<'_>,
+    delivery: &Amqp10Delivery<'_>,
+    conversion: Conversion<'r>,
+) -> Option<&'r SharedDelivery> {
+    let Amqp10Delivery {
+        delivery_count: 0,
+        redelivered: false,
+        annotations: [],
+        offset,
+        jms_source,
+    } = *delivery
+    else {
+        return None;
+    };
+    let shared = conversion.shared(ConvertedForm::Amqp10, record, || {
+        let mut head = Vec::new();
+        let rest = write(record, delivery, &mut head).into_owned();
+        let bytes = head.len() + rest.len();
+        let jms_source = jms_source.map(|(kind, name)| (kind, name.to_owned()));
+        (
+            SharedDelivery {
+                offset,
+                jms_source,
+                head,
+                rest,
+            },
+            bytes,
+        )
+    })?;
+    let source = shared
+        .jms_source
+        .as_ref()
+        .map(|(kind, name)| (*kind, &**name));
+    ((shared.offset, source) == (offset, jms_source)).then_some(shared)
 }
 
 /// Appends whole sections. Of an AMQP 1.0 message, the result has all of the bare message and the footer.

@@ -21,7 +21,7 @@
 use std::borrow::Cow;
 
 use broker::id::MessageRef;
-use broker::record::Envelope;
+use broker::record::{Envelope, Record};
 use openwire::primitive::{OpenwireValue, encode_map, encode_stream};
 use openwire::{
     BaseCommand, Destination, DestinationKind, JavaString, Message, MessageId, MessageKind,
@@ -31,6 +31,7 @@ use openwire::{
 use super::from_mqtt::MQTT_QOS;
 use super::vouched::VouchedName;
 use super::{JMS_PRIORITY_DEFAULT, PortableBody, PortableMessage, PortableValue, ReplyDestination};
+use crate::conversions::{Conversion, ConvertedForm};
 use crate::language::StoredLanguage;
 use crate::openwire::temporary::{is_temporary_name, shown_temporary_name};
 
@@ -47,6 +48,19 @@ pub const FOREIGN_PRODUCER: &str = "ID:troika-foreign";
 /// The message without its destination and per-delivery fields.
 pub fn message<'a>(
     portable: &PortableMessage<'a>,
+    envelope: &Envelope<'_>,
+    name: MessageRef,
+) -> Message<'a> {
+    let (kind, content) = content(&portable.body);
+    let mut message = without_content(portable, kind, envelope, name);
+    message.content = content;
+    message
+}
+
+#[inline(always)]
+fn without_content<'a>(
+    portable: &PortableMessage<'_>,
+    kind: MessageKind,
     envelope: &Envelope<'_>,
     name: MessageRef,
 ) -> Message<'a> {
@@ -102,7 +116,6 @@ pub fn message<'a>(
             fields.add(key, value(scalar));
         }
     }
-    let (kind, content) = content(&portable.body);
     let producer_id = ProducerId {
         connection_id: FOREIGN_PRODUCER.into(),
         value: 0,
@@ -135,11 +148,33 @@ pub fn message<'a>(
             .0
             .cast_signed(),
         message_type,
-        content,
+        content: None,
         marshalled_properties: fields.finish(),
         user_id,
         ..Message::default()
     }
+}
+
+/// Converts a record like [`message`], for a message that other subscribers may get, too.
+pub fn shared<'a>(
+    record: &Record<'a>,
+    name: MessageRef,
+    conversion: Conversion<'a>,
+) -> Message<'a> {
+    let convert = || message(&super::portable(record), &record.envelope, name);
+    let shared = conversion.shared(ConvertedForm::Openwire, record, || {
+        let portable = super::portable(record);
+        let (kind, content) = content(&portable.body);
+        let content = content.map(Cow::into_owned);
+        let head = without_content(&portable, kind, &record.envelope, name);
+        let bytes = content.as_ref().map_or(0, Vec::len)
+            + head.marshalled_properties.as_ref().map_or(0, |it| it.len());
+        ((head, content), bytes)
+    });
+    shared.map_or_else(convert, |(head, content)| Message {
+        content: content.as_deref().map(Cow::Borrowed),
+        ..head.clone()
+    })
 }
 
 #[derive(Default)]

@@ -8,7 +8,9 @@ use mqtt::{MqttProperties, MqttProperty, MqttPublish, MqttVersion, Qos};
 
 use super::stored::StoredMqtt;
 use super::topics::TopicMapping;
+use crate::conversions::{Conversion, ConvertedForm};
 use crate::convert::to_mqtt;
+use crate::language::StoredLanguage;
 
 /// What is the same for all subscribers of a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,6 +62,41 @@ impl<'r> MqttDelivery<'r> {
             payload: stored.payload.into(),
             expires: envelope.expires,
         }
+    }
+
+    /// Like [`MqttDelivery::of`], for a message that other subscribers with the same mapping may get, too.
+    #[inline]
+    pub fn shared(
+        record: &Record<'r>,
+        mapping: TopicMapping,
+        exchange: &str,
+        conversion: Conversion<'r>,
+    ) -> MqttDelivery<'r> {
+        let convert = || {
+            let it = to_mqtt::delivery(record, mapping, exchange);
+            let bytes = it.topic.len() + it.properties.len() + it.payload.len();
+            let owned = MqttDelivery {
+                qos: it.qos,
+                retain: it.retain,
+                client_id: None,
+                topic: it.topic.into_owned().into(),
+                properties: it.properties.into_owned().into(),
+                payload: it.payload.into_owned().into(),
+                expires: it.expires,
+            };
+            (owned, bytes)
+        };
+        if StoredLanguage::of(record) != StoredLanguage::Mqtt
+            && let Some(it) = conversion.shared(ConvertedForm::Mqtt, record, convert)
+        {
+            return MqttDelivery {
+                topic: Cow::Borrowed(&it.topic),
+                properties: Cow::Borrowed(&it.properties),
+                payload: Cow::Borrowed(&it.payload),
+                ..*it
+            };
+        }
+        MqttDelivery::of(record, mapping, exchange)
     }
 
     #[inline]

@@ -9,6 +9,7 @@ use broker::id::ConsumerId;
 use broker::record::Record;
 use declarations::activemq::names::TOPICS;
 use formats::amqp::rendering::{self, AddedHeaders};
+use formats::conversions::{Conversion, ConvertedForm};
 use formats::convert::from_openwire::STOMP_CONNECTION;
 use formats::convert::vouched::VouchedName;
 use formats::convert::{self, PortableBody, PortableValue, ReplyDestination, from_amqp};
@@ -96,6 +97,7 @@ impl StompAdapter {
         scope: &mut AmqpScope<'_, '_>,
     ) {
         self.liveness.count_output(scope.cx);
+        let conversion = scope.cx.conversion(delivery);
         conn.deliver_as(delivery, scope, |consumer, delivery_tag, record, out| {
             let Some((_, subscription)) = self.subscriptions.tagged(&consumer.tag) else {
                 return;
@@ -120,7 +122,7 @@ impl StompAdapter {
                 frame.header("ack", &name);
             }
             let added = AddedHeaders::of(delivery, consumer.queue_type);
-            write_content(record, added, subscription.form, frame);
+            write_content((record, conversion), added, subscription.form, frame);
         });
     }
 
@@ -147,15 +149,24 @@ impl StompAdapter {
 }
 
 fn write_content(
-    record: &Record<'_>,
+    (record, conversion): (&Record<'_>, Conversion<'_>),
     added: AddedHeaders,
     form: Option<StompForm>,
     mut frame: StompWriter<'_>,
 ) {
     let is_foreign = StoredLanguage::of(record) != StoredLanguage::Amqp;
-    let foreign = is_foreign.then(|| ForeignParts::of(record, form));
-    let foreign = foreign.unwrap_or_default();
-    rendering::with_readable(record, added, |properties, body| {
+    let convert = || {
+        let parts = ForeignParts::of(record, form);
+        let bytes = parts.map.as_ref().map_or(0, |(text, _)| text.len());
+        ((form, parts), bytes)
+    };
+    let foreign = match is_foreign.then(|| conversion.shared(ConvertedForm::Stomp, record, convert))
+    {
+        None => &ForeignParts::default(),
+        Some(Some((asked, parts))) if *asked == form => parts,
+        Some(_) => &ForeignParts::of(record, form),
+    };
+    rendering::with_shared_readable(record, added, conversion, |properties, body| {
         let mut properties = PropertiesRef::trusted(properties).to_properties();
         properties.content_type.take_if(|_| foreign.hides_type);
         properties

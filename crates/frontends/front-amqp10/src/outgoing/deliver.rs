@@ -55,7 +55,8 @@ impl Amqp10Session {
         }
         let redeliveries = described.delivery_count;
         let mut head = std::mem::take(&mut scope.shared.head);
-        let rest = delivery::write(&record, &described, &mut head);
+        let conversion = scope.cx.conversion(delivery);
+        let rest = delivery::write_shared(&record, &described, conversion, &mut head);
 
         let bytes = (head.len() + rest.len()) as u64;
         if let Some(bytes_max) = link.message_size_max.filter(|max| bytes > *max) {

@@ -102,6 +102,7 @@ impl OpenwireConsumer {
         let missing = || Unencodable::Record(openwire::OpenwireMalformed::Truncated);
         let record = scope.cx.delivered(delivery);
         let record = record.ok_or_else(missing)?;
+        let conversion = scope.cx.conversion(delivery);
 
         // Acknowledgements refer to ids. Subscriptions that only count need none.
         let keeps_list = self.dispatched.is_tracked();
@@ -137,7 +138,7 @@ impl OpenwireConsumer {
             let queue = forwarded.or_else(|| part.source.destination(None));
             return stomp.write_stored(
                 self.id.value,
-                (&record, delivery.name()),
+                (&record, delivery.name(), conversion),
                 queue,
                 &stamp,
                 out,
@@ -170,13 +171,11 @@ impl OpenwireConsumer {
             readdress(&mut message, &destination);
             (message, destination, name)
         } else {
-            let portable = convert::portable(&record);
             let destination = match &part.source {
                 AttachmentSource::Queue(destination) => destination.clone(),
                 AttachmentSource::Topic { .. } => forwarded.unwrap_or_else(|| of_key(&record)),
             };
-            let mut message =
-                convert::to_openwire::message(&portable, &record.envelope, delivery.name());
+            let mut message = convert::to_openwire::shared(&record, delivery.name(), conversion);
             message.destination = Some(destination.clone());
             (
                 message,

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use broker::id::{MessageRef, Millis};
 use broker::record::{Envelope, Record};
 use declarations::activemq::dead_letter::add_dead_letter_properties;
+use formats::conversions::Conversion;
 use formats::convert::from_openwire::{COMPRESSED, INFLATED_BYTES_MAX, plain_body, scalar};
 use formats::convert::vouched::VouchedName;
 use formats::convert::{self, PortableBody, json, to_openwire};
@@ -43,7 +44,7 @@ impl StompOutput {
     pub fn write_stored(
         &mut self,
         number: i64,
-        (record, name): (&Record<'_>, MessageRef),
+        (record, name, conversion): (&Record<'_>, MessageRef, Conversion<'_>),
         queue: Option<Destination>,
         stamp: &Stamp,
         out: &mut Vec<u8>,
@@ -54,7 +55,7 @@ impl StompOutput {
                 .records
                 .decode(record.native)
                 .map_err(Unencodable::Record)?,
-            _ => to_openwire::message(&convert::portable(record), envelope, name),
+            _ => to_openwire::shared(record, name, conversion),
         };
         address_to_part(&mut message, envelope);
         let topic = || message.destination.clone().filter(|to| to.kind.is_topic());

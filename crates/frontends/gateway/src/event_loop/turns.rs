@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
 use broker::work::{TURN, WorkAccount};
+use formats::conversions::Conversions;
 
 use super::{AccessControl, ConnectionBuffers, Engine, EventLoop};
 use crate::input_turns::{InputTurns, WaitingInput};
@@ -14,6 +15,7 @@ const LIFE_INTERVAL_MS: u64 = 250;
 #[derive(Default)]
 pub(super) struct Turns {
     pub input: InputTurns,
+    pub conversions: Conversions,
     /// The connections that have gone on in this turn. Their sockets may be read again.
     pub continued: Vec<SessionId>,
     /// The work of the engine and its events in this turn.
@@ -57,6 +59,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub(super) fn renew_budgets(&mut self) {
         self.turns.rounds_spent = 0;
         self.turns.input.begin_turn();
+        self.turns.conversions.trim();
         if self.now >= self.turns.next_life {
             self.turns.next_life = self.now.plus(LIFE_INTERVAL_MS);
             for session in Vec::from_iter(self.turns.input.waiting()) {

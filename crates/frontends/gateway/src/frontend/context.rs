@@ -7,6 +7,7 @@ use broker::id::{ConsumerId, MessageRef, Millis, QueueId, ReactorId, SessionId, 
 use broker::record::Record;
 use broker::topology::{Namespace, Topology, TopologyChange, TopologyScope};
 use broker::work::WorkShare;
+use formats::conversions::{Conversion, Conversions};
 
 use super::{AdvertisedAddress, Connections, Peer, ReplacedConnection};
 use crate::access::{Access, Credentials, Denied, User};
@@ -43,6 +44,7 @@ pub struct Context<'a> {
     /// Consumer ids are unique per process, across all front ends.
     pub next_consumer: &'a mut u64,
     pub(crate) expiries: &'a mut Expiries,
+    pub(crate) conversions: &'a Conversions,
     pub(crate) turns: &'a mut InputTurns,
     /// The work that this call may do.
     pub(crate) share: WorkShare,
@@ -116,6 +118,15 @@ impl<'a> Context<'a> {
     pub fn delivered(&self, delivery: &Delivery) -> Option<Record<'a>> {
         let bytes = self.records.record(delivery.message)?;
         Record::decode_at(bytes, (delivery.queue, delivery.packed_at), self.records).ok()
+    }
+
+    /// Lets a delivery share the conversion of its message with other subscribers.
+    #[inline]
+    pub fn conversion<'d>(&self, delivery: &'d Delivery) -> Conversion<'d>
+    where
+        'a: 'd,
+    {
+        self.conversions.of(delivery, self.topology.work())
     }
 
     /// Assigns a connection to its user, and to the namespace in which the user works. Must follow
