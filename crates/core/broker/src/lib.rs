@@ -46,6 +46,7 @@ pub mod filter;
 pub mod id;
 pub mod index_entry;
 pub mod map;
+pub mod memory;
 pub mod message_group;
 pub mod node;
 pub mod per_shard;

@@ -91,6 +91,7 @@ use crate::exhaustion::Exhaustions;
 use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
 };
+use crate::memory::MemoryAccount;
 use crate::work::WorkAccount;
 
 pub use access_rule::{
@@ -225,6 +226,7 @@ pub struct Topology {
     /// Decides which facts may be logged. Applying does not depend on it.
     machine_version: u32,
     exhaustions: Exhaustions,
+    memory: MemoryAccount,
     work: WorkAccount,
     counters: IdCounters,
     /// Every namespace has these.
@@ -288,6 +290,7 @@ impl Topology {
         };
         let mut topology = Topology {
             exhaustions: Exhaustions::default(),
+            memory: MemoryAccount::default(),
             work: WorkAccount::default(),
             version: 0,
             access_version: 0,
@@ -417,6 +420,12 @@ impl Topology {
 
     pub fn user_count(&self) -> usize {
         self.users.size()
+    }
+
+    /// All snapshots share it.
+    #[inline]
+    pub fn memory(&self) -> &MemoryAccount {
+        &self.memory
     }
 }
 

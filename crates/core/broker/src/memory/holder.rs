@@ -1,0 +1,260 @@
+//! Holders, their charges, and the rule by which they may grow.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::{MemoryAccount, SharedSum};
+use crate::id::{NamespaceId, SessionId};
+
+/// A holder may grow while its bytes and those of its user together are at most this multiple of the free memory.
+const GROWTH_FACTOR: u64 = 16;
+/// Uploads can wait, so they stop long before anything of their user is refused.
+const UPLOAD_FACTOR: u64 = 2;
+/// A connection with less than this may use the reserve.
+const SMALL_CONNECTION_BYTES: u64 = 256 << 10;
+
+/// What a charge is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MemoryKind {
+    /// A connection, its unread input, and what its protocol keeps.
+    Connections,
+    /// Large messages that are being received, and the copy that storing needs.
+    Uploads,
+    /// What sockets have not taken.
+    Output,
+    /// The broker's consumers, with their filters and unacknowledged deliveries.
+    Consumers,
+    /// Queues, exchanges, bindings and whatever else outlasts a connection.
+    Stored,
+}
+
+impl MemoryKind {
+    pub const ALL: [MemoryKind; 5] = [
+        MemoryKind::Connections,
+        MemoryKind::Uploads,
+        MemoryKind::Output,
+        MemoryKind::Consumers,
+        MemoryKind::Stored,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            MemoryKind::Connections => "connections",
+            MemoryKind::Uploads => "uploads",
+            MemoryKind::Output => "output",
+            MemoryKind::Consumers => "consumers",
+            MemoryKind::Stored => "stored",
+        }
+    }
+}
+
+/// A holder may not grow. It displays as the text for the client.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MemoryShortage;
+
+impl MemoryShortage {
+    pub const TEXT: &'static str =
+        "the server is low on memory, and this user has its share (limits.memory_bytes)";
+}
+
+impl fmt::Display for MemoryShortage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(MemoryShortage::TEXT)
+    }
+}
+
+/// A connection, or stored objects, of one user in one namespace. A clone is the same holder.
+#[derive(Clone, Debug)]
+pub struct MemoryHolder(pub(super) Arc<HolderSums>);
+
+#[derive(Debug)]
+pub(super) struct HolderSums {
+    account: MemoryAccount,
+    session: Option<SessionId>,
+    user: Arc<str>,
+    namespace: NamespaceId,
+    bytes: AtomicU64,
+    user_bytes: Arc<AtomicU64>,
+    namespace_bytes: Arc<AtomicU64>,
+}
+
+impl MemoryHolder {
+    pub(super) fn new(
+        account: &MemoryAccount,
+        session: Option<SessionId>,
+        user: Arc<str>,
+        namespace: NamespaceId,
+    ) -> MemoryHolder {
+        let mut index = account.index();
+        let sums = Arc::new(HolderSums {
+            account: account.clone(),
+            session,
+            bytes: AtomicU64::new(0),
+            user_bytes: join(&mut index.users, Arc::clone(&user)),
+            namespace_bytes: join(&mut index.namespaces, namespace),
+            user,
+            namespace,
+        });
+        if let Some(session) = session {
+            index.sessions.insert(session, Arc::downgrade(&sums));
+        }
+        MemoryHolder(sums)
+    }
+
+    pub fn account(&self) -> &MemoryAccount {
+        &self.0.account
+    }
+
+    pub fn user(&self) -> &Arc<str> {
+        &self.0.user
+    }
+
+    pub fn namespace(&self) -> NamespaceId {
+        self.0.namespace
+    }
+
+    #[inline]
+    pub fn bytes(&self) -> u64 {
+        self.0.bytes.load(Relaxed)
+    }
+
+    /// The sum of all holders of its user.
+    #[inline]
+    pub fn user_bytes(&self) -> u64 {
+        self.0.user_bytes.load(Relaxed)
+    }
+
+    /// Never fails. Ask [`MemoryHolder::admits`] first if the request can be refused.
+    pub fn charge(&self, kind: MemoryKind, bytes: u64) -> MemoryCharge {
+        let mut charge = MemoryCharge {
+            holder: self.clone(),
+            kind,
+            bytes: 0,
+        };
+        charge.set(bytes);
+        charge
+    }
+
+    /// Whether it may grow by `bytes` of this kind.
+    #[inline]
+    pub fn admits(&self, kind: MemoryKind, bytes: u64) -> Result<(), MemoryShortage> {
+        let fits = match kind {
+            MemoryKind::Uploads => self.is_below(kind, UPLOAD_FACTOR, bytes),
+            MemoryKind::Stored => self.is_below(kind, GROWTH_FACTOR, bytes),
+            MemoryKind::Connections | MemoryKind::Output | MemoryKind::Consumers => {
+                self.is_below(kind, GROWTH_FACTOR, bytes) || self.may_use_reserve(bytes)
+            }
+        };
+        fits.then_some(()).ok_or(MemoryShortage)
+    }
+
+    /// Whether it has twice as much as [`MemoryHolder::admits`] allows for the memory that is free.
+    pub fn is_overdrawn(&self) -> bool {
+        !self.is_below(MemoryKind::Connections, 2 * GROWTH_FACTOR, 0) && !self.may_use_reserve(0)
+    }
+
+    #[inline]
+    fn is_below(&self, kind: MemoryKind, factor: u64, more: u64) -> bool {
+        let left = self.0.account.free_bytes(kind).saturating_sub(more);
+        let weight = (self.user_bytes() + self.bytes()).saturating_add(more);
+        weight < left.saturating_mul(factor)
+    }
+
+    /// Small connections can always use a sixteenth of the limit. So clients can log in, consume and delete, even if
+    /// stored objects or the measured size leave nothing free.
+    #[cold]
+    fn may_use_reserve(&self, more: u64) -> bool {
+        let account = &self.0.account;
+        let used =
+            account.bytes_of(MemoryKind::Connections) + account.bytes_of(MemoryKind::Consumers);
+        let limit = account.limit_bytes().unwrap_or(u64::MAX);
+        let is_small_user = self.user_bytes() < limit / 64 && account.charged_bytes() < limit;
+        self.bytes().saturating_add(more) <= SMALL_CONNECTION_BYTES
+            && (used < limit / 16 || is_small_user)
+    }
+}
+
+fn join<K: Ord>(sums: &mut BTreeMap<K, SharedSum>, key: K) -> Arc<AtomicU64> {
+    let sum = sums.entry(key).or_default();
+    sum.holders += 1;
+    Arc::clone(&sum.bytes)
+}
+
+fn leave<K: Ord>(sums: &mut BTreeMap<K, SharedSum>, key: &K) {
+    if let Some(sum) = sums.get_mut(key) {
+        sum.holders -= 1;
+        if sum.holders == 0 {
+            sums.remove(key);
+        }
+    }
+}
+
+impl Drop for HolderSums {
+    fn drop(&mut self) {
+        let mut index = self.account.index();
+        leave(&mut index.users, &self.user);
+        leave(&mut index.namespaces, &self.namespace);
+        // A second login on the connection may have replaced the entry.
+        if let Some(session) = self.session
+            && index
+                .sessions
+                .get(&session)
+                .is_some_and(|it| it.strong_count() == 0)
+        {
+            index.sessions.remove(&session);
+        }
+    }
+}
+
+/// Bytes that count for a holder until this is dropped. Keep it in the object that it pays for.
+#[derive(Debug)]
+#[must_use]
+pub struct MemoryCharge {
+    holder: MemoryHolder,
+    kind: MemoryKind,
+    bytes: u64,
+}
+
+impl MemoryCharge {
+    #[inline]
+    pub fn holder(&self) -> &MemoryHolder {
+        &self.holder
+    }
+
+    #[inline]
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// A change costs five atomic additions.
+    #[inline]
+    pub fn set(&mut self, bytes: u64) {
+        if bytes != self.bytes {
+            self.change(bytes);
+        }
+    }
+
+    fn change(&mut self, bytes: u64) {
+        // The additions wrap, so this also subtracts.
+        let difference = bytes.wrapping_sub(std::mem::replace(&mut self.bytes, bytes));
+        let (holder, account) = (&*self.holder.0, &*self.holder.0.account.0);
+        for sum in [
+            &holder.bytes,
+            &*holder.user_bytes,
+            &*holder.namespace_bytes,
+            &account.kind_bytes[self.kind as usize],
+            &account.charged_bytes,
+        ] {
+            sum.fetch_add(difference, Relaxed);
+        }
+    }
+}
+
+impl Drop for MemoryCharge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
