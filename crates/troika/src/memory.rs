@@ -26,6 +26,8 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
+use server::system::usage::take_trim_request;
+
 #[cfg(target_env = "musl")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -58,7 +60,7 @@ fn release_unused() {
     while let Some(size) = ProcessSize::now() {
         let is_due = since_release >= PAUSE || interval < CHECK_INTERVAL;
         let growth = HEAP_GROWN_BYTES.max(released_at / 8);
-        if is_due && size.resident >= least.resident + GROWN_BYTES
+        if is_due && (take_trim_request() || size.resident >= least.resident + GROWN_BYTES)
             || size.heap >= released_at + growth
         {
             released_at = size.heap;

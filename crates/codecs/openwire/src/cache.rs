@@ -158,6 +158,11 @@ impl UnmarshalCache {
         let slot = slot.ok_or(OpenwireMalformed::CacheIndex { index })?;
         Ok(self.values.get(slot).and_then(Option::as_ref))
     }
+
+    /// The memory of slots and strings.
+    pub(crate) fn bytes(&self) -> usize {
+        size_of_val(&*self.values) + self.text_bytes
+    }
 }
 
 #[cfg(test)]

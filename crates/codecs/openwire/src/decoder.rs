@@ -131,6 +131,11 @@ impl OpenwireDecoder {
             Encoding::Tight => read_tight(code, input, state).map(Some),
         }
     }
+
+    /// The memory of the values that the peer has put into the cache.
+    pub fn cache_bytes(&self) -> usize {
+        self.state.cache.as_ref().map_or(0, UnmarshalCache::bytes)
+    }
 }
 
 /// Reads a structure that must fill the rest of its frame.

@@ -16,6 +16,9 @@ use crate::transaction::AmqpTransaction;
 use crate::unsettled::UnsettledDeliveries;
 use crate::window::ChannelWindow;
 
+/// What a channel counts in the account of memory: its place in a half-full map, and the names that it remembers.
+pub(crate) const CHANNEL_BYTES: usize = 2 * size_of::<AmqpChannel>() + 512;
+
 #[derive(Default)]
 pub(crate) struct AmqpChannel {
     generation: u16,
@@ -235,5 +238,12 @@ impl AmqpChannels {
     /// The internal consumer that holds deliveries of basic.get.
     pub fn getter(&mut self, create: impl FnOnce() -> ConsumerId) -> ConsumerId {
         *self.getter.get_or_insert_with(create)
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        let consumer =
+            |it: &AmqpConsumer| 2 * (size_of_val(it) + it.tag.len()) + it.arguments.len();
+        self.channels.len() * CHANNEL_BYTES + self.consumers.values().map(consumer).sum::<usize>()
     }
 }

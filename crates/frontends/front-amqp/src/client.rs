@@ -150,6 +150,11 @@ impl AmqpClientInfo {
             Some(_) | None => Ok(()),
         }
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        self.properties.len() + self.provided_name.len()
+    }
 }
 
 /// The client's name for the log: product, version and connection name.

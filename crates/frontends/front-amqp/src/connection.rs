@@ -15,6 +15,7 @@ use gateway::guard::{PermittedCommand, SessionCommand};
 use gateway::shell::{Liveness, ShellState};
 
 use crate::channel::AmqpChannels;
+use crate::channel::CHANNEL_BYTES;
 use crate::client::AmqpClientInfo;
 use crate::collecting::CollectedWork;
 use crate::coordinator::AmqpCoordinator;

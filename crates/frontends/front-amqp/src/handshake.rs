@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use amqp::{Method, ProtocolHeader, SaslMechanism, TableRef};
+use broker::memory::MemoryShortage;
 use declarations::rabbitmq::error::AmqpError;
 use gateway::access::{Credentials, Denied, Login, User};
 use gateway::first_bytes::{self, DetectedProtocol};
@@ -163,7 +164,9 @@ impl AmqpConnection {
             // RabbitMQ checks the limits first. A refused connection must not count towards them.
             let limit = match refusal {
                 EntryRefusal::NoPermission => scope.cx.reached_limit(user, namespace),
-                EntryRefusal::NamespaceLimit(_) | EntryRefusal::UserLimit(_) => None,
+                EntryRefusal::NamespaceLimit(_)
+                | EntryRefusal::UserLimit(_)
+                | EntryRefusal::Memory => None,
             };
             entry_error(limit.unwrap_or(refusal), vhost, user.name())
         })?;
@@ -322,6 +325,7 @@ fn entry_error(refusal: EntryRefusal, vhost: &str, user: &str) -> AmqpError {
             "access to vhost '{vhost}' refused for user '{user}': connection limit ({max}) is \
              reached"
         ),
+        EntryRefusal::Memory => format!("connection refused for user '{user}': {MemoryShortage}"),
         EntryRefusal::UserLimit(max) => format!(
             "connection refused for user '{user}': user connection limit ({max}) is reached"
         ),

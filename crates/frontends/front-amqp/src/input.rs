@@ -313,4 +313,9 @@ impl AmqpInput {
             }
         }
     }
+
+    /// The parts of messages, and the frames that wait for their channel.
+    pub fn unfinished_bytes(&self) -> usize {
+        self.machine.collected_octets() + self.parked.bytes()
+    }
 }

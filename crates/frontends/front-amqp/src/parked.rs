@@ -72,6 +72,11 @@ impl ParkedFrames {
     pub fn clear(&mut self) {
         *self = ParkedFrames::default();
     }
+
+    /// The size of the frames of all channels.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
 }
 
 #[cfg(test)]

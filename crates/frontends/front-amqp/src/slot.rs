@@ -5,6 +5,7 @@ use std::sync::Arc;
 use broker::event::Event;
 use broker::id::NamespaceId;
 use gateway::access::User;
+use gateway::client_memory::BufferedBytes;
 use gateway::clock::SteadyTime;
 use gateway::report::ConsumerReport;
 use gateway::shell::{CloseReason, Connection, Input, Signal};
@@ -133,6 +134,19 @@ impl Connection for AmqpSlot {
     fn timer(&self) -> Option<SteadyTime> {
         let stomp = self.stomp.as_ref();
         stomp.map_or(self.connection.liveness.timer, |it| it.liveness.timer)
+    }
+
+    fn buffered_bytes(&self) -> BufferedBytes {
+        let receipts = self.stomp.as_ref().map_or(0, |it| it.receipt_bytes());
+        BufferedBytes {
+            unfinished: self.input.unfinished_bytes(),
+            kept: self.connection.channels.transaction_bytes + receipts,
+        }
+    }
+
+    fn state_bytes(&self) -> usize {
+        let stomp = self.stomp.as_ref().map_or(0, |it| it.state_bytes());
+        self.connection.client.state_bytes() + self.connection.channels.state_bytes() + stomp
     }
 
     fn has_work(&self) -> bool {

@@ -167,6 +167,8 @@ impl AmqpConnection {
                  {TRANSACTION_BYTES_MAX} bytes"
             )));
         }
+        let admitted = scope.cx.admit_memory(self.session, held.counted_bytes);
+        admitted.map_err(|it| AmqpError::precondition(it.to_string()))?;
         let transaction = self.transaction(number)?;
         if transaction.messages.len() >= messages_max {
             return Err(AmqpError::precondition(format!(

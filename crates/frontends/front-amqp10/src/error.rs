@@ -2,6 +2,7 @@
 
 use amqp::ReplyCode;
 use amqp10::{Amqp10Malformed, Error, Map, Symbol, Value, condition};
+use broker::memory::MemoryShortage;
 use broker::refusal::Refusal;
 use declarations::rabbitmq::error::AmqpError;
 use formats::amqp10::received::InvalidAmqp10Message;
@@ -21,6 +22,12 @@ pub(crate) struct Amqp10Error {
 enum ErrorText {
     Own(String),
     Rabbitmq(Box<AmqpError>),
+}
+
+impl From<MemoryShortage> for Amqp10Error {
+    fn from(_: MemoryShortage) -> Amqp10Error {
+        Amqp10Error::limit(MemoryShortage::TEXT)
+    }
 }
 
 impl Amqp10Error {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use amqp10::condition::{CONNECTION_FORCED, UNAUTHORIZED_ACCESS};
 use broker::id::NamespaceId;
 use gateway::access::User;
+use gateway::client_memory::BufferedBytes;
 use gateway::clock::SteadyTime;
 use gateway::report::ConsumerReport;
 use gateway::shell::{CloseReason, Connection, Signal};
@@ -52,6 +53,7 @@ fn close(reason: CloseReason<'_>, scope: &mut Amqp10Scope<'_, '_>) {
             forced(format!("Connection forced: \"{text}\""))
         }
         CloseReason::TableFreed | CloseReason::LockedOut { .. } => forced(reason.to_string()),
+        CloseReason::Memory(text) => Amqp10Error::limit(text),
         CloseReason::VhostDeleted => forced(format!("vhost '{}' is deleted", client.vhost)),
         CloseReason::Expired => Amqp10Error::new(UNAUTHORIZED_ACCESS, reason.to_string()),
         CloseReason::Dismissed(_) | CloseReason::Stopping => {
@@ -73,6 +75,19 @@ impl Connection for Amqp10Slot {
 
     fn timer(&self) -> Option<SteadyTime> {
         self.client.liveness.timer
+    }
+
+    fn buffered_bytes(&self) -> BufferedBytes {
+        BufferedBytes {
+            unfinished: self.client.unfinished_bytes,
+            kept: self.client.jms.held_bytes(),
+        }
+    }
+
+    fn state_bytes(&self) -> usize {
+        self.connection.state_bytes()
+            + self.client.container_id.len()
+            + self.client.jms.state_bytes()
     }
 
     fn has_work(&self) -> bool {

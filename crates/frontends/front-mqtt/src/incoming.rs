@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use gateway::client_memory::ENTRY_BYTES;
 use broker::command_batch::{Command, PublishExtras, RetainChange};
 use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::refusal::Refusal;
@@ -127,6 +128,17 @@ impl MqttIncoming {
         }
         Ok(None)
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+let topics = self.aliases.iter().flatten().map(|it| it.len() + ENTRY_BYTES);
+size_of_val(&*self.aliases) + topics.sum::<usize>()
+
+    /// The memory of the answers that wait for the broker.
+    pub fn answer_bytes(&self) -> usize {
+self.answers.capacity() * size_of::<MqttAnswer>()
+}
+}
 }
 
 impl MqttConnection {

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::{NamespaceId, SessionId};
+use broker::memory::MemoryShortage;
 use broker::topology::Topology;
 use declarations::rabbitmq::parameter::text_members;
 use gateway::access::{Credentials, Denied, Login, User, UserKind};
@@ -224,6 +225,7 @@ impl MqttLogins {
             Err(EntryRefusal::NamespaceLimit(_)) => {
                 Err((QuotaExceeded, "it has too many connections"))
             }
+            Err(EntryRefusal::Memory) => Err((QuotaExceeded, MemoryShortage::TEXT)),
             Err(EntryRefusal::UserLimit(_)) => {
                 Err((QuotaExceeded, "the user has too many connections"))
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use broker::id::NamespaceId;
 use gateway::access::User;
+use gateway::client_memory::{BufferedBytes, ENTRY_BYTES};
 use gateway::clock::SteadyTime;
 use gateway::report::ConsumerReport;
 use gateway::shell::{CloseReason, Connection, Signal};
@@ -42,6 +43,7 @@ impl MqttConnection {
             }
             // RabbitMQ's reason code.
             CloseReason::Expired => MqttReason::MAXIMUM_CONNECT_TIME,
+            CloseReason::Memory(_) => MqttReason::QUOTA_EXCEEDED,
             CloseReason::Stopping => MqttReason::SERVER_SHUTTING_DOWN,
             CloseReason::Operator(_)
             | CloseReason::TableFreed
@@ -63,6 +65,26 @@ impl Connection for MqttConnection {
 
     fn timer(&self) -> Option<SteadyTime> {
         self.timer
+    }
+
+    fn buffered_bytes(&self) -> BufferedBytes {
+        BufferedBytes {
+            unfinished: 0,
+            kept: self.incoming.answer_bytes(),
+        }
+    }
+
+    fn state_bytes(&self) -> usize {
+        let will = self.will.as_ref().map_or(0, |it| it.state_bytes());
+        let feeds = self
+            .feeds
+            .iter()
+            .map(|it| size_of_val(it) + 2 * ENTRY_BYTES);
+        self.client_id.len()
+            + will
+            + feeds.sum::<usize>()
+            + self.filters.state_bytes()
+            + self.incoming.state_bytes()
     }
 
     fn has_work(&self) -> bool {

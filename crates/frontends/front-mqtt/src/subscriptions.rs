@@ -9,6 +9,7 @@ use broker::topology::{BindingSpec, Pattern};
 use declarations::mqtt_queues::is_membership_key;
 use declarations::mqtt_sessions::StoredSubscription;
 use formats::mqtt::topics::TopicMapping;
+use gateway::client_memory::ENTRY_BYTES;
 use gateway::guard::Rights;
 use mqtt::Qos;
 
@@ -126,6 +127,12 @@ impl SessionFilters {
             [only] if *only.key == *key => visit(only),
             all => visit_level(all, 0, Some(key.as_bytes()), visit),
         }
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        // The texts are shared with the bindings.
+        self.sorted.len() * (size_of::<MqttSubscription>() + 2 * ENTRY_BYTES)
     }
 }
 

@@ -61,6 +61,11 @@ impl LastWill {
     fn cost(&self, client_id: &str) -> usize {
         self.0.len() + client_id.len() + OVERHEAD_BYTES
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        self.0.len()
+    }
 }
 
 fn decode(bytes: &[u8]) -> Option<(MqttWill<'_>, u32)> {

@@ -242,6 +242,10 @@ impl Service for RocketmqFrontend {
         &self.shell
     }
 
+    fn shared_bytes(&self, session: SessionId) -> usize {
+        self.shared.pending.bytes_of(session)
+    }
+
     fn shell_mut(&mut self) -> &mut Shell<impl Connection> {
         &mut self.shell
     }

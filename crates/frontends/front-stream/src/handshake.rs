@@ -1,6 +1,7 @@
 //! Peer properties, SASL, Tune and Open, and the renewal of a secret. Logins and virtual hosts are those of AMQP 0-9-1.
 
 use amqp::SaslMechanism;
+use broker::memory::MemoryShortage;
 use declarations::rabbitmq::parameter::cluster_name;
 use formats::language::StoredLanguage;
 use gateway::access::{Credentials, Denied, Login, User};
@@ -327,6 +328,7 @@ impl StreamConnection {
             .map_err(|refusal| match refusal {
                 EntryRefusal::NoPermission => "the user has no permission",
                 EntryRefusal::NamespaceLimit(_) => "it has too many connections",
+                EntryRefusal::Memory => MemoryShortage::TEXT,
                 EntryRefusal::UserLimit(_) => "the user has too many connections",
             })?;
         (self.namespace, cx.names) = (namespace.id, cx.topology.scope(namespace.id));

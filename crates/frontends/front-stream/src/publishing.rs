@@ -36,6 +36,13 @@ pub(crate) struct UnfinishedFrame {
     unpacker: Option<StreamUnpacker>,
 }
 
+impl UnfinishedFrame {
+    /// The size of its copy of the frame.
+    pub fn held_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+}
+
 /// Why an entry is refused. The text is for the operator's log.
 type EntryFault = (StreamCode, &'static str);
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use broker::id::NamespaceId;
 use gateway::access::User;
+use gateway::client_memory::{BufferedBytes, ENTRY_BYTES};
 use gateway::clock::SteadyTime;
 use gateway::report::ConsumerReport;
 use gateway::shell::{CloseReason, Connection, Signal};
@@ -44,6 +45,21 @@ impl Connection for StreamConnection {
 
     fn timer(&self) -> Option<SteadyTime> {
         self.timer
+    }
+
+    fn buffered_bytes(&self) -> BufferedBytes {
+        BufferedBytes {
+            unfinished: 0,
+            kept: self.unfinished.as_ref().map_or(0, |it| it.held_bytes())
+                + self.unconfirmed.ids.len() * size_of::<u64>(),
+        }
+    }
+
+    fn state_bytes(&self) -> usize {
+        let properties = self.subscriptions.values().flat_map(|it| &it.properties);
+        let properties = properties.map(|(key, value)| key.len() + value.len() + ENTRY_BYTES);
+        let parts = self.publishers.len() + self.subscriptions.len();
+        self.terms.client_properties.len() + parts * 8 * ENTRY_BYTES + properties.sum::<usize>()
     }
 
     fn has_work(&self) -> bool {

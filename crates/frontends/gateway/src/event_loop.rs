@@ -27,6 +27,7 @@
 //!   get their answers in [`EventLoop::internal_events`]. They take part in the same rounds as
 //!   clients, so that they cannot see or cause another order.
 
+mod memory;
 mod output;
 mod recording;
 mod turns;
@@ -41,6 +42,7 @@ use broker::topology::Topology;
 use broker::work::cost;
 
 use crate::access::{Access, RightsDecision, RightsQuestion};
+use crate::client_memory::ClientMemory;
 use crate::clock::Clocks;
 use crate::dial::DialFailure;
 use crate::expiry::Expiries;
@@ -181,6 +183,7 @@ pub struct EventLoop<E, C, A> {
     decisions: Decisions,
     shares: InputShares,
     expiries: Expiries,
+    memory: ClientMemory,
     turns: Turns,
     entropy: Box<dyn FnMut() -> u64>,
     next_consumer: u64,
@@ -212,6 +215,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             decisions: Decisions::default(),
             shares: InputShares::default(),
             expiries: Expiries::default(),
+            memory: ClientMemory::default(),
             turns: Turns::default(),
             entropy: Box::new(entropy),
             next_consumer: 0,
@@ -228,6 +232,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.decisions = Decisions::default();
         self.shares = InputShares::default();
         self.expiries = Expiries::default();
+        self.memory = ClientMemory::default();
         self.turns = Turns::default();
         if let Some(budget) = self.connections.output_budget_mut() {
             budget.forget_all();
@@ -255,6 +260,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             self.shares.deadline(),
             self.expiries.deadline(self.ahead_ms),
             self.decisions.deadline(),
+            self.memory_deadline(),
             interrupted,
             output.map(|at| self.clocks.to_broker(at)),
         ];
@@ -307,6 +313,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             }
         });
         self.check_output();
+        self.check_memory();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
         while let Some(session) = self.decisions.take_overdue(self.now) {
             self.try_again(session);
@@ -378,7 +385,12 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             return None;
         }
         let pace = self.engine.publisher_pace(session, self.now);
-        self.shares.begin_read(session, pace, self.now)
+        let affordable = self.affordable_bytes(session)?;
+        Some(
+            self.shares
+                .begin_read(session, pace, self.now)?
+                .min(affordable),
+        )
     }
 
     /// A read has left bytes in the socket. Must be called before its bytes are passed on.
@@ -406,6 +418,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         let (consumed, is_turn_over) = self.with_frontend(session, |frontend, cx| {
             (frontend.received(session, bytes, cx), cx.is_turn_over())
         });
+        self.charge_read(session, consumed, bytes.len() - consumed);
         if bytes.len() - consumed >= UNAUTHENTICATED_BYTES_MAX {
             self.expect_token(session);
         }
@@ -503,6 +516,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.with_frontend(session, |frontend, cx| frontend.closed(session, cx));
         self.turns.input.closed(session);
         self.decisions.forget(session);
+        self.memory.leave(session);
         if let Some(budget) = self.connections.output_budget_mut() {
             budget.forget(session);
         }
@@ -641,6 +655,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             entropy: &mut *self.entropy,
             next_consumer: &mut self.next_consumer,
             expiries: &mut self.expiries,
+            memory: &mut self.memory,
             turns: &mut self.turns.input,
             conversions: &self.turns.conversions,
             share: topology.work().share(),

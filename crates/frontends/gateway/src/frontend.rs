@@ -17,6 +17,7 @@ use broker::shared_table::TableReport;
 use broker::topology::{Topology, TopologyFact};
 
 use crate::access::{Denied, User};
+use crate::client_memory::BufferedBytes;
 use crate::clock::Clocks;
 use crate::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use crate::expiry::EXPIRED;
@@ -203,6 +204,21 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
 
     /// Closes a connection because its node is drained or stops. Its unsettled deliveries must only be released.
     fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.disconnect(session, reason, cx);
+    }
+
+    /// See [`Connection::buffered_bytes`](crate::shell::Connection::buffered_bytes).
+    fn buffered_bytes(&self, _session: SessionId) -> BufferedBytes {
+        BufferedBytes::default()
+    }
+
+    /// See [`Connection::state_bytes`](crate::shell::Connection::state_bytes).
+    fn state_bytes(&self, _session: SessionId) -> usize {
+        0
+    }
+
+    /// Closes a connection because others need its memory.
+    fn evict(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
         self.disconnect(session, reason, cx);
     }
 

@@ -20,6 +20,7 @@
 
 pub mod access;
 pub mod bridges;
+pub mod client_memory;
 pub mod clock;
 pub mod dial;
 pub mod event_loop;

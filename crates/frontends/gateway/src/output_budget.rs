@@ -230,6 +230,11 @@ impl OutputBudget {
         self.line.clear();
     }
 
+    /// The counted output of one connection.
+    pub(crate) fn bytes_of(&self, session: SessionId) -> usize {
+        self.holders.get(&session).map_or(0, OutputHolder::bytes)
+    }
+
     fn total(&self) -> usize {
         self.bytes + self.lingering_bytes
     }

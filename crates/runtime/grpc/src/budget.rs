@@ -1,45 +1,96 @@
-//! Counts the bytes that a connection holds.
+//! Counts the bytes that a connection holds, and charges them to the server's account of memory.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use server::net::grpc_clients::{GrpcMemory, MemoryCharge, MemoryHolder, MemoryKind};
+
+/// A request is also in memory as it is decoded, and as it is translated.
+const REQUEST_COPIES: usize = 3;
+/// A connection may always have this much, so that its acknowledgements arrive.
+const FREE_BYTES: usize = 16 << 10;
 
 /// Atomic only because tonic and `Bytes` require `Send`.
 #[derive(Clone, Default)]
-pub struct HeldBytes(Arc<AtomicUsize>);
+pub struct HeldBytes(Arc<HeldTotal>);
+
+#[derive(Default)]
+struct HeldTotal {
+    bytes: AtomicUsize,
+    /// `None` if the front end charges these bytes.
+    memory: Option<(GrpcMemory, MemoryKind)>,
+    holder: OnceLock<MemoryHolder>,
+}
 
 /// Counts until it is dropped.
 pub struct HeldShare {
     total: HeldBytes,
     bytes: usize,
+    charge: Option<MemoryCharge>,
 }
 
 impl HeldBytes {
+    pub fn charged(memory: &GrpcMemory, kind: MemoryKind) -> HeldBytes {
+        HeldBytes(Arc::new(HeldTotal {
+            memory: Some((memory.clone(), kind)),
+            ..HeldTotal::default()
+        }))
+    }
+
     pub fn total(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
+        self.0.bytes.load(Ordering::Relaxed)
     }
 
     pub fn hold(&self, bytes: usize) -> HeldShare {
-        self.0.fetch_add(bytes, Ordering::Relaxed);
-        let total = self.clone();
-        HeldShare { total, bytes }
+        self.0.bytes.fetch_add(bytes, Ordering::Relaxed);
+        HeldShare {
+            total: self.clone(),
+            bytes,
+            charge: self.charge(bytes),
+        }
+    }
+
+    fn charge(&self, bytes: usize) -> Option<MemoryCharge> {
+        let (memory, kind) = self.0.memory.as_ref()?;
+        if self.0.holder.get().is_none() {
+            self.0.holder.set(memory.holder()?).ok()?;
+        }
+        Some(self.0.holder.get()?.charge(*kind, bytes as u64))
     }
 }
 
 impl HeldShare {
-    /// Returns whether the share has at least `bytes` now. The total does not grow beyond `total_max`.
+    /// Returns whether the share has at least `bytes` now. The total does not grow beyond `total_max`, nor beyond what
+    /// the account admits.
     pub fn grow_to(&mut self, bytes: usize, total_max: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
-        let fits = more == 0 || self.total.total() + more <= total_max;
-        if fits {
-            self.total.0.fetch_add(more, Ordering::Relaxed);
-            self.bytes += more;
+        if more == 0 {
+            return true;
         }
-        fits
+        let total = self.total.total() + more;
+        if total > total_max {
+            return false;
+        }
+        if let Some(charge) = &mut self.charge {
+            let (holder, more) = (charge.holder(), (REQUEST_COPIES * more) as u64);
+            // One large request at a time is possible under any limit.
+            let is_alone = || holder.account().bytes_of(MemoryKind::Uploads) < more;
+            if total > FREE_BYTES
+                && holder.admits(MemoryKind::Uploads, more).is_err()
+                && !is_alone()
+            {
+                return false;
+            }
+            charge.set(charge.bytes() + more);
+        }
+        self.total.0.bytes.fetch_add(more, Ordering::Relaxed);
+        self.bytes += more;
+        true
     }
 }
 
 impl Drop for HeldShare {
     fn drop(&mut self) {
-        self.total.0.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.total.0.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }

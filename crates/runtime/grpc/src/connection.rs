@@ -44,7 +44,7 @@ impl<F: Future + 'static> hyper::rt::Executor<F> for SameThread {
 
 pub async fn serve(client: GrpcClient) {
     let remote = client.peer.remote;
-    let session = Rc::new(GrpcSession::new(client.peer.local));
+    let session = Rc::new(GrpcSession::new(client.peer.local, &client.memory));
     let _closer = CloseOnPanic(Rc::clone(&session));
     if let Err(error) = run(client, &session).await {
         tracing::debug!(%remote, "gRPC connection failed: {error}");

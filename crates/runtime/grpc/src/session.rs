@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 use remoting::ResponseCode;
 use remoting::body::{GrpcDescription, SubscriptionGroupConfig, from_slice};
 use remoting::grpc::{DESCRIBE, GrpcDescribe};
+use server::net::grpc_clients::{GrpcMemory, MemoryKind};
 
 use crate::budget::HeldBytes;
 use crate::call_slots::{CallSlot, CallSlots};
@@ -51,13 +52,13 @@ pub struct GrpcSession {
 }
 
 impl GrpcSession {
-    pub fn new(local: SocketAddr) -> GrpcSession {
+    pub fn new(local: SocketAddr, memory: &GrpcMemory) -> GrpcSession {
         GrpcSession {
             local,
             link: FrontendLink::default(),
             calls: CallSlots::default(),
-            requests: HeldBytes::default(),
-            answers: HeldBytes::default(),
+            requests: HeldBytes::charged(memory, MemoryKind::Uploads),
+            answers: HeldBytes::charged(memory, MemoryKind::Output),
             clients: RefCell::default(),
             leases: RefCell::default(),
             last_call: Cell::new(Instant::now()),

@@ -40,6 +40,7 @@ mod lead;
 mod lingering;
 mod local_clients;
 mod member;
+mod memory;
 mod openings;
 mod operated;
 mod ports;
@@ -518,10 +519,10 @@ impl Reactor {
             }
         })?;
         self.share_disk_shortage();
+        self.update_memory_account();
         if let Some(disk) = self.monitor.take_disk() {
             self.event_loop.disk_measured(disk);
             let memory = self.monitor.memory();
-            (self.event_loop.connections).follow_memory_limit(memory.bytes_max);
             self.event_loop.memory_measured(memory);
         }
         Ok(())

@@ -131,6 +131,7 @@ impl Topology {
     pub(crate) fn replacing(mut self, whole: &Topology) -> Topology {
         self.counters = whole.counters;
         self.work = whole.work.clone();
+        self.memory = whole.memory.clone();
         self.is_replicated = whole.is_replicated;
         // Caches that were derived from an earlier version are void.
         self.version = whole.version + 1;

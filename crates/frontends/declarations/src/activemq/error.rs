@@ -1,5 +1,6 @@
 //! Maps refusals to the exceptions that clients receive.
 
+use broker::memory::MemoryShortage;
 use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::Action;
 use formats::openwire::job_properties::MalformedProperty;
@@ -80,6 +81,12 @@ impl From<Forbidden> for OpenwireError {
 impl From<MalformedProperty> for OpenwireError {
     fn from(MalformedProperty(text): MalformedProperty) -> OpenwireError {
         OpenwireError::new(ExceptionClass::MessageFormat, text)
+    }
+}
+
+impl From<MemoryShortage> for OpenwireError {
+    fn from(_: MemoryShortage) -> OpenwireError {
+        OpenwireError::new(ExceptionClass::ResourceAllocation, MemoryShortage::TEXT)
     }
 }
 

@@ -9,6 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use broker::command_batch::{Command, DeleteCondition};
 use broker::id::QueueId;
 use broker::node::MACHINE_VERSION_FOURTH;
+use gateway::client_memory::ENTRY_BYTES;
 use gateway::frontend::Context;
 use jms::{STOMP_SUBSCRIPTION, stomp_subscription_queue};
 use md5::{Digest, Md5};
@@ -175,6 +176,14 @@ impl RecentDeclarations {
         if headers.arguments.len() <= RECENT_ARGUMENTS_BYTES_MAX {
             self.0.insert(queue, headers);
         }
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        self.0
+            .values()
+            .map(|it| it.arguments.len() + ENTRY_BYTES)
+            .sum()
     }
 }
 

@@ -42,6 +42,11 @@ impl AwaitedReceipts {
         self.bytes -= RECEIPT_BYTES + id.len();
         Some((id, command))
     }
+
+    /// The memory of all of them.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
 }
 
 impl StompAdapter {

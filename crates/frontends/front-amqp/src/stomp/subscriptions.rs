@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use gateway::client_memory::ENTRY_BYTES;
 use jms::map_forms::StompForm;
 
 /// RabbitMQ's consumer tag is one of these, with the id or else the destination.
@@ -106,5 +107,13 @@ impl AdapterSubscriptions {
         let removed = self.by_number.get(&number).is_some_and(is_unused);
         let removed = removed.then(|| self.by_number.remove(&number)).flatten();
         removed.map(|it| it.unsettled).unwrap_or_default()
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        let one = |it: &AdapterSubscription| {
+            2 * (size_of_val(it) + it.tag.len() + it.destination.len() + ENTRY_BYTES)
+        };
+        self.by_number.values().map(one).sum()
     }
 }

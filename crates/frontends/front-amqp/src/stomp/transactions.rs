@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use amqp::Method;
+use gateway::client_memory::ENTRY_BYTES;
 use stomp::{StompCommand, StompFrame};
 
 use super::acknowledge::NamedSettlement;
@@ -47,6 +48,12 @@ impl AdapterTransactions {
         let name = frame.header("transaction");
         let found = name.map(|name| self.open.get_mut(name).ok_or_else(|| unknown(name)));
         found.transpose()
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        let names = self.open.keys().map(|name| name.len() + 4 * ENTRY_BYTES);
+        names.sum::<usize>() + self.settlements * size_of::<NamedSettlement>()
     }
 }
 

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use crate::error::Amqp10Error;
+use crate::scope::Amqp10Scope;
 
 /// What a message counts beside its payload.
 const OVERHEAD_BYTES: usize = 256;
@@ -25,6 +26,7 @@ impl HeldPayloads {
         parts: &[&[u8]],
         extra_bytes: usize,
         (what, bytes_max): (&str, usize),
+        scope: &Amqp10Scope<'_, '_>,
     ) -> Result<HeldPayload, Amqp10Error> {
         let counted =
             parts.iter().map(|part| part.len()).sum::<usize>() + extra_bytes + OVERHEAD_BYTES;
@@ -34,12 +36,18 @@ impl HeldPayloads {
                 "the {what} of a connection exceed {bytes_max} bytes"
             )));
         }
+        scope.cx.admit_memory(scope.client.session, counted)?;
         self.0.set(before + counted);
         Ok(HeldPayload {
             bytes: parts.concat(),
             counted,
             total: Rc::clone(&self.0),
         })
+    }
+
+    /// The counted bytes of all messages.
+    pub fn total(&self) -> usize {
+        self.0.get()
     }
 }
 

@@ -40,6 +40,13 @@ pub(super) struct WaitingSends {
     bytes: HeldPayloads,
 }
 
+impl WaitingSends {
+    /// The memory of their messages.
+    pub fn held_bytes(&self) -> usize {
+        self.bytes.total()
+    }
+}
+
 struct WaitingSend {
     places: JmsPlaces,
     receipt: TransferReceipt,
@@ -117,6 +124,7 @@ impl WaitingSend {
                 &[message.payload],
                 size_of_val(&**places),
                 limit,
+                scope,
             )?,
             progress,
         })

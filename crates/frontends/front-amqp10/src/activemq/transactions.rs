@@ -38,6 +38,18 @@ pub(super) struct LocalTransactions {
     bytes: HeldPayloads,
 }
 
+impl LocalTransactions {
+    /// The memory of their messages.
+    pub fn held_bytes(&self) -> usize {
+self.bytes.total()
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+self.open.len() * 2 * size_of::<LocalTransaction>()
+}
+}
+}
+
 #[derive(Default)]
 struct LocalTransaction {
     coordinator: u64,
@@ -178,7 +190,7 @@ pub(crate) fn send(
             let payload = scope.client.jms.transactions.bytes.hold(
                 &message.message.native(),
                 key.len(),
-                HELD,
+                HELD,scope,
             )?;
             let transaction = find(id, scope)?;
             if transaction.exchange_sends >= messages_max {
@@ -213,7 +225,7 @@ pub(super) fn send_to_places(
     let payload = scope.client.jms.transactions.bytes.hold(
         &[message.payload],
         routes.iter().map(size).sum(),
-        HELD,
+        HELD,scope,
     )?;
     let is_persistent = JmsRoute::is_persistent(parsed, scope);
     find(id, scope)?.add_send(payload, TransactedRoutes::Places(routes, is_persistent))?;

@@ -288,12 +288,25 @@ impl Amqp10Connection {
             }
         }
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        self.properties.len()
+            + self
+                .sessions
+                .values()
+                .map(|it| it.state_bytes())
+                .sum::<usize>()
+    }
 }
 
 /// A user's limit of channels holds for sessions, too. A refused session counts until the client has ended it.
 fn count_session(scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
     let (sessions, user) = (&mut scope.shared.user_sessions, scope.client.user_id());
     sessions.enter(&user, u64::MAX);
+    scope
+        .cx
+        .admit_memory(scope.client.session, size_of::<Amqp10Session>())?;
     match scope
         .cx
         .topology

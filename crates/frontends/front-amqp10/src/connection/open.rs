@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use amqp10::{MIN_MAX_FRAME_SIZE, Map, Open, Performative, Symbols, Value, condition};
+use broker::memory::MemoryShortage;
 use declarations::rabbitmq::parameter::cluster_name;
 use formats::language::StoredLanguage;
 use gateway::access::UserKind;
@@ -107,6 +108,7 @@ fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<()
             EntryRefusal::NamespaceLimit(max) => Amqp10Error::limit(format!(
                 "{refused}: vhost connection limit ({max}) is reached"
             )),
+            EntryRefusal::Memory => MemoryShortage.into(),
             EntryRefusal::UserLimit(max) => Amqp10Error::limit(format!(
                 "connection refused for user '{}': user connection limit ({max}) is reached",
                 user.name()

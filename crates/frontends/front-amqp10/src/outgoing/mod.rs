@@ -15,6 +15,7 @@ use broker::command_batch::{AckMode, ConsumerOptions, Credit, Exclusivity};
 use broker::counters::DeliveryCounters;
 use broker::id::{ConsumerId, QueueId, Token};
 use broker::topology::QueueType;
+use gateway::client_memory::ENTRY_BYTES;
 use gateway::guard::SessionCommand;
 use gateway::report::{ConsumerReport, LinkFilterReport, OutgoingLinkReport};
 
@@ -150,6 +151,15 @@ impl OutgoingLink {
             membership: None,
             counters: self.counters,
         }
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        let filter = |it: &LinkFilterReport| {
+            it.name.len() + it.descriptor.len() + it.value.len() + 2 * ENTRY_BYTES
+        };
+        let selector = self.selector.as_deref().map_or(0, str::len);
+        self.identity.state_bytes() + 2 * selector + self.filters.iter().map(filter).sum::<usize>()
     }
 }
 

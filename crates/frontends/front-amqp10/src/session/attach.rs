@@ -20,6 +20,9 @@ use crate::scope::Amqp10Scope;
 use crate::settings::NAME_BYTES_MAX;
 use crate::{activemq, address};
 
+/// What a link counts in the account of memory, without its texts.
+const LINK_BYTES: usize = 1024;
+
 /// What links of both directions have.
 pub(crate) struct AttachedLink {
     pub number: LinkNumber,
@@ -27,6 +30,14 @@ pub(crate) struct AttachedLink {
     /// That of the server's terminus.
     pub address: Option<Box<str>>,
     _claim: ShareClaim,
+}
+
+impl AttachedLink {
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        // The node of the link has the address again, in its parts.
+        LINK_BYTES + self.name.len() + 3 * self.address.as_deref().map_or(0, str::len)
+    }
 }
 
 impl Amqp10Session {
@@ -299,6 +310,10 @@ fn admit(attach: &Attach<'_>, scope: &Amqp10Scope<'_, '_>) -> Result<ShareClaim,
             "reached maximum ({links_max}) of links per connection"
         )));
     }
+    let name_bytes: usize = names.into_iter().flatten().map(str::len).sum();
+    scope
+        .cx
+        .admit_memory(scope.client.session, LINK_BYTES + name_bytes)?;
     let (shares, user) = (&scope.shared.links, scope.client.user_id());
     let refusal = || {
         Amqp10Error::limit(format!(

@@ -8,6 +8,7 @@ pub(crate) mod window;
 use std::collections::{BTreeMap, BTreeSet};
 
 use amqp10::{Begin, End, Performative, Role, condition};
+use gateway::client_memory::ENTRY_BYTES;
 use gateway::report::AmqpSessionReport;
 
 use crate::error::Amqp10Error;
@@ -189,5 +190,14 @@ impl Amqp10Session {
             outgoing_links: outgoing.collect(),
             ..self.windows.report()
         }
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        let incoming = self.incoming.values().map(|it| it.identity.state_bytes());
+        let outgoing = self.outgoing.values().map(|it| it.state_bytes());
+        size_of_val(self)
+            + (1 + self.half_detached.len()) * ENTRY_BYTES
+            + incoming.chain(outgoing).sum::<usize>()
     }
 }

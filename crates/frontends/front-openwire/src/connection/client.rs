@@ -167,4 +167,9 @@ impl OpenwireClientInfo {
     pub fn client_id_text(&self) -> Cow<'_, str> {
         self.client_id().map(|id| id.to_str()).unwrap_or_default()
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        super::memory::connection_bytes(&self.info)
+    }
 }

@@ -1,6 +1,7 @@
 //! Logs clients in and registers them.
 
 use broker::id::SessionId;
+use broker::memory::MemoryShortage;
 use declarations::activemq::error::OpenwireError;
 use gateway::access::{Denied, User};
 use gateway::frontend::{CloseMode, EntryRefusal};
@@ -122,6 +123,7 @@ fn entry_error(refusal: EntryRefusal, user: &str) -> OpenwireError {
         EntryRefusal::NamespaceLimit(max) => {
             limit("the number of connections to this virtual host", max)
         }
+        EntryRefusal::Memory => MemoryShortage.into(),
         EntryRefusal::UserLimit(max) => limit("the number of connections of this user", max),
     }
 }

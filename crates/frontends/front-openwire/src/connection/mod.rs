@@ -9,6 +9,7 @@ pub(crate) mod connect;
 pub(crate) mod connections;
 mod events;
 pub(crate) mod input;
+pub(crate) mod memory;
 mod rehearsal;
 mod removal;
 mod report;

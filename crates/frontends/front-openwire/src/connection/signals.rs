@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use broker::id::NamespaceId;
+use gateway::client_memory::BufferedBytes;
 use gateway::clock::SteadyTime;
 use gateway::frontend::CloseMode;
 use gateway::report::ConsumerReport;
@@ -10,6 +11,7 @@ use gateway::shell::{CloseReason, Connection, Signal};
 
 use super::OpenwireConnection;
 use super::connections::ServedConnection;
+use super::memory::consumer_bytes;
 use super::report::consumer;
 use crate::wire::scope::OpenwireScope;
 
@@ -49,6 +51,29 @@ impl Connection for ServedConnection {
 
     fn timer(&self) -> Option<SteadyTime> {
         self.wire.liveness.timer
+    }
+
+    fn buffered_bytes(&self) -> BufferedBytes {
+        let receipts = self.wire.stomp.as_ref().map_or(0, |it| it.receipt_bytes());
+        BufferedBytes {
+            unfinished: self.connection.blocked_sends.bytes(),
+            kept: self.connection.transactions.held_bytes() + receipts,
+        }
+    }
+
+    fn state_bytes(&self) -> usize {
+        let own = &self.connection;
+        let consumers = own
+            .consumers
+            .iter()
+            .map(|it| 2 * size_of_val(it) + consumer_bytes(&it.info));
+        self.client.state_bytes()
+            + self.wire.codec.cache_bytes()
+            + self.wire.stomp.as_ref().map_or(0, |it| it.state_bytes())
+            + own.stomp.as_ref().map_or(0, |it| it.state_bytes())
+            + own.sessions.state_bytes()
+            + own.transactions.state_bytes()
+            + consumers.sum::<usize>()
     }
 
     fn has_work(&self) -> bool {

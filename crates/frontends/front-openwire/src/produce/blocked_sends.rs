@@ -304,6 +304,11 @@ impl BlockedSends {
             scope.cx.connections.resume_reading(scope.session);
         }
     }
+
+    /// The size of all waiting commands.
+    pub fn bytes(&self) -> usize {
+        self.awaited_bytes + self.unawaited_bytes
+    }
 }
 
 /// Whether this commits or prepares a transaction that contains messages.

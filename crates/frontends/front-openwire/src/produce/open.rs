@@ -6,6 +6,7 @@ use openwire::{ProducerInfo, SessionInfo};
 
 use super::sessions::OpenwireSessions;
 use crate::connection::commands::required;
+use crate::connection::memory::producer_bytes;
 use crate::consume::consumers::OpenwireConsumers;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::waiting::CommandResult;
@@ -32,6 +33,9 @@ impl OpenwireSessions {
         let base = info.base;
         if self.producer(&id).is_none() {
             self.check_producer_room()?;
+            scope
+                .cx
+                .admit_memory(scope.session, producer_bytes(&info))?;
             // A producer creates its queue.
             let destination = info.destination.as_ref();
             let parts = destination.and_then(|named| split_composite(named).ok());

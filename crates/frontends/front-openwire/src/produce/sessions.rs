@@ -6,8 +6,10 @@ use std::sync::Arc;
 use broker::command_batch::ProducerSequence;
 use declarations::activemq::destination::RecentDestination;
 use declarations::activemq::error::OpenwireError;
+use gateway::client_memory::ENTRY_BYTES;
 use openwire::{ProducerId, ProducerInfo, SessionId};
 
+use crate::connection::memory::producer_bytes;
 use crate::limits::{PRODUCERS_MAX, SESSIONS_MAX};
 
 /// The session that exists without being opened; the Java client's own advisory consumer uses it.
@@ -106,6 +108,12 @@ impl OpenwireSessions {
 
     pub fn producers(&self) -> impl Iterator<Item = &OpenwireProducer> {
         self.producers.values()
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        let producers = self.producers.values().map(|it| producer_bytes(&it.info));
+        self.sessions.len() * ENTRY_BYTES + producers.sum::<usize>()
     }
 }
 

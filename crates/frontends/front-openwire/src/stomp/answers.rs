@@ -70,6 +70,11 @@ impl StompRequests {
         self.bytes -= request.bytes();
         Some(request)
     }
+
+    /// The memory of all of them.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
 }
 
 impl StompConnection {

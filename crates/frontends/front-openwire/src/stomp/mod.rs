@@ -102,6 +102,16 @@ impl StompOutput {
     pub fn settles_itself(&self, number: i64) -> bool {
         self.subscriptions.automatic.contains(&number)
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+size_of_val(self) + self.subscriptions.state_bytes() + self.temporaries.state_bytes()
+
+    /// The memory of the receipts that wait for the broker.
+    pub fn receipt_bytes(&self) -> usize {
+self.requests.bytes()
+}
+}
 }
 
 impl StompConnection {
@@ -133,4 +143,9 @@ impl StompConnection {
             value,
         }
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+size_of_val(self) + self.transactions.state_bytes()
+}
 }

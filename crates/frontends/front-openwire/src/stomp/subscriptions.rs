@@ -180,4 +180,12 @@ impl StompSubscriptions {
             }
         }
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        let one = |it: &StompSubscription| {
+            size_of_val(it) + it.id.as_deref().map_or(0, str::len) + it.destination.len()
+        };
+        2 * self.by_number.values().map(one).sum::<usize>()
+    }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use declarations::activemq::destination::COMPOSITE_MAX;
 use declarations::activemq::error::OpenwireError;
+use gateway::client_memory::ENTRY_BYTES;
 use openwire::{Destination, DestinationInfo, DestinationKind, OpenwireCommand};
 
 use super::StompConnection;
@@ -28,6 +29,14 @@ impl StompTemporaries {
         let is_temporary = destination.kind.is_temporary();
         let name = is_temporary.then(|| self.names.get(destination)).flatten();
         name.map(|name| &**name)
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        self.destinations
+            .keys()
+            .map(|name| name.len() + 4 * ENTRY_BYTES)
+            .sum()
     }
 }
 

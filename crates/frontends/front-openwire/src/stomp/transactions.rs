@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use declarations::activemq::error::OpenwireError;
+use gateway::client_memory::ENTRY_BYTES;
 use openwire::{
     ConnectionId, LocalTransactionId, OpenwireCommand, TransactionId, TransactionInfo,
     TransactionStep,
@@ -63,6 +64,14 @@ impl StompTransactions {
         self.names.remove(&transaction);
         self.acknowledged_count -= taken.len();
         taken
+    }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        self.numbers
+            .keys()
+            .map(|name| name.len() + ENTRY_BYTES)
+            .sum()
     }
 }
 

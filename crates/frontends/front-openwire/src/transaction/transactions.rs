@@ -16,6 +16,9 @@ use crate::consume::dispatched::DispatchedMessages;
 use crate::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, TRANSACTIONS_MAX};
 use crate::produce::prepared::PreparedMessage;
 
+/// The memory of a send in a transaction, without its record. A list can have twice the space that it needs.
+pub(super) const SEND_BYTES: usize = 2 * size_of::<PreparedMessage>();
+
 /// What counts toward the limits of a transaction.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct TransactionSize {
@@ -303,6 +306,17 @@ impl OpenwireTransactions {
             self.mark_rollback_only(id);
         }
     }
+
+    /// The memory of the messages in open transactions.
+    pub fn held_bytes(&self) -> usize {
+self.bytes
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+let one = |it: &OpenwireTransaction| 2 * size_of_val(it) + it.sends.len() * SEND_BYTES;
+self.open.values().map(one).sum()
+}
+}
 }
 
 #[cfg(test)]

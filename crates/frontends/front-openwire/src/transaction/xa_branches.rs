@@ -11,7 +11,7 @@ use declarations::activemq::error::OpenwireError;
 use gateway::frontend::Context;
 use openwire::TransactionId;
 
-use super::transactions::{OpenwireTransaction, OpenwireTransactions, TransactionSize};
+use super::transactions::{OpenwireTransaction, OpenwireTransactions, SEND_BYTES, TransactionSize};
 use super::xid::branch_name;
 use crate::produce::prepared::PreparedMessage;
 use crate::wire::lifecycle::OpenwirePhase;
@@ -104,6 +104,11 @@ impl OpenwireTransactions {
         copies: impl AsRef<[PreparedMessage]> + IntoIterator<Item = PreparedMessage>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
+        let bytes = copies
+            .as_ref()
+            .iter()
+            .map(|it| it.record.len() + SEND_BYTES);
+        scope.cx.admit_memory(scope.session, bytes.sum())?;
         let branches = &mut scope.shared.branches;
         let arrival = branches.arrivals;
         branches.arrivals += copies.as_ref().len() as u64;

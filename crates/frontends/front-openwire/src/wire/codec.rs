@@ -62,6 +62,11 @@ impl OpenwireCodec {
     ) -> Result<Option<Received<'b>>, OpenwireMalformed> {
         self.decoder.feed(bytes)
     }
+
+    /// The memory of the values that the client has put into the cache.
+    pub fn cache_bytes(&self) -> usize {
+        self.decoder.cache_bytes()
+    }
 }
 
 /// The properties of a message, or the body of a map message.

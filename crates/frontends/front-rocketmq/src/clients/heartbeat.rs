@@ -16,6 +16,7 @@ use remoting::header::Header;
 use remoting::header::client::{ConsumerGroup, HeartbeatResponse, ProducerGroup, UnregisterClient};
 use remoting::{RequestCode, ResponseCode};
 
+use super::charges::member_bytes;
 use super::{RocketmqClient, once_each};
 use crate::connection::{Request, RocketmqCaller, RocketmqScope};
 use crate::consume::locks::LockClient;
@@ -34,6 +35,10 @@ pub fn heartbeat(
     clients
         .check_room(responder.session, &heartbeat)
         .map_err(RocketmqError::busy)?;
+    if let growth @ 1.. = clients.growth_bytes(responder.session, &heartbeat) {
+        let admitted = scope.cx.admit_memory(responder.session, growth);
+        admitted.map_err(|it| RocketmqError::busy(&it.to_string()))?;
+    }
     let mut accepted = Vec::with_capacity(heartbeat.consumer_data_set.len());
     for data in &heartbeat.consumer_data_set {
         if prepare_group(request, data, scope)? {
@@ -52,13 +57,16 @@ pub fn heartbeat(
         language: responder.language,
         version: responder.version,
         last_heartbeat: scope.cx.steady_now(),
+        charge: None,
     };
+    let holder = scope.cx.memory_holder(responder.session);
     // A heartbeat without a fingerprint always has the full subscriptions; Apache answers true.
     let mut must_resend = heartbeat.heartbeat_fingerprint == 0;
     for data in accepted {
+        let bytes = scope.shared.clients.consumer_bytes(&heartbeat, data);
         must_resend |= scope.shared.clients.register_consumer(
             responder.session,
-            client.clone(),
+            client.charged(holder, bytes),
             data,
             heartbeat.heartbeat_fingerprint,
             heartbeat.without_sub,
@@ -70,7 +78,8 @@ pub fn heartbeat(
         .filter(|data| group::is_legal(&data.group_name))
     {
         let clients = &mut scope.shared.clients;
-        clients.register_producer(&data.group_name, responder.session, client.clone());
+        let member = client.charged(holder, member_bytes(&heartbeat));
+        clients.register_producer(&data.group_name, responder.session, member);
     }
     // Members that must release queues are notified before the new member may lock them, as in
     // Apache.

@@ -2,6 +2,7 @@
 //! registered again, a new lead uses the groups that it has [`remembered`].
 
 pub(crate) mod calls;
+mod charges;
 pub(crate) mod consumer_info;
 pub(crate) mod heartbeat;
 mod memberships;
@@ -10,8 +11,10 @@ mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 use broker::id::SessionId;
+use broker::memory::MemoryCharge;
 use gateway::access::User;
 use gateway::clock::SteadyTime;
 use remoting::body::{
@@ -43,6 +46,8 @@ pub struct RocketmqClient {
     pub language: Language,
     pub version: Version,
     pub last_heartbeat: SteadyTime,
+    /// Pays for the membership, and for the subscriptions of its group.
+    pub charge: Option<Rc<MemoryCharge>>,
 }
 
 /// A client registers with the master and the slaves of every broker group. This leaves out its connections to
@@ -333,6 +338,7 @@ mod tests {
 
     fn client(id: &str, at: u64) -> RocketmqClient {
         RocketmqClient {
+            charge: None,
             id: id.into(),
             user: None,
             address: "127.0.0.1:5".parse().unwrap(),

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use broker::id::{BrokerGroup, MessageRef, PartitionId, SessionId};
+use broker::memory::MemoryShortage;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
@@ -187,6 +188,7 @@ fn entry_error(refusal: EntryRefusal) -> RocketmqError {
         EntryRefusal::NamespaceLimit(max) => RocketmqError::busy(&format!(
             "this virtual host is limited to {max} connections"
         )),
+        EntryRefusal::Memory => RocketmqError::busy(MemoryShortage::TEXT),
         EntryRefusal::UserLimit(max) => {
             RocketmqError::busy(&format!("this user is limited to {max} connections"))
         }

@@ -59,6 +59,11 @@ impl DeferredQuota {
         self.requests -= 1;
         self.bytes -= payload.bytes();
     }
+
+    /// The size of the waiting requests.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
 }
 
 impl ConnectionParts {
@@ -74,7 +79,11 @@ impl ConnectionParts {
             deferred.responder.refuse(refused, scope.cx);
             return;
         }
-        if let Err(refused) = self.deferred.reserve(&deferred.payload) {
+        let admitted = scope
+            .cx
+            .admit_memory(scope.caller.session, deferred.payload.bytes());
+        let admitted = admitted.map_err(|it| RocketmqError::busy(&it.to_string()));
+        if let Err(refused) = admitted.and_then(|()| self.deferred.reserve(&deferred.payload)) {
             deferred.responder.refuse(&refused, scope.cx);
             return;
         }

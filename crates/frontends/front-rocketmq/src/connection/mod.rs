@@ -21,6 +21,7 @@ use broker::counters::ClientCounters;
 use broker::id::{MessageRef, NamespaceId, SessionId, Token};
 use broker::topology::ConsumerGroup;
 use declarations::rocketmq::error::RocketmqError;
+use gateway::client_memory::BufferedBytes;
 use gateway::clock::SteadyTime;
 use gateway::frontend::{Alarms, Context, Peer};
 use gateway::guard::{Exception, PermitSource, PermittedCommand};
@@ -284,6 +285,18 @@ impl Connection for RocketmqConnection {
 
     fn timer(&self) -> Option<SteadyTime> {
         self.parts.input.liveness.timer
+    }
+
+    fn buffered_bytes(&self) -> BufferedBytes {
+        BufferedBytes {
+            unfinished: 0,
+            kept: self.parts.deferred.bytes(),
+        }
+    }
+
+    fn state_bytes(&self) -> usize {
+        // Its memberships in groups have charges of their own.
+        self.parts.replay.state_bytes()
     }
 
     fn has_work(&self) -> bool {

@@ -348,6 +348,12 @@ impl PendingRequests {
         self.in_flight.remove(&session);
         self.surveys.remove(&session);
     }
+
+    /// An estimate of the memory of the requests of one connection.
+    pub fn bytes_of(&self, session: SessionId) -> usize {
+        let one = size_of::<PendingRequest>() + size_of::<pull::PullRequest>();
+        self.in_flight.get(&session).map_or(0, |count| count * one)
+    }
 }
 
 #[inline]

@@ -64,6 +64,11 @@ impl HeartbeatReplay {
             self.frames = Vec::new();
         }
     }
+
+    /// An estimate for the account of memory.
+    pub fn state_bytes(&self) -> usize {
+        self.frames.len()
+    }
 }
 
 /// What an interrupted request has asked for.

@@ -4,13 +4,15 @@ use broker::command_batch::{Command, DeliveryOutcome, Positions};
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Delivery, Records};
 use broker::id::{ConsumerId, MessageRef, Millis, QueueId, ReactorId, SessionId, Token};
+use broker::memory::{MemoryHolder, MemoryKind, MemoryShortage};
 use broker::record::Record;
 use broker::topology::{Namespace, Topology, TopologyChange, TopologyScope};
 use broker::work::WorkShare;
 use formats::conversions::{Conversion, Conversions};
 
-use super::{AdvertisedAddress, Connections, Peer, ReplacedConnection};
+use super::{AdvertisedAddress, Connections, Peer, ReplacedConnection, TlsIdentity};
 use crate::access::{Access, Credentials, Denied, User};
+use crate::client_memory::{ClientMemory, PLAIN_BYTES, TLS_BYTES};
 use crate::clock::{Clocks, SteadyTime};
 use crate::expiry::Expiries;
 use crate::guard::{Decisions, Exception, GuardedCommands};
@@ -44,6 +46,7 @@ pub struct Context<'a> {
     /// Consumer ids are unique per process, across all front ends.
     pub next_consumer: &'a mut u64,
     pub(crate) expiries: &'a mut Expiries,
+    pub(crate) memory: &'a mut ClientMemory,
     pub(crate) conversions: &'a Conversions,
     pub(crate) turns: &'a mut InputTurns,
     /// The work that this call may do.
@@ -86,6 +89,17 @@ impl<'a> Context<'a> {
         let (unsent, now) = (self.connections.unsent(session), self.steady_now());
         let budget = self.connections.output_budget_mut();
         budget.is_none_or(|it| it.has_plenty() || it.admits((session, unsent), bytes(), now))
+    }
+
+    /// Whether a connection may keep `bytes` more. If not, the request must be refused with the protocol's error. A
+    /// connection that grows without asking is [closed](crate::client_memory) a little later.
+    pub fn admit_memory(&self, session: SessionId, bytes: usize) -> Result<(), MemoryShortage> {
+        self.memory.admit(session, bytes)
+    }
+
+    /// Pays for what a connection adds to the state that the connections of its front end share. `None` before the login.
+    pub fn memory_holder(&self, session: SessionId) -> Option<&MemoryHolder> {
+        self.memory.holder(session)
     }
 
     pub fn new_consumer(&mut self) -> ConsumerId {
@@ -151,6 +165,25 @@ impl<'a> Context<'a> {
         if !self.admits(session, user, namespace) {
             return Err(EntryRefusal::NoPermission);
         }
+        let socket_bytes = match self.connections.tls_identity(session) {
+            TlsIdentity::Plain => PLAIN_BYTES,
+            TlsIdentity::Unknown | TlsIdentity::User(_) => TLS_BYTES,
+        };
+        // Later users of the same connection are not charged.
+        let is_first = self.memory.holder(session).is_none();
+        let holder = is_first.then(|| {
+            self.topology
+                .memory()
+                .open_session(session, user.id(), namespace.id)
+        });
+        if let Some(holder) = &holder
+            && replaced != ReplacedConnection::OfSameUser
+            && holder
+                .admits(MemoryKind::Connections, socket_bytes as u64)
+                .is_err()
+        {
+            return Err(EntryRefusal::Memory);
+        }
         let max = namespace.spec.connections_max;
         let max = max.filter(|_| replaced == ReplacedConnection::None);
         let max = max.unwrap_or(u64::MAX);
@@ -165,6 +198,9 @@ impl<'a> Context<'a> {
             return Err(EntryRefusal::UserLimit(max));
         }
         self.expiries.enter(session, user);
+        if let Some(holder) = &holder {
+            self.memory.enter(session, holder, socket_bytes);
+        }
         Ok(())
     }
 
@@ -241,4 +277,6 @@ pub enum EntryRefusal {
     NamespaceLimit(u64),
     /// The user has this many connections, and may not have more.
     UserLimit(u64),
+    /// Memory is short, and the user has its share.
+    Memory,
 }

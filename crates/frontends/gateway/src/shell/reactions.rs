@@ -12,6 +12,7 @@ use broker::work::{TURN, cost};
 use super::evictions::{Eviction, close_if_evicted, close_some};
 use super::{CloseReason, Connection, Input, Revocation, Service, Signal};
 use crate::access::{Denied, User, locked_out};
+use crate::client_memory::BufferedBytes;
 use crate::clock::Clocks;
 use crate::frontend::{Alarms, Context, Frontend, Peer};
 use crate::report::ConsumerReport;
@@ -62,6 +63,23 @@ impl<S: Service> Frontend for S {
 
     fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
         self.close_all(&[session], CloseReason::Dismissed(reason), cx);
+    }
+
+    fn buffered_bytes(&self, session: SessionId) -> BufferedBytes {
+        let own = self.shell().get(session).map(Connection::buffered_bytes);
+        let mut bytes = own.unwrap_or_default();
+        bytes.kept += self.shared_bytes(session);
+        bytes
+    }
+
+    fn state_bytes(&self, session: SessionId) -> usize {
+        self.shell()
+            .get(session)
+            .map_or(0, |it| size_of_val(it) + it.state_bytes())
+    }
+
+    fn evict(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.close_all(&[session], CloseReason::Memory(reason), cx);
     }
 
     fn stopping(&mut self, cx: &mut Context<'_>) {

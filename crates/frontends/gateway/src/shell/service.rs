@@ -7,12 +7,13 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use broker::topology::TopologyFact;
 
 use super::{CloseReason, Input, Shell, Signal};
+use crate::client_memory::BufferedBytes;
 use crate::clock::{Clocks, SteadyTime};
 use crate::frontend::{Alarms, Context, FrontendHooks, Peer};
 use crate::operated::{FrontendTable, OperatedFrontend};
 use crate::report::ConsumerReport;
 
-/// The state of one connection, as the shell reads it. All but the reports must be cheap: they run for each message.
+/// The state of one connection, as the shell reads it. Most methods run for each message, and must be cheap.
 pub trait Connection {
     /// Where it looks names up. `None` in a protocol whose clients all work in the namespace of the front end.
     fn namespace(&self) -> Option<NamespaceId>;
@@ -38,6 +39,13 @@ pub trait Connection {
     fn lingers(&self) -> bool {
         false
     }
+
+    /// The messages and requests that it has in memory. Asked after each read.
+    fn buffered_bytes(&self) -> BufferedBytes;
+
+    /// An estimate of all else that its client can make it allocate: channels, links, producers, names and caches. It may
+    /// walk them, because it is [asked rarely](crate::client_memory). The broker charges filters and deliveries.
+    fn state_bytes(&self) -> usize;
 
     /// Its consumers, in the same order in every call.
     fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport>;
@@ -96,6 +104,11 @@ pub trait Service: OperatedFrontend + FrontendHooks + Sized + 'static {
     fn before_batch_end(&mut self, _cx: &mut Context<'_>) {}
 
     fn after_batch_end(&mut self, _cx: &mut Context<'_>) {}
+
+    /// The bytes of the requests of a connection that wait in the shared state. Asked after each read.
+    fn shared_bytes(&self, _session: SessionId) -> usize {
+        0
+    }
 
     /// Adds the lines for the operator's log that the shared state has collected.
     fn drain_log(&mut self, _lines: &mut Vec<String>) {}

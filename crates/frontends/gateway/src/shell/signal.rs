@@ -43,6 +43,8 @@ pub enum CloseReason<'a> {
     VhostDeleted,
     /// The user's [grants](crate::expiry) have expired.
     Expired,
+    /// Others need the connection's [memory](crate::client_memory), for this reason.
+    Memory(&'a str),
     /// The node is drained or stops. Unsettled deliveries must only be released.
     Dismissed(&'a str),
     /// The server stops, and closes each socket once its output is sent.
@@ -52,7 +54,9 @@ pub enum CloseReason<'a> {
 impl fmt::Display for CloseReason<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            CloseReason::Operator(text) | CloseReason::Dismissed(text) => f.write_str(text),
+            CloseReason::Operator(text)
+            | CloseReason::Memory(text)
+            | CloseReason::Dismissed(text) => f.write_str(text),
             CloseReason::TableFreed => f.write_str(crate::operated::TABLE_FREED),
             CloseReason::LockedOut { user, state } => write!(f, "user '{user}' is {state}"),
             CloseReason::VhostDeleted => f.write_str("the vhost is deleted"),

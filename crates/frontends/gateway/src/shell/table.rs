@@ -207,6 +207,7 @@ mod tests {
     use broker::id::NamespaceId;
 
     use super::*;
+    use crate::client_memory::BufferedBytes;
     use crate::report::ConsumerReport;
 
     struct Client {
@@ -238,6 +239,14 @@ mod tests {
 
         fn lingers(&self) -> bool {
             self.lingers
+        }
+
+        fn buffered_bytes(&self) -> BufferedBytes {
+            BufferedBytes::default()
+        }
+
+        fn state_bytes(&self) -> usize {
+            0
         }
 
         fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport> {

@@ -13,6 +13,9 @@ use std::io;
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 
+use broker::id::SessionId;
+use broker::memory::MemoryAccount;
+pub use broker::memory::{MemoryCharge, MemoryHolder, MemoryKind};
 use gateway::frontend::Peer;
 
 pub use crate::net::tls::stream::TlsStream;
@@ -33,6 +36,20 @@ pub struct GrpcClient {
     pub unread: Vec<u8>,
     /// The front end speaks remoting here.
     pub frontend: UnixStream,
+    pub memory: GrpcMemory,
+}
+
+/// Charges the buffers of the translation to the client's connection. Before its login, nothing is charged.
+#[derive(Clone, Default)]
+pub struct GrpcMemory {
+    pub(crate) account: MemoryAccount,
+    pub(crate) session: SessionId,
+}
+
+impl GrpcMemory {
+    pub fn holder(&self) -> Option<MemoryHolder> {
+        self.account.of_session(self.session)
+    }
 }
 
 /// Takes clients, and never blocks. Dropping it ends all of them.

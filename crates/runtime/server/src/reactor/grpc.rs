@@ -13,7 +13,7 @@ use gateway::frontend::Peer;
 
 use super::Reactor;
 use crate::net::admission::Entrance;
-use crate::net::grpc_clients::{GRPC_UPGRADE, GrpcClient};
+use crate::net::grpc_clients::{GRPC_UPGRADE, GrpcClient, GrpcMemory};
 
 /// The first bytes of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -82,12 +82,14 @@ impl Reactor {
         let replaced = connections.replace_for_grpc(slot, ours);
         let (mut socket, tls) = replaced.ok_or(io::ErrorKind::NotFound)?;
         registry.deregister(&mut socket)?;
+        let account = self.topology().memory().clone();
         (self.lead.grpc)(GrpcClient {
             peer,
             socket: socket.into(),
             tls,
             unread,
             frontend,
+            memory: GrpcMemory { account, session },
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use gateway::frontend::DiskUsage;
 
@@ -85,6 +86,19 @@ fn resident_bytes() -> Option<u64> {
     let text = fs::read_to_string("/proc/self/statm").ok()?;
     let pages: u64 = text.split(' ').nth(1)?.parse().ok()?;
     pages.checked_mul(rustix::param::page_size() as u64)
+}
+
+/// The heap belongs to the process, so this does, too.
+static WANTS_TRIM: AtomicBool = AtomicBool::new(false);
+
+/// The process exceeds its limit, perhaps only by memory that the allocator has kept.
+pub(crate) fn request_trim() {
+    WANTS_TRIM.store(true, Ordering::Relaxed);
+}
+
+/// Whether the allocator should return its free memory to the system, even if the process has not grown.
+pub fn take_trim_request() -> bool {
+    WANTS_TRIM.swap(false, Ordering::Relaxed)
 }
 
 #[cfg(test)]

@@ -14,18 +14,7 @@ use crate::net::connection::SocketFlush;
 /// This much is worth a system call. A buffer that grows further would be copied.
 const EARLY_BYTES: usize = 128 << 10;
 
-/// A lower memory limit is meant to block publishers, and must not stop consumers.
-const MEMORY_LIMIT_MIN: u64 = 64 << 20;
-
 impl ConnectionTable {
-    pub fn follow_memory_limit(&mut self, bytes: Option<u64>) {
-        // 0 raises the alarm, and says nothing about the memory.
-        if bytes != Some(0) {
-            let bytes = bytes.map(|bytes| bytes.max(MEMORY_LIMIT_MIN));
-            self.output.follow_memory_limit(bytes);
-        }
-    }
-
     /// Whether a connection has got bytes to send since the last flush.
     pub fn has_new_output(&self) -> bool {
         !self.dirty.is_empty()

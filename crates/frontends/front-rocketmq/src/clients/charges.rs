@@ -1,0 +1,61 @@
+//! What the memberships of a heartbeat count in the [account of memory](broker::memory).
+
+use std::rc::Rc;
+
+use broker::id::SessionId;
+use broker::memory::{MemoryHolder, MemoryKind};
+use remoting::body::{ConsumerData, HeartbeatData, SubscriptionData};
+
+use super::{RocketmqClient, RocketmqClients};
+
+/// The first member of a group allocates a whole node of its map.
+const MEMBER_BYTES: usize = 12 * size_of::<RocketmqClient>();
+/// A compiled filter is about this many times as large as its text.
+const FILTER_FACTOR: usize = 10;
+
+pub(super) fn member_bytes(heartbeat: &HeartbeatData) -> usize {
+    MEMBER_BYTES + heartbeat.client_id.len()
+}
+
+impl RocketmqClient {
+    pub(super) fn charged(&self, holder: Option<&MemoryHolder>, bytes: usize) -> RocketmqClient {
+        let charge = holder.map(|it| Rc::new(it.charge(MemoryKind::Connections, bytes as u64)));
+        RocketmqClient {
+            charge,
+            ..self.clone()
+        }
+    }
+}
+
+impl RocketmqClients {
+    pub(super) fn consumer_bytes(&self, heartbeat: &HeartbeatData, data: &ConsumerData) -> usize {
+        let one = |it: &SubscriptionData| it.held_bytes() + FILTER_FACTOR * it.sub_string.len();
+        let subscriptions: usize = match self.consumer_group(&data.group_name) {
+            Some(group) if heartbeat.without_sub => {
+                group.subscriptions.values().map(|it| one(&it.data)).sum()
+            }
+            Some(_) | None => data.subscription_data_set.iter().map(one).sum(),
+        };
+        member_bytes(heartbeat) + subscriptions
+    }
+
+    /// What a heartbeat adds to the charges of its connection. One that repeats the last adds nothing.
+    pub(super) fn growth_bytes(&self, session: SessionId, heartbeat: &HeartbeatData) -> usize {
+        let consumed = heartbeat.consumer_data_set.iter().map(|data| {
+            let members = self.consumer_group(&data.group_name).map(|it| &it.members);
+            (members, self.consumer_bytes(heartbeat, data))
+        });
+        let produced = heartbeat.producer_data_set.iter();
+        let produced = produced.map(|data| {
+            (
+                self.producer_group(&data.group_name),
+                member_bytes(heartbeat),
+            )
+        });
+        let growths = consumed.chain(produced).map(|(members, bytes)| {
+            let charge = members.and_then(|it| it.get(&session)?.charge.as_ref());
+            bytes.saturating_sub(charge.map_or(0, |it| it.bytes() as usize))
+        });
+        growths.sum()
+    }
+}

@@ -1,0 +1,114 @@
+//! Measures the connections for the [account of memory](crate::client_memory), and acts on its verdicts.
+
+use broker::id::{Millis, SessionId};
+use broker::memory::MemoryShortage;
+
+use super::{AccessControl, ConnectionBuffers, Engine, EventLoop};
+use crate::client_memory::{ReadVerdict, SWEEP_MS};
+use crate::frontend::CloseMode;
+use crate::output_budget::OutputBudget;
+
+const STALL_REASON: &str =
+    "the message does not arrive, and others need its memory (limits.memory_bytes)";
+
+impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
+    /// Must be called in each turn in which the server reads no client, so that no upload counts as stalled.
+    pub fn excuse_uploads(&mut self) {
+        self.memory.line.excuse();
+    }
+
+    /// How many bytes the memory allows a read to take. `None`: the connection waits in line.
+    #[inline]
+    pub(super) fn affordable_bytes(&self, session: SessionId) -> Option<usize> {
+        if self.has_plenty_of_memory() {
+            return Some(usize::MAX);
+        }
+        self.memory.read_bytes_max(session)
+    }
+
+    #[inline]
+    fn has_plenty_of_memory(&self) -> bool {
+        self.memory.line.is_idle() && self.engine.topology().memory().has_plenty()
+    }
+
+    #[inline]
+    pub(super) fn charge_read(&mut self, session: SessionId, consumed: usize, unread: usize) {
+        let Some(frontend) = self.frontends.serving(session) else {
+            return;
+        };
+        let (buffered, state) = (frontend.buffered_bytes(session), || {
+            frontend.state_bytes(session)
+        });
+        let verdict = self
+            .memory
+            .after_read(session, (consumed, unread), buffered, state);
+        self.follow_verdict(session, verdict);
+    }
+
+    #[inline]
+    fn follow_verdict(&mut self, session: SessionId, verdict: ReadVerdict) {
+        match verdict {
+            ReadVerdict::Continue => {}
+            ReadVerdict::Wait => {}
+            ReadVerdict::Close => self.evict(session, MemoryShortage::TEXT),
+        }
+    }
+
+    /// A server with plenty of memory does not wake up for a sweep.
+    pub(super) fn memory_deadline(&self) -> Option<Millis> {
+        if self.memory.line.is_due() {
+            return Some(self.now);
+        }
+        let is_needed = self.memory.needs_sweep() && !self.has_plenty_of_memory();
+        is_needed.then(|| self.clocks.to_broker(self.memory.next_sweep))
+    }
+
+    #[inline]
+    pub(super) fn check_memory(&mut self) {
+        let now = self.clocks.to_steady(self.now);
+        if self.memory.next_sweep <= now {
+            self.memory.next_sweep = now.plus(SWEEP_MS);
+            self.sweep();
+        }
+        if self.memory.line.is_due() {
+            self.turns.continued.extend(self.memory.release());
+        }
+    }
+
+    #[cold]
+    fn sweep(&mut self) {
+        let with_output = self.connections.output_budget().map(OutputBudget::sessions);
+        for session in self.memory.begin_sweep(with_output.unwrap_or_default()) {
+            let Some(frontend) = self.frontends.serving(session) else {
+                continue;
+            };
+            let output = self
+                .connections
+                .output_budget()
+                .map_or(0, |it| it.bytes_of(session));
+            let (buffered, state) = (
+                frontend.buffered_bytes(session),
+                frontend.state_bytes(session),
+            );
+            let verdict = self.memory.swept(session, buffered, state, output);
+            self.follow_verdict(session, verdict);
+        }
+        // Their heartbeats are not read.
+        for session in self.memory.line.waiting() {
+            self.with_frontend(session, |frontend, cx| frontend.showed_life(session, cx));
+        }
+        if self.alarms.any() {
+            self.excuse_uploads();
+        }
+        if let Some(session) = self.memory.line.tick() {
+            self.evict(session, STALL_REASON);
+        }
+    }
+
+    /// The connection gets no time for an answer, because its memory is needed now.
+    #[cold]
+    fn evict(&mut self, session: SessionId, reason: &str) {
+        self.with_frontend(session, |frontend, cx| frontend.evict(session, reason, cx));
+        self.connections.close(session, CloseMode::AfterFlush);
+    }
+}

@@ -1,0 +1,35 @@
+//! Gives the [account of memory](broker::memory) its limit and the measurements.
+
+use super::Reactor;
+use crate::system::usage::request_trim;
+
+impl Reactor {
+    /// Must be called in each turn that serves clients, before they are read.
+    pub(super) fn update_memory_account(&mut self) {
+        if self.disk_is_behind() {
+            self.event_loop.excuse_uploads();
+        }
+        let (engine, process) = (&self.event_loop.engine, self.monitor.memory());
+        let account = self.topology().memory();
+        // 0 raises the alarm, and says nothing about the memory.
+        if process.bytes_max != Some(0) {
+            account.set_limit(process.bytes_max);
+        }
+        account.set_messages(engine.held_bytes() as u64);
+        account.set_resident(process.resident_bytes);
+        if account.is_process_too_large() {
+            request_trim();
+        }
+        // Output gets half as much while other charges take half of the limit.
+        let lasting = account
+            .charged_bytes()
+            .saturating_sub(account.passing_bytes());
+        let limit = account
+            .limit_bytes()
+            .map(|it| if lasting > it / 2 { it / 2 } else { it });
+        self.event_loop
+            .connections
+            .output
+            .follow_memory_limit(limit);
+    }
+}
