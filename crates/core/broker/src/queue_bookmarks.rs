@@ -1,17 +1,17 @@
 //! Bookmarks of a queue: names with numbers, which a front end keeps with a durable queue. They change in the log entry
 //! of a publish or a settlement, so after a crash they describe exactly the stored messages.
 //!
-//! They are never evicted, and end with their queue. They need machine version 4.
+//! They end with their queue, and need machine version 4. Only the offsets and sequences of a stream are ever evicted.
 
 use std::sync::Arc;
 
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::QueueId;
 
-/// The names of one queue.
+/// The names of one queue. In a stream, a user's share of the offsets, and of the sequences.
 pub const NAMES_MAX: usize = 65_536;
 pub const NAME_BYTES_MAX: usize = 8192;
-/// The memory for the bookmarks of one queue, and of all.
+/// The memory for the bookmarks of one queue, and of all. Offsets and sequences do not count.
 pub const QUEUE_BYTES_MAX: usize = 32 << 20;
 pub const TOTAL_BYTES_MAX: usize = 256 << 20;
 /// The values of one change, and the positions that are accepted with it.

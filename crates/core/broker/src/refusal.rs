@@ -101,6 +101,8 @@ pub enum Refusal {
     KeepsNothing {
         name: Box<str>,
     },
+    /// The [account](crate::memory) has no room for what the command would keep.
+    LowMemory,
     /// The disk is full: only commands that free space are accepted.
     DiskFull,
     /// The node serves reads from the log of another one, and decides nothing.
@@ -211,6 +213,7 @@ impl Refusal {
             Refusal::KeepsNothing { name } => {
                 format!("queue \"{name}\" keeps no messages: they expire at once")
             }
+            Refusal::LowMemory => crate::memory::MemoryShortage.to_string(),
             Refusal::DiskFull => "the disk is full".to_owned(),
             Refusal::ReadOnly => "this broker is a slave: only its master does that".to_owned(),
             Refusal::AlreadyPrepared => "the transaction is already prepared".to_owned(),

@@ -138,7 +138,10 @@ impl From<Refusal> for Amqp10Error {
         }
         let is_limit = matches!(
             refusal,
-            Refusal::LimitReached { .. } | Refusal::NamespaceFull { .. } | Refusal::DiskFull
+            Refusal::LimitReached { .. }
+                | Refusal::LowMemory
+                | Refusal::NamespaceFull { .. }
+                | Refusal::DiskFull
         );
         let mut error = Amqp10Error::from(AmqpError::from(refusal));
         if is_limit {

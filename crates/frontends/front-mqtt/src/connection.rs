@@ -352,9 +352,9 @@ impl MqttConnection {
             (MqttToken::Bookmarks, Opening) => self.bookmarks_read(result, scope),
             (MqttToken::Attach, Running) => Ok(result.map(drop)?),
             (MqttToken::Attach, Opening) => self.attach_answered(result.err()),
-            // With a full disk, the will is only in memory: consumers must be able to connect.
+            // If disk or memory is full, only the connection has the will: consumers must be able to connect.
             (MqttToken::Will, Running) => match result {
-                Ok(_) | Err(Refusal::DiskFull) => Ok(()),
+                Ok(_) | Err(Refusal::DiskFull | Refusal::LowMemory) => Ok(()),
                 Err(refusal) => {
                     self.will = None;
                     Err(refusal.into())

@@ -47,6 +47,7 @@ impl From<Refusal> for MqttFault {
         let reason = match refusal {
             Refusal::NamespaceFull { .. }
             | Refusal::LimitReached { .. }
+            | Refusal::LowMemory
             | Refusal::QueueFull { .. }
             | Refusal::DiskFull => MqttReason::QUOTA_EXCEEDED,
             Refusal::Locked { .. } | Refusal::Reserved { .. } | Refusal::Protected { .. } => {

@@ -358,6 +358,7 @@ pub(crate) fn code_of(refusal: &Refusal) -> StreamCode {
         | Refusal::Protected { .. }
         | Refusal::NamespaceFull { .. }
         | Refusal::LimitReached { .. }
+        | Refusal::LowMemory
         | Refusal::NameMissing
         | Refusal::NameTooLong { .. }
         | Refusal::TooLong { .. }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use broker::id::QueueId;
-use broker::streams::StreamTracking;
+use broker::streams::{StreamCommand, StreamTracking};
 use gateway::guard::StreamUse;
 use stream::StreamCode;
 
@@ -49,6 +49,10 @@ impl StreamConnection {
         if sequence.is_some() && others.any(|it| it.stream == queue.id && it.sequence == sequence) {
             return Err(StreamCode::PRECONDITION_FAILED);
         }
+        if let Some(sequence) = sequence.clone() {
+            let stream = queue.id;
+            self.command(StreamCommand::DeclarePublisher { stream, sequence }, scope)?;
+        }
         let publisher = DeclaredPublisher {
             stream: queue.id,
             stream_name: Arc::clone(&queue.spec.name),
@@ -70,6 +74,11 @@ impl StreamConnection {
         scope: &mut StreamScope<'_, '_>,
     ) -> Option<Box<DeclaredPublisher>> {
         let publisher = self.publishers.remove(&id)?;
+        if let Some(sequence) = publisher.sequence.clone() {
+            let stream = publisher.stream;
+            // It needs no right, so it cannot be refused.
+            let _ = self.command(StreamCommand::DeletePublisher { stream, sequence }, scope);
+        }
         scope.shared.remove_use(publisher.stream, self.session);
         scope.shared.counters.publishers -= 1;
         Some(publisher)

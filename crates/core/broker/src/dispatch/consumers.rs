@@ -9,6 +9,7 @@ use crate::command_batch::{ConsumerOptions, Credit, Exclusivity, StreamStart, Ta
 use crate::compact_map::CompactSet;
 use crate::id::{ConsumerId, Millis, Position, QueueId, SessionId};
 use crate::map::IdMap;
+use crate::memory::MemoryCharge;
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::{QueueState, ShardState};
 
@@ -81,6 +82,7 @@ pub(super) struct Consumer {
     /// Its place in the consumer list of its queue.
     pub rank: ConsumerRank,
     pub lists: ListMembership,
+    pub charge: Option<MemoryCharge>,
 }
 
 impl Consumer {
@@ -259,6 +261,7 @@ impl Dispatch {
             filter: None,
             rank: ConsumerRank::FIRST,
             lists: ListMembership::default(),
+            charge: None,
         };
         if known.is_stream() {
             attached.start_reading(known);

@@ -182,6 +182,9 @@ impl Dispatch {
         queue.reads_far = reads_far && matches!(queue.stall, Some(StallReason::Turn));
         self.set_mark_check(id, &mut queue, mark_check);
         self.set_ack_check(id, &mut queue);
+        if queue.needs_count() {
+            self.uncounted.push(id);
+        }
         if !self.demand_watches.is_empty() {
             self.report_demand(id, &queue, known, effects);
         }

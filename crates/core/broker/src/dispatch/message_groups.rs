@@ -71,6 +71,13 @@ struct MessageGroupOwner {
 }
 
 impl MessageGroups {
+    pub fn memory_bytes(&self) -> u64 {
+        let of_group = size_of::<(MessageGroupKey, MessageGroupState)>()
+            + 2 * size_of::<(u64, MessageGroupKey)>();
+        (self.known.capacity() * of_group
+            + self.outstanding.capacity() * size_of::<(Position, MessageGroupKey)>()) as u64
+    }
+
     /// Whether a message can be delivered to the requester. If not, records it as skipped.
     pub fn is_available_to(
         &mut self,

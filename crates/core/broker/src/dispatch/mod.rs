@@ -35,6 +35,7 @@ mod lag;
 mod leads;
 mod lease_ages;
 mod length_limits;
+mod memory;
 mod message_groups;
 mod parked;
 mod pending_facts;
@@ -106,6 +107,8 @@ pub struct Dispatch {
     crowd: VecDeque<QueueId>,
     /// The [work](crate::work) of this step so far.
     spent: u64,
+    /// Queues whose deliveries must be [charged](memory) again.
+    uncounted: Vec<QueueId>,
     /// Queues that wait for a record or a page.
     stalled: Vec<QueueId>,
     /// Queues that wait until others load less.
@@ -156,6 +159,7 @@ impl Dispatch {
             dirty: VecDeque::new(),
             crowd: VecDeque::new(),
             spent: 0,
+            uncounted: Vec::new(),
             stalled: Vec::new(),
             waiting: VecDeque::new(),
             loading: 0,

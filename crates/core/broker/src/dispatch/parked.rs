@@ -20,6 +20,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use sha2::{Digest, Sha256};
+
 use super::QueueDispatch;
 use super::consumer_list::ConsumerRank;
 use super::consumers::{Consumer, ConsumerTable};
@@ -38,10 +40,13 @@ pub(super) const FEW_MAX: usize = 8;
 const SAME_TEXT_FILTERS_MAX: usize = 1024;
 /// One step of a queue evaluates at most this many filters and messages.
 const EVALUATIONS_MAX: usize = 4096;
+/// So much of the encoding of a filter is kept.
+const ENCODED_BYTES_MAX: usize = 96;
 
 /// The filter of a consumer that is not a browser. Filters are equal if their encodings are.
 #[derive(Clone, Debug)]
 pub(super) struct ConsumerFilter {
+    /// The end of a long encoding is replaced by a hash.
     encoded: Arc<[u8]>,
     predicate: Arc<Predicate>,
 }
@@ -50,6 +55,10 @@ impl ConsumerFilter {
     pub fn of(predicate: &Arc<Predicate>) -> ConsumerFilter {
         let mut encoded = Vec::new();
         predicate.encode(&mut encoded);
+        if encoded.len() > ENCODED_BYTES_MAX {
+            let end = encoded.split_off(ENCODED_BYTES_MAX);
+            encoded.extend(Sha256::digest(end));
+        }
         ConsumerFilter {
             encoded: encoded.into(),
             predicate: Arc::clone(predicate),

@@ -8,6 +8,7 @@ use super::consumer_list::ConsumerList;
 use super::delivery_marks::DeliveryMarks;
 use super::lease_ages::{LeaseAges, LeaseGeneration};
 use super::length_limits::MessageTotals;
+use super::memory::DeliveryCharges;
 use super::message_groups::MessageGroups;
 use super::ready_bytes::ReadyBytes;
 use super::returned::ReturnedMessages;
@@ -37,6 +38,9 @@ pub(super) struct QueueDispatch {
     pub outstanding: IdMap<Position, OutstandingState>,
     /// The outstanding positions that are leased.
     pub leases: LeaseAges,
+    pub charges: Option<Box<DeliveryCharges>>,
+    /// Whether `charges` pauses a session for lack of memory.
+    pub has_paused_sessions: bool,
     /// The number of outstanding positions that are prepared.
     pub prepared: u32,
     /// The outstanding positions that are undelivered dead letters.

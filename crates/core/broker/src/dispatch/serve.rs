@@ -328,7 +328,7 @@ pub(super) fn is_served(
     let takes = sessions
         .get(&consumer.session)
         .is_none_or(SessionDispatch::can_receive);
-    has_turn(queue, id, consumer) && takes
+    has_turn(queue, id, consumer) && takes && !queue.lacks_memory(consumer.session)
 }
 
 /// Whether no other consumer is served alone.

@@ -85,7 +85,7 @@ fn put_predicate(out: &mut Vec<u8>, predicate: &Predicate) {
         Predicate::In { operand, texts } => {
             out.put_u8(8);
             put_operand(out, operand);
-            out.put_number(texts.len() as u64);
+            out.put_number(texts.count() as u64);
             texts.iter().for_each(|text| out.put_str(text));
         }
         Predicate::IsUnknown(operand) => {
@@ -245,7 +245,7 @@ impl PredicateDecoder<'_> {
                 let count = self.reader.count()?;
                 self.size.add(count, depth)?;
                 let texts = (0..count)
-                    .map(|_| self.reader.str().map(Box::from))
+                    .map(|_| self.reader.str())
                     .collect::<Result<_, _>>()?;
                 Ok(Predicate::In { operand, texts })
             }
@@ -398,7 +398,7 @@ mod tests {
             },
             Predicate::In {
                 operand: p("c"),
-                texts: vec!["r".into(), "".into()],
+                texts: ["r", ""].into_iter().collect(),
             },
             Predicate::IsUnknown(literal(Literal::Null)),
             Predicate::Headers {

@@ -185,8 +185,8 @@ impl Predicate {
             }),
             Predicate::In { operand, texts } => Ok(match operand.evaluate(run)?.value() {
                 Value::Text(text) => {
-                    run.budget.spend(texts.len())?;
-                    Some(texts.iter().any(|member| **member == *text))
+                    run.budget.spend(texts.count())?;
+                    Some(texts.iter().any(|member| *member == *text))
                 }
                 Value::Null
                 | Value::Bool(_)
@@ -380,7 +380,7 @@ mod tests {
         };
         let within = |operand| Predicate::In {
             operand,
-            texts: vec!["red".into(), "blue".into()],
+            texts: ["red", "blue"].into_iter().collect(),
         };
         check(compare(p("i"), Equal, int(5)), Ok(Some(true)));
         check(compare(p("none"), NotEqual, int(5)), Ok(None));

@@ -134,7 +134,7 @@ impl PredicateSize {
             Predicate::In { operand, texts } => {
                 self.operand(operand, depth + 1)?;
                 self.bytes += texts.iter().map(|text| text.len()).sum::<usize>();
-                self.add(texts.len(), depth)
+                self.add(texts.count(), depth)
             }
             // No operand that a parser copies has them.
             Predicate::Headers { criteria, .. } => self.add(criteria.len(), depth),

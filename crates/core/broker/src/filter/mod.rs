@@ -22,11 +22,14 @@ mod encode;
 mod evaluate;
 mod like;
 mod limits;
+mod memory;
+mod text_list;
 
 use crate::properties::Value;
 
 pub use evaluate::FilterAllowance;
 pub use limits::{FilterLimits, OperandCopies};
+pub use text_list::TextList;
 
 /// A condition on the properties of a message.
 #[derive(Clone, PartialEq, Debug)]
@@ -56,7 +59,7 @@ pub enum Predicate {
     /// Whether the operand is one of the texts; unknown if it is not a text.
     In {
         operand: Operand,
-        texts: Vec<Box<str>>,
+        texts: TextList,
     },
     /// Whether the operand is unknown; always true or false.
     IsUnknown(Operand),
@@ -237,10 +240,7 @@ impl Predicate {
             Predicate::In {
                 operand: Operand::Property(name),
                 texts,
-            } => match &texts[..] {
-                [text] => Some((name, text)),
-                _ => None,
-            },
+            } if texts.count() == 1 => Some((name, texts.iter().next()?)),
             Predicate::Constant(_)
             | Predicate::Not(_)
             | Predicate::Or(_)
@@ -305,7 +305,7 @@ mod tests {
         assert_eq!(wide.check(limits), refused("nodes in a filter"));
         let set = Predicate::In {
             operand: Operand::property("a"),
-            texts: (0..7).map(|_| "x".into()).collect(),
+            texts: (0..7).map(|_| "x").collect(),
         };
         assert_eq!(set.check(limits), refused("nodes in a filter"));
         assert_eq!(leaf().negated().negated().negated().check(limits), Ok(()));
@@ -331,7 +331,7 @@ mod tests {
         let any = || Predicate::IsUnknown(Operand::property("a"));
         let one_of = |texts: &[&str]| Predicate::In {
             operand: Operand::property("b"),
-            texts: texts.iter().map(|text| Box::from(*text)).collect(),
+            texts: texts.iter().collect(),
         };
         for (predicate, wanted) in [
             (is("b", "x"), Some(("b", "x"))),

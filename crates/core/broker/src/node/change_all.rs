@@ -33,10 +33,10 @@ impl Node {
         cx: &mut BatchContext<'_>,
     ) {
         let mut planned = PlannedChanges::default();
-        let mut result = self.plan_all(session, namespace, changes, &mut planned);
-        if let (Ok(()), Some(user)) = (&result, &creator) {
-            result = (self.created_objects).check(user, &planned.facts, &self.planned);
-        }
+        let author = self.author(session, namespace, creator);
+        let result = self
+            .plan_all(session, namespace, changes, &mut planned)
+            .and_then(|()| self.admit_facts(&author, &planned.facts));
         if let Err(refusal) = result {
             let refused = planned.reports.pop().map(|report| ReportedChange {
                 messages: 0,
@@ -47,7 +47,7 @@ impl Node {
             return cx.answer_when_applied(session, token, Err(refusal));
         }
         let start = cx.log_draft().facts.len();
-        self.log_facts(planned.facts, creator.as_ref(), cx);
+        self.log_facts(planned.facts, Some(&author), cx);
         for (report, answer) in planned.reports.iter().zip(&planned.answers) {
             if let ReportedAction::Change(change) = &report.action {
                 self.log_sequel(namespace, change, cx);

@@ -125,6 +125,7 @@ impl Node {
         let shard_state = &mut self.shards[ShardId::LOG].state;
         shard_state.close_long_tails(version, early_pages_max);
         self.page_cache.write(shard_state, write_page);
+        self.stored_memory.survey.note_change();
         self.timer_progress.checkpointed();
         self.page_cache.checkpointed();
         let freed = shard_state.take_freed();

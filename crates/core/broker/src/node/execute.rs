@@ -164,7 +164,8 @@ impl Node {
             TopologyChange::SetUser(spec) => self.planned.user(&spec.name).cloned(),
             _ => None,
         };
-        let result = self.change_for(creator.as_ref(), namespace, &change, cx);
+        let author = self.author(requester.unwrap_or(session), namespace, creator);
+        let result = self.change_for(Some(&author), namespace, &change, cx);
         // Redeclaring a queue counts as a use.
         if let Ok(TopologyAnswer::QueueDeclared { id, .. }) = result {
             self.watch_idle(id, cx.now);
@@ -257,7 +258,7 @@ impl Node {
     ) {
         // Browsing does not count as a use, or an operator who looks at an idle queue would keep it.
         let is_use = !options.ack_mode.browses();
-        let result = self.attach(session, consumer, queue, options);
+        let result = self.attach(session, consumer, queue, options, 0);
         if is_use {
             self.watch_idle(queue, cx.now);
         }

@@ -44,6 +44,9 @@ impl Node {
         }
         self.run_deferred(&mut context);
         self.take_facts(&mut context);
+        if !commands.is_empty() {
+            self.stored_memory.survey.note_change();
+        }
         let mut commands = commands.into_iter();
         while let Some((session, command)) = commands.next() {
             if let Some(refusal) = self.refusal_of(&command, commands.as_slice(), &mut context) {

@@ -96,6 +96,8 @@ impl Node {
         for (transaction, _) in unfinished {
             self.republisher.fact(Fact::Finished { transaction });
         }
+        self.stored_memory.begin_lead(&self.planned);
+        self.tracking.lead_began = now;
         self.restore_branches();
         self.restore_waiting_room();
         self.restore_retained();

@@ -62,6 +62,7 @@ mod leases;
 mod live;
 mod loads;
 mod local_cursors;
+mod memory;
 mod offline;
 mod owner_sizes;
 mod page_cache;
@@ -89,6 +90,7 @@ mod shard;
 mod shared_topology;
 mod slice_digest;
 mod spill;
+mod stream_tracking;
 mod streams;
 mod tables;
 mod temporary_targets;
@@ -135,6 +137,7 @@ use history::HistoryCopies;
 pub use intake::IntakeReport;
 pub use lead::LeadRemains;
 pub use local_cursors::LocalCursor;
+use memory::StoredMemory;
 use page_cache::PageCache;
 use pending_barriers::PendingBarriers;
 use pending_removals::PendingRemovals;
@@ -151,6 +154,7 @@ pub use retention::{ShedMessages, SpaceDemand};
 use shard::{PendingEntry, Shard};
 use slice_digest::RequestedDigest;
 pub use slice_digest::{SliceDigest, StateSlice};
+use stream_tracking::TrackingTables;
 use temporary_targets::TemporaryTargets;
 use timers::TimerProgress;
 use undelivered::UndeliveredRemovals;
@@ -201,6 +205,8 @@ pub struct Node {
     job_guard: Option<JobGuard>,
     temporary_targets: TemporaryTargets,
     created_objects: CreatedObjects,
+    stored_memory: StoredMemory,
+    tracking: TrackingTables,
     undelivered: UndeliveredRemovals,
     branches: BranchTable,
     timer_progress: TimerProgress,
@@ -295,6 +301,8 @@ impl Node {
             job_guard: None,
             temporary_targets: TemporaryTargets::default(),
             created_objects: CreatedObjects::default(),
+            stored_memory: StoredMemory::default(),
+            tracking: TrackingTables::default(),
             undelivered: UndeliveredRemovals::default(),
             branches: BranchTable::default(),
             timer_progress: TimerProgress::default(),
@@ -424,6 +432,7 @@ impl Node {
         self.advance_histories(now, records, effects);
         self.expire_idle(now, effects);
         self.release_spilled(now, effects);
+        self.update_charges(now);
         self.page_cache.evict(&mut self.shards[ShardId::LOG].state);
     }
 
@@ -515,6 +524,7 @@ impl Node {
                 | Fact::Forwarded { .. } => {}
             }
         }
+        self.stored_memory.survey.note_change();
         let buckets = self.timer_progress.applied(&pending.facts);
         if source == ShardId::LOG {
             self.page_cache.stored(&pending.heads);
@@ -541,6 +551,7 @@ impl Node {
             || self.is_deletion_released()
             || self.has_retained_work()
             || self.histories.needs_step
+            || self.stored_memory.is_behind()
     }
 
     /// Whether messages that were removed from their queues have not reached their targets yet.
@@ -576,6 +587,7 @@ impl Node {
             self.waiting_room.deadline(),
             self.retained_deadline(),
             self.histories.deadline(),
+            self.survey_deadline(),
         ];
         shards.chain(others).flatten().min()
     }

@@ -20,6 +20,7 @@ use crate::queue_bookmarks::{
 };
 use crate::refusal::Refusal;
 use crate::shard_state::{Fact, QueueBookmarkTable};
+use crate::streams::StreamTracking;
 
 /// The queues with changes that are not applied.
 #[derive(Default)]
@@ -53,7 +54,7 @@ impl Node {
         self.bookmark_table().after(queue, after)
     }
 
-    fn bookmark_table(&self) -> &QueueBookmarkTable {
+    pub(super) fn bookmark_table(&self) -> &QueueBookmarkTable {
         self.shards[ShardId::LOG].state.queue_bookmarks()
     }
 
@@ -95,13 +96,21 @@ impl Node {
             let (what, bytes_max) = ("the name of a bookmark", NAME_BYTES_MAX as u64);
             return Err(Refusal::TooLong { what, bytes_max });
         }
+        // Offsets and sequences have their own places.
+        if change
+            .values
+            .iter()
+            .all(|(name, _)| StreamTracking::of(name).is_some())
+        {
+            return Ok(());
+        }
         let [(names_before, bytes_before), (names, bytes)] = self.bookmark_usage(change);
         let added = bytes.saturating_sub(bytes_before);
         let (limit, max) = if names > names_before && names > NAMES_MAX {
             ("bookmarks of a queue", NAMES_MAX)
         } else if added > 0 && bytes > QUEUE_BYTES_MAX {
             ("MB of bookmarks of a queue", QUEUE_BYTES_MAX >> 20)
-        } else if added > 0 && self.bookmark_table().bytes() + added > TOTAL_BYTES_MAX {
+        } else if added > 0 && self.bookmark_table().untracked_bytes() + added > TOTAL_BYTES_MAX {
             ("MB of bookmarks", TOTAL_BYTES_MAX >> 20)
         } else {
             return Ok(());
@@ -132,7 +141,8 @@ impl Node {
         accepted: &[Position],
         cx: &mut BatchContext<'_>,
     ) {
-        if let Err(refusal) = check_changed(accepted.len()).and(self.check_bookmarks(&change)) {
+        let checked = check_changed(accepted.len()).and(self.check_bookmarks(&change));
+        if let Err(refusal) = checked.and_then(|()| self.track(session, &change, cx)) {
             return cx.answer(session, token, Err(refusal));
         }
         // The first settlement can join the fact before it.

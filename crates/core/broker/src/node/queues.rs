@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::Node;
 use super::batch_context::BatchContext;
+use super::memory::ChangeAuthor;
 use crate::command_batch::{ConsumerOptions, DeleteCondition};
 use crate::event::{CommandAnswer, Effects, OrphanedMessages, QueueStatus, ReportedAction};
 use crate::id::{AddressId, ConsumerId, Durability, Millis, NamespaceId, QueueId, SessionId};
@@ -28,21 +29,20 @@ impl Node {
         self.change_for(None, namespace, change, context)
     }
 
-    /// The same within the shares of `creator`.
+    /// The same within the shares and the memory of `author`.
     pub(super) fn change_for(
         &mut self,
-        creator: Option<&Arc<str>>,
+        author: Option<&ChangeAuthor>,
         namespace: NamespaceId,
         change: &TopologyChange,
         context: &mut BatchContext<'_>,
     ) -> Result<TopologyAnswer, Refusal> {
         let plan = self.planned.scope(namespace).plan(change)?;
-        if let Some(user) = creator {
-            self.created_objects
-                .check(user, &plan.facts, &self.planned)?;
+        if let Some(author) = author {
+            self.admit_facts(author, &plan.facts)?;
         }
         let start = context.log_draft().facts.len();
-        self.log_facts(plan.facts, creator, context);
+        self.log_facts(plan.facts, author, context);
         self.log_sequel(namespace, change, context);
         context.log_draft().keep_together(start);
         Ok(plan.answer)
@@ -87,16 +87,16 @@ impl Node {
     pub(super) fn log_facts(
         &mut self,
         facts: Vec<TopologyFact>,
-        creator: Option<&Arc<str>>,
+        author: Option<&ChangeAuthor>,
         context: &mut BatchContext<'_>,
     ) {
         for fact in facts {
             let trims = self.trims_of_removed_groups(&fact);
             self.void_retired_leases(&fact, context);
-            if let Some(user) = creator {
+            if let Some(user) = author.and_then(|it| it.creator.as_ref()) {
                 self.created_objects.count(user, &fact, &self.planned);
             }
-            self.decide(&fact);
+            self.decide(&fact, author);
             let draft = context.log_draft();
             trims.into_iter().for_each(|trim| draft.fact(trim));
             draft.must_sync |= fact.durability() == Durability::Durable;
@@ -104,7 +104,7 @@ impl Node {
         }
     }
 
-    fn decide(&mut self, fact: &TopologyFact) {
+    fn decide(&mut self, fact: &TopologyFact, author: Option<&ChangeAuthor>) {
         if let TopologyFact::AddressRemoved { id, .. } = fact {
             self.note_orphaned(*id);
             self.clear_retained(RetainedSet::Address(*id));
@@ -112,6 +112,10 @@ impl Node {
         self.note_policy(fact);
         self.created_queues.decided(fact, &self.planned);
         self.created_objects.release(fact, &self.planned);
+        self.stored_memory.decided(fact, author, &self.planned);
+        if let TopologyFact::QueueRemoved { id } = fact {
+            self.tracking.remove_stream(*id);
+        }
         self.planned.apply(fact);
         self.note_policy(fact);
         self.sweep_orphans();
@@ -144,7 +148,7 @@ impl Node {
     pub(super) fn plan(&mut self, namespace: NamespaceId, change: &TopologyChange) {
         if let Ok(plan) = self.planned.scope(namespace).plan(change) {
             for fact in plan.facts {
-                self.decide(&fact);
+                self.decide(&fact, None);
                 self.republisher.fact(Fact::Topology(fact));
             }
         }
@@ -196,12 +200,14 @@ impl Node {
         heads.iter().any(|head| head.goes_to(queue)) || self.shard(queue).has_incoming(queue)
     }
 
+    /// `extra_bytes` is the memory of the consumer beyond its options.
     pub(super) fn attach(
         &mut self,
         session: SessionId,
         consumer: ConsumerId,
         id: QueueId,
         options: ConsumerOptions,
+        extra_bytes: u64,
     ) -> Result<CommandAnswer, Refusal> {
         let queue = self.planned.queue_by_id(id).ok_or_else(no_queue)?;
         let name = queue.spec.name.clone();
@@ -217,10 +223,12 @@ impl Node {
                 name: name.as_ref().into(),
             });
         }
+        let charge = self.admit_consumer(session, options.memory_bytes() + extra_bytes)?;
         let shard = self.shard(id);
         shard
             .dispatch
             .attach(session, consumer, id, options, &name, &shard.state)?;
+        shard.dispatch.charge_consumer(consumer, charge);
         Ok(CommandAnswer::Done)
     }
 

@@ -31,6 +31,14 @@ impl Node {
                 let result = self.subscribe((session, consumer), stream, subscription);
                 cx.answer(session, token, result);
             }
+            StreamCommand::DeclarePublisher { stream, sequence } => {
+                if self.has_stream(stream) {
+                    self.declare_publisher(session, stream, &sequence);
+                }
+            }
+            StreamCommand::DeletePublisher { stream, sequence } => {
+                self.delete_publisher(session, stream, &sequence)
+            }
             StreamCommand::Bounds { token, stream } => {
                 let bounds = self.stream_bounds(stream).ok_or_else(no_queue);
                 cx.answer(session, token, bounds.map(CommandAnswer::StreamBounds));
@@ -80,7 +88,11 @@ impl Node {
                 start @ (StreamStart::First | StreamStart::Next | StreamStart::Time(_)) => start,
             },
         };
-        let answer = self.attach(session, consumer, stream, options)?;
+        let filter_bytes = subscription
+            .filter
+            .as_ref()
+            .map_or(0, |it| it.memory_bytes());
+        let answer = self.attach(session, consumer, stream, options, filter_bytes)?;
         let dispatch = &mut self.shards[ShardId::LOG].dispatch;
         dispatch.read_in_chunks(consumer, stream, subscription);
         Ok(answer)
@@ -93,6 +105,11 @@ impl Node {
             None => !records.slots.is_empty(),
         };
         let checked = self.check_append(records.stream, is_new, sequence.as_ref());
+        let checked = checked.and_then(|()| {
+            sequence
+                .as_ref()
+                .map_or(Ok(()), |it| self.track(session, it, cx))
+        });
         let batch = cx.writes[ShardId::LOG].batch(records.batch);
         let heads = &mut batch.heads[records.slots.clone()];
         let (sender, slots) = ((session, records.stream), (records.batch, records.slots));

@@ -32,6 +32,13 @@ impl RetainedKey {
     /// A key counts once more in a share for each of these.
     const BYTES_PER_UNIT: usize = 256;
 
+    /// The entries of a key in all indexes.
+    pub const ENTRY_BYTES: u64 = 360;
+
+    pub fn memory_bytes(&self) -> u64 {
+        Self::ENTRY_BYTES + self.0.len() as u64
+    }
+
     /// What the key counts in a share.
     pub fn units(&self) -> usize {
         1 + self.0.len() / Self::BYTES_PER_UNIT

@@ -16,9 +16,9 @@ use crate::properties::{Properties, Value};
 use crate::state_slice::{SliceFlow, SliceKey, SliceWriter, key_within};
 use crate::topology::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 
-/// The maximum number of keys in all windows. At the limit, windows do not grow any more. A key takes
-/// about 120 bytes.
+/// The maximum number of keys in all windows. At the limit, windows do not grow any more.
 const KEYS_MAX: usize = 4 << 20;
+const KEY_BYTES: u64 = 160;
 /// A new key replaces at most this many expired ones, so that no message waits for the removal of very
 /// many.
 const EXPIRED_MAX: usize = 4;
@@ -116,6 +116,12 @@ impl KeyWindow {
 }
 
 impl KeyWindows {
+    pub fn memory_bytes(&self, queue: QueueId) -> u64 {
+        self.windows
+            .get(&queue)
+            .map_or(0, |it| it.keys.len() as u64 * KEY_BYTES)
+    }
+
     /// Sets the options of a queue; `None` if it recognises no duplicates or was deleted.
     pub fn configure(&mut self, queue: QueueId, spec: Option<&Arc<DeduplicationSpec>>) {
         match spec {

@@ -23,6 +23,7 @@ mod key_windows;
 mod leases;
 mod ledger;
 mod live_messages;
+mod memory;
 mod options;
 pub mod owner_sizes;
 mod owner_table;

@@ -46,6 +46,18 @@ impl QueueState {
         self.pages.iter().map(|(_, pages)| pages.live()).sum()
     }
 
+    /// What it needs beyond an empty queue. The nodes of a map are about half full.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        let lower_bands = self.pages.iter().skip(1).count() * size_of::<IndexPages>();
+        let releases = 2 * self.release_counts.len() * size_of::<(Position, ReleaseCounts)>();
+        (lower_bands + releases) as u64
+            + self
+                .pages
+                .iter()
+                .map(|(_, it)| it.memory_bytes())
+                .sum::<u64>()
+    }
+
     pub fn stored(&self) -> StoredCounters {
         self.stored
     }

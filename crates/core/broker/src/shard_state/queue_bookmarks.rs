@@ -7,18 +7,22 @@ use std::sync::Arc;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::{Position, QueueId};
 use crate::queue_bookmarks::{PIN_PREFIX, QueueBookmarkChange, counted_bytes};
+use crate::streams::StreamTracking;
 
 #[derive(Default)]
 pub(crate) struct QueueBookmarkTable {
     /// None is empty.
     queues: BTreeMap<QueueId, BookmarksOfQueue>,
     bytes: usize,
+    /// The part of `bytes` for the offsets and sequences of streams.
+    tracked_bytes: usize,
 }
 
 #[derive(Default)]
 struct BookmarksOfQueue {
     values: BTreeMap<Arc<str>, u64>,
     bytes: usize,
+    tracked_bytes: usize,
 }
 
 impl QueueBookmarkTable {
@@ -26,8 +30,33 @@ impl QueueBookmarkTable {
         self.queues.is_empty()
     }
 
-    pub fn bytes(&self) -> usize {
-        self.bytes
+    /// The counted bytes of all names but the offsets and sequences of streams.
+    pub fn untracked_bytes(&self) -> usize {
+        self.bytes - self.tracked_bytes
+    }
+
+    pub fn tracked_bytes(&self) -> usize {
+        self.tracked_bytes
+    }
+
+    /// The offsets or the sequences of a stream from a name on, sorted.
+    pub fn tracked<'t>(
+        &'t self,
+        stream: QueueId,
+        kind: StreamTracking,
+        from: Option<&str>,
+    ) -> impl Iterator<Item = (&'t Arc<str>, u64)> + use<'t> {
+        let range = (
+            Bound::Included(from.unwrap_or(kind.prefix())),
+            Bound::Unbounded,
+        );
+        let following = self
+            .queues
+            .get(&stream)
+            .map(|own| own.values.range::<str, _>(range));
+        (following.into_iter().flatten()).map_while(move |(name, value)| {
+            name.starts_with(kind.prefix()).then_some((name, *value))
+        })
     }
 
     /// The number of names of all queues.
@@ -75,8 +104,12 @@ impl QueueBookmarkTable {
                 Some(value) => own.values.insert(Arc::clone(name), *value),
                 None => own.values.remove(name),
             };
-            own.bytes += value.map_or(0, |_| counted_bytes(name));
-            own.bytes -= before.map_or(0, |_| counted_bytes(name));
+            let [added, removed] = [*value, before].map(|it| it.map_or(0, |_| counted_bytes(name)));
+            own.bytes = own.bytes + added - removed;
+            if added != removed && StreamTracking::of(name).is_some() {
+                own.tracked_bytes = own.tracked_bytes + added - removed;
+                self.tracked_bytes = self.tracked_bytes + added - removed;
+            }
         }
         self.bytes += own.bytes;
         if own.values.is_empty() {
@@ -85,7 +118,10 @@ impl QueueBookmarkTable {
     }
 
     pub(super) fn remove_queue(&mut self, queue: QueueId) {
-        self.bytes -= self.queues.remove(&queue).map_or(0, |own| own.bytes);
+        if let Some(own) = self.queues.remove(&queue) {
+            self.bytes -= own.bytes;
+            self.tracked_bytes -= own.tracked_bytes;
+        }
     }
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {

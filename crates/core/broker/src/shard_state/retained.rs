@@ -3,6 +3,7 @@
 //! Only [`Fact::Retained`](super::Fact::Retained) changes the table. The leader removes the messages of a deleted
 //! address, and expired ones, in steps.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -28,9 +29,13 @@ pub struct RetainedFact {
 #[derive(Clone, Default)]
 pub(crate) struct RetainedSets(pub BTreeMap<RetainedSet, RetainedIndex>);
 
-/// What users hold, by kind.
+/// What users hold.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RetainedShares([UserShares; 2]);
+pub(crate) struct RetainedShares {
+    by_kind: [UserShares; 2],
+    /// None is 0.
+    pub memory_bytes: BTreeMap<(RetainedSet, Arc<str>), u64>,
+}
 
 #[derive(Default)]
 pub(crate) struct RetainedTable {
@@ -43,15 +48,26 @@ pub(crate) struct RetainedTable {
 
 impl RetainedShares {
     pub fn of(&self, kind: RetainedKind) -> &UserShares {
-        &self.0[kind as usize]
+        &self.by_kind[kind as usize]
     }
 
     pub fn take(&mut self, set: RetainedSet, key: &RetainedKey, entry: &RetainedEntry) {
-        self.0[set.kind() as usize].take(&entry.user, key.units());
+        self.by_kind[set.kind() as usize].take(&entry.user, key.units());
+        *self
+            .memory_bytes
+            .entry((set, Arc::clone(&entry.user)))
+            .or_default() += key.memory_bytes();
     }
 
     pub fn release(&mut self, set: RetainedSet, key: &RetainedKey, entry: &RetainedEntry) {
-        self.0[set.kind() as usize].release(&entry.user, key.units());
+        self.by_kind[set.kind() as usize].release(&entry.user, key.units());
+        if let Entry::Occupied(mut bytes) = self.memory_bytes.entry((set, Arc::clone(&entry.user)))
+        {
+            *bytes.get_mut() -= key.memory_bytes();
+            if *bytes.get() == 0 {
+                bytes.remove();
+            }
+        }
     }
 }
 

@@ -31,6 +31,14 @@ impl StreamFilter {
         }
     }
 
+    /// A value needs an allocation, and a place in each set.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.values
+            .iter()
+            .map(|value| value.len() as u64 + 56)
+            .sum()
+    }
+
     /// Decides without the record, where the index has a hash.
     pub(crate) fn may_match(&self, entry: IndexEntry) -> bool {
         (entry.packed()).is_none_or(|place| self.hashes.contains(&place.hash()))

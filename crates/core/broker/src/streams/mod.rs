@@ -31,6 +31,11 @@ pub enum StreamCommand {
         stream: QueueId,
         subscription: StreamSubscription,
     },
+    /// Keeps the bookmark of a publisher from eviction. Has no answer. The session must delete the publisher before it
+    /// ends.
+    DeclarePublisher { stream: QueueId, sequence: Arc<str> },
+    /// Has no answer.
+    DeletePublisher { stream: QueueId, sequence: Arc<str> },
     /// Answered with [`CommandAnswer::StreamBounds`](crate::event::CommandAnswer::StreamBounds).
     Bounds { token: Token, stream: QueueId },
     /// Finds the first message that was stored at or after a time, or else the next offset. Answered with
@@ -46,6 +51,7 @@ impl StreamCommand {
     pub(crate) fn token(&self) -> Option<Token> {
         match self {
             StreamCommand::Append(records) => records.token,
+            StreamCommand::DeclarePublisher { .. } | StreamCommand::DeletePublisher { .. } => None,
             StreamCommand::Subscribe { token, .. }
             | StreamCommand::Bounds { token, .. }
             | StreamCommand::OffsetAt { token, .. } => Some(*token),
@@ -112,7 +118,7 @@ impl ChunkPart {
 }
 
 /// What clients track in the [bookmarks](crate::queue_bookmarks) of a stream.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum StreamTracking {
     /// The last publishing id of a publisher.
     Sequence,
@@ -122,7 +128,7 @@ pub enum StreamTracking {
 
 impl StreamTracking {
     /// It is stored in the log, so it must not change.
-    fn prefix(self) -> &'static str {
+    pub(crate) fn prefix(self) -> &'static str {
         match self {
             StreamTracking::Sequence => "sequence:",
             StreamTracking::Offset => "offset:",

@@ -47,6 +47,7 @@ mod explain;
 mod grants;
 mod intake;
 mod machine_version;
+mod memory;
 mod namespace;
 mod newer_option;
 mod options;
@@ -108,6 +109,7 @@ pub use component::{
 pub use coverage::covers_pattern;
 pub use deduplication::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 pub use explain::{AddressArrival, AddressVisit, BindingVerdict};
+pub(crate) use memory::{ObjectSize, StoredObject};
 pub use namespace::{Namespace, NamespaceSpec};
 pub use newer_option::NewerOption;
 pub use options::UnknownOption;

@@ -18,6 +18,24 @@ pub(super) enum PatternPart<'a> {
     Many,
 }
 
+impl<'a> PatternPart<'a> {
+    pub fn of(word: &'a str) -> PatternPart<'a> {
+        match word {
+            Pattern::ONE => PatternPart::One,
+            Pattern::MANY => PatternPart::Many,
+            other => PatternPart::Word(other),
+        }
+    }
+
+    pub fn text(self) -> &'a str {
+        match self {
+            PatternPart::One => Pattern::ONE,
+            PatternPart::Many => Pattern::MANY,
+            PatternPart::Word(word) => word,
+        }
+    }
+}
+
 impl Pattern {
     pub const SEPARATOR: char = '.';
     pub const ONE: &'static str = "*";
@@ -94,11 +112,7 @@ pub(super) fn parts(pattern: &str) -> impl Iterator<Item = PatternPart<'_>> {
         loop {
             let (word, after) = first_word(rest?);
             rest = after;
-            let part = match word {
-                Pattern::ONE => PatternPart::One,
-                Pattern::MANY => PatternPart::Many,
-                other => PatternPart::Word(other),
-            };
+            let part = PatternPart::of(word);
             let repeated = after_many && part == PatternPart::Many;
             after_many = part == PatternPart::Many;
             if !repeated {

@@ -1,6 +1,7 @@
 //! Tests of the broker in a simulated environment: golden scripts, and random commands compared
 //! with naive models.
 
+mod allocator;
 mod annotations;
 mod bookmark;
 mod branches;
@@ -21,6 +22,7 @@ mod leads;
 mod leases;
 mod lookup;
 mod machine_version;
+mod memory;
 mod messages;
 mod model;
 mod operator_jobs;
@@ -37,6 +39,7 @@ mod script;
 mod script_rules;
 mod script_words;
 mod script_world;
+mod stream_tracking;
 mod streams;
 mod subscriptions;
 mod sweep;

@@ -21,7 +21,7 @@ const S: SessionId = SessionId(1);
 /// Publishing id, filter value and messages.
 type SentEntry = (u64, Option<&'static str>, Vec<String>);
 
-fn stream_of(test: &mut TestNode, bytes_max: Option<u64>) -> QueueId {
+pub fn stream_of(test: &mut TestNode, bytes_max: Option<u64>) -> QueueId {
     let mut spec = QueueSpec {
         queue_type: QueueType::Stream,
         ..queue("s")
@@ -30,12 +30,17 @@ fn stream_of(test: &mut TestNode, bytes_max: Option<u64>) -> QueueId {
     test.fill_queue(S, spec, 0, "")
 }
 
-fn numbered(ids: std::ops::Range<u64>) -> Vec<SentEntry> {
+pub fn numbered(ids: std::ops::Range<u64>) -> Vec<SentEntry> {
     let entry = |id| (id, None, vec![format!("{id:0100}")]);
     ids.map(entry).collect()
 }
 
-fn append(test: &mut TestNode, stream: QueueId, name: Option<&str>, sent: &[SentEntry]) -> Token {
+pub fn append(
+    test: &mut TestNode,
+    stream: QueueId,
+    name: Option<&str>,
+    sent: &[SentEntry],
+) -> Token {
     let with_length = |it: &String| [&(it.len() as u32).to_be_bytes(), it.as_bytes()].concat();
     let pack = |(_, _, messages): &SentEntry| messages.iter().flat_map(with_length).collect();
     let packed: Vec<Vec<u8>> = sent.iter().map(pack).collect();

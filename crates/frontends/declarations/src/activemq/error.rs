@@ -186,6 +186,7 @@ impl OpenwireError {
             | (Refusal::NoTransaction, _)
             | (Refusal::NoMessage, _) => OpenwireError::jms(text),
             (Refusal::LimitReached { .. }, _)
+            | (Refusal::LowMemory, _)
             | (Refusal::NamespaceFull { .. }, _)
             | (Refusal::QueueFull { .. }, _)
             | (Refusal::KeepsNothing { .. }, _)

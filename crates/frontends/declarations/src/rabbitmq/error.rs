@@ -224,6 +224,7 @@ impl From<Refusal> for AmqpError {
             | Refusal::Protected { .. }
             | Refusal::ArgumentsDiffer { .. }
             | Refusal::LimitReached { .. }
+            | Refusal::LowMemory
             | Refusal::NameMissing
             | Refusal::NotStorable { .. }
             | Refusal::UpgradeNeeded { .. }

@@ -112,7 +112,7 @@ pub(super) fn filter(table: TableRef<'_>) -> Result<Option<Arc<Predicate>>, Amqp
     let operand = Operand::Property(FILTER_VALUE.into());
     let is_one_of_them = Predicate::In {
         operand: operand.clone(),
-        texts,
+        texts: texts.into_iter().collect(),
     };
     let predicate = match takes_unfiltered {
         true => is_one_of_them.or(Predicate::IsUnknown(operand)),

@@ -112,6 +112,7 @@ impl From<&Refusal> for RocketmqError {
                 ResponseCode::NoPermission
             }
             Refusal::LimitReached { .. }
+            | Refusal::LowMemory
             | Refusal::NamespaceFull { .. }
             | Refusal::QueueFull { .. } => ResponseCode::SystemBusy,
             Refusal::Inequivalent { .. }

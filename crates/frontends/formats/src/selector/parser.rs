@@ -340,6 +340,7 @@ impl SelectorParser<'_> {
             texts.push(self.text()?);
         }
         self.expect(&SelectorToken::Close, ") is expected")?;
+        let texts = texts.into_iter().collect();
         Ok(Predicate::In { operand, texts })
     }
 

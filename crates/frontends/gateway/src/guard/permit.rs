@@ -119,6 +119,11 @@ impl Rights {
                 | StreamCommand::OffsetAt { stream, .. } => {
                     self.check_queue_by_id(Action::Read, stream, cx)
                 }
+                StreamCommand::DeclarePublisher { stream, .. } => {
+                    self.check_queue_by_id(Action::Write, stream, cx)
+                }
+                // It concerns only its own session.
+                StreamCommand::DeletePublisher { .. } => Ok(()),
                 // It has a proof of its own.
                 StreamCommand::Append(_) => self.refuse_command(),
             },

@@ -143,6 +143,11 @@ impl Node {
             self.planned.limits().retained,
         );
         if shares.has_room(user, taken + key.units(), share_max) {
+            self.admit_retained(
+                set,
+                user,
+                taken as u64 * RetainedKey::ENTRY_BYTES + key.memory_bytes(),
+            )?;
             return Ok(key.units());
         }
         Err(Refusal::LimitReached {
@@ -161,9 +166,10 @@ impl Node {
         key: RetainedKey,
         entry: Option<RetainedEntry>,
     ) -> Option<Fact> {
-        match self.decided_entry(set, &key).cloned() {
+        let before = self.decided_entry(set, &key).cloned();
+        match &before {
             Some(before) => {
-                self.retained.shares.release(set, &key, &before);
+                self.retained.shares.release(set, &key, before);
                 self.retained.small.remove(before.message);
             }
             None if entry.is_none() => return None,
@@ -171,6 +177,15 @@ impl Node {
         }
         if let Some(entry) = &entry {
             self.retained.shares.take(set, &key, entry);
+        }
+        let users = [&before, &entry].map(|it| it.as_ref().map(|it| &it.user));
+        for user in users.into_iter().flatten().filter(|_| users[0] != users[1]) {
+            let bytes = self
+                .retained
+                .shares
+                .memory_bytes
+                .get(&(set, Arc::clone(user)));
+            self.charge_retained(set, user, bytes.copied().unwrap_or(0));
         }
         let unapplied = self.retained.unapplied.entry(set).or_default();
         unapplied.decided(key.clone(), entry.clone());
@@ -208,6 +223,9 @@ impl Node {
     /// Takes over the shares, and removes what has lost its owner. A volatile address ends with a lead.
     pub(super) fn restore_retained(&mut self) {
         self.retained.shares = self.retained_table().shares().clone();
+        for ((set, user), bytes) in self.retained.shares.memory_bytes.clone() {
+            self.charge_retained(set, &user, bytes);
+        }
         for (set, _) in Vec::from_iter(self.retained_sets()) {
             if !self.has_owner(set) {
                 if let RetainedSet::Address(id) = set {

@@ -45,6 +45,8 @@ pub(crate) use trim::{AgedRun, AgingIndex, DueTrim, TrimBounds, TrimSize};
 pub const PAGE_ENTRIES: usize = 512;
 /// The tail grows by a quarter of its length, but at least by this many entries.
 const TAIL_GROWTH_MIN: usize = 4;
+/// What a closed page needs in memory without its entries.
+const DIRECTORY_RECORD_BYTES: usize = 256;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct IndexPages {
@@ -125,6 +127,12 @@ impl IndexPages {
     /// The position that the next entry gets.
     pub fn next(&self) -> Position {
         Position(self.tail_first.0 + self.tail.len() as u64)
+    }
+
+    /// The tail and the directory. The entries of closed pages count as a cache, which has its own limit.
+    pub fn memory_bytes(&self) -> u64 {
+        (self.tail.capacity() * size_of::<IndexEntry>()
+            + self.closed.len() * DIRECTORY_RECORD_BYTES) as u64
     }
 
     /// The number of unsettled entries.

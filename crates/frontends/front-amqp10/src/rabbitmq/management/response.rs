@@ -119,7 +119,7 @@ impl ManagementFailure {
     pub fn not_declared(kind: ResourceKind, name: &str, refusal: Refusal) -> ManagementFailure {
         let status = match matches!(
             refusal,
-            Refusal::LimitReached { .. } | Refusal::NamespaceFull { .. }
+            Refusal::LimitReached { .. } | Refusal::LowMemory | Refusal::NamespaceFull { .. }
         ) {
             true => ManagementStatus::Forbidden,
             false => ManagementStatus::BadRequest,

@@ -1,0 +1,204 @@
+//! Measures the contents of queues, addresses and groups in the background, so that a message pays nothing for it.
+//!
+//! A pass visits all partitions, cursors and objects in small steps. The next one begins a second after its end, if
+//! anything has happened since its beginning. So an idle node does not wake.
+//!
+//! Caveat: the charges lag by a pass, which takes a second for 20,000 queues.
+
+use std::collections::BTreeMap;
+
+use super::{Node, OBJECTS_PER_STEP};
+use crate::id::{BindingId, ConsumerGroupId, Millis, NamespaceId, PartitionId, ShardId};
+use crate::memory::{MemoryCharge, MemoryKind};
+use crate::topology::StoredObject;
+
+const PASS_PAUSE_MS: u64 = 1000;
+const STEP_PAUSE_MS: u64 = 25;
+/// One step looks at so many partitions, cursors or deliveries. An object counts as several.
+const ITEMS_PER_STEP: usize = 8192;
+const ITEMS_PER_OBJECT: usize = 16;
+/// The [work](crate::work) for one item.
+const ITEM_COST: u64 = 30;
+
+const PARTITION_BYTES: u64 = 450;
+const CURSOR_BYTES: u64 = 120;
+/// Consecutive messages share a lease, so this is a mean.
+const LEASED_MESSAGE_BYTES: u64 = 40;
+
+#[derive(Default)]
+pub(in crate::node) struct MemorySurvey {
+    /// `None` between two passes.
+    place: Option<SurveyPlace>,
+    has_changes: bool,
+    next_step: Millis,
+    /// The partitions of each address, and the cursors of each group, as far as this pass has seen them.
+    found_bytes: BTreeMap<StoredObject, u64>,
+    /// Timers, and the offsets and sequences of earlier leads.
+    without_user: Option<MemoryCharge>,
+}
+
+#[derive(Clone, Copy)]
+enum SurveyPlace {
+    AfterPartition(Option<PartitionId>),
+    AfterCursor(Option<(PartitionId, ConsumerGroupId)>),
+    AtObject(StoredObject),
+}
+
+impl MemorySurvey {
+    #[inline]
+    pub fn note_change(&mut self) {
+        self.has_changes = true;
+    }
+
+    #[inline]
+    fn deadline(&self) -> Option<Millis> {
+        (self.has_changes || self.place.is_some()).then_some(self.next_step)
+    }
+}
+
+impl Node {
+    /// Without a limit, the survey runs only when the node advances for another reason.
+    pub(in crate::node) fn survey_deadline(&self) -> Option<Millis> {
+        self.planned
+            .memory()
+            .limit_bytes()
+            .and(self.stored_memory.survey.deadline())
+    }
+
+    #[inline]
+    pub(in crate::node) fn update_charges(&mut self, now: Millis) {
+        for shard in self.shards.values_mut() {
+            shard
+                .dispatch
+                .charge_deliveries(self.planned.memory(), &shard.state);
+        }
+        if self.stored_memory.is_behind() {
+            self.stored_memory.catch_up(&self.planned);
+            self.visible
+                .work()
+                .charge((OBJECTS_PER_STEP * ITEMS_PER_OBJECT) as u64 * ITEM_COST);
+        } else if self
+            .stored_memory
+            .survey
+            .deadline()
+            .is_some_and(|at| at <= now)
+        {
+            self.continue_survey(now);
+        }
+    }
+
+    #[cold]
+    fn continue_survey(&mut self, now: Millis) {
+        let survey = &mut self.stored_memory.survey;
+        survey.has_changes &= survey.place.is_some();
+        let (mut place, mut left) = (
+            survey.place.or(Some(SurveyPlace::AfterPartition(None))),
+            ITEMS_PER_STEP,
+        );
+        while let Some(from) = place.filter(|_| left > 0) {
+            place = match from {
+                SurveyPlace::AfterPartition(last) => Some(self.survey_partitions(last, &mut left)),
+                SurveyPlace::AfterCursor(last) => Some(self.survey_cursors(last, &mut left)),
+                SurveyPlace::AtObject(first) => self.survey_objects(first, &mut left),
+            };
+        }
+        self.visible
+            .work()
+            .charge((ITEMS_PER_STEP - left) as u64 * ITEM_COST);
+        let survey = &mut self.stored_memory.survey;
+        (survey.place, survey.next_step) = (place, now.plus(STEP_PAUSE_MS));
+        if place.is_none() {
+            self.end_survey(now);
+        }
+    }
+
+    fn survey_partitions(
+        &mut self,
+        mut last: Option<PartitionId>,
+        left: &mut usize,
+    ) -> SurveyPlace {
+        let found = &mut self.stored_memory.survey.found_bytes;
+        for (id, pages) in self.shards[ShardId::LOG]
+            .state
+            .partitions_after(last)
+            .take(*left)
+        {
+            *found.entry(StoredObject::Address(id.address)).or_default() +=
+                PARTITION_BYTES + pages.memory_bytes();
+            (last, *left) = (Some(id), *left - 1);
+        }
+        if *left == 0 {
+            SurveyPlace::AfterPartition(last)
+        } else {
+            SurveyPlace::AfterCursor(None)
+        }
+    }
+
+    fn survey_cursors(
+        &mut self,
+        mut last: Option<(PartitionId, ConsumerGroupId)>,
+        left: &mut usize,
+    ) -> SurveyPlace {
+        let found = &mut self.stored_memory.survey.found_bytes;
+        for cursor in self.shards[ShardId::LOG]
+            .state
+            .cursors_after(last)
+            .take(*left)
+        {
+            *found.entry(StoredObject::Group(cursor.group)).or_default() +=
+                CURSOR_BYTES + cursor.leased * LEASED_MESSAGE_BYTES;
+            (last, *left) = (Some((cursor.partition, cursor.group)), *left - 1);
+        }
+        if *left == 0 {
+            SurveyPlace::AfterCursor(last)
+        } else {
+            SurveyPlace::AtObject(StoredObject::FIRST)
+        }
+    }
+
+    fn survey_objects(&mut self, first: StoredObject, left: &mut usize) -> Option<SurveyPlace> {
+        let (objects, survey) = (
+            &mut self.stored_memory.objects,
+            &mut self.stored_memory.survey,
+        );
+        for (object, charged) in objects.range_mut(first..StoredObject::Binding(BindingId(0))) {
+            if *left == 0 {
+                return Some(SurveyPlace::AtObject(*object));
+            }
+            *left = left.saturating_sub(ITEMS_PER_OBJECT);
+            let bytes = if let StoredObject::Queue(id) = *object {
+                let shard = &mut self.shards[id.shard()];
+                let found = shard
+                    .dispatch
+                    .measure_memory(id, self.planned.memory(), &shard.state);
+                *left = left.saturating_sub(found.sampled);
+                // Memory can become free without a change in this node.
+                survey.has_changes |= found.has_paused_sessions;
+                found.bytes + shard.state.queue_memory_bytes(id)
+            } else {
+                survey.found_bytes.remove(object).unwrap_or(0)
+            };
+            charged.charge.set(charged.own_bytes() + bytes);
+            charged.contents_bytes = bytes;
+        }
+        None
+    }
+
+    fn end_survey(&mut self, now: Millis) {
+        let (state, survey) = (
+            &self.shards[ShardId::LOG].state,
+            &mut self.stored_memory.survey,
+        );
+        let tracked = state
+            .queue_bookmarks()
+            .tracked_bytes()
+            .saturating_sub(self.tracking.owned_bytes());
+        let nobody = self.planned.memory().holder("", NamespaceId::DEFAULT);
+        survey.without_user = Some(nobody.charge(
+            MemoryKind::Stored,
+            state.timer_memory_bytes() + tracked as u64,
+        ));
+        survey.found_bytes.clear();
+        survey.next_step = now.plus(PASS_PAUSE_MS);
+    }
+}

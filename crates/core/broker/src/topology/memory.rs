@@ -1,0 +1,192 @@
+//! The memory of the objects that clients create, for the [account](crate::memory). A test compares these estimates
+//! with the allocator's count.
+
+use super::pattern_trie::PatternTrie;
+use super::spec::*;
+use super::{QueuePolicies, Topology};
+use crate::id::{AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId};
+
+/// The nodes of an object in one topology, without its texts.
+const QUEUE_BYTES: usize = 800;
+const ADDRESS_BYTES: usize = 750;
+const BINDING_BYTES: usize = 650;
+const GROUP_BYTES: usize = 400;
+/// What the shard state and dispatch have for an empty queue.
+const QUEUE_STATE_BYTES: usize = 1600;
+/// The charge itself, the note of the creator, and the headers of the texts.
+const BOOKKEEPING_BYTES: usize = 250;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum StoredObject {
+    Queue(QueueId),
+    Address(AddressId),
+    Group(ConsumerGroupId),
+    Binding(BindingId),
+}
+
+/// The memory of an object without its contents, and who answers for it unless its creator is known.
+pub(crate) struct ObjectSize<'t> {
+    pub object: StoredObject,
+    pub bytes: u64,
+    pub namespace: NamespaceId,
+    /// The object itself, or the target of a binding.
+    pub queue: Option<&'t QueueSpec>,
+}
+
+impl StoredObject {
+    pub const FIRST: StoredObject = StoredObject::Queue(QueueId(0));
+
+    /// Bindings also end with their source and their target.
+    pub fn removed_by(fact: &TopologyFact) -> Option<StoredObject> {
+        match *fact {
+            TopologyFact::QueueRemoved { id } => Some(StoredObject::Queue(id)),
+            TopologyFact::AddressRemoved { id, .. } => Some(StoredObject::Address(id)),
+            TopologyFact::GroupRemoved { id } => Some(StoredObject::Group(id)),
+            TopologyFact::Unbound { id, .. } => Some(StoredObject::Binding(id)),
+            _ => None,
+        }
+    }
+}
+
+impl Topology {
+    /// The size of the object that a fact creates or replaces.
+    pub(crate) fn size_after<'t>(&'t self, fact: &'t TopologyFact) -> Option<ObjectSize<'t>> {
+        match fact {
+            TopologyFact::QueueSet { id, spec } => Some(self.queue_size(*id, spec)),
+            TopologyFact::AddressSet { id, spec } if !id.is_predeclared() => {
+                Some(self.address_size(*id, spec))
+            }
+            TopologyFact::GroupSet { id, spec } => Some(self.group_size(*id, spec)),
+            TopologyFact::Bound {
+                id,
+                binding,
+                durability,
+            } => Some(self.binding_size(*id, binding, *durability)),
+            _ => None,
+        }
+    }
+
+    /// The sizes of all objects from this one on, in order.
+    pub(crate) fn sizes_from(&self, first: StoredObject) -> impl Iterator<Item = ObjectSize<'_>> {
+        const PASSED: u64 = u64::MAX;
+        let [queue, address, group, binding] = match first {
+            StoredObject::Queue(id) => [id.0, 0, 0, 0],
+            StoredObject::Address(id) => [PASSED, id.0, 0, 0],
+            StoredObject::Group(id) => [PASSED, PASSED, id.0, 0],
+            StoredObject::Binding(id) => [PASSED, PASSED, PASSED, id.0],
+        };
+        let queues = self.queues.range(QueueId(queue)..);
+        let addresses = self
+            .addresses
+            .range(AddressId(address)..)
+            .filter(|(id, _)| !id.is_predeclared());
+        let groups = self.groups.range(ConsumerGroupId(group)..);
+        let bindings = self
+            .bindings
+            .range(BindingId(binding)..)
+            .filter(|(_, it)| self.is_live(it));
+        (queues.map(|(id, it)| self.queue_size(*id, &it.spec)))
+            .chain(addresses.map(|(id, it)| self.address_size(*id, &it.spec)))
+            .chain(groups.map(|(id, it)| self.group_size(*id, &it.spec)))
+            .chain(bindings.map(|(id, it)| self.binding_size(*id, &it.spec, it.durability)))
+    }
+
+    /// Appends the bindings to and from an object.
+    pub(crate) fn list_bindings_of(&self, end: BindingTarget, found: &mut Vec<BindingId>) {
+        self.for_each_to(end, |binding| found.push(binding.id));
+        if let BindingTarget::Address(id) = end
+            && let Some(address) = self.address_by_id(id)
+        {
+            found.extend(address.linked().map(|binding| binding.id));
+        }
+    }
+
+    fn queue_size<'t>(&self, id: QueueId, spec: &'t QueueSpec) -> ObjectSize<'t> {
+        let policies = spec
+            .policies
+            .as_ref()
+            .map_or(0, |_| size_of::<QueuePolicies>());
+        let target = spec.options.dead_letter.as_ref();
+        let target = target.map_or(0, |it| {
+            it.address.len() + it.key.as_deref().map_or(0, str::len)
+        });
+        let once = QUEUE_STATE_BYTES + spec.name.len() + spec.arguments.len() + target;
+        ObjectSize {
+            object: StoredObject::Queue(id),
+            bytes: self.object_bytes(QUEUE_BYTES + policies, once, spec.durability),
+            namespace: spec.namespace,
+            queue: Some(spec),
+        }
+    }
+
+    fn address_size(&self, id: AddressId, spec: &AddressSpec) -> ObjectSize<'static> {
+        let of_groups = spec.group_partitions.as_deref().unwrap_or_default();
+        let partitions = of_groups.iter().flatten().chain(&spec.partitions);
+        let names = [&spec.alternate, &spec.hash_property, &spec.delay_property];
+        let once = spec.name.len()
+            + spec.arguments.len()
+            + size_of_val(of_groups)
+            + partitions.map(|it| it.attributes.len()).sum::<usize>()
+            + names
+                .into_iter()
+                .flatten()
+                .map(|it| it.len())
+                .sum::<usize>();
+        ObjectSize {
+            object: StoredObject::Address(id),
+            bytes: self.object_bytes(ADDRESS_BYTES, once, spec.durability),
+            namespace: spec.namespace,
+            queue: None,
+        }
+    }
+
+    fn group_size(&self, id: ConsumerGroupId, spec: &ConsumerGroupSpec) -> ObjectSize<'static> {
+        ObjectSize {
+            object: StoredObject::Group(id),
+            bytes: self.object_bytes(
+                GROUP_BYTES,
+                spec.name.len() + spec.config.len(),
+                Durability::Durable,
+            ),
+            namespace: spec.namespace,
+            queue: None,
+        }
+    }
+
+    fn binding_size(
+        &self,
+        id: BindingId,
+        spec: &BindingSpec,
+        durability: Durability,
+    ) -> ObjectSize<'_> {
+        let source = self.address_by_id(spec.source).map(|it| &it.spec);
+        let is_pattern =
+            source.is_none_or(|it| matches!(it.router, Router::Pattern | Router::Partitioned));
+        let index = if is_pattern {
+            PatternTrie::memory_bytes(&spec.key)
+        } else {
+            0
+        };
+        let filter = spec.filter.as_ref().map_or(0, |it| it.memory_bytes());
+        ObjectSize {
+            object: StoredObject::Binding(id),
+            bytes: filter
+                + self.object_bytes(
+                    BINDING_BYTES + index,
+                    spec.key.len() + spec.arguments.len(),
+                    durability,
+                ),
+            namespace: source.map_or(NamespaceId::DEFAULT, |it| it.namespace),
+            queue: match spec.target {
+                BindingTarget::Queue(id) => self.queue_by_id(id).map(|it| &it.spec),
+                BindingTarget::Address(_) => None,
+            },
+        }
+    }
+
+    /// The leader of a cluster has the `nodes` of a durable object in a second topology.
+    fn object_bytes(&self, nodes: usize, once: usize, durability: Durability) -> u64 {
+        let copies = 1 + usize::from(self.is_replicated && durability == Durability::Durable);
+        (copies * nodes + once + BOOKKEEPING_BYTES) as u64
+    }
+}
