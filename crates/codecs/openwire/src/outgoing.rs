@@ -272,11 +272,6 @@ impl OutgoingSession {
         self.heard_ms = self.heard_ms.max(now_ms);
     }
 
-    /// The time has skipped ahead.
-    pub fn skip(&mut self, ms: u64) {
-        self.heard_ms = self.heard_ms.saturating_add(ms);
-    }
-
     /// When [`OutgoingSession::tick`] is due.
     pub fn deadline_ms(&self) -> u64 {
         self.keep_alive_ms.min(self.silent_ms())

@@ -49,8 +49,6 @@ pub struct OutgoingCalls<T> {
     client: RemotingClient,
     open: BTreeMap<Opaque, (u64, T)>,
     deadlines: BTreeSet<(u64, Opaque)>,
-    /// Added to all deadlines.
-    skipped_ms: u64,
     has_answered: bool,
 }
 
@@ -62,7 +60,6 @@ impl<T> OutgoingCalls<T> {
             client,
             open: BTreeMap::new(),
             deadlines: BTreeSet::new(),
-            skipped_ms: 0,
             has_answered: false,
         }
     }
@@ -87,7 +84,7 @@ impl<T> OutgoingCalls<T> {
             .client
             .send(Prefix::request, code, |it| header.emit(it), body, out);
         let opaque = sent.map_err(RequestFailure::Unwritable)?;
-        let deadline_ms = (now_ms.saturating_sub(self.skipped_ms)).saturating_add(RESPONSE_MS_MAX);
+        let deadline_ms = now_ms.saturating_add(RESPONSE_MS_MAX);
         self.open.insert(opaque, (deadline_ms, purpose));
         self.deadlines.insert((deadline_ms, opaque));
         Ok(())
@@ -120,7 +117,7 @@ impl<T> OutgoingCalls<T> {
     /// When the oldest request fails.
     pub fn deadline_ms(&self) -> Option<u64> {
         let (first_ms, _) = self.deadlines.first()?;
-        Some(first_ms.saturating_add(self.skipped_ms))
+        Some(*first_ms)
     }
 
     pub fn check_deadline(&self, now_ms: u64) -> Result<(), RequestFailure> {
@@ -128,11 +125,6 @@ impl<T> OutgoingCalls<T> {
             true => Err(RequestFailure::Unanswered),
             false => Ok(()),
         }
-    }
-
-    /// The time has skipped ahead.
-    pub fn skip(&mut self, ms: u64) {
-        self.skipped_ms = self.skipped_ms.saturating_add(ms);
     }
 }
 

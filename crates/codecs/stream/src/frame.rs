@@ -7,8 +7,6 @@ use crate::publish::StreamPublish;
 
 /// The limit that RabbitMQ proposes. Like all limits of frames, it does not count the four bytes of the size.
 pub const FRAME_BYTES_DEFAULT: u32 = 1 << 20;
-/// RabbitMQ's limit until Open has succeeded.
-pub const FRAME_BYTES_BEFORE_OPEN: u32 = 8192;
 /// The leader of a stream that has none, or does not exist.
 pub const NO_LEADER: u16 = u16::MAX;
 pub(crate) const RESPONSE_BIT: u16 = 0x8000;

@@ -127,7 +127,7 @@ fn keep_alives_are_sent_and_silence_ends_the_connection() {
     for _ in 0..100 {
         connection.read(&ping, 0, &mut out).unwrap();
     }
-    connection.skip(5000);
+    connection.read(&ping, 5000, &mut out).unwrap();
     let mut times = Vec::new();
     let error = loop {
         times.push(connection.deadline_ms());

@@ -61,10 +61,9 @@ fn each_request_gets_one_response_in_time() {
         Some((10, "code 16: not you".into()))
     );
     assert_eq!(answered(&response(1)), None);
-    calls.skip(5);
-    assert_eq!(calls.check_deadline(30_024), Ok(()));
+    assert_eq!(calls.check_deadline(30_019), Ok(()));
     assert_eq!(
-        calls.check_deadline(30_025),
+        calls.check_deadline(30_020),
         Err(RequestFailure::Unanswered)
     );
 }
