@@ -347,6 +347,8 @@ impl AmqpConnection {
                 "number of channels opened ({open}) has reached the negotiated channel_max ({most})"
             )));
         }
+        let admitted = scope.cx.admit_memory(self.session, CHANNEL_BYTES);
+        admitted.map_err(|it| AmqpError::not_allowed(it.to_string()))?;
         let node_max = scope.shared.settings.amqp.channel_limit();
         if scope.shared.open_channels >= node_max {
             let node = &scope.shared.settings.node_name;

@@ -7,10 +7,10 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use gateway::client_memory::ENTRY_BYTES;
 use broker::command_batch::{Command, PublishExtras, RetainChange};
 use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::refusal::Refusal;
+use gateway::client_memory::ENTRY_BYTES;
 use gateway::guard::SessionCommand;
 use mqtt::{
     MqttAck, MqttPacket, MqttProperties, MqttProperty, MqttPublish, MqttReason, MqttVersion, Qos,
@@ -131,14 +131,18 @@ impl MqttIncoming {
 
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
-let topics = self.aliases.iter().flatten().map(|it| it.len() + ENTRY_BYTES);
-size_of_val(&*self.aliases) + topics.sum::<usize>()
+        let topics = self
+            .aliases
+            .iter()
+            .flatten()
+            .map(|it| it.len() + ENTRY_BYTES);
+        size_of_val(&*self.aliases) + topics.sum::<usize>()
+    }
 
     /// The memory of the answers that wait for the broker.
     pub fn answer_bytes(&self) -> usize {
-self.answers.capacity() * size_of::<MqttAnswer>()
-}
-}
+        self.answers.capacity() * size_of::<MqttAnswer>()
+    }
 }
 
 impl MqttConnection {

@@ -294,13 +294,16 @@ impl StompAdapter {
 
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
-size_of_val(self) + self.subscriptions.state_bytes() + self.transactions.state_bytes() + self.declarations.state_bytes()
+        size_of_val(self)
+            + self.subscriptions.state_bytes()
+            + self.transactions.state_bytes()
+            + self.declarations.state_bytes()
+    }
 
     /// The memory of the receipts that wait for the broker.
     pub fn receipt_bytes(&self) -> usize {
-self.receipts.bytes()
-}
-}
+        self.receipts.bytes()
+    }
 }
 
 /// Executes a method on the channel. An error becomes an answer.

@@ -80,13 +80,13 @@ impl JmsClient {
 
     /// The memory of the messages that wait for space or for a commit.
     pub fn held_bytes(&self) -> usize {
-self.waiting.held_bytes() + self.transactions.held_bytes()
+        self.waiting.held_bytes() + self.transactions.held_bytes()
+    }
 
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
-self.transactions.state_bytes()
-}
-}
+        self.transactions.state_bytes()
+    }
 }
 
 /// The client has entered its virtual host. An error refuses the connection.

@@ -41,13 +41,13 @@ pub(super) struct LocalTransactions {
 impl LocalTransactions {
     /// The memory of their messages.
     pub fn held_bytes(&self) -> usize {
-self.bytes.total()
+        self.bytes.total()
+    }
 
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
-self.open.len() * 2 * size_of::<LocalTransaction>()
-}
-}
+        self.open.len() * 2 * size_of::<LocalTransaction>()
+    }
 }
 
 #[derive(Default)]
@@ -184,28 +184,28 @@ pub(crate) fn send(
     scope: &mut Amqp10Scope<'_, '_>,
 ) -> Result<TransferVerdict, Amqp10Error> {
     let messages_max = scope.shared.settings.amqp.channel_tx_message_max;
-    let mut add =
-        || {
-            let (exchange, key) = (message.envelope.address, message.envelope.key);
-            let payload = scope.client.jms.transactions.bytes.hold(
-                &message.message.native(),
-                key.len(),
-                HELD,scope,
-            )?;
-            let transaction = find(id, scope)?;
-            if transaction.exchange_sends >= messages_max {
-                return Err(Amqp10Error::limit(format!(
-                    "reached maximum ({messages_max}) of messages per transaction"
-                )));
-            }
-            transaction.exchange_sends += 1;
-            let route = ExchangeRoute {
-                exchange: exchange.into(),
-                key: key.into(),
-                permit: message.permit,
-            };
-            transaction.add_send(payload, TransactedRoutes::Exchange(route))
+    let mut add = || {
+        let (exchange, key) = (message.envelope.address, message.envelope.key);
+        let payload = scope.client.jms.transactions.bytes.hold(
+            &message.message.native(),
+            key.len(),
+            HELD,
+            scope,
+        )?;
+        let transaction = find(id, scope)?;
+        if transaction.exchange_sends >= messages_max {
+            return Err(Amqp10Error::limit(format!(
+                "reached maximum ({messages_max}) of messages per transaction"
+            )));
+        }
+        transaction.exchange_sends += 1;
+        let route = ExchangeRoute {
+            exchange: exchange.into(),
+            key: key.into(),
+            permit: message.permit,
         };
+        transaction.add_send(payload, TransactedRoutes::Exchange(route))
+    };
     let added = add();
     Ok(added.map_or_else(TransferVerdict::Rejected, |()| {
         accept(id, receipt, session, scope)
@@ -225,7 +225,8 @@ pub(super) fn send_to_places(
     let payload = scope.client.jms.transactions.bytes.hold(
         &[message.payload],
         routes.iter().map(size).sum(),
-        HELD,scope,
+        HELD,
+        scope,
     )?;
     let is_persistent = JmsRoute::is_persistent(parsed, scope);
     find(id, scope)?.add_send(payload, TransactedRoutes::Places(routes, is_persistent))?;

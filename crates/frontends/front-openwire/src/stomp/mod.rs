@@ -105,13 +105,13 @@ impl StompOutput {
 
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
-size_of_val(self) + self.subscriptions.state_bytes() + self.temporaries.state_bytes()
+        size_of_val(self) + self.subscriptions.state_bytes() + self.temporaries.state_bytes()
+    }
 
     /// The memory of the receipts that wait for the broker.
     pub fn receipt_bytes(&self) -> usize {
-self.requests.bytes()
-}
-}
+        self.requests.bytes()
+    }
 }
 
 impl StompConnection {
@@ -146,6 +146,6 @@ impl StompConnection {
 
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
-size_of_val(self) + self.transactions.state_bytes()
-}
+        size_of_val(self) + self.transactions.state_bytes()
+    }
 }

@@ -309,14 +309,14 @@ impl OpenwireTransactions {
 
     /// The memory of the messages in open transactions.
     pub fn held_bytes(&self) -> usize {
-self.bytes
+        self.bytes
+    }
 
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
-let one = |it: &OpenwireTransaction| 2 * size_of_val(it) + it.sends.len() * SEND_BYTES;
-self.open.values().map(one).sum()
-}
-}
+        let one = |it: &OpenwireTransaction| 2 * size_of_val(it) + it.sends.len() * SEND_BYTES;
+        self.open.values().map(one).sum()
+    }
 }
 
 #[cfg(test)]
