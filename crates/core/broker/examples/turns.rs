@@ -182,12 +182,16 @@ impl MeasuredPair {
     }
 
     fn checkpoint(&mut self) -> Duration {
-        timed(|| {
-            self.leader.begin_checkpoint(usize::MAX, &mut |_| {
-                self.pages += 1;
-                PageSlot(self.pages)
-            })
-        })
+        let write = &mut |_| {
+            self.pages += 1;
+            PageSlot(self.pages)
+        };
+        let (mut longest, mut is_ready) = (Duration::ZERO, false);
+        while !is_ready {
+            let slice = || is_ready = self.leader.prepare_checkpoint(usize::MAX, write);
+            longest = longest.max(timed(slice));
+        }
+        longest.max(timed(|| self.leader.begin_checkpoint(write)))
     }
 
     fn cease_lead(&mut self) -> Duration {

@@ -48,6 +48,12 @@ pub mod cost {
     pub const CONVERSION: u64 = 1_000;
     /// Deciding or applying one change of the topology.
     pub const CHANGE: u64 = 8_000;
+    /// Routing and storing a dead letter or a due message, without its [`bytes`].
+    pub const REPUBLISH: u64 = 1_500;
+    /// Looking at the index of a changed queue or partition for a checkpoint.
+    pub const OWNER: u64 = 400;
+    /// Handing an index page to the store, without its [`bytes`].
+    pub const PAGE: u64 = 2_000;
     /// A read from a socket, without its [`bytes`].
     pub const READ: u64 = 2_000;
     /// A write to a socket, without its [`bytes`].

@@ -8,8 +8,8 @@ use super::checkpoint_state::add_replica;
 use super::{BrokerEngine, SHARD, from_store, to_store};
 
 impl BrokerEngine {
-    /// Must be called at the end of each turn, in every role. It frees space, and writes a checkpoint or index pages
-    /// if they are due.
+    /// Must be called at the end of each turn, in every role. It frees space, and does a slice of the work for a
+    /// checkpoint or for index pages, if they are due.
     pub fn checkpoint_if_due(&mut self, now: Millis) {
         if self.is_witness() {
             return;
@@ -34,16 +34,19 @@ impl BrokerEngine {
             self.cleaner.plan_again();
         }
         let store = &mut self.records.store;
-        let is_wanted = self.node.wants_checkpoint() && store.can_checkpoint();
+        let is_wanted = (self.node.wants_checkpoint() || self.node.is_preparing_checkpoint())
+            && store.can_checkpoint();
         let frees_space = self
             .cleaner
             .checkpoint_due(store)
             .is_some_and(|at| at <= now);
         if is_wanted || frees_space || store.needs_checkpoint(store::LogTime(now.0)) {
-            self.checkpoint(now);
+            if self.prepare_checkpoint() {
+                self.begin_checkpoint(now);
+            }
         } else {
             let write = &mut |page: Vec<u8>| from_store(store.write_page(&page));
-            for slot in self.node.write_pages_if_due(write) {
+            for slot in self.node.write_some_pages(write) {
                 store.free_page(to_store(slot));
             }
         }
@@ -52,6 +55,11 @@ impl BrokerEngine {
     /// When [`BrokerEngine::checkpoint_if_due`] has work, even if nothing else happens.
     pub fn upkeep_deadline(&self) -> Option<Millis> {
         let store = &self.records.store;
+        if self.node.is_writing_pages()
+            || self.node.is_preparing_checkpoint() && store.can_checkpoint()
+        {
+            return Some(Millis(0));
+        }
         let replay = store.checkpoint_due().map(|at| Millis(at.0));
         let deadlines = replay
             .into_iter()
@@ -59,14 +67,26 @@ impl BrokerEngine {
         deadlines.min().filter(|_| !self.is_witness())
     }
 
-    /// Begins a checkpoint, even if none is due.
+    /// Begins a checkpoint at once, even if none is due.
     pub fn checkpoint(&mut self, now: Millis) {
         if self.is_witness() {
             return;
         }
+        while !self.prepare_checkpoint() {}
+        self.begin_checkpoint(now);
+    }
+
+    /// Returns whether this was the last slice.
+    fn prepare_checkpoint(&mut self) -> bool {
         if let Some(version) = self.replica().map(cluster::Replica::machine_version) {
             self.node.set_machine_version(version);
         }
+        let write = &mut |page: Vec<u8>| from_store(self.records.store.write_page(&page));
+        self.node
+            .prepare_checkpoint(self.cleaner.optional_pages_max(), write)
+    }
+
+    fn begin_checkpoint(&mut self, now: Millis) {
         let store = &mut self.records.store;
         let NodeCheckpoint {
             state,
@@ -76,9 +96,7 @@ impl BrokerEngine {
             low_water,
         } = self
             .node
-            .begin_checkpoint(self.cleaner.optional_pages_max(), &mut |page| {
-                from_store(store.write_page(&page))
-            });
+            .begin_checkpoint(&mut |page| from_store(store.write_page(&page)));
         for slot in freed {
             store.free_page(to_store(slot));
         }

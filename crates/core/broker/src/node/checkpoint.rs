@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use super::owner_passes::charging;
 use super::{Node, NodeConfig};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::event::PageSlot;
 use crate::id::{Index, ShardId};
 use crate::record::MESSAGE_VERSION;
-use crate::shard_state::RetainedSets;
+use crate::shard_state::{OwnerGroups, RetainedSets};
 use crate::topology::Topology;
+use crate::work::cost;
 
 const STATE_VERSION: u8 = 1;
 /// The message version while an [extended](crate::record::Envelope::is_extended) record may be live. Releases that
@@ -104,7 +106,8 @@ impl Node {
         &mut self,
         write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> NodeCheckpoint {
-        let begun = self.begin_checkpoint(usize::MAX, write_page);
+        while !self.prepare_checkpoint(usize::MAX, write_page) {}
+        let begun = self.begin_checkpoint(write_page);
         NodeCheckpoint {
             state: begun.state.encode(),
             at: begun.at,
@@ -114,17 +117,18 @@ impl Node {
         }
     }
 
-    /// The part of [`Node::checkpoint`] that needs the node. The disk has room for `early_pages_max` pages that are
-    /// not full.
+    /// The part of [`Node::checkpoint`] that needs the node. It is short if it follows the last slice of
+    /// [`Node::prepare_checkpoint`].
     pub fn begin_checkpoint(
         &mut self,
-        early_pages_max: usize,
         write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> NodeCheckpoint<NodeSnapshot> {
         let version = self.visible.machine_version();
         let shard_state = &mut self.shards[ShardId::LOG].state;
-        shard_state.close_long_tails(version, early_pages_max);
-        self.page_cache.write(shard_state, write_page);
+        let work = self.visible.work();
+        work.charge(shard_state.changed_owners(&OwnerGroups::ALL) as u64 * cost::OWNER);
+        let pages = shard_state.spill(&mut charging(work, write_page));
+        self.page_cache.written(pages, shard_state);
         self.stored_memory.survey.note_change();
         self.timer_progress.checkpointed();
         self.page_cache.checkpointed();

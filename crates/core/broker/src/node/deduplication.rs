@@ -21,6 +21,7 @@ use crate::properties::Properties;
 use crate::record::{Envelope, Record};
 use crate::shard_state::KnownKey;
 use crate::topology::{Address, Queue, Route};
+use crate::work::cost;
 
 /// What de-duplication found about a message.
 #[derive(Debug, Default)]
@@ -265,6 +266,9 @@ impl Node {
         for shard in self.shards.values_mut() {
             shard.expect_keys(&found.within(shard.id));
         }
+        self.visible
+            .work()
+            .charge(cost::REPUBLISH + cost::bytes(native.len()));
         let tag_hash = (self.tag_hash)(envelope.key);
         let first = PerShard::new(|shard| self.republisher.batch(shard).heads.len());
         self.republisher

@@ -348,10 +348,8 @@ impl Node {
         context: &mut BatchContext<'_>,
     ) {
         let rest = settlement.positions.len().saturating_sub(most);
-        let later = settlement
-            .positions
-            .split_off(settlement.positions.len() - rest);
-        let part = std::mem::replace(&mut settlement.positions, later);
+        let count = settlement.positions.len() - rest;
+        let part: Vec<_> = settlement.positions.drain(..count).collect();
         self.deferred_work.spent += 1 + part.len() / SETTLED_PER_COST;
         let DeferredSettlement {
             session,
@@ -359,7 +357,7 @@ impl Node {
             ref outcome,
             ..
         } = settlement;
-        self.settle(session, queue, &Vec::from(part), outcome, context);
+        self.settle(session, queue, &part, outcome, context);
         if rest > 0 {
             return self
                 .deferred_work

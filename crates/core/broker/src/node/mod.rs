@@ -64,6 +64,7 @@ mod loads;
 mod local_cursors;
 mod memory;
 mod offline;
+mod owner_passes;
 mod owner_sizes;
 mod page_cache;
 mod partition_start;

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 
 use super::Node;
+use super::owner_passes::OwnerPass;
 use crate::command_batch::MessageHead;
-use crate::event::PageSlot;
 use crate::id::{Position, ShardId};
 use crate::shard_state::{PAGE_ENTRIES, PageOwner, QueueHistoryFact, ShardState};
 
@@ -32,6 +32,8 @@ pub(super) struct PageCache {
     new_entries: usize,
     /// The number of those that were added before that, since the last checkpoint.
     written_entries: usize,
+    /// The pass that continues with the next slice.
+    pub pass: Option<OwnerPass>,
 }
 
 impl Default for PageCache {
@@ -41,6 +43,7 @@ impl Default for PageCache {
             pages_max: PAGES_CACHED_MAX,
             new_entries: 0,
             written_entries: 0,
+            pass: None,
         }
     }
 }
@@ -79,10 +82,19 @@ impl PageCache {
         }
     }
 
-    /// Passes all closed pages that are not in the page file to `write`.
-    pub fn write(&mut self, state: &mut ShardState, write: &mut dyn FnMut(Vec<u8>) -> PageSlot) {
-        self.written_entries += std::mem::take(&mut self.new_entries);
-        self.pages.extend(state.spill(write));
+    /// Whether so many entries are new that their pages must be written. If so, they no longer count as new.
+    pub fn begin_writing_if_due(&mut self, state: &ShardState) -> bool {
+        let entries_min = self.pages_max.saturating_mul(PAGE_ENTRIES) / 4;
+        let is_due = self.new_entries >= entries_min.max(search_cost(state));
+        if is_due {
+            self.written_entries += std::mem::take(&mut self.new_entries);
+        }
+        is_due
+    }
+
+    /// These pages are in the page file now, so they can be evicted.
+    pub fn written(&mut self, pages: Vec<(PageOwner, Position)>, state: &mut ShardState) {
+        self.pages.extend(pages);
         self.evict(state);
     }
 
@@ -94,7 +106,7 @@ impl PageCache {
     }
 
     pub fn checkpointed(&mut self) {
-        self.written_entries = 0;
+        (self.new_entries, self.written_entries, self.pass) = (0, 0, None);
     }
 }
 
@@ -107,22 +119,6 @@ impl Node {
     /// Sets how many pages of the log shard stay in memory; at least one.
     pub fn set_cached_pages_max(&mut self, pages_max: usize) {
         self.page_cache.pages_max = pages_max.max(1);
-    }
-
-    /// Passes the closed pages of the log shard to `write` if a quarter of the cache could be filled
-    /// with new ones. They need not be durable before the next checkpoint. Then returns the slots that
-    /// are no longer used, so that the page file does not grow with pages that live for a moment.
-    pub fn write_pages_if_due(
-        &mut self,
-        write: &mut dyn FnMut(Vec<u8>) -> PageSlot,
-    ) -> Vec<PageSlot> {
-        let (cache, state) = (&mut self.page_cache, &mut self.shards[ShardId::LOG].state);
-        let entries_min = cache.pages_max.saturating_mul(PAGE_ENTRIES) / 4;
-        if cache.new_entries < entries_min.max(search_cost(state)) || self.disk_full {
-            return Vec::new();
-        }
-        cache.write(state, write);
-        state.take_freed()
     }
 
     /// The number of full pages of the log shard in memory.

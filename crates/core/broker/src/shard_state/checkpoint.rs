@@ -8,6 +8,8 @@ use super::branches::StoredBranches;
 use super::held::HeldMessages;
 use super::key_windows::KeyWindows;
 use super::ledger::LedgerTable;
+use super::owner_groups::OwnerGroups;
+use super::owner_table::ALL_GROUPS;
 use super::store_times::StoreTimes;
 use super::{
     AnnotationTable, IndexPages, PageOwner, PartitionState, ProducerSequences, QueueBookmarkTable,
@@ -69,14 +71,25 @@ impl ShardState {
         &mut self,
         machine_version: u32,
     ) -> (Vec<Arc<[u8]>>, RetainedSets) {
+        self.encode_owners(&OwnerGroups::ALL);
         let mut parts = vec![part_of(|out| self.encode_start(out))];
-        self.queues.encode(&mut parts, |id, queue, out| {
-            encode_queue(id, queue, &self.expiring, out)
-        });
+        parts.extend(self.queues.parts());
         parts.push(part_of(|out| out.put_number(self.partitions.len() as u64)));
-        self.partitions.encode(&mut parts, encode_partition);
+        parts.extend(self.partitions.parts());
         parts.push(part_of(|out| self.encode_rest(machine_version, out)));
         (parts, self.retained.sets().clone())
+    }
+
+    /// Encodes the changed owners for the next checkpoint, and returns the number of bytes that it has written. Call
+    /// [`ShardState::spill_owners`] first.
+    pub(crate) fn encode_owners(&mut self, groups: &OwnerGroups) -> usize {
+        let of_queues = self.queues.encode(groups.queues.clone(), |id, queue, out| {
+            encode_queue(id, queue, &self.expiring, out)
+        });
+        of_queues
+            + self
+                .partitions
+                .encode(groups.partitions.clone(), encode_partition)
     }
 
     fn encode_start(&self, out: &mut Vec<u8>) {
@@ -87,7 +100,7 @@ impl ShardState {
 
     /// The queues that may have lower bands, counted releases or an expiring backlog, ascending.
     pub(super) fn queues_with_extras(&self) -> impl Iterator<Item = (QueueId, &QueueState)> {
-        let queues = self.queues.changed_or(|it| it.has_extras);
+        let queues = self.queues.changed_or(ALL_GROUPS, |it| it.has_extras);
         queues.map(|(id, queue)| (id, &**queue))
     }
 

@@ -25,6 +25,7 @@ mod ledger;
 mod live_messages;
 mod memory;
 mod options;
+mod owner_groups;
 pub mod owner_sizes;
 mod owner_table;
 mod pages;
@@ -58,6 +59,7 @@ pub use leases::{LeaseChange, LeaseTerms, PartitionLeases};
 pub use ledger::IntakeLedger;
 pub use live_messages::{LiveWalk, LiveWalkStep, SpanWalk};
 pub use options::{LengthLimits, Retention, ReturnRules};
+pub(crate) use owner_groups::OwnerGroups;
 pub(crate) use pages::{
     AgedRun, AgingIndex, DueTrim, MessageSpan, TimedPage, TrimBounds, TrimSize,
 };
@@ -207,10 +209,10 @@ impl ShardState {
     /// Ends the replay. Messages at positions marked so far may have been delivered before. Messages
     /// stored from now on were not, even if their positions are already marked.
     pub fn begin_lead(&mut self) {
-        for queue in self.queues.values_mut() {
+        for (_, queue) in self.queues.all_unencoded_mut() {
             queue.begin_lead();
         }
-        for partition in self.partitions.values_mut() {
+        for (_, partition) in self.partitions.all_unencoded_mut() {
             partition.stored = StoredCounters::default();
         }
     }

@@ -221,7 +221,7 @@ impl ShardState {
     /// Takes the options of all queues from the topology, after the state was read from a
     /// checkpoint.
     pub fn restore_options(&mut self, topology: &Topology) {
-        for (id, queue) in self.queues.iter_mut() {
+        for (id, queue) in self.queues.all_unencoded_mut() {
             if let Some(known) = topology.queue_by_id(*id) {
                 queue.options = EnforcedOptions::of(&known.spec);
                 let options = known.spec.enforced_options();

@@ -1,19 +1,24 @@
 //! The queues or the partitions of a shard, with what the last checkpoint has computed of them.
 //!
-//! Owners with neighbouring ids form a *group*. A checkpoint encodes only the groups that have changed, and shares the
-//! bytes of the others with the thread that writes it. So idle owners cost its turn one pointer for each group.
+//! Owners with neighbouring ids form a *group*. A checkpoint encodes only the owners that have changed, and copies the
+//! bytes of their neighbours. It shares the bytes of unchanged groups with the thread that writes it. So idle owners
+//! cost its turn one pointer for each group.
 //!
-//! Invariant: an owner can be changed only through a method of the table that discards the encoding of its group.
+//! Invariant: what a checkpoint has of an owner can be changed only through a method that discards its encoding.
 //!
-//! Caveat: the first checkpoint after a start or an election encodes all groups.
+//! Caveat: the first checkpoint after a start encodes all owners.
 
 use std::collections::BTreeMap;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use super::{IndexPages, PartitionState, QueueState};
 use crate::id::{Index, PartitionId, QueueId};
 use crate::map::IdMap;
+
+pub(super) const ALL_GROUPS: Range<u64> = 0..u64::MAX;
+/// In tables up to this many groups, a debug build checks each encoding that is used again.
+const CHECKED_GROUPS_MAX: usize = 8;
 
 /// It can be read like its map.
 pub(super) struct OwnerTable<M: OwnerMap> {
@@ -23,21 +28,61 @@ pub(super) struct OwnerTable<M: OwnerMap> {
 
 struct OwnerGroup<Id> {
     /// Ascending, and never empty.
-    ids: Vec<Id>,
+    owners: Vec<GroupMember<Id>>,
+    /// The last encoding of the group.
+    bytes: Arc<[u8]>,
     /// `None` once an owner has changed.
-    encoded: Option<EncodedOwners>,
+    summary: Option<OwnerSummary>,
 }
 
-/// The part of a checkpoint with the owners of one group.
-pub(super) struct EncodedOwners {
-    bytes: Arc<[u8]>,
-    pub index_min: Option<Index>,
+struct GroupMember<Id> {
+    id: Id,
+    /// Its place in the bytes of the group.
+    bytes: Range<u32>,
+    /// `None` once it has changed.
+    summary: Option<OwnerSummary>,
+}
+
+/// What a checkpoint needs of one or more owners, beside their bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct OwnerSummary {
+    /// The oldest log entry to which a live index entry may refer, or the highest number.
+    pub index_min: Index,
     /// The entries of all their tails.
-    pub tail_entries: usize,
+    pub tail_entries: u32,
     /// The entries of their longest tail.
-    pub tail_entries_max: usize,
+    pub tail_entries_max: u16,
     /// Whether other parts of a checkpoint have something of them.
     pub has_extras: bool,
+}
+
+impl OwnerSummary {
+    const EMPTY: OwnerSummary = OwnerSummary {
+        index_min: Index(u64::MAX),
+        tail_entries: 0,
+        tail_entries_max: 0,
+        has_extras: false,
+    };
+
+    fn of<M: OwnerMap>(state: &M::State) -> OwnerSummary {
+        let has_extras = M::has_extras(state);
+        let each = M::indexes(state).map(|pages| OwnerSummary {
+            index_min: pages.index_min().unwrap_or(Self::EMPTY.index_min),
+            tail_entries: pages.tail_length() as u32,
+            tail_entries_max: pages.tail_length() as u16,
+            has_extras,
+        });
+        each.fold(Self::EMPTY, Self::plus)
+    }
+
+    fn plus(self, other: OwnerSummary) -> OwnerSummary {
+        OwnerSummary {
+            index_min: self.index_min.min(other.index_min),
+            tail_entries: self.tail_entries.saturating_add(other.tail_entries),
+            tail_entries_max: self.tail_entries_max.max(other.tail_entries_max),
+            has_extras: self.has_extras || other.has_extras,
+        }
+    }
 }
 
 /// Each owner has one, so that only its first change after a checkpoint looks for its group.
@@ -57,7 +102,7 @@ pub(super) trait OwnerMap: Default {
     fn take(&mut self, id: Self::Id) -> Option<Self::State>;
     fn mark(state: &mut Self::State) -> &mut ChangeMark;
     fn indexes(state: &Self::State) -> impl Iterator<Item = &IndexPages>;
-    /// See [`EncodedOwners::has_extras`].
+    /// See [`OwnerSummary::has_extras`].
     fn has_extras(state: &Self::State) -> bool;
 }
 
@@ -100,123 +145,182 @@ impl<M: OwnerMap> OwnerTable<M> {
     #[cold]
     fn note_change(groups: &mut BTreeMap<u64, OwnerGroup<M::Id>>, id: M::Id, state: &mut M::State) {
         M::mark(state).0 = true;
-        let empty = OwnerGroup {
-            ids: Vec::new(),
-            encoded: None,
+        let group = groups.entry(M::group_of(id)).or_insert_with(|| OwnerGroup {
+            owners: Vec::new(),
+            bytes: Arc::default(),
+            summary: None,
+        });
+        group.summary = None;
+        let changed = GroupMember {
+            id,
+            bytes: 0..0,
+            summary: None,
         };
-        let group = groups.entry(M::group_of(id)).or_insert(empty);
-        group.encoded = None;
-        if let Err(at) = group.ids.binary_search(&id) {
-            group.ids.insert(at, id);
+        match group.owners.binary_search_by_key(&id, |it| it.id) {
+            Ok(at) => group.owners[at] = changed,
+            Err(at) => group.owners.insert(at, changed),
         }
     }
 
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (&M::Id, &mut M::State)> {
-        self.groups.values_mut().for_each(|it| it.encoded = None);
-        self.map.states_mut()
+    /// Only for changes to parts that no checkpoint has.
+    pub fn unencoded_mut(&mut self, id: &M::Id) -> Option<&mut M::State> {
+        self.map.state_mut(*id)
     }
 
-    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut M::State> {
-        self.iter_mut().map(|(_, state)| state)
+    /// Only for changes to parts that no checkpoint has.
+    pub fn all_unencoded_mut(&mut self) -> impl Iterator<Item = (&M::Id, &mut M::State)> {
+        self.map.states_mut()
     }
 
     pub fn remove(&mut self, id: &M::Id) -> Option<M::State> {
         let group = self.groups.get_mut(&M::group_of(*id))?;
-        group.ids.remove(group.ids.binary_search(id).ok()?);
-        group.encoded = None;
-        if group.ids.is_empty() {
+        let at = group.owners.binary_search_by_key(id, |it| it.id).ok()?;
+        group.owners.remove(at);
+        group.summary = None;
+        if group.owners.is_empty() {
             self.groups.remove(&M::group_of(*id));
         }
         self.map.take(*id)
     }
 
-    /// The groups that have not changed.
-    pub fn encoded(&self) -> impl Iterator<Item = &EncodedOwners> {
-        self.groups.values().filter_map(|it| it.encoded.as_ref())
+    /// The number of the first group at or after `from`.
+    pub fn next_group(&self, from: u64) -> Option<u64> {
+        self.groups.range(from..).next().map(|(number, _)| *number)
     }
 
-    /// The owners of the changed groups and of the `chosen` others, ascending.
+    fn members(
+        &self,
+        groups: Range<u64>,
+        chosen: fn(OwnerSummary) -> bool,
+    ) -> impl Iterator<Item = &GroupMember<M::Id>> {
+        let groups = self.groups.range(groups).map(|(_, group)| group);
+        let groups = groups.filter(move |it| it.summary.is_none_or(chosen));
+        let members = groups.flat_map(|it| &it.owners);
+        members.filter(move |it| it.summary.is_none_or(chosen))
+    }
+
+    pub fn changed_count(&self, groups: Range<u64>) -> usize {
+        self.members(groups, |_| false).count()
+    }
+
+    /// The changed owners and the `chosen` others, ascending. A group must be chosen if one of its owners is.
     pub fn changed_or(
         &self,
-        chosen: fn(&EncodedOwners) -> bool,
+        groups: Range<u64>,
+        chosen: fn(OwnerSummary) -> bool,
     ) -> impl Iterator<Item = (M::Id, &M::State)> {
-        let groups = self.groups.values();
-        let groups = groups.filter(move |it| it.encoded.as_ref().is_none_or(chosen));
-        groups
-            .flat_map(|it| &it.ids)
-            .map(|id| (*id, self.map.state(*id)))
+        self.members(groups, chosen)
+            .map(|it| (it.id, self.map.state(it.id)))
     }
 
-    /// Visits the owners of the changed groups, ascending.
-    pub fn visit_changed(&mut self, mut visit: impl FnMut(M::Id, &mut M::State)) {
-        let groups = self.groups.values().filter(|it| it.encoded.is_none());
-        for id in groups.flat_map(|it| &it.ids) {
-            visit(
-                *id,
-                self.map
-                    .state_mut(*id)
-                    .expect("a group has existing owners"),
-            );
+    /// Visits the changed owners, ascending.
+    pub fn visit_changed(
+        &mut self,
+        groups: Range<u64>,
+        mut visit: impl FnMut(M::Id, &mut M::State),
+    ) {
+        let groups = self
+            .groups
+            .range(groups)
+            .filter(|(_, it)| it.summary.is_none());
+        let members = groups.flat_map(|(_, it)| &it.owners);
+        for member in members.filter(|it| it.summary.is_none()) {
+            let state = self.map.state_mut(member.id);
+            visit(member.id, state.expect("a group has existing owners"));
         }
     }
 
-    fn changed_indexes(&self) -> impl Iterator<Item = &IndexPages> {
-        self.changed_or(|_| false)
-            .flat_map(|(_, state)| M::indexes(state))
+    pub fn summary(&self, groups: Range<u64>) -> OwnerSummary {
+        let of_member = |it: &GroupMember<M::Id>| {
+            it.summary
+                .unwrap_or_else(|| OwnerSummary::of::<M>(self.map.state(it.id)))
+        };
+        let each = self.groups.range(groups).map(|(_, group)| {
+            let members = group.owners.iter().map(of_member);
+            group
+                .summary
+                .unwrap_or_else(|| members.fold(OwnerSummary::EMPTY, OwnerSummary::plus))
+        });
+        each.fold(OwnerSummary::EMPTY, OwnerSummary::plus)
     }
 
     /// The oldest log entry to which a live index entry may refer.
     pub fn index_min(&self) -> Option<Index> {
-        let changed = self.changed_indexes().filter_map(IndexPages::index_min);
-        changed
-            .chain(self.encoded().filter_map(|it| it.index_min))
-            .min()
+        Some(self.summary(ALL_GROUPS).index_min).filter(|it| *it != OwnerSummary::EMPTY.index_min)
     }
 
-    /// The entries of all tails.
-    pub fn tail_entries(&self) -> usize {
-        let changed = self.changed_indexes().map(IndexPages::tail_length);
-        changed
-            .chain(self.encoded().map(|it| it.tail_entries))
-            .sum()
-    }
-
-    /// Appends the bytes of each group to `parts`. What `encode` writes must change only together with its owner.
+    /// Encodes the changed owners, and returns the size of their groups. What `encode` writes must change only together
+    /// with its owner.
     pub fn encode(
         &mut self,
-        parts: &mut Vec<Arc<[u8]>>,
+        groups: Range<u64>,
         encode: impl Fn(M::Id, &M::State, &mut Vec<u8>),
-    ) {
-        let mut bytes = Vec::new();
-        for group in self.groups.values_mut() {
-            let encoded = group.encoded.get_or_insert_with(|| {
-                let (mut index_min, mut has_extras) = (None, false);
-                let (mut tail_entries, mut tail_entries_max) = (0, 0);
-                bytes.clear();
-                for id in &group.ids {
-                    let state = self
-                        .map
-                        .state_mut(*id)
-                        .expect("a group has existing owners");
+    ) -> usize {
+        debug_assert!(
+            self.groups.len() > CHECKED_GROUPS_MAX || self.is_current(groups.clone(), &encode),
+            "an owner has changed unnoticed"
+        );
+        let (mut bytes, mut total_bytes) = (Vec::new(), 0);
+        let end_of = |bytes: &[u8]| u32::try_from(bytes.len()).expect("a group is below 4 GB");
+        for (_, group) in self
+            .groups
+            .range_mut(groups)
+            .filter(|(_, it)| it.summary.is_none())
+        {
+            bytes.clear();
+            for member in &mut group.owners {
+                let start = end_of(&bytes);
+                if member.summary.is_some() {
+                    bytes.extend_from_slice(member.part_of(&group.bytes));
+                } else {
+                    let state = self.map.state_mut(member.id);
+                    let state = state.expect("a group has existing owners");
                     M::mark(state).0 = false;
-                    encode(*id, state, &mut bytes);
-                    has_extras |= M::has_extras(state);
-                    for pages in M::indexes(state) {
-                        index_min = index_min.into_iter().chain(pages.index_min()).min();
-                        tail_entries += pages.tail_length();
-                        tail_entries_max = pages.tail_length().max(tail_entries_max);
-                    }
+                    encode(member.id, state, &mut bytes);
+                    member.summary = Some(OwnerSummary::of::<M>(state));
                 }
-                EncodedOwners {
-                    bytes: bytes[..].into(),
-                    index_min,
-                    tail_entries,
-                    tail_entries_max,
-                    has_extras,
-                }
-            });
-            parts.push(Arc::clone(&encoded.bytes));
+                member.bytes = start..end_of(&bytes);
+            }
+            group.summary = group
+                .owners
+                .iter()
+                .filter_map(|it| it.summary)
+                .reduce(OwnerSummary::plus);
+            group.bytes = bytes[..].into();
+            total_bytes += bytes.len();
         }
+        total_bytes
+    }
+
+    /// Whether the owners that count as unchanged would be encoded as they were.
+    fn is_current(
+        &self,
+        groups: Range<u64>,
+        encode: impl Fn(M::Id, &M::State, &mut Vec<u8>),
+    ) -> bool {
+        self.groups.range(groups).all(|(_, group)| {
+            let mut unchanged = group.owners.iter().filter(|it| it.summary.is_some());
+            unchanged.all(|member| {
+                let (state, mut bytes) = (self.map.state(member.id), Vec::new());
+                encode(member.id, state, &mut bytes);
+                bytes == member.part_of(&group.bytes)
+                    && member.summary == Some(OwnerSummary::of::<M>(state))
+            })
+        })
+    }
+
+    /// The bytes of each group. Call [`OwnerTable::encode`] for all groups first.
+    pub fn parts(&self) -> impl Iterator<Item = Arc<[u8]>> {
+        self.groups.values().map(|group| {
+            assert!(group.summary.is_some(), "the group is encoded");
+            Arc::clone(&group.bytes)
+        })
+    }
+}
+
+impl<Id> GroupMember<Id> {
+    fn part_of<'a>(&self, group_bytes: &'a [u8]) -> &'a [u8] {
+        &group_bytes[self.bytes.start as usize..self.bytes.end as usize]
     }
 }
 

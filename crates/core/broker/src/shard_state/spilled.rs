@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::owner_table::EncodedOwners;
-use super::{Bucket, IndexPages, PAGE_ENTRIES, ShardState};
+use super::owner_table::OwnerSummary;
+use super::{Bucket, IndexPages, OwnerGroups, PAGE_ENTRIES, ShardState};
 use crate::band::Band;
 use crate::bytes::Undecodable;
 use crate::event::PageSlot;
@@ -62,7 +62,16 @@ impl ShardState {
     }
 
     pub fn evict(&mut self, of: PageOwner, first: Position) {
-        if let Some(pages) = self.pages_mut(of) {
+        // No checkpoint has the entries of a closed page.
+        let pages = match of {
+            PageOwner::Queue(id, band) => self
+                .queues
+                .unencoded_mut(&id)
+                .and_then(|it| it.pages.get_mut(band)),
+            PageOwner::Partition(id) => self.partitions.unencoded_mut(&id).map(|it| &mut it.pages),
+            PageOwner::Timer(_) | PageOwner::History(_) => self.pages_mut(of),
+        };
+        if let Some(pages) = pages {
             pages.evict(first);
         }
     }
@@ -79,23 +88,48 @@ impl ShardState {
     /// Closes long tails if all tails together are too large, so that they can be spilled. This saves
     /// memory, and keeps checkpoints small, when there are thousands of queues.
     pub fn close_long_tails(&mut self, machine_version: u32, count_max: usize) {
+        if self.are_tails_too_large(self.tail_entries(&OwnerGroups::ALL)) {
+            let closed = self.close_tails_of(&OwnerGroups::ALL, machine_version, count_max);
+            self.close_tails_of_histories(count_max - closed);
+        }
+    }
+
+    /// `entries` are those in the tails of all queues and partitions.
+    pub(crate) fn are_tails_too_large(&self, entries: usize) -> bool {
         let entries_max = TAIL_ENTRIES_MAX.max(TAIL_ENTRIES_PER_PAGE * self.spilled.len());
         let of_histories = self.histories.values().map(|it| it.pages.tail_length());
-        let entries = self.queues.tail_entries() + self.partitions.tail_entries();
-        if entries + of_histories.sum::<usize>() <= entries_max {
-            return;
+        entries + of_histories.sum::<usize>() > entries_max
+    }
+
+    /// Closes the long tails of these owners, and returns their number.
+    pub(crate) fn close_tails_of(
+        &mut self,
+        groups: &OwnerGroups,
+        machine_version: u32,
+        count_max: usize,
+    ) -> usize {
+        let mut owners = self.long_tails(groups, machine_version);
+        owners.truncate(count_max);
+        for owner in &owners {
+            let pages = self.pages_mut(*owner).expect("it has a tail");
+            pages.close_tail_of(EARLY_ENTRIES_MIN);
         }
-        for owner in self.long_tails(machine_version).into_iter().take(count_max) {
-            let pages = self.pages_mut(owner).expect("it has a tail");
+        owners.len()
+    }
+
+    pub(crate) fn close_tails_of_histories(&mut self, count_max: usize) {
+        let all = self.histories.values_mut().map(|it| &mut it.pages);
+        let long = all.filter(|pages| pages.tail_length() >= EARLY_ENTRIES_MIN);
+        for pages in long.take(count_max) {
             pages.close_tail_of(EARLY_ENTRIES_MIN);
         }
     }
 
     /// The tails that may be closed. Older programs rely on full pages in partitions and streams.
-    fn long_tails(&self, machine_version: u32) -> Vec<PageOwner> {
+    fn long_tails(&self, groups: &OwnerGroups, machine_version: u32) -> Vec<PageOwner> {
         let takes_all = machine_version >= MACHINE_VERSION_FIFTH;
-        let has_long = |group: &EncodedOwners| group.tail_entries_max >= EARLY_ENTRIES_MIN;
-        let queues = self.queues.changed_or(has_long);
+        let has_long = |it: OwnerSummary| usize::from(it.tail_entries_max) >= EARLY_ENTRIES_MIN;
+        let queues = self.queues.changed_or(groups.queues.clone(), has_long);
         let queues = queues.filter(|(_, queue)| takes_all || !queue.is_stream());
         let queues = queues.flat_map(|(id, queue)| {
             let bands = queue.pages.iter();
@@ -103,12 +137,10 @@ impl ShardState {
         });
         let partitions = self
             .partitions
-            .changed_or(has_long)
+            .changed_or(groups.partitions.clone(), has_long)
             .take_while(|_| takes_all);
         let partitions = partitions.map(|(id, it)| (PageOwner::Partition(id), &it.pages));
-        let histories = self.histories.iter();
-        let histories = histories.map(|(id, it)| (PageOwner::History(*id), &it.pages));
-        let all = queues.chain(partitions).chain(histories);
+        let all = queues.chain(partitions);
         let long = all.filter(|(_, pages)| pages.tail_length() >= EARLY_ENTRIES_MIN);
         long.map(|(owner, _)| owner).collect()
     }
@@ -126,20 +158,40 @@ impl ShardState {
         &mut self,
         write: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> Vec<(PageOwner, Position)> {
+        let mut spilled = self.spill_owners(&OwnerGroups::ALL, write);
+        spilled.append(&mut self.spill_timers_and_histories(write));
+        spilled
+    }
+
+    /// The part of [`ShardState::spill`] for some queues and partitions.
+    pub(crate) fn spill_owners(
+        &mut self,
+        groups: &OwnerGroups,
+        write: &mut dyn FnMut(Vec<u8>) -> PageSlot,
+    ) -> Vec<(PageOwner, Position)> {
+        let OwnerGroups { queues, partitions } = groups.clone();
         let mut spilled: Vec<(PageOwner, Position, PageSlot)> = Vec::new();
-        // The others have had all their pages written for the last checkpoint.
-        self.queues.visit_changed(|id, queue| {
+        // The others have had all their pages written before they were encoded.
+        self.queues.visit_changed(queues, |id, queue| {
             for (band, pages) in queue.pages.iter_mut() {
                 let owner = PageOwner::Queue(id, band);
                 let pages = pages.spill(write);
                 spilled.extend(pages.into_iter().map(|(at, slot)| (owner, at, slot)));
             }
         });
-        self.partitions.visit_changed(|id, partition| {
+        self.partitions.visit_changed(partitions, |id, partition| {
             let owner = PageOwner::Partition(id);
             let pages = partition.pages.spill(write);
             spilled.extend(pages.into_iter().map(|(at, slot)| (owner, at, slot)));
         });
+        self.note_spilled(spilled)
+    }
+
+    pub(crate) fn spill_timers_and_histories(
+        &mut self,
+        write: &mut dyn FnMut(Vec<u8>) -> PageSlot,
+    ) -> Vec<(PageOwner, Position)> {
+        let mut spilled = Vec::new();
         for (bucket, timed) in self.timers.all_mut() {
             let owner = PageOwner::Timer(bucket);
             let pages = timed.spill(write);
@@ -150,6 +202,13 @@ impl ShardState {
             let pages = history.pages.spill(write);
             spilled.extend(pages.into_iter().map(|(at, slot)| (owner, at, slot)));
         }
+        self.note_spilled(spilled)
+    }
+
+    fn note_spilled(
+        &mut self,
+        spilled: Vec<(PageOwner, Position, PageSlot)>,
+    ) -> Vec<(PageOwner, Position)> {
         self.spilled.extend(
             spilled
                 .iter()
