@@ -29,7 +29,10 @@ impl BrokerEngine {
             member.replica.set_space(live_bytes, must_wait);
             must_wait |= member.replica.awaits_compaction();
         }
-        if self.node.set_awaits_space(must_wait) {
+        if self
+            .node
+            .set_awaits_space(must_wait || self.is_log_behind())
+        {
             // The next turn comes at once, and reads from the publishers again.
             self.cleaner.plan_again();
         }

@@ -120,6 +120,8 @@ pub struct BrokerEngine {
     /// Log entries that are not known to be synced, or in a member to be committed, with their size in bytes.
     unsynced: VecDeque<(Index, usize)>,
     unsynced_bytes: usize,
+    /// See [`BrokerEngine::set_unsynced_limit`].
+    unsynced_limit: usize,
     /// When this many more are appended, settled log entries leave the cache.
     bytes_until_eviction: usize,
     /// The last entry that is part of the newest checkpoint.
@@ -326,6 +328,16 @@ impl BrokerEngine {
     /// Bytes in memory that wait for the disk: log entries and spilled volatile messages.
     pub fn unsynced_bytes(&self) -> usize {
         self.unsynced_bytes + self.records.volatile.unwritten_bytes()
+    }
+
+    /// The caller reads from no client above this many [`BrokerEngine::unsynced_bytes`]. So that it rarely comes to
+    /// that, the publishers to the log are held above half of it.
+    pub fn set_unsynced_limit(&mut self, bytes: usize) {
+        self.unsynced_limit = bytes;
+    }
+
+    fn is_log_behind(&self) -> bool {
+        self.unsynced_bytes() - self.records.volatile.unwritten_bytes() > self.unsynced_limit / 2
     }
 
     /// Bytes in memory that grow by publishing and shrink by consuming or syncing.

@@ -183,6 +183,7 @@ impl BrokerEngine {
             next_search_warning: Millis(0),
             unsynced: VecDeque::new(),
             unsynced_bytes: 0,
+            unsynced_limit: usize::MAX,
             bytes_until_eviction: 0,
             checkpointed,
             meta: Vec::new(),

@@ -378,6 +378,7 @@ impl Reactor {
         };
         let engine = &mut self.event_loop.engine;
         engine.set_disk_alarm_bytes(self.monitor.disk_threshold_bytes());
+        engine.set_unsynced_limit(self.lead.config.limits.unsynced_bytes);
         engine.checkpoint_if_due(self.event_loop.now);
         let end = Instant::now();
         if let Some(cluster) = &mut self.cluster {
@@ -395,12 +396,11 @@ impl Reactor {
         self.check_passwords();
         self.accept();
         work.messages = self.submit()?;
-        if self.event_loop.connections.has_io_threads() {
-            // There are cores to spare, so this thread never waits for the disk.
-            self.event_loop.engine.commit_in_background();
-        } else {
+        if self.may_sync_inline() {
             self.poll_late_arrivals(&mut work)?;
             work.messages += self.event_loop.commit()?.unwrap_or(0);
+        } else {
+            self.event_loop.engine.commit_in_background();
         }
         self.record_changes();
         self.note_committed_changes();
@@ -526,6 +526,13 @@ impl Reactor {
             self.event_loop.memory_measured(memory);
         }
         Ok(())
+    }
+
+    /// Whether this thread may wait for the disk. Even a fast disk can hesitate for seconds, so there must be no other
+    /// client. With I/O threads, there are cores to spare for the log thread.
+    fn may_sync_inline(&self) -> bool {
+        let connections = &self.event_loop.connections;
+        !connections.has_io_threads() && connections.count() <= 1
     }
 
     /// Polls once more before a small group commit in this thread, to batch late arrivals.

@@ -1,5 +1,5 @@
 //! Decides how fast the owner of a session may pass on new messages, so that publishers do not starve
-//! consumers, or outrun compaction.
+//! consumers, or outrun compaction or the disk.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,7 @@ use crate::command_batch::{Command, CommandBatch, Destination};
 use crate::dispatch::LeadTarget;
 use crate::id::{Millis, QueueId, SessionId, ShardId};
 use crate::map::IdMap;
+use crate::streams::StreamCommand;
 
 /// How fast a session may publish.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -21,7 +22,7 @@ pub enum PublisherPace {
         is_shared: bool,
     },
     /// The session has published to a queue whose consumers wait for the broker and have fallen behind, or to a
-    /// log that waits for free space.
+    /// log that waits for free space or for a slow sync.
     Held,
 }
 
@@ -32,7 +33,7 @@ pub(super) struct PacedSessions {
     congesting: IdMap<SessionId, QueueId>,
     /// Have flooded a target where floods are ahead; each with one of these targets.
     leading: IdMap<SessionId, LeadTarget>,
-    /// While the log waits for free space: the sessions that have published to it since.
+    /// While the log waits for free space or a slow sync: the sessions that have published to it since.
     filling: Option<BTreeSet<SessionId>>,
 }
 
@@ -73,13 +74,14 @@ impl Node {
             .is_some_and(|held| !held.is_empty())
     }
 
-    /// Notes the sessions that publish to a log which waits for free space.
+    /// Notes the sessions that publish to a log which waits for free space or a slow sync.
     pub(super) fn note_filling(&mut self, batch: &CommandBatch) {
         let Some(filling) = &mut self.paced.filling else {
             return;
         };
         for (session, command) in &batch.commands {
             if matches!(command, Command::Publish { copies, .. } if copies[ShardId::LOG].is_some())
+                || matches!(command, Command::Stream(it) if matches!(**it, StreamCommand::Append(_)))
             {
                 filling.insert(*session);
             }
