@@ -4,6 +4,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod activemq;
+mod allocator;
 mod backup;
 mod certificates;
 mod cluster;

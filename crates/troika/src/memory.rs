@@ -28,10 +28,6 @@ use std::time::Duration;
 
 use server::system::usage::take_trim_request;
 
-#[cfg(target_env = "musl")]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// How often the process size is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(400);
 /// The first interval; each later one is twice as long. Otherwise, the code of the start would still be
@@ -47,6 +43,7 @@ const HEAP_GROWN_BYTES: u64 = 6 << 20;
 /// Call it before other threads are started.
 pub fn limit() {
     heap::configure();
+    crate::allocator::start_freeing();
     let thread = thread::Builder::new().name("memory".into());
     // If this fails, the process is only larger than necessary.
     let _ = thread.spawn(release_unused);

@@ -12,6 +12,7 @@ use broker::event::{Effects, Event, Load, Records, ShardEntry};
 use broker::id::{Index, MessageRef, Millis, NamespaceId, SessionId, ShardId};
 use broker::node::PublisherPace;
 use broker::node::{Node, NodeConfig};
+use broker::padded_bytes::PaddedBytes;
 use broker::properties::Properties;
 use broker::record::Record;
 use broker::topology::{NamespaceAccess, Topology, TopologyLimits, TopologyScope};
@@ -267,8 +268,8 @@ impl ConversationLog {
     fn append(&mut self, entry: ShardEntry, meta: &mut Vec<u8>) -> Option<Index> {
         let index = entry.index;
         let sizes = entry.heads.iter().map(|head| head.size);
-        let mut builder =
-            LogEntryBuilder::with_records(entry.records, sizes).expect("small frames");
+        let mut builder = LogEntryBuilder::with_padded_records(entry.records.into_parts(), sizes)
+            .expect("small frames");
         for (slot, head) in (0..).zip(entry.heads.iter()) {
             meta.clear();
             head.encode_meta(meta);
@@ -392,11 +393,12 @@ impl ConnectionBuffers for ConversationConnection {
         has_input.then_some(self.session).into_iter().collect()
     }
 
-    fn take_unread(&mut self, _session: SessionId) -> Vec<u8> {
-        std::mem::take(&mut self.inbox)
+    fn take_unread(&mut self, _session: SessionId) -> PaddedBytes {
+        std::mem::take(&mut self.inbox).into()
     }
 
-    fn keep_unread(&mut self, _session: SessionId, mut bytes: Vec<u8>, consumed: usize) {
+    fn keep_unread(&mut self, _session: SessionId, bytes: PaddedBytes, consumed: usize) {
+        let mut bytes = bytes.into_vec();
         bytes.drain(..consumed);
         self.inbox = bytes;
     }

@@ -163,6 +163,7 @@ fn line(event: &AmqpEvent<'_>) -> String {
             method,
             properties,
             body,
+            ..
         }) => {
             let shown = properties.to_properties();
             let mut extra = String::new();

@@ -894,7 +894,7 @@ impl HarnessLog {
         }
         let index = frame.index;
         self.entries.push(ShardEntry {
-            records: Vec::new(),
+            records: Vec::new().into(),
             ..frame
         });
         Some(index)

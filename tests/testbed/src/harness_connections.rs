@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use broker::command_batch::CommandBatch;
 use broker::id::{NamespaceId, SessionId};
+use broker::padded_bytes::PaddedBytes;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, TlsIdentity};
@@ -303,12 +304,15 @@ impl ConnectionBuffers for HarnessConnections {
         Vec::from_iter(touched.filter(|it| self.all.get_mut(it).is_some_and(take_input)))
     }
 
-    fn take_unread(&mut self, session: SessionId) -> Vec<u8> {
+    fn take_unread(&mut self, session: SessionId) -> PaddedBytes {
         let connection = self.of(session);
-        connection.map_or_else(Vec::new, |connection| std::mem::take(&mut connection.inbox))
+        connection
+            .map_or_else(Vec::new, |connection| std::mem::take(&mut connection.inbox))
+            .into()
     }
 
-    fn keep_unread(&mut self, session: SessionId, mut bytes: Vec<u8>, consumed: usize) {
+    fn keep_unread(&mut self, session: SessionId, bytes: PaddedBytes, consumed: usize) {
+        let mut bytes = bytes.into_vec();
         if let Some(connection) = self.of(session) {
             bytes.drain(..consumed);
             // The peer's bytes may have followed in the meantime.

@@ -23,6 +23,7 @@
 //! the other channels. The parked frames are read later with [`AmqpMachine::step_parked`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::content::{ContentAssembly, PendingContent};
 use crate::error::{AmqpMalformed, Snippet, Violation};
@@ -82,7 +83,7 @@ pub struct AmqpMachine {
     pub(crate) pending: BTreeMap<ChannelNumber, PendingContent>,
     /// Octets in `pending`.
     pub(crate) held: usize,
-    pub(crate) finished: ContentAssembly,
+    pub(crate) finished: Option<ContentAssembly<Arc<Vec<u8>>>>,
     suspended: BTreeSet<ChannelNumber>,
     /// The input of this step consists of parked frames.
     pub(crate) reads_parked: bool,
@@ -110,7 +111,7 @@ impl AmqpMachine {
             opened: false,
             pending: BTreeMap::new(),
             held: 0,
-            finished: ContentAssembly::default(),
+            finished: None,
             suspended: BTreeSet::new(),
             reads_parked: false,
         }
@@ -190,7 +191,13 @@ impl AmqpMachine {
     /// Octets buffered for incomplete content, for the caller's memory accounting.
     #[must_use]
     pub fn collected_octets(&self) -> usize {
-        self.held + self.finished.octets.capacity()
+        self.held + self.finished.as_ref().map_or(0, |it| it.octets.capacity())
+    }
+
+    /// Drops [`Content::buffer`] of the last event, as the next step would.
+    #[inline]
+    pub fn release_content(&mut self) {
+        self.finished = None;
     }
 
     /// Reads up to the next event. `input` holds all octets received and not yet consumed.
@@ -207,7 +214,7 @@ impl AmqpMachine {
     }
 
     fn next_event<'a>(&'a mut self, input: &'a [u8]) -> AmqpStep<'a> {
-        self.finished = ContentAssembly::default();
+        self.release_content();
         let mut consumed = 0;
         let channel = loop {
             match self.advance(input.get(consumed..).unwrap_or_default()) {
@@ -231,28 +238,39 @@ impl AmqpMachine {
                 }
             }
         };
-        AmqpStep::Event {
-            consumed,
-            event: self.assembled(channel),
+        match &self.finished {
+            Some(finished) => AmqpStep::Event {
+                consumed,
+                event: Self::assembled(finished, channel),
+            },
+            // The content was just stored, so this does not occur.
+            None => AmqpStep::NeedMore {
+                consumed,
+                wanted: 1,
+            },
         }
     }
 
-    fn assembled(&self, channel: ChannelNumber) -> AmqpEvent<'_> {
-        let properties = PropertiesRef::trusted(self.finished.properties());
+    fn assembled(
+        finished: &ContentAssembly<Arc<Vec<u8>>>,
+        channel: ChannelNumber,
+    ) -> AmqpEvent<'_> {
+        let properties = PropertiesRef::trusted(finished.properties());
         // The method was decoded once on arrival, so this cannot fail. If it did, the peer would
         // get an error.
-        match Method::decode(self.finished.method()) {
+        match Method::decode(finished.method()) {
             Ok(method) => {
-                let body = self.finished.body();
+                let body = finished.body();
                 AmqpEvent::Content(Content {
                     channel,
                     method,
                     properties,
                     body,
+                    buffer: Some(&finished.octets),
                 })
             }
             Err(cause) => {
-                let (class_id, method_id) = self.finished.ids();
+                let (class_id, method_id) = finished.ids();
                 AmqpEvent::Malformed(Violation {
                     channel,
                     class_id,

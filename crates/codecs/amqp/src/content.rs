@@ -3,6 +3,9 @@
 //! Content that is complete in the input is reported without a copy. Pieces are collected per
 //! channel only if the content is too large for that, or if frames of other channels come between.
 
+use std::borrow::Borrow;
+use std::sync::Arc;
+
 use crate::connection::{Advance, AmqpMachine, method_event};
 use crate::error::AmqpMalformed;
 use crate::event::{
@@ -11,6 +14,9 @@ use crate::event::{
 use crate::frame::{ChannelNumber, ContentHeader, FRAME_OVERHEAD, Frame, FrameKind, Split};
 use crate::method::{CLASS_BASIC, Method, leading_ids};
 use crate::properties::PropertiesRef;
+
+/// Unused octets before a large body. A caller that keeps the buffer can put its own header there.
+const PADDING_OCTETS: usize = 16 << 10;
 
 /// Unfinished content of a channel. Channels between two methods have no entry.
 #[derive(Debug)]
@@ -43,10 +49,11 @@ impl PendingContent {
 
 /// Content in pieces: method payload, properties and body in one buffer.
 #[derive(Debug, Default)]
-pub(crate) struct ContentAssembly {
-    pub(crate) octets: Vec<u8>,
+pub(crate) struct ContentAssembly<O = Vec<u8>> {
+    pub(crate) octets: O,
     method_end: usize,
     properties_end: usize,
+    body_start: usize,
     body_size: u64,
 }
 
@@ -57,6 +64,7 @@ impl ContentAssembly {
             octets: method.to_vec(),
             method_end,
             properties_end: method_end,
+            body_start: method_end,
             body_size: 0,
         }
     }
@@ -64,28 +72,54 @@ impl ContentAssembly {
     fn header(&mut self, header: &ContentHeader<'_>) {
         let properties = header.properties.as_bytes();
         let reserved = header.body_size.min(BODY_RESERVE_MAX) as usize;
-        self.octets.reserve(properties.len() + reserved);
+        let padding = if header.body_size < BODY_RESERVE_MAX {
+            0
+        } else {
+            PADDING_OCTETS
+        };
+        self.octets.reserve(properties.len() + padding + reserved);
         self.octets.extend_from_slice(properties);
         self.properties_end = self.octets.len();
+        self.body_start = self.properties_end + padding;
+        self.octets.resize(self.body_start, 0);
         self.body_size = header.body_size;
     }
 
+    fn finish(self) -> ContentAssembly<Arc<Vec<u8>>> {
+        ContentAssembly {
+            octets: Arc::new(self.octets),
+            method_end: self.method_end,
+            properties_end: self.properties_end,
+            body_start: self.body_start,
+            body_size: self.body_size,
+        }
+    }
+}
+
+impl<O: Borrow<Vec<u8>>> ContentAssembly<O> {
     pub(crate) fn ids(&self) -> (u16, u16) {
         leading_ids(self.method())
     }
 
     pub(crate) fn method(&self) -> &[u8] {
-        self.octets.get(..self.method_end).unwrap_or_default()
+        self.octets
+            .borrow()
+            .get(..self.method_end)
+            .unwrap_or_default()
     }
 
     pub(crate) fn properties(&self) -> &[u8] {
         self.octets
+            .borrow()
             .get(self.method_end..self.properties_end)
             .unwrap_or_default()
     }
 
     pub(crate) fn body(&self) -> &[u8] {
-        self.octets.get(self.properties_end..).unwrap_or_default()
+        self.octets
+            .borrow()
+            .get(self.body_start..)
+            .unwrap_or_default()
     }
 
     fn remaining(&self) -> u64 {
@@ -142,6 +176,7 @@ impl AmqpMachine {
                     method,
                     properties,
                     body,
+                    buffer: None,
                 };
                 Advance::Event {
                     consumed,
@@ -360,7 +395,7 @@ impl AmqpMachine {
         consumed: usize,
     ) -> Advance<'a> {
         if assembly.remaining() == 0 {
-            self.finished = assembly;
+            self.finished = Some(assembly.finish());
             return Advance::Assembled { consumed, channel };
         }
         if let Err(cause) = self.room_for(&assembly) {

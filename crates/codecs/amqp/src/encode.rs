@@ -39,9 +39,20 @@ pub fn content(
     body: &[u8],
     frame_max: FrameMax,
 ) {
-    frame(out, FrameKind::Method, channel, |out| method.encode(out));
-    content_header(out, channel, properties, body.len());
+    content_head(out, channel, method, properties, body.len());
     body_frames(out, channel, body, frame_max);
+}
+
+/// Like [`content`], but the caller appends the frames of the body.
+pub fn content_head(
+    out: &mut Vec<u8>,
+    channel: ChannelNumber,
+    method: &Method<'_>,
+    properties: &[u8],
+    body_bytes: usize,
+) {
+    frame(out, FrameKind::Method, channel, |out| method.encode(out));
+    content_header(out, channel, properties, body_bytes);
 }
 
 /// Appends basic.deliver with its content header, from names as they are stored. The body's frames must follow.

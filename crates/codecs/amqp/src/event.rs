@@ -1,5 +1,7 @@
 //! The events that an [`AmqpMachine`](crate::AmqpMachine) reports, and its limits.
 
+use std::sync::Arc;
+
 use crate::error::Violation;
 use crate::frame::{ChannelNumber, ProtocolHeader};
 use crate::method::Method;
@@ -87,6 +89,8 @@ pub struct Content<'a> {
     /// All octets have been checked.
     pub properties: PropertiesRef<'a>,
     pub body: &'a [u8],
+    /// The buffer of content that has arrived in pieces. The caller may keep it instead of copying the body.
+    pub buffer: Option<&'a Arc<Vec<u8>>>,
 }
 
 /// A whole frame whose content has not been read; see

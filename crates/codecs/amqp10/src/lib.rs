@@ -36,4 +36,4 @@ pub use decode::{ARRAY_CONSTRUCTOR_BYTES_MAX, Amqp10Decoder, EMPTY_ELEMENTS_MAX,
 pub use encode::Amqp10Encoder;
 pub use malformed::Amqp10Malformed;
 pub use spec::*;
-pub use transfer::{TransferProgress, write_disposition, write_transfer};
+pub use transfer::{TransferProgress, begin_transfer, write_disposition, write_transfer};

@@ -1,6 +1,6 @@
 //! Writes the frames that every message needs.
 
-use crate::spec::{begin_frame, end_frame};
+use crate::spec::{begin_frame, end_frame_before};
 use crate::{DeliveryState, Disposition, FrameType, Role, Transfer};
 
 /// How much of a delivery has been written.
@@ -24,6 +24,19 @@ pub fn write_transfer(
     frame_bytes_max: u32,
     out: &mut Vec<u8>,
 ) -> TransferProgress {
+    begin_transfer(channel, transfer, (parts, 0), offset, frame_bytes_max, out).0
+}
+
+/// Like [`write_transfer`], for a payload with `further` bytes behind the parts. Also returns how many of those the
+/// caller must append to complete the frame.
+pub fn begin_transfer(
+    channel: u16,
+    transfer: &Transfer<'_>,
+    (parts, further): (&[&[u8]], usize),
+    offset: usize,
+    frame_bytes_max: u32,
+    out: &mut Vec<u8>,
+) -> (TransferProgress, usize) {
     let mut transfer = Transfer {
         more: false,
         ..*transfer
@@ -37,8 +50,7 @@ pub fn write_transfer(
     }
     let left = parts
         .iter()
-        .map(|part| part.len())
-        .sum::<usize>()
+        .fold(further, |sum, part| sum + part.len())
         .saturating_sub(offset);
     let start = begin_frame(FrameType::Amqp, channel, out);
     let body_start = out.len();
@@ -56,7 +68,7 @@ pub fn write_transfer(
         length = room(out);
         progress = TransferProgress::Partial(offset + length);
     }
-    out.reserve(length);
+    out.reserve(length.saturating_sub(further));
     let mut skipped = offset;
     for part in parts {
         let rest = part.get(skipped..).unwrap_or_default();
@@ -65,8 +77,8 @@ pub fn write_transfer(
         skipped = skipped.saturating_sub(part.len());
         length -= piece.len();
     }
-    end_frame(start, out);
-    progress
+    end_frame_before(start, length, out);
+    (progress, length)
 }
 
 /// Settles the deliveries from `first` to `last`. `role` is that of the writer.

@@ -13,7 +13,7 @@ use crate::negotiate::{Negotiated, VERSION_MAX};
 use crate::opened_record::OpenedRecord;
 use crate::schema::{BaseCommand, Structure};
 use crate::tight::{BitWriter, TightWriter};
-use crate::writer::{OpenwireWriter, WriteState};
+use crate::writer::{ContentGap, OpenwireWriter, WriteState};
 
 /// Type code of MessageDispatch.
 const MESSAGE_DISPATCH: u8 = 21;
@@ -106,6 +106,23 @@ impl OpenwireEncoder {
             self.rewrite_maps(message);
         }
         self.encode_structure(&dispatch, out)
+    }
+
+    /// Like [`OpenwireEncoder::encode_dispatch`] for a message whose content lacks its last `bytes`, which the caller
+    /// inserts. Returns the number of written bytes that follow them. The content must not be a map.
+    pub fn encode_dispatch_around(
+        &mut self,
+        dispatch: MessageDispatch<'_>,
+        bytes: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<usize, Unencodable> {
+        self.state.gap = Some(ContentGap {
+            bytes,
+            offset: None,
+        });
+        let written = self.encode_dispatch(dispatch, out);
+        let offset = self.state.gap.take().and_then(|gap| gap.offset);
+        written.map(|()| offset.map_or(0, |offset| out.len() - offset))
     }
 
     /// Appends the frame of a message for another broker. Its maps are rewritten for this peer if necessary.
@@ -245,7 +262,8 @@ impl OpenwireEncoder {
         written: Result<(), Unencodable>,
         out: &mut Vec<u8>,
     ) -> Result<(), Unencodable> {
-        let size = out.len() - start - SIZE_PREFIX_BYTES;
+        let gap_bytes = self.state.gap.as_ref().map_or(0, |gap| gap.bytes);
+        let size = out.len() - start - SIZE_PREFIX_BYTES + gap_bytes;
         let limit = self.frame_bytes_max.min(i32::MAX as usize);
         let finished = match written {
             Ok(()) if size > limit => Err(Unencodable::FrameTooLarge { size, limit }),
@@ -288,6 +306,9 @@ impl Tight {
             out.resize(data_end.max(moved_end), 0);
             out.copy_within(data_at..data_end, gap_at + needed);
             out.truncate(moved_end);
+            if let Some(offset) = state.gap.as_mut().and_then(|gap| gap.offset.as_mut()) {
+                *offset = *offset + moved_end - data_end;
+            }
             self.gaps[code] = u8::try_from(needed).unwrap_or(1);
         }
         self.bits.write_into(&mut out[gap_at..gap_at + needed]);

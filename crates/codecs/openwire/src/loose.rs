@@ -91,7 +91,7 @@ impl OpenwireWriter for LooseWriter<'_> {
     }
 
     fn bulk(&mut self, value: &Option<Cow<'_, [u8]>>) -> Result<(), Unencodable> {
-        self.sized_bytes(value.as_deref())?;
+        self.bulk_with_gap(value.as_deref())?;
         let end = self.out.len();
         let bytes = value.as_deref().map_or(0, <[u8]>::len);
         self.first_bulk.get_or_insert(end - bytes..end);

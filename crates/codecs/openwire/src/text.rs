@@ -194,7 +194,15 @@ impl fmt::Debug for JavaString {
 
 /// `text` in modified UTF-8; borrowed if the bytes are the same.
 pub fn to_modified(text: &str) -> Cow<'_, [u8]> {
-    if !text.bytes().any(|byte| byte == 0 || byte >= 0xF0) {
+    // Without an early exit, a chunk is checked with vector instructions.
+    let differs = |chunk: &[u8]| {
+        chunk
+            .iter()
+            .map(|byte| byte.wrapping_sub(1))
+            .fold(0, u8::max)
+            >= 0xEF
+    };
+    if !text.as_bytes().chunks(4096).any(differs) {
         return Cow::Borrowed(text.as_bytes());
     }
     let mut bytes = Vec::with_capacity(text.len() + 8);

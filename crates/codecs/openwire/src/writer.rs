@@ -16,6 +16,15 @@ pub(crate) struct WriteState {
     pub(crate) version: i32,
     pub(crate) stack_traces: bool,
     pub(crate) cache: Option<MarshalCache>,
+    pub(crate) gap: Option<ContentGap>,
+}
+
+/// The end of a message's content, which the caller inserts into the frame.
+#[derive(Debug)]
+pub(crate) struct ContentGap {
+    pub(crate) bytes: usize,
+    /// Its place in the output, once the content is written.
+    pub(crate) offset: Option<usize>,
 }
 
 impl WriteState {
@@ -24,6 +33,7 @@ impl WriteState {
             version,
             stack_traces: false,
             cache: None,
+            gap: None,
         }
     }
 }
@@ -89,7 +99,27 @@ pub(crate) trait OpenwireWriter: Sized {
     }
 
     fn bulk(&mut self, value: &Option<Cow<'_, [u8]>>) -> Result<(), Unencodable> {
-        self.sized_bytes(value.as_deref())
+        self.bulk_with_gap(value.as_deref())
+    }
+
+    /// The first `bulk` field of a frame is the content of its message.
+    #[inline]
+    fn bulk_with_gap(&mut self, value: Option<&[u8]>) -> Result<(), Unencodable> {
+        let Some(ContentGap {
+            bytes,
+            offset: None,
+        }) = self.state().gap
+        else {
+            return self.sized_bytes(value);
+        };
+        let start = value.unwrap_or_default();
+        self.flag(true);
+        // The limit of the frame refuses a longer content.
+        self.int(&i32::try_from(start.len() + bytes).unwrap_or(i32::MAX))?;
+        self.out().extend_from_slice(start);
+        let offset = Some(self.out().len());
+        self.state().gap = Some(ContentGap { bytes, offset });
+        Ok(())
     }
 
     fn sized_bytes(&mut self, value: Option<&[u8]>) -> Result<(), Unencodable> {

@@ -9,6 +9,8 @@ use crate::{StompCommand, StompVersion};
 /// Sent between frames.
 pub const HEART_BEAT: &[u8] = b"\n";
 
+const FRAME_END: &[u8] = b"\0\n";
+
 /// Appends one frame to a buffer. The frame is complete when it has its body.
 #[must_use = "the frame needs a body"]
 pub struct StompWriter<'o> {
@@ -64,11 +66,26 @@ impl<'o> StompWriter<'o> {
         self.end(body);
     }
 
+    /// Like [`StompWriter::body`], but the caller inserts the body. Returns the number of written bytes that follow it.
+    pub fn around_body(self, body: &[u8]) -> usize {
+        if memchr::memchr(0, body).is_some() {
+            return self.around_sized_body(body);
+        }
+        self.end(&[]);
+        FRAME_END.len()
+    }
+
+    /// Like [`StompWriter::around_body`], with a `content-length`.
+    pub fn around_sized_body(mut self, body: &[u8]) -> usize {
+        self.header(CONTENT_LENGTH, body.len());
+        self.around_body(&[])
+    }
+
     /// A line feed follows the NUL, as in ActiveMQ and RabbitMQ: some clients read lines.
     fn end(self, body: &[u8]) {
         self.out.reserve(body.len() + 3);
         self.out.push(b'\n');
         self.out.extend_from_slice(body);
-        self.out.extend_from_slice(b"\0\n");
+        self.out.extend_from_slice(FRAME_END);
     }
 }

@@ -11,6 +11,7 @@ use crate::id::{
 };
 use crate::index_entry::IndexEntry;
 use crate::message_group::InMessageGroup;
+use crate::padded_bytes::PaddedBytes;
 use crate::properties::Properties;
 use crate::queue_history::{HistoryPage, ReplayedCopy};
 use crate::record::{DeathReason, Record};
@@ -335,7 +336,7 @@ pub struct ShardEntry {
     pub index: Index,
     pub time: Millis,
     /// The records back to back; `heads` has their sizes.
-    pub records: Vec<u8>,
+    pub records: PaddedBytes,
     pub heads: Arc<[MessageHead]>,
     /// Encoded facts.
     pub facts: Vec<u8>,
@@ -447,6 +448,17 @@ pub struct OrphanedMessages {
     pub messages: u64,
     /// The namespace was deleted, too, so the address cannot exist again.
     pub is_final: bool,
+}
+
+impl dyn Records + '_ {
+    /// Shares a body that is [large](SharedBytes::is_large) and part of its record. The caller copies any other.
+    #[inline]
+    pub fn large_body(&self, message: MessageRef, body: &[u8]) -> Option<SharedBytes> {
+        if body.len() < SharedBytes::LARGE_BYTES {
+            return None;
+        }
+        self.share(message, body).filter(SharedBytes::is_large)
+    }
 }
 
 /// Access to the records that are in memory.

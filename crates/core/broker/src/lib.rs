@@ -49,6 +49,7 @@ pub mod map;
 pub mod memory;
 pub mod message_group;
 pub mod node;
+pub mod padded_bytes;
 pub mod per_shard;
 pub mod position_set;
 pub mod properties;

@@ -5,28 +5,66 @@ use std::sync::Arc;
 
 pub type SharedBuffer = Arc<dyn AsRef<[u8]> + Send + Sync>;
 
-/// A part of a buffer. It keeps the whole buffer in memory, so it must not wait for a client.
+/// A part of a buffer. It keeps the whole buffer in memory, so only a [large](Self::is_large) one may wait for a
+/// client.
 #[derive(Clone)]
 pub struct SharedBytes {
     buffer: SharedBuffer,
     range: Range<usize>,
+    is_large: bool,
 }
 
 impl SharedBytes {
     /// A copy of fewer bytes is cheaper.
     pub const WORTHWHILE_BYTES: usize = 8 << 10;
+    /// A body of this size is not copied in one turn.
+    pub const LARGE_BYTES: usize = 1 << 20;
+
+    /// Whether a body is large, and fills enough of its buffer to keep all of it in memory.
+    pub(crate) fn is_large_in(body_bytes: usize, buffer_bytes: usize) -> bool {
+        body_bytes >= Self::LARGE_BYTES && body_bytes > buffer_bytes / 2
+    }
 
     /// `None` unless `part` lies in the buffer. A converted body does not.
     pub fn within(buffer: SharedBuffer, part: &[u8]) -> Option<SharedBytes> {
         let whole: &[u8] = (*buffer).as_ref();
         let start = part.as_ptr().addr().checked_sub(whole.as_ptr().addr())?;
         let range = start..start + part.len();
-        (range.end <= whole.len()).then_some(SharedBytes { buffer, range })
+        let is_large = Self::is_large_in(range.len(), whole.len());
+        (range.end <= whole.len()).then_some(SharedBytes {
+            buffer,
+            range,
+            is_large,
+        })
     }
 
     pub fn whole(buffer: SharedBuffer) -> SharedBytes {
         let range = 0..(*buffer).as_ref().len();
-        SharedBytes { buffer, range }
+        let is_large = range.len() >= Self::LARGE_BYTES;
+        SharedBytes {
+            buffer,
+            range,
+            is_large,
+        }
+    }
+
+    /// Whether these bytes are a large body that fills most of its buffer, or a piece of one.
+    #[inline]
+    pub fn is_large(&self) -> bool {
+        self.is_large
+    }
+
+    /// The number of bytes before these in the buffer.
+    pub fn offset(&self) -> usize {
+        self.range.start
+    }
+
+    /// Removes up to `count` bytes from the front, and returns them.
+    pub fn take_front(&mut self, count: usize) -> SharedBytes {
+        let mut front = self.clone();
+        self.range.start += count.min(self.range.len());
+        front.range.end = self.range.start;
+        front
     }
 
     /// Like [`slice::chunks`].
@@ -34,6 +72,7 @@ impl SharedBytes {
         let piece = move |start: usize| SharedBytes {
             buffer: Arc::clone(&self.buffer),
             range: start..self.range.end.min(start + bytes_max),
+            is_large: self.is_large,
         };
         self.range.clone().step_by(bytes_max).map(piece)
     }

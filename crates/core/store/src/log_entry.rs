@@ -1,6 +1,7 @@
 //! A log entry in memory: built once when messages arrive, then shared by the log writer and the
 //! tail cache.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -61,6 +62,8 @@ impl RecordDraft {
 pub struct LogEntryBuilder {
     drafts: Vec<RecordDraft>,
     records: Vec<u8>,
+    /// Unused bytes at the start of `records`.
+    padding: usize,
     metas: Vec<u8>,
     facts: Vec<u8>,
     fact_count: u32,
@@ -103,8 +106,16 @@ impl LogEntryBuilder {
         records: Vec<u8>,
         sizes: impl Iterator<Item = u32>,
     ) -> Result<LogEntryBuilder, LogEntryFull> {
+        LogEntryBuilder::with_padded_records((records, 0), sizes)
+    }
+
+    /// Like [`LogEntryBuilder::with_records`], for records behind `padding` bytes that are not stored.
+    pub fn with_padded_records(
+        (records, padding): (Vec<u8>, usize),
+        sizes: impl Iterator<Item = u32>,
+    ) -> Result<LogEntryBuilder, LogEntryFull> {
         let mut drafts = Vec::with_capacity(sizes.size_hint().0);
-        let mut start = 0usize;
+        let mut start = padding;
         for length in sizes {
             drafts.push(RecordDraft {
                 start: start as u32,
@@ -122,6 +133,7 @@ impl LogEntryBuilder {
             metas: Vec::with_capacity(drafts.len() * META_BYTES_EXPECTED),
             drafts,
             records,
+            padding,
             ..LogEntryBuilder::default()
         };
         let fits = builder.drafts.len() <= LOG_ENTRY_MESSAGES_MAX
@@ -192,7 +204,10 @@ impl LogEntryBuilder {
 
     /// The bytes of all sections so far.
     pub fn bytes(&self) -> usize {
-        self.records.len() + self.metas.len() + self.facts.len() + self.drafts.len() * HEAD_BYTES
+        self.records.len() - self.padding
+            + self.metas.len()
+            + self.facts.len()
+            + self.drafts.len() * HEAD_BYTES
     }
 
     /// Finishes a batch of messages and facts.
@@ -240,6 +255,7 @@ impl LogEntryBuilder {
             heads: OnceLock::new(),
             facts: self.facts,
             records,
+            padding: self.padding,
             spans,
         }))
     }
@@ -266,6 +282,8 @@ struct LogEntryInner {
     heads: OnceLock<CheckedHeads>,
     facts: Vec<u8>,
     records: Vec<u8>,
+    /// Unused bytes at the start of `records`.
+    padding: usize,
     /// By slot; slots that compaction removed have [`RecordSpan::ABSENT`].
     spans: Vec<RecordSpan>,
 }
@@ -277,6 +295,10 @@ struct CheckedHeads {
 }
 
 impl LogEntryInner {
+    fn records(&self) -> &[u8] {
+        &self.records[self.padding..]
+    }
+
     fn heads(&self) -> &CheckedHeads {
         self.heads.get_or_init(|| {
             let unchecked = self.unchecked_heads.lock();
@@ -416,13 +438,13 @@ impl LogEntry {
         log_entry_bytes(
             inner.heads_bytes as u64,
             inner.facts.len() as u64,
-            inner.records.len() as u64,
+            inner.records().len() as u64,
         )
     }
 
     /// Heads, facts and records, as in the log and on the wire.
     pub fn sections(&self) -> [&[u8]; 3] {
-        [&self.0.heads().bytes, &self.0.facts, &self.0.records]
+        [&self.0.heads().bytes, &self.0.facts, self.0.records()]
     }
 
     /// The header for the location that the entry is about to be written to.
@@ -455,7 +477,7 @@ impl LogEntry {
             facts_bytes: inner.facts.len() as u32,
             facts_crc: inner.facts_crc,
             facts: inner.fact_count,
-            records_bytes: inner.records.len() as u32,
+            records_bytes: inner.records().len() as u32,
             ..LogEntryHeader::default()
         }
     }
@@ -467,21 +489,28 @@ impl LogEntry {
         kind: LogEntryKind,
         body: &[u8],
     ) -> Option<LogEntry> {
-        LogEntry::from_sections(header, kind, body, header.messages > 0)
+        LogEntry::from_sections(header, kind, (body.into(), 0), header.messages > 0)
     }
 
-    /// The same, if it is known whether some message may have search keys.
+    /// The same, if it is known whether some message may have search keys. The sections begin at `offset`. An owned
+    /// buffer is kept for the records.
     pub(crate) fn from_sections(
         header: &LogEntryHeader,
         kind: LogEntryKind,
-        body: &[u8],
+        (buffer, offset): (Cow<'_, [u8]>, usize),
         has_keys: bool,
     ) -> Option<LogEntry> {
+        let body = buffer.get(offset..)?;
         let (heads, rest) = body.split_at_checked(header.heads_bytes as usize)?;
         let (facts, rest) = rest.split_at_checked(header.facts_bytes as usize)?;
         let records = rest.get(..header.records_bytes as usize)?;
         let mut spans = Vec::with_capacity(header.messages as usize);
-        let mut start = 0;
+        let padding = match buffer {
+            Cow::Borrowed(_) => 0,
+            Cow::Owned(_) => buffer.len() - rest.len(),
+        };
+        let end = padding + records.len();
+        let mut start = padding as u32;
         for head in (RecordHeads { rest: heads }) {
             spans.resize(head.slot.number() as usize, RecordSpan::ABSENT);
             spans.push(RecordSpan {
@@ -507,7 +536,14 @@ impl LogEntry {
                 crc: header.heads_crc,
             }),
             facts: facts.to_vec(),
-            records: records.to_vec(),
+            records: match buffer {
+                Cow::Borrowed(_) => records.to_vec(),
+                Cow::Owned(mut buffer) => {
+                    buffer.truncate(end);
+                    buffer
+                }
+            },
+            padding,
             spans,
         })))
     }

@@ -13,6 +13,7 @@
 //! 24  8  time
 //! ```
 
+use std::borrow::Cow;
 use std::fmt;
 
 use crate::format::{LogEntryHeader, LogEntryKind, VERSION, crc, u32_at, u64_at};
@@ -67,11 +68,17 @@ impl LogEntry {
 
     /// Decodes exactly one entry. Every limit and checksum is verified before anything is allocated.
     pub fn from_wire(bytes: &[u8]) -> Result<LogEntry, BadWireEntry> {
-        decode(bytes).map_err(BadWireEntry)
+        decode(bytes.into(), 0).map_err(BadWireEntry)
+    }
+
+    /// Like [`LogEntry::from_wire`], for the bytes from `offset` on. The entry keeps an owned buffer.
+    pub fn from_wire_at(buffer: Cow<'_, [u8]>, offset: usize) -> Result<LogEntry, BadWireEntry> {
+        decode(buffer, offset).map_err(BadWireEntry)
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<LogEntry, &'static str> {
+fn decode(buffer: Cow<'_, [u8]>, offset: usize) -> Result<LogEntry, &'static str> {
+    let bytes = buffer.get(offset..).unwrap_or_default();
     let (b, body) = bytes
         .split_first_chunk::<WIRE_HEADER_BYTES>()
         .ok_or("the log entry is shorter than its header")?;
@@ -96,8 +103,14 @@ fn decode(bytes: &[u8]) -> Result<LogEntry, &'static str> {
             return Err("a record is too large");
         }
     }
-    LogEntry::from_sections(&header, kind, body, b[3] == 1)
-        .ok_or("the sections of the log entry contradict its header")
+    let has_keys = b[3] == 1;
+    LogEntry::from_sections(
+        &header,
+        kind,
+        (buffer, offset + WIRE_HEADER_BYTES),
+        has_keys,
+    )
+    .ok_or("the sections of the log entry contradict its header")
 }
 
 fn decode_header(b: &[u8; WIRE_HEADER_BYTES]) -> Result<LogEntryHeader, &'static str> {
@@ -172,6 +185,16 @@ mod tests {
         }
         bytes.push(0);
         assert!(LogEntry::from_wire(&bytes).is_err());
+    }
+
+    #[test]
+    fn an_entry_keeps_the_buffer_in_which_it_has_arrived() {
+        let buffer = [&b"head"[..], &sample()].concat();
+        let place = buffer.as_ptr_range();
+        let entry = LogEntry::from_wire_at(buffer.into(), 4).unwrap();
+        assert_eq!(encoded(&entry), sample());
+        let record = entry.record(RecordSlot::new(1)).unwrap();
+        assert!(record == b"two" && place.contains(&record.as_ptr()));
     }
 
     #[test]

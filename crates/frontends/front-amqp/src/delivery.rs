@@ -45,12 +45,22 @@ impl AmqpConnection {
             });
         });
         if let Some((channel, body)) = large {
-            let connections = &mut *scope.cx.connections;
-            for piece in body.pieces(frame_max.payload_max() as usize) {
-                encode::begin_body_frame(connections.out(self.session), channel, piece.len());
-                connections.append_shared(self.session, piece);
-                encode::end_body_frame(connections.out(self.session));
-            }
+            self.send_shared(channel, &body, scope);
+        }
+    }
+
+    /// Appends the frames of a body that stays in its record.
+    fn send_shared(
+        &self,
+        channel: ChannelNumber,
+        body: &SharedBytes,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let connections = &mut *scope.cx.connections;
+        for piece in body.pieces(self.tuning.frame_max.payload_max() as usize) {
+            encode::begin_body_frame(connections.out(self.session), channel, piece.len());
+            connections.append_shared(self.session, piece);
+            encode::end_body_frame(connections.out(self.session));
         }
     }
 
@@ -155,16 +165,13 @@ impl AmqpConnection {
         };
         let frame_max = self.tuning.frame_max;
         let added = AddedHeaders::of_returns(delivery, scope.cx.topology);
-        let out = self.out(scope);
+        let channel = ChannelNumber(number);
         rendering::with_added(&record, added, |properties, body| {
-            encode::content(
-                out,
-                ChannelNumber(number),
-                &get_ok,
-                properties,
-                body,
-                frame_max,
-            );
+            encode::content_head(self.out(scope), channel, &get_ok, properties, body.len());
+            match scope.cx.records.large_body(delivery.message, body) {
+                Some(body) => self.send_shared(channel, &body, scope),
+                None => encode::body_frames(self.out(scope), channel, body, frame_max),
+            }
         });
         if scope.shell.is_traced(scope.cx) {
             self.trace_delivery(number, delivery, &record, scope);

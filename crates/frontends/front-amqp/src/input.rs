@@ -141,6 +141,7 @@ impl AmqpInput {
             }
             self.apply_notices(connection);
         }
+        self.machine.release_content();
         match connection.phase() {
             AmqpConnectionPhase::Closed => input.end(),
             _ => consumed,

@@ -70,6 +70,9 @@ impl AmqpConnection {
         content: &Content<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
+        if let Some(upload) = content.buffer {
+            scope.cx.commands.lend_upload(upload);
+        }
         self.publish_as(content, None, scope, |connection, message, scope| {
             connection.accept(content.channel.0, message, scope)
         })

@@ -52,6 +52,7 @@ impl UndecidedEvent {
                 method,
                 properties: PropertiesRef::trusted(properties),
                 body,
+                buffer: None,
             }),
         }
     }

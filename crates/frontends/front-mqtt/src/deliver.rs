@@ -141,8 +141,8 @@ impl MqttConnection {
             }
             let terms = (head.qos, reserved.map(|reserved| reserved.id));
             let write =
-                |id, out: &mut Vec<u8>| message.write(&MqttDeliveryHead { id, ..head }, out);
-            self.send_publish(delivery, terms, write, scope);
+                |id, out: &mut Vec<u8>| message.write_head(&MqttDeliveryHead { id, ..head }, out);
+            self.send_publish(delivery, terms, (write, message.payload()), scope);
             if scope.shell.is_traced(scope.cx) {
                 self.tracer(scope).delivery(delivery, &record);
             }

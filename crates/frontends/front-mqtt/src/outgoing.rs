@@ -16,6 +16,7 @@ use broker::command_batch::{Command, DeliveryOutcome, Positions};
 use broker::event::Delivery;
 use broker::id::{Position, QueueId};
 use broker::queue_bookmarks::{BookmarkReply, PIN_PREFIX, QueueBookmarkChange};
+use broker::shared_bytes::SharedBytes;
 use mqtt::{MqttAck, MqttPacket, MqttReason, Qos};
 
 use crate::connection::MqttConnection;
@@ -89,6 +90,8 @@ pub(crate) struct ReservedId {
 
 struct WaitingPublish {
     bytes: Vec<u8>,
+    /// Follows the bytes.
+    large_payload: Option<Box<SharedBytes>>,
     /// 0 at QoS 0.
     id: u16,
     /// The batch of marks that must be durable.
@@ -222,6 +225,12 @@ impl MqttOutgoing {
     }
 }
 
+impl WaitingPublish {
+    fn memory_bytes(&self) -> usize {
+        self.bytes.len() + self.large_payload.as_ref().map_or(0, |it| it.len()) + size_of::<Self>()
+    }
+}
+
 impl MqttConnection {
     /// Repeats the PUBRELs of a resumed session. Its PUBLISH packets follow when the queue delivers them again.
     pub fn resume_deliveries(&mut self, queue: QueueId, scope: &mut MqttScope<'_, '_>) {
@@ -248,7 +257,7 @@ impl MqttConnection {
         &mut self,
         delivery: &Delivery,
         (qos, reserved): (Qos, Option<u16>),
-        write: impl FnOnce(u16, &mut Vec<u8>),
+        (write_head, payload): (impl FnOnce(u16, &mut Vec<u8>), &[u8]),
         scope: &mut MqttScope<'_, '_>,
     ) {
         let needs_mark =
@@ -271,19 +280,32 @@ impl MqttConnection {
                 position: delivery.position,
             });
         }
+        let large = scope.cx.records.large_body(delivery.message, payload);
         if is_sent {
-            return write(id, scope.cx.connections.out(self.session));
+            let out = scope.cx.connections.out(self.session);
+            write_head(id, out);
+            return match large {
+                None => out.extend_from_slice(payload),
+                Some(payload) => scope.cx.connections.append_shared(self.session, payload),
+            };
         }
         let (mut bytes, mut batch) = (Vec::new(), 0);
         if needs_mark {
             outgoing.marks.push(MqttMark::Sent(id, delivery.position));
             batch = outgoing.submitted + 1;
         }
-        write(id, &mut bytes);
-        outgoing.backlog_bytes += bytes.len() + size_of::<WaitingPublish>();
-        outgoing
-            .backlog
-            .push_back(WaitingPublish { bytes, id, batch });
+        write_head(id, &mut bytes);
+        if large.is_none() {
+            bytes.extend_from_slice(payload);
+        }
+        let waiting = WaitingPublish {
+            bytes,
+            large_payload: large.map(Box::new),
+            id,
+            batch,
+        };
+        outgoing.backlog_bytes += waiting.memory_bytes();
+        outgoing.backlog.push_back(waiting);
     }
 
     fn send_backlog(&mut self, scope: &mut MqttScope<'_, '_>) {
@@ -297,13 +319,19 @@ impl MqttConnection {
                 .connections
                 .out(self.session)
                 .extend_from_slice(&next.bytes);
+            if let Some(payload) = next.large_payload.as_deref() {
+                scope
+                    .cx
+                    .connections
+                    .append_shared(self.session, payload.clone());
+            }
             if next.id > 0
                 && let Some(sent) = outgoing.in_flight.iter_mut().rfind(|it| it.id == next.id)
             {
                 sent.is_sent = true;
                 outgoing.sent += 1;
             }
-            outgoing.backlog_bytes -= next.bytes.len() + size_of::<WaitingPublish>();
+            outgoing.backlog_bytes -= next.memory_bytes();
             outgoing.backlog.pop_front();
         }
         if outgoing.backlog.is_empty() {

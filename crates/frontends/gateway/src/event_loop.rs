@@ -27,6 +27,7 @@
 //!   get their answers in [`EventLoop::internal_events`]. They take part in the same rounds as
 //!   clients, so that they cannot see or cause another order.
 
+mod large_input;
 mod memory;
 mod output;
 mod recording;
@@ -37,6 +38,8 @@ use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
 use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
 use broker::node::{Node, PublisherPace};
+use broker::padded_bytes::PaddedBytes;
+use broker::shared_bytes::SharedBytes;
 use broker::timeline::{ClientDescription, TimelineRecorder};
 use broker::topology::Topology;
 use broker::work::cost;
@@ -130,10 +133,10 @@ pub trait ConnectionBuffers: Connections {
     /// The sessions whose unread bytes must be offered again.
     fn take_resumed(&mut self) -> Vec<SessionId>;
 
-    fn take_unread(&mut self, session: SessionId) -> Vec<u8>;
+    fn take_unread(&mut self, session: SessionId) -> PaddedBytes;
 
     /// Takes the bytes back after the front end has consumed some from the front.
-    fn keep_unread(&mut self, session: SessionId, bytes: Vec<u8>, consumed: usize);
+    fn keep_unread(&mut self, session: SessionId, bytes: PaddedBytes, consumed: usize);
 
     /// Called between two rounds. May send what is too large to keep, and pause deliveries.
     fn relieve(&mut self, commands: &mut CommandBatch);
@@ -459,6 +462,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// Passes the unread bytes of a connection to its front end. Returns whether there were any.
     pub fn offer_unread(&mut self, session: SessionId) -> bool {
         let unread = self.connections.take_unread(session);
+        if unread.len() >= SharedBytes::LARGE_BYTES {
+            return self.offer_large(session, unread);
+        }
         let has_unread = !unread.is_empty();
         let consumed = match unread.is_empty() {
             true => 0,

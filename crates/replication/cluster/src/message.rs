@@ -3,6 +3,7 @@
 //! A message is its kind, its shard, and the fields of that kind in little-endian order. An append
 //! ends with at most one log entry. Decoding checks all that needs no state.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use store::{LogEntry, LogIndex, LogShard, LogTime, Term};
@@ -297,8 +298,12 @@ impl PeerMessage {
         }
     }
 
-    pub fn decode(shard: LogShard, bytes: &[u8]) -> Result<PeerMessage, BadPeerMessage> {
-        let mut cursor = ByteCursor::new(bytes);
+    pub fn decode<'a>(
+        shard: LogShard,
+        bytes: impl Into<Cow<'a, [u8]>>,
+    ) -> Result<PeerMessage, BadPeerMessage> {
+        let bytes = bytes.into();
+        let mut cursor = ByteCursor::new(&bytes);
         let input = &mut cursor;
         let kind = input.u8()?;
         if input.u8()? != shard.number() {
@@ -307,7 +312,10 @@ impl PeerMessage {
         let message = match kind {
             1 => {
                 let term = input.term()?;
-                PeerMessage::Append(term, AppendRequest::decode(input, shard, term)?)
+                let mut append = AppendRequest::decode_head(input, term)?;
+                let offset = bytes.len() - input.rest().len();
+                append.decode_entry((bytes, offset), shard, term)?;
+                return Ok(PeerMessage::Append(term, append));
             }
             2 => PeerMessage::AppendAnswer(input.term()?, AppendOutcome::Accepted(input.index()?)),
             3 => {
@@ -365,12 +373,8 @@ impl PeerMessage {
 }
 
 impl AppendRequest {
-    fn decode(
-        input: &mut ByteCursor,
-        shard: LogShard,
-        term: Term,
-    ) -> Result<AppendRequest, BadPeerMessage> {
-        let mut append = AppendRequest {
+    fn decode_head(input: &mut ByteCursor, term: Term) -> Result<AppendRequest, BadPeerMessage> {
+        let append = AppendRequest {
             previous: position(input)?,
             committed: input.index()?,
             is_awaited: input.flag()?,
@@ -381,19 +385,28 @@ impl AppendRequest {
         if !(Term(1)..=term).contains(&append.previous.term) {
             return Err(BadBytes("a previous entry of an impossible term").into());
         }
-        let rest = input.rest();
-        if !rest.is_empty() {
-            let entry = LogEntry::from_wire(rest)
+        Ok(append)
+    }
+
+    /// Reads the entry that may begin at `offset`.
+    fn decode_entry(
+        &mut self,
+        (bytes, offset): (Cow<'_, [u8]>, usize),
+        shard: LogShard,
+        term: Term,
+    ) -> Result<(), BadPeerMessage> {
+        if offset < bytes.len() {
+            let entry = LogEntry::from_wire_at(bytes, offset)
                 .map_err(|error| BadPeerMessage::DamagedEntry(error.to_string()))?;
             let follows = entry.shard() == shard
-                && entry.index() == append.previous.index.next()
-                && (append.previous.term..=term).contains(&entry.term());
+                && entry.index() == self.previous.index.next()
+                && (self.previous.term..=term).contains(&entry.term());
             if !follows {
                 return Err(BadBytes("an entry that does not follow the previous one").into());
             }
-            append.entry = Some(entry);
+            self.entry = Some(entry);
         }
-        Ok(append)
+        Ok(())
     }
 }
 
@@ -658,7 +671,7 @@ mod tests {
     #[test]
     fn a_message_is_read_as_it_was_written() {
         for message in (0..100).flat_map(|seed| one_of_each_kind(&mut Rng(seed))) {
-            let read = PeerMessage::decode(SHARD, &bytes_of(message.clone())).unwrap();
+            let read = PeerMessage::decode(SHARD, bytes_of(message.clone())).unwrap();
             assert_eq!(format!("{read:?}"), format!("{message:?}"));
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! Certificates prove nothing here: the greeting binds the session to the shared secret.
 
+use std::borrow::Cow;
 use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 use std::net::Ipv4Addr;
 use std::sync::{Arc, LazyLock};
@@ -137,7 +138,7 @@ impl LinkChannel {
     pub fn next_frame<R>(
         &mut self,
         data_bytes_max: usize,
-        take: impl FnOnce(LinkFrameKind, &[u8]) -> Result<R, LinkError>,
+        take: impl FnOnce(LinkFrameKind, Cow<'_, [u8]>) -> Result<R, LinkError>,
     ) -> Result<Option<R>, LinkError> {
         let mut reader = self.tls.reader();
         loop {

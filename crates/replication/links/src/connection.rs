@@ -1,5 +1,6 @@
 //! One non-blocking connection: its greeting, its reads and writes, and its signs of life.
 
+use std::borrow::Cow;
 use std::io::{ErrorKind, Read};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -178,7 +179,7 @@ impl LinkConnection {
         &mut self,
         buffer: &mut [u8],
         now: Duration,
-        take: &mut dyn FnMut(&[u8]),
+        take: &mut dyn FnMut(Cow<'_, [u8]>),
     ) -> Result<bool, LinkError> {
         // Frames may have arrived together with the hello.
         let mut has_receipt = self.take_frames(take)?;
@@ -229,13 +230,13 @@ impl LinkConnection {
     }
 
     /// Returns whether there was a receipt.
-    fn take_frames(&mut self, take: &mut dyn FnMut(&[u8])) -> Result<bool, LinkError> {
+    fn take_frames(&mut self, take: &mut dyn FnMut(Cow<'_, [u8]>)) -> Result<bool, LinkError> {
         let (is_incoming, bytes_max) = match self.role {
             LinkRole::Incoming { lane, .. } => (true, lane.frame_bytes_max()),
             _ => (false, 0),
         };
         let mut has_receipt = false;
-        let mut take_frame = |kind: LinkFrameKind, payload: &[u8]| {
+        let mut take_frame = |kind: LinkFrameKind, payload: Cow<'_, [u8]>| {
             match kind {
                 LinkFrameKind::Data if is_incoming => {
                     self.owed = Some(LinkFrameKind::Receipt);
@@ -243,7 +244,7 @@ impl LinkConnection {
                 }
                 LinkFrameKind::Receipt if !is_incoming => has_receipt = true,
                 LinkFrameKind::KeepAlive => {}
-                LinkFrameKind::Refusal => return Err(wire::decode_refusal(payload)),
+                LinkFrameKind::Refusal => return Err(wire::decode_refusal(&payload)),
                 other => return Err(other.unexpected()),
             }
             Ok(())

@@ -103,8 +103,8 @@ impl LinkGreeting {
         }
         if let GreetingStep::Hello = self.awaited {
             let hello = channel.next_frame(0, |kind, payload| match kind {
-                LinkFrameKind::Hello => LinkHello::decode(payload),
-                LinkFrameKind::Refusal => Err(wire::decode_refusal(payload)),
+                LinkFrameKind::Hello => LinkHello::decode(&payload),
+                LinkFrameKind::Refusal => Err(wire::decode_refusal(&payload)),
                 other => Err(other.unexpected()),
             })?;
             match hello {
@@ -138,11 +138,11 @@ impl LinkGreeting {
             None => LinkSide::Dialler,
         };
         let proven = channel.next_frame(0, |kind, payload| match kind {
-            LinkFrameKind::Proof if secret.is_proven(other, session, payload) => Ok(()),
+            LinkFrameKind::Proof if secret.is_proven(other, session, &payload) => Ok(()),
             LinkFrameKind::Proof => Err(LinkError::wrong_secret()),
             // Anybody may have sent this, so its text is not used.
             LinkFrameKind::Refusal
-                if wire::decode_refusal(payload).kind == LinkErrorKind::WrongSecret =>
+                if wire::decode_refusal(&payload).kind == LinkErrorKind::WrongSecret =>
             {
                 Err(LinkError {
                     is_from_peer: true,

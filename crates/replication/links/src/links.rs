@@ -10,6 +10,7 @@ mod peers;
 mod relay_ports;
 mod relays;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -49,7 +50,7 @@ pub type AdmitAddress = Arc<dyn Fn(IpAddr) -> Result<(), String> + Send + Sync>;
 #[derive(Debug)]
 pub enum LinkEvent<'a> {
     /// The frames of a lane arrive in the order in which they were sent.
-    Frame { from: u64, bytes: &'a [u8] },
+    Frame { from: u64, bytes: Cow<'a, [u8]> },
     /// This node can send on the lane. Until the next `Down`, what arrives has no gaps.
     Up { peer: u64, lane: LinkLane },
     /// Frames that this node sent on the lane may be lost, and further ones are dropped until `Up`.

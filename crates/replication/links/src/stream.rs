@@ -216,8 +216,8 @@ impl LinkStream {
             let frame = self
                 .channel
                 .next_frame(bytes_max, |kind, payload| match kind {
-                    LinkFrameKind::Data => Ok(payload.to_vec()),
-                    LinkFrameKind::Refusal => Err(wire::decode_refusal(payload)),
+                    LinkFrameKind::Data => Ok(payload.into_owned()),
+                    LinkFrameKind::Refusal => Err(wire::decode_refusal(&payload)),
                     other => Err(other.unexpected()),
                 })?;
             if frame.is_some() || self.channel.read_from(&mut self.socket)?.is_none() {

@@ -11,6 +11,7 @@
 //! Frames, proofs, refusals and the first four bytes of a hello are the same in all versions. Frames
 //! have no checksum, because TLS detects damage.
 
+use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 use crate::error::{LinkError, LinkErrorKind};
@@ -76,13 +77,16 @@ pub struct LinkDecoder {
     payload: Vec<u8>,
 }
 
+/// The kind of a frame, and its payload.
+pub type DecodedFrame<'a> = (LinkFrameKind, Cow<'a, [u8]>);
+
 impl LinkDecoder {
     /// Consumes `input` up to the end of the next frame. After an error, the stream is useless.
     pub fn next<'a, 'input: 'a>(
         &'a mut self,
         input: &mut &'input [u8],
         data_bytes_max: usize,
-    ) -> Result<Option<(LinkFrameKind, &'a [u8])>, LinkError> {
+    ) -> Result<Option<DecodedFrame<'a>>, LinkError> {
         if self.prefix_bytes < PREFIX_BYTES {
             self.release();
             let piece = take_up_to(input, PREFIX_BYTES - self.prefix_bytes);
@@ -97,7 +101,7 @@ impl LinkDecoder {
         let piece = take_up_to(input, missing);
         if piece.len() == length {
             self.prefix_bytes = 0;
-            return Ok(Some((kind, piece)));
+            return Ok(Some((kind, piece.into())));
         }
         // Reserved at once, so that a large frame is never moved. Untouched pages cost nothing.
         self.payload.try_reserve_exact(missing).map_err(|_| {
@@ -108,7 +112,11 @@ impl LinkDecoder {
             return Ok(None);
         }
         self.prefix_bytes = 0;
-        Ok(Some((kind, &self.payload)))
+        if length > KEPT_BYTES_MAX {
+            // The buffer would not be used again, so the caller may keep it.
+            return Ok(Some((kind, std::mem::take(&mut self.payload).into())));
+        }
+        Ok(Some((kind, Cow::Borrowed(&self.payload))))
     }
 
     /// Whether a frame of `Data` has begun, and has not ended.

@@ -154,7 +154,8 @@ impl Records for StoredRecords {
 
     fn share(&self, message: MessageRef, part: &[u8]) -> Option<SharedBytes> {
         if message.shard() == ShardId::VOLATILE {
-            return None;
+            return SharedBytes::within(self.volatile.record_buffer(message)?, part)
+                .filter(SharedBytes::is_large);
         }
         let id = RecordId::from_number(message.as_u64())?;
         let loaded = || self.loaded.get(&message).map(LoadedRecord::buffer);
@@ -243,7 +244,8 @@ impl BrokerEngine {
         let (index, bytes) = (entry.index.0, entry.records.len());
         let too_large = |_| EngineError::FrameTooLarge { index, bytes };
         let sizes = entry.heads.iter().map(|head| head.size);
-        let mut builder = LogEntryBuilder::with_records(entry.records, sizes).map_err(too_large)?;
+        let mut builder = LogEntryBuilder::with_padded_records(entry.records.into_parts(), sizes)
+            .map_err(too_large)?;
         if entry.heads.iter().any(lookup::has_keys) {
             builder.mark_keys();
         }
@@ -338,6 +340,23 @@ impl BrokerEngine {
 
     fn is_log_behind(&self) -> bool {
         self.unsynced_bytes() - self.records.volatile.unwritten_bytes() > self.unsynced_limit / 2
+    }
+
+    /// Whether more than `bytes_max` wait for the disk. The largest message does not count if it has more than half of
+    /// that: otherwise it would stop all clients until it is written.
+    #[inline]
+    pub fn is_disk_behind(&self, bytes_max: usize) -> bool {
+        let exempt = || {
+            let logged = self.unsynced.iter().map(|(_, bytes)| *bytes);
+            let largest = logged.fold(self.records.volatile.large_unwritten_bytes(), usize::max);
+            if largest > SharedBytes::LARGE_BYTES.max(bytes_max / 2) {
+                largest
+            } else {
+                0
+            }
+        };
+        self.unsynced_bytes() > bytes_max
+            && self.unsynced_bytes().saturating_sub(exempt()) > bytes_max
     }
 
     /// Bytes in memory that grow by publishing and shrink by consuming or syncing.

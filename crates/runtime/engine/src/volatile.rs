@@ -34,6 +34,7 @@ use std::sync::Arc;
 
 use broker::event::{PageSlot, ShardEntry};
 use broker::id::{Index, MessageRef, Millis, ShardId};
+use broker::shared_bytes::SharedBuffer;
 use store::{Disk, LogTime, ReadBackOutcome, SimDisk, Spill, SpillBlock, SpillOptions, StoreWaker};
 
 use entry::{EntryAge, VolatileEntry};
@@ -106,6 +107,8 @@ pub(crate) struct VolatileRecords {
     kept_bytes: usize,
     spilling: Vec<Index>,
     spilling_bytes: usize,
+    /// The last large record that was spilled.
+    last_large: Option<MessageRef>,
     /// Of all entries.
     bytes: usize,
     spill: Spill,
@@ -157,6 +160,7 @@ impl VolatileRecords {
             kept_bytes: 0,
             spilling: Vec::new(),
             spilling_bytes: 0,
+            last_large: None,
             bytes: 0,
             spill: Spill::new(options),
             next_page: 0,
@@ -203,6 +207,15 @@ impl VolatileRecords {
             self.kept_bytes += kept_bytes;
             return;
         }
+        if entry.is_one_large() {
+            let (message, record) = (MessageRef::new(ShardId::VOLATILE, index, 0), entry.buffer());
+            self.entries.remove(&index);
+            self.bytes -= bytes;
+            // The ranges of blocks must not overlap.
+            self.spill_block();
+            self.last_large = Some(message);
+            return self.spill.insert_single(message.as_u64(), record);
+        }
         entry.age = EntryAge::Spilling;
         self.spilling.push(index);
         self.spilling_bytes += bytes;
@@ -239,6 +252,14 @@ impl VolatileRecords {
         match self.entries.get(&message.index()) {
             Some(entry) => entry.record(message.slot()),
             None => self.spill.item(message.as_u64()),
+        }
+    }
+
+    /// The memory in which [`VolatileRecords::record`] finds a record.
+    pub fn record_buffer(&self, message: MessageRef) -> Option<SharedBuffer> {
+        match self.entries.get(&message.index()) {
+            Some(entry) => Some(entry.buffer()),
+            None => self.spill.item_buffer(message.as_u64()),
         }
     }
 
@@ -365,6 +386,13 @@ impl VolatileRecords {
     /// Bytes that wait to be written. 0 while the disk fails, because they may stay in memory then.
     pub fn unwritten_bytes(&self) -> usize {
         self.spill.unwritten_bytes()
+    }
+
+    /// The size of the last large record, if that still waits to be written.
+    pub fn large_unwritten_bytes(&self) -> usize {
+        self.last_large.map_or(0, |message| {
+            self.spill.unwritten_bytes_with(message.as_u64())
+        })
     }
 
     /// Memory of all records, including those that wait to be written or were read back.

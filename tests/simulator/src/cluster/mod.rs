@@ -295,7 +295,7 @@ impl SimCluster {
         for link in first..first + 2 * MEMBERS {
             let path = &mut self.network.0[link / 2 % MEMBERS][at];
             while let Some((from, frame)) = path.receive(link % 2, self.time) {
-                let received = engine.receive(from, &frame, boot);
+                let received = engine.receive(from, frame.to_vec().into(), boot);
                 received.map_err(|error| format!("machine {at} refuses member {from}: {error}"))?;
             }
         }

@@ -44,6 +44,7 @@ pub fn describe(event: &AmqpEvent<'_>) -> String {
             method,
             properties,
             body,
+            ..
         }) => format!(
             "{} {} properties={:02x?} body={}:{:08x}",
             channel.0,

@@ -81,6 +81,11 @@ pub(crate) fn begin_frame(frame_type: FrameType, channel: u16, out: &mut Vec<u8>
 
 #[inline]
 pub(crate) fn end_frame(start: usize, out: &mut [u8]) {
-    let size = wide(out.len() - start);
+    end_frame_before(start, 0, out);
+}
+
+/// Like [`end_frame`], before the last `further` bytes of the frame are appended.
+pub(crate) fn end_frame_before(start: usize, further: usize, out: &mut [u8]) {
+    let size = wide(out.len() - start + further);
     out[start..start + 4].copy_from_slice(&size);
 }

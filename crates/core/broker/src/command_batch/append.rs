@@ -167,7 +167,7 @@ impl<'p, 'e> RecordPacker<'p, 'e> {
         if self.packed == 0 {
             self.open_record();
         }
-        let records = &mut self.batch.records;
+        let records = self.batch.records.end_mut();
         let length = u32::try_from(message.len()).expect("a record fits 4 GB");
         records.extend_from_slice(&length.to_be_bytes());
         records.extend_from_slice(message);
@@ -186,7 +186,7 @@ impl<'p, 'e> RecordPacker<'p, 'e> {
             body: 0..0,
             ..self.append.envelope.clone()
         };
-        envelope.encode(&mut self.batch.records);
+        envelope.encode(self.batch.records.end_mut());
     }
 
     fn close_record(&mut self) {

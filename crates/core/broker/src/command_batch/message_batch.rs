@@ -5,6 +5,7 @@ use std::ops::Range;
 use crate::deduplication_key::KeyInQueue;
 use crate::id::{Millis, PartitionId, QueueId, ShardId};
 use crate::index_entry::EntryFlags;
+use crate::padded_bytes::PaddedBytes;
 use crate::record::Envelope;
 use crate::shard_state::{Bucket, HolderKey};
 use crate::streams::PackedPlace;
@@ -236,10 +237,10 @@ impl BatchSize {
 /// Up to 4096 messages, their records back to back. A batch becomes one log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MessageBatch {
-    pub records: Vec<u8>,
+    pub records: PaddedBytes,
     pub heads: Vec<MessageHead>,
-    /// The number of destinations of the messages that have several.
-    destinations: usize,
+    /// What counts beside the records: lists of several destinations, and bodies that are still in their uploads.
+    pub(super) further_bytes: usize,
 }
 
 impl MessageBatch {
@@ -255,15 +256,15 @@ impl MessageBatch {
 
     pub(super) fn with_space(size: BatchSize) -> MessageBatch {
         MessageBatch {
-            records: Vec::with_capacity(size.record_bytes),
+            records: Vec::with_capacity(size.record_bytes).into(),
             heads: Vec::with_capacity(size.messages),
-            destinations: 0,
+            further_bytes: 0,
         }
     }
 
     /// The size of the records, and of their lists of destinations.
     pub(crate) fn bytes(&self) -> usize {
-        self.records.len() + self.destinations * Self::DESTINATION_BYTES_MAX
+        self.records.len() + self.further_bytes
     }
 
     /// The work of adding the messages with several destinations to their queues.
@@ -280,14 +281,16 @@ impl MessageBatch {
         summary: IndexSummary,
         destinations: Destinations,
     ) -> u16 {
-        let start = self.records.len();
-        envelope.encode(&mut self.records);
+        let records = self.records.end_mut();
+        let start = records.len();
+        envelope.encode(records);
         for part in native {
-            self.records.extend_from_slice(part);
+            records.extend_from_slice(part);
         }
-        let size = u32::try_from(self.records.len() - start).expect("a record fits 4 GB");
+        let size = u32::try_from(records.len() - start).expect("a record fits 4 GB");
         if !matches!(destinations, Destinations::One(_)) {
-            self.destinations += destinations.as_slice().len() + destinations.keys().len();
+            let count = destinations.as_slice().len() + destinations.keys().len();
+            self.further_bytes += count * Self::DESTINATION_BYTES_MAX;
         }
         self.heads.push(MessageHead {
             size,

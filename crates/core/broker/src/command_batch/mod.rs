@@ -10,6 +10,7 @@ mod extras;
 mod lease;
 mod message_batch;
 mod tally;
+mod uploads;
 
 pub use append::{AppendedEntry, AppendedMessages, AppendedRecords, StreamAppend};
 pub use branch::{BranchCommand, BranchDecider, BranchPreparation};
@@ -28,6 +29,7 @@ pub use message_batch::{
     Destination, Destinations, IndexSummary, MessageBatch, MessageHead, record_ranges,
 };
 pub use tally::{PublishTally, TalliedMessages, TalliedSend};
+pub use uploads::UploadedBody;
 
 use std::ops::Range;
 
@@ -60,6 +62,8 @@ pub struct CommandBatch {
     read_record_bytes: Option<usize>,
     /// The node records [timelines](crate::timeline).
     is_recorded: bool,
+    /// Set from the first [`CommandBatch::lend_upload`] on.
+    uploads: Option<Box<uploads::BatchUploads>>,
     /// `None` if no event loop collects this batch.
     work: Option<WorkAccount>,
 }
@@ -151,6 +155,7 @@ impl CommandBatch {
 
     /// Returns the collected commands and starts the next batch.
     pub fn take(&mut self) -> CommandBatch {
+        self.adopt_uploads();
         let first = self.batches.values().find_map(|batches| batches.first());
         let next = CommandBatch {
             expected: first.map_or(self.expected, BatchSize::of),
@@ -234,6 +239,13 @@ impl CommandBatch {
                 None if shard == ShardId::LOG && extras.is_some() => Destinations::none(),
                 None => continue,
             };
+            if self.uploads.is_some()
+                && let Some(body) = self.uploaded_part(native)
+            {
+                let record = (envelope, native, body);
+                copies[shard] = Some(self.push_around(shard, record, summary, destinations));
+                continue;
+            }
             let number = self.open_batch(shard);
             let slot = self.batches[shard][number].push(envelope, native, summary, destinations);
             copies[shard] = Some(BatchSlot {

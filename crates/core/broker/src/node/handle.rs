@@ -17,11 +17,12 @@ impl Node {
     /// and in order. `records` shows the properties of messages.
     pub fn handle(
         &mut self,
-        batch: CommandBatch,
+        mut batch: CommandBatch,
         now: Millis,
         records: &dyn Records,
         effects: &mut Effects,
     ) {
+        batch.adopt_uploads();
         self.recorder.now = now;
         self.flush_republished(now, effects);
         self.shards[ShardId::LOG].await_skipped();

@@ -39,7 +39,7 @@ fn skip_at(test: &mut TestNode, time: Millis) -> Index {
         shard: ShardId::LOG,
         index,
         time,
-        records: Vec::new(),
+        records: Vec::new().into(),
         essential: true,
         heads: [].into(),
         facts: Vec::new(),

@@ -11,8 +11,10 @@
 //! number of its items.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::format::crc_of;
+use crate::loaded_record::RecordBuffer;
 
 /// Size of a line in the table.
 const LINE_BYTES: usize = 20;
@@ -32,19 +34,8 @@ impl SpillBlock {
     pub fn build(items: &[(u64, &[u8])]) -> Option<SpillBlock> {
         let ((first, _), (last, _)) = (items.first()?, items.last()?);
         let items_bytes: usize = items.iter().map(|(_, item)| item.len()).sum();
-        let table_bytes = items.len() * LINE_BYTES + SUM_BYTES;
-        let mut bytes = Vec::with_capacity(table_bytes + items_bytes);
-        let number = |n: usize| u32::try_from(n).expect("a block is smaller than 4 GB");
-        let mut start = 0;
-        for (key, item) in items {
-            bytes.extend_from_slice(&key.to_le_bytes());
-            bytes.extend_from_slice(&number(start).to_le_bytes());
-            bytes.extend_from_slice(&number(item.len()).to_le_bytes());
-            bytes.extend_from_slice(&sum(*key, item).to_le_bytes());
-            start += item.len();
-        }
-        let table_sum = crc_of(&[&bytes]);
-        bytes.extend_from_slice(&table_sum.to_le_bytes());
+        let mut bytes = Vec::with_capacity(table_bytes(number(items.len())) + items_bytes);
+        write_table(items, &mut bytes);
         items
             .iter()
             .for_each(|(_, item)| bytes.extend_from_slice(item));
@@ -55,6 +46,73 @@ impl SpillBlock {
             bytes,
         })
     }
+}
+
+/// A block that is not written yet.
+#[derive(Clone)]
+pub(super) enum UnwrittenBlock {
+    /// The table and the items.
+    Built(Arc<Vec<u8>>),
+    /// One item with its key. The thread that writes it computes the table.
+    Single(u64, RecordBuffer),
+}
+
+impl UnwrittenBlock {
+    pub fn bytes(&self) -> usize {
+        match self {
+            UnwrittenBlock::Built(bytes) => bytes.len(),
+            UnwrittenBlock::Single(_, item) => table_bytes(1) + (**item).as_ref().len(),
+        }
+    }
+
+    /// `key` is in the range of the block, which has `count` items.
+    pub fn item(&self, count: u32, key: u64) -> Option<&[u8]> {
+        match self {
+            UnwrittenBlock::Built(bytes) => {
+                let (table, items) = bytes.split_at(table_bytes(count));
+                items.get(find(table, key)?.range())
+            }
+            UnwrittenBlock::Single(_, item) => Some((**item).as_ref()),
+        }
+    }
+
+    pub fn buffer(&self) -> RecordBuffer {
+        match self {
+            UnwrittenBlock::Built(bytes) => bytes.clone(),
+            UnwrittenBlock::Single(_, item) => item.clone(),
+        }
+    }
+
+    /// The bytes in the file, in two parts.
+    pub fn encode(&self) -> (Vec<u8>, &[u8]) {
+        let mut table = Vec::new();
+        match self {
+            UnwrittenBlock::Built(bytes) => (table, bytes),
+            UnwrittenBlock::Single(key, item) => {
+                let item = (**item).as_ref();
+                write_table(&[(*key, item)], &mut table);
+                (table, item)
+            }
+        }
+    }
+}
+
+fn number(n: usize) -> u32 {
+    u32::try_from(n).expect("a block is smaller than 4 GB")
+}
+
+/// `bytes` must be empty.
+fn write_table(items: &[(u64, &[u8])], bytes: &mut Vec<u8>) {
+    let mut start = 0;
+    for (key, item) in items {
+        bytes.extend_from_slice(&key.to_le_bytes());
+        bytes.extend_from_slice(&number(start).to_le_bytes());
+        bytes.extend_from_slice(&number(item.len()).to_le_bytes());
+        bytes.extend_from_slice(&sum(*key, item).to_le_bytes());
+        start += item.len();
+    }
+    let table_sum = crc_of(&[bytes]);
+    bytes.extend_from_slice(&table_sum.to_le_bytes());
 }
 
 fn sum(key: u64, item: &[u8]) -> u32 {

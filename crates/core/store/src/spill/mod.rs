@@ -30,8 +30,9 @@ pub use block::SpillBlock;
 
 use crate::disk::Disk;
 use crate::ids::LogTime;
+use crate::loaded_record::RecordBuffer;
 use crate::log_thread::StoreWaker;
-use block::{find, items, table_bytes};
+use block::{UnwrittenBlock, items};
 use files::{SpillFileId, SpillFiles, SpillLocation};
 use read_back::ReadBack;
 use worker::{ReadItems, SpillFolder, SpillJob, SpillJobResult, SpillWorkers};
@@ -122,8 +123,8 @@ struct SpilledBlock {
 }
 
 enum SpillBlockState {
-    Memory(Arc<Vec<u8>>),
-    Writing(Arc<Vec<u8>>),
+    Memory(UnwrittenBlock),
+    Writing(UnwrittenBlock),
     File(SpillLocation),
 }
 
@@ -209,15 +210,24 @@ impl Spill {
             count,
             bytes,
         } = block;
+        self.add((first, last), count, UnwrittenBlock::Built(Arc::new(bytes)));
+    }
+
+    /// Adds a block of one large item, which the calling thread neither copies nor reads.
+    pub fn insert_single(&mut self, key: u64, item: RecordBuffer) {
+        self.add((key, key), 1, UnwrittenBlock::Single(key, item));
+    }
+
+    fn add(&mut self, (first, last): (u64, u64), count: u32, block: UnwrittenBlock) {
         self.next_number += 1;
         let number = self.next_number;
-        self.unwritten_bytes += bytes.len();
+        self.unwritten_bytes += block.bytes();
         let spilled = SpilledBlock {
             number,
             last,
             count,
-            bytes: bytes.len(),
-            state: SpillBlockState::Memory(Arc::new(bytes)),
+            bytes: block.bytes(),
+            state: SpillBlockState::Memory(block),
             released: HashSet::new(),
         };
         let before = self.blocks.range(..=last).next_back();
@@ -240,10 +250,28 @@ impl Spill {
         let (_, block) = self.block_of(key)?;
         match &block.state {
             SpillBlockState::Memory(bytes) | SpillBlockState::Writing(bytes) => {
-                let (table, items) = bytes.split_at(table_bytes(block.count));
-                items.get(find(table, key)?.range())
+                bytes.item(block.count, key)
             }
             SpillBlockState::File(_) => self.read_back.item(key),
+        }
+    }
+
+    /// The size of an item's block, or 0 if that is written.
+    pub fn unwritten_bytes_with(&self, key: u64) -> usize {
+        self.block_of(key)
+            .map_or(0, |(_, block)| match block.state {
+                SpillBlockState::Memory(_) | SpillBlockState::Writing(_) => block.bytes,
+                SpillBlockState::File(_) => 0,
+            })
+    }
+
+    /// The memory in which [`Spill::item`] finds an item.
+    pub fn item_buffer(&self, key: u64) -> Option<RecordBuffer> {
+        match &self.block_of(key)?.1.state {
+            SpillBlockState::Memory(block) | SpillBlockState::Writing(block) => {
+                Some(block.buffer())
+            }
+            SpillBlockState::File(_) => self.read_back.item_buffer(key),
         }
     }
 
@@ -393,9 +421,9 @@ impl Spill {
             let SpillBlockState::Memory(bytes) = &block.state else {
                 continue;
             };
-            let bytes = Arc::clone(bytes);
+            let bytes = bytes.clone();
             let at = self.files.allocate(number, block.bytes as u64);
-            block.state = SpillBlockState::Writing(Arc::clone(&bytes));
+            block.state = SpillBlockState::Writing(bytes.clone());
             self.writing += 1;
             workers.submit(SpillJob::Write {
                 block: number,
@@ -441,7 +469,7 @@ impl Spill {
             }
             (Err(error), Some(block)) => {
                 if let SpillBlockState::Writing(bytes) = &block.state {
-                    block.state = SpillBlockState::Memory(Arc::clone(bytes));
+                    block.state = SpillBlockState::Memory(bytes.clone());
                 }
                 let bytes = block.bytes;
                 self.to_write.push_front(number);

@@ -1,13 +1,16 @@
 //! Cache of items that were read back from disk.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+
+use crate::loaded_record::RecordBuffer;
 
 /// `order` may have this many more keys than twice the cached items.
 const HOLES_MAX: usize = 256;
 
 /// Evicts the oldest items beyond `bytes_max`.
 pub(super) struct ReadBack {
-    items: HashMap<u64, Box<[u8]>>,
+    items: HashMap<u64, Arc<[u8]>>,
     order: VecDeque<u64>,
     bytes: usize,
     bytes_max: usize,
@@ -27,11 +30,15 @@ impl ReadBack {
         self.items.get(&key).map(|item| &**item)
     }
 
+    pub fn item_buffer(&self, key: u64) -> Option<RecordBuffer> {
+        Some(Arc::new(Arc::clone(self.items.get(&key)?)))
+    }
+
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub fn insert(&mut self, key: u64, item: Box<[u8]>) {
+    pub fn insert(&mut self, key: u64, item: Arc<[u8]>) {
         self.bytes += item.len();
         match self.items.insert(key, item) {
             Some(before) => self.bytes -= before.len(),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{Builder, JoinHandle};
 
-use super::block::{SpilledItem, find, is_table_intact, table_bytes};
+use super::block::{SpilledItem, UnwrittenBlock, find, is_table_intact, table_bytes};
 use super::files::{SpillFileId, SpillLocation};
 use crate::disk::{Disk, DiskFile, write_at};
 use crate::log_thread::StoreWaker;
@@ -23,7 +23,7 @@ pub(super) enum SpillJob {
     Write {
         block: u64,
         at: SpillLocation,
-        bytes: Arc<Vec<u8>>,
+        bytes: UnwrittenBlock,
     },
     Remove(SpillFileId),
     /// Reads some items of a block.
@@ -41,7 +41,7 @@ pub(super) enum SpillJob {
 }
 
 /// Items by key; `None`: the item is damaged. Released items may be missing.
-pub(super) type ReadItems = Vec<(u64, Option<Box<[u8]>>)>;
+pub(super) type ReadItems = Vec<(u64, Option<Arc<[u8]>>)>;
 
 pub(super) enum SpillJobResult {
     Written {
@@ -229,7 +229,7 @@ impl SpillWorker {
     }
 
     /// Each file is created with its first block.
-    fn write(&mut self, at: SpillLocation, bytes: &[u8]) -> io::Result<()> {
+    fn write(&mut self, at: SpillLocation, block: &UnwrittenBlock) -> io::Result<()> {
         let file = match self.open.take() {
             Some((open, file)) if open == at.file => file,
             Some(_) | None => {
@@ -243,7 +243,11 @@ impl SpillWorker {
                 }
             }
         };
-        write_at(&*file, bytes, at.offset)?;
+        let (table, rest) = block.encode();
+        if !table.is_empty() {
+            write_at(&*file, &table, at.offset)?;
+        }
+        write_at(&*file, rest, at.offset + table.len() as u64)?;
         self.open = Some((at.file, file));
         Ok(())
     }

@@ -98,6 +98,7 @@ impl StompAdapter {
     ) {
         self.liveness.count_output(scope.cx);
         let conversion = scope.cx.conversion(delivery);
+        let (records, mut large) = (scope.cx.records, None);
         conn.deliver_as(delivery, scope, |consumer, delivery_tag, record, out| {
             let Some((_, subscription)) = self.subscriptions.tagged(&consumer.tag) else {
                 return;
@@ -122,8 +123,23 @@ impl StompAdapter {
                 frame.header("ack", &name);
             }
             let added = AddedHeaders::of(delivery, consumer.queue_type);
-            write_content((record, conversion), added, subscription.form, frame);
+            write_content(
+                (record, conversion),
+                added,
+                subscription.form,
+                frame,
+                |frame, body| match records.large_body(delivery.message, body) {
+                    Some(shared) => large = Some((shared, frame.around_sized_body(body))),
+                    None => frame.sized_body(body),
+                },
+            );
         });
+        if let Some((body, behind)) = large {
+            scope
+                .cx
+                .connections
+                .insert_shared(conn.session, body, behind);
+        }
     }
 
     /// A browser has got all messages of its queue.
@@ -153,6 +169,7 @@ fn write_content(
     added: AddedHeaders,
     form: Option<StompForm>,
     mut frame: StompWriter<'_>,
+    write_body: impl FnOnce(StompWriter<'_>, &[u8]),
 ) {
     let is_foreign = StoredLanguage::of(record) != StoredLanguage::Amqp;
     let convert = || {
@@ -203,7 +220,7 @@ fn write_content(
                 frame.header("transformation", form.map_name());
                 frame.sized_body(map.as_bytes());
             }
-            None => frame.sized_body(body),
+            None => write_body(frame, body),
         }
     });
 }

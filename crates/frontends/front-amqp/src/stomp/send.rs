@@ -173,6 +173,7 @@ fn publish(
         },
         properties: PropertiesRef::trusted(properties),
         body: frame.body,
+        buffer: None,
     };
     let sequence = number(frame, "JMSXGroupSeq")?.unwrap_or(0);
     let group = (frame.header("JMSXGroupID")).map(|id| group_of(id.as_bytes(), sequence));

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use amqp10::{Attach, ReceiverSettleMode, SenderSettleMode};
 use broker::id::Token;
+use broker::padded_bytes::PaddedBytes;
 use gateway::report::IncomingLinkReport;
 
 use crate::answers::Amqp10Token;
@@ -38,7 +39,7 @@ pub(crate) struct UnfinishedMessage {
     /// The payload counts toward the share of this user.
     user: Arc<str>,
     transaction: Option<Box<[u8]>>,
-    payload: Vec<u8>,
+    payload: PaddedBytes,
 }
 
 /// A complete message of a client.

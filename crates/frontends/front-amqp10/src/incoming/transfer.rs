@@ -1,11 +1,13 @@
 //! Joins transfer frames to messages, gives them to their nodes, and sends the outcomes (section 2.6.12).
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use amqp10::{
     DeliveryState, Disposition, Flow, Outcome, Performative, ReceiverSettleMode, Role,
     SenderSettleMode, Transfer, condition,
 };
+use broker::padded_bytes::PaddedBytes;
 
 use super::{ArrivedMessage, IncomingLink, TransferReceipt, TransferVerdict, UnfinishedMessage};
 use crate::activemq::transactions;
@@ -43,19 +45,21 @@ impl Amqp10Session {
         if scope.shell.alarms.any() && !node.takes_more(scope) {
             scope.client.bytes_during_alarm += payload.len();
         }
-        let joined;
+        let (joined, upload);
         let message = match link.add_frame(transfer, payload, scope) {
             Ok(TransferStage::Whole(receipt)) => ArrivedMessage {
                 receipt,
                 transaction: transaction_of(transfer),
                 payload,
             },
-            Ok(TransferStage::Joined(message)) => {
-                joined = message;
+            Ok(TransferStage::Joined(mut message)) => {
+                let (buffer, start) = std::mem::take(&mut message.payload).into_parts();
+                (joined, upload) = (message, Arc::new(buffer));
+                scope.cx.commands.lend_upload(&upload);
                 ArrivedMessage {
                     receipt: joined.receipt,
                     transaction: joined.transaction.as_deref(),
-                    payload: &joined.payload,
+                    payload: &upload[start..],
                 }
             }
             Ok(TransferStage::Unfinished) => return Ok(()),
@@ -241,7 +245,7 @@ impl IncomingLink {
             receipt,
             user: scope.client.user_id(),
             transaction: None,
-            payload: Vec::new(),
+            payload: PaddedBytes::default(),
         });
         message.receipt = receipt;
         message.payload.extend_from_slice(payload);

@@ -1,13 +1,15 @@
-//! Sends transfers within the client's session window. What does not fit is copied, and waits in order.
+//! Sends transfers within the client's session window. What does not fit waits in order: a large body in its
+//! record, and anything else as a copy.
 //!
 //! The broker has no credit for the links of a session with a backlog, so that it grows by one step's deliveries at
 //! most. The state of a link waits behind its transfers, because its delivery count includes them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use amqp10::{Flow, Transfer, TransferProgress, Value, write_transfer};
+use amqp10::{Flow, Transfer, TransferProgress, Value, begin_transfer};
 use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::id::{Position, QueueId};
+use broker::shared_bytes::SharedBytes;
 
 use super::unsettled::SentDelivery;
 use crate::scope::Amqp10Scope;
@@ -35,6 +37,10 @@ pub(crate) struct OutgoingTransfer {
     /// From its first frame on.
     id: Option<u32>,
     offset: usize,
+    /// The unsent part of a large body, which follows the payload.
+    large_body: Option<Box<SharedBytes>>,
+    /// The whole size of that body.
+    large_bytes: usize,
 }
 
 impl OutgoingTransfer {
@@ -45,7 +51,13 @@ impl OutgoingTransfer {
             held,
             id: None,
             offset: 0,
+            large_body: None,
+            large_bytes: 0,
         }
+    }
+
+    pub fn set_large_body(&mut self, body: SharedBytes) {
+        (self.large_bytes, self.large_body) = (body.len(), Some(Box::new(body)));
     }
 }
 
@@ -59,7 +71,7 @@ impl Amqp10Session {
     ) {
         if !self.backlog.is_empty() || !self.write_frames(&mut transfer, &payload, scope) {
             let payload = payload.concat();
-            scope.client.backlog_bytes += payload.len();
+            scope.client.backlog_bytes += payload.len() + transfer.large_bytes;
             self.backlog.transfers.push_back((transfer, payload));
         }
     }
@@ -84,7 +96,7 @@ impl Amqp10Session {
             if !self.write_frames(&mut transfer, &[&payload], scope) {
                 return self.backlog.transfers.push_front((transfer, payload));
             }
-            scope.client.backlog_bytes -= payload.len();
+            scope.client.backlog_bytes -= payload.len() + transfer.large_bytes;
         }
         for handle in std::mem::take(&mut self.backlog.flows) {
             self.send_link_state(handle, scope);
@@ -103,7 +115,7 @@ impl Amqp10Session {
             if !is_ending(transfer.handle) {
                 return true;
             }
-            scope.client.backlog_bytes -= payload.len();
+            scope.client.backlog_bytes -= payload.len() + transfer.large_bytes;
             if let Some(sent) = transfer
                 .held
                 .take()
@@ -148,14 +160,21 @@ impl Amqp10Session {
                 ..Transfer::default()
             };
             self.windows.count_sent();
-            match write_transfer(
+            let (progress, missing) = begin_transfer(
                 self.channel,
                 &frame,
-                payload,
+                (payload, transfer.large_bytes),
                 transfer.offset,
                 bytes_max,
                 scope.out(),
-            ) {
+            );
+            if let Some(body) = &mut transfer.large_body {
+                scope
+                    .cx
+                    .connections
+                    .append_shared(scope.client.session, body.take_front(missing));
+            }
+            match progress {
                 TransferProgress::Partial(offset) => transfer.offset = offset,
                 TransferProgress::Complete => {
                     if let Some(sent) = transfer.held.take() {

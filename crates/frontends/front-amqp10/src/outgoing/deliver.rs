@@ -87,8 +87,14 @@ impl Amqp10Session {
             .consumer
             .as_ref()
             .is_none_or(|it| it.ack_mode == AckMode::Manual);
-        let transfer = OutgoingTransfer::new(handle, link.sends_settled, is_held.then_some(sent));
-        self.send_transfer(transfer, [&head, &rest], scope);
+        let mut transfer =
+            OutgoingTransfer::new(handle, link.sends_settled, is_held.then_some(sent));
+        let mut copied = &rest[..];
+        if let Some(body) = scope.cx.records.large_body(delivery.message, copied) {
+            transfer.set_large_body(body);
+            copied = &[];
+        }
+        self.send_transfer(transfer, [&head, copied], scope);
         if scope.shell.is_traced(scope.cx) {
             scope.tracer(self.channel).delivery(delivery, &record);
         }

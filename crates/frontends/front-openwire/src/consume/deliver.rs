@@ -6,6 +6,7 @@ use broker::event::Delivery;
 use broker::id::{MessageRef as Name, Millis};
 use broker::message_group::InMessageGroup;
 use broker::record::Record;
+use broker::shared_bytes::SharedBytes;
 use declarations::activemq::dead_letter::add_dead_letter_properties;
 use declarations::activemq::names::dead_letter;
 use formats::convert;
@@ -16,12 +17,15 @@ use openwire::{
     CanonicalMessageRef, Destination, Message, MessageDispatch, MessageIdRef, OpenwireCommand,
     ProducerIdRef, Stamp, Unencodable, decode_canonical,
 };
+use stomp::StompWriter;
 
 use super::attachments::AttachmentSource;
 use super::consumer::OpenwireConsumer;
 use super::consumers::OpenwireConsumers;
 use super::dispatched::{Dispatched, DispatchedId};
+use super::large_content::{send_dispatch, take_large_text};
 use crate::plugins::redelivery::add_delay;
+use crate::stomp::StompBody;
 use crate::wire::scope::OpenwireScope;
 
 impl OpenwireConsumers {
@@ -136,16 +140,33 @@ impl OpenwireConsumer {
         let out = scope.cx.connections.out(delivery.session);
         if let Some(stomp) = &mut scope.wire.stomp {
             let queue = forwarded.or_else(|| part.source.destination(None));
-            return stomp.write_stored(
+            let (records, mut large) = (scope.cx.records, None);
+            let write_body = |frame: StompWriter<'_>, body: StompBody<'_>| match records
+                .large_body(delivery.message, body.bytes)
+            {
+                Some(shared) => large = Some((shared, body.write_around(frame))),
+                None => body.write(frame),
+            };
+            let written = stomp.write_stored(
                 self.id.value,
                 (&record, delivery.name(), conversion),
                 queue,
                 &stamp,
                 out,
+                write_body,
             );
+            if let Some((body, behind)) = large {
+                scope
+                    .cx
+                    .connections
+                    .insert_shared(delivery.session, body, behind);
+            }
+            return written;
         }
         let encoder = &mut scope.wire.codec.encoder;
         let is_native = StoredLanguage::of(&record) == StoredLanguage::Openwire;
+        let is_small = record.native.len() < SharedBytes::LARGE_BYTES;
+        let mut large_text = None;
         let (mut message, destination, name) = if is_native {
             let opened = encoder.open(record.native)?;
             let is_part = record.envelope.parts.is_some();
@@ -162,7 +183,8 @@ impl OpenwireConsumer {
                 Some(id) => DispatchedId::of(id, like.as_ref()),
                 None => DispatchedId::default(),
             };
-            if is_there && !is_part && record.envelope.deaths.is_empty() && delayed == 0 {
+            if is_small && is_there && !is_part && record.envelope.deaths.is_empty() && delayed == 0
+            {
                 encoder.encode_opened(&self.id, &destination, opened, &stamp, out)?;
                 return Ok((name, record.envelope.expires));
             }
@@ -175,7 +197,13 @@ impl OpenwireConsumer {
                 AttachmentSource::Queue(destination) => destination.clone(),
                 AttachmentSource::Topic { .. } => forwarded.unwrap_or_else(|| of_key(&record)),
             };
-            let mut message = convert::to_openwire::shared(&record, delivery.name(), conversion);
+            let mut message = if is_small {
+                convert::to_openwire::shared(&record, delivery.name(), conversion)
+            } else {
+                let mut portable = convert::portable(&record);
+                large_text = take_large_text(&mut portable, delivery, scope.cx);
+                convert::to_openwire::message(&portable, &record.envelope, delivery.name())
+            };
             message.destination = Some(destination.clone());
             (
                 message,
@@ -195,7 +223,7 @@ impl OpenwireConsumer {
             redelivery_counter: stamp.redelivery_counter,
             ..MessageDispatch::default()
         };
-        encoder.encode_dispatch(dispatch, out)?;
+        send_dispatch(dispatch, large_text, delivery, encoder, scope.cx)?;
         Ok((name, record.envelope.expires))
     }
 
@@ -243,7 +271,14 @@ impl OpenwireConsumer {
         let (out, stomp) = (scope.cx.connections.out(scope.session), scope.wire.stomp());
         let id = message.message_id.as_ref();
         let sequence = id.map_or(0, |id| id.broker_sequence_id);
-        stomp.write_message(self.id.value, sequence, message, None, out);
+        stomp.write_message(
+            self.id.value,
+            sequence,
+            message,
+            None,
+            out,
+            |frame, body| body.write(frame),
+        );
         // Another connection may be the current one, so nothing can be left to the end of the batch.
         if stomp.settles_itself(self.id.value) {
             self.dispatched.remove_settled(sequence);

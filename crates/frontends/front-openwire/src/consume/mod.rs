@@ -11,6 +11,7 @@ pub(crate) mod deliver;
 pub(crate) mod dispatched;
 mod earlier_copies;
 mod hidden_topics;
+mod large_content;
 pub(crate) mod open;
 mod pull;
 pub(crate) mod requeue;

@@ -119,7 +119,10 @@ impl PreparedMessage {
     }
 
     fn route_parts(&self, scope: &mut OpenwireScope<'_, '_>) -> Option<CompositeRoutes<'_>> {
-        let (view, routing) = (OpenwireView::new(&self.record), &mut scope.shared.routing);
+        let (view, routing) = (
+            OpenwireView::new(self.record.for_routing()),
+            &mut scope.shared.routing,
+        );
         let order = self.group.as_deref().map_or(Order::Free, Order::Key);
         let parts = self.parts().map(|part| {
             let routing = (&mut routing.cache, &mut routing.chooser);

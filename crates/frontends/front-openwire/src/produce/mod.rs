@@ -6,5 +6,6 @@ mod composite;
 mod flow_control;
 mod open;
 pub(crate) mod prepared;
+mod record;
 pub(crate) mod send;
 pub(crate) mod sessions;

@@ -18,6 +18,7 @@ use gateway::guard::{PermittedExtras, SendPermit};
 use jms::{JmsState, RetainingMessage, RoutedJmsMessage, ScheduledJob};
 use openwire::{DestinationKind, Message};
 
+use super::record::PreparedRecord;
 use crate::connection::client::OpenwireClientInfo;
 use crate::consume::consumers::OpenwireConsumers;
 use crate::transaction::transactions::OpenwireTransactions;
@@ -31,7 +32,7 @@ pub(crate) struct PreparedMessage {
     /// The other parts of a [composite](super::composite), if they share the record.
     pub further_parts: Vec<(DestinationName, SendPermit)>,
     /// The encoded record.
-    pub record: Vec<u8>,
+    pub record: PreparedRecord,
     pub body: Range<usize>,
     pub persistent: bool,
     pub priority: u8,
@@ -105,7 +106,7 @@ impl PreparedMessage {
         } else if !self.publish(token, consumers, scope) {
             scope.respond(message.base);
         }
-        scope.shared.record_buffer = self.record;
+        scope.shared.record_buffer = self.record.into_buffer();
         Ok(())
     }
 
@@ -132,7 +133,7 @@ impl PreparedMessage {
             self.publish_job(job, (address, key), token, scope);
             return true;
         }
-        let view = OpenwireView::new(&self.record);
+        let view = OpenwireView::new(self.record.for_routing());
         let (topology, routing) = (scope.cx.topology, &mut scope.shared.routing);
         let route = routing.cache.route(topology, routed, key, &view);
         routing.destinations.clear();
@@ -142,8 +143,10 @@ impl PreparedMessage {
         let is_dropped = destinations == 0 && route.others.holds().is_empty();
         let extras = self.extras(scope.client, scope.jms, scope.cx);
         let envelope = self.envelope((address, key), scope.cx);
+        let mut parts = Default::default();
+        let native = self.record.parts(&mut parts, &mut scope.cx.commands);
         if is_dropped && extras.is_none() {
-            (scope.cx.commands).note_unrouted(scope.session, &envelope, &[&self.record]);
+            (scope.cx.commands).note_unrouted(scope.session, &envelope, native);
             scope.count(|it| it.dropped += 1);
             self.apply_policy_to_sent(place, false, consumers, scope);
             return false;
@@ -165,7 +168,7 @@ impl PreparedMessage {
             if_deleted: place.if_deleted(),
         };
         let (commands, session) = (&mut scope.cx.commands, scope.session);
-        let (holds, native) = (route.others.holds(), &[&*self.record]);
+        let holds = route.others.holds();
         match extras {
             None => commands.publish_and_hold(session, self.permit, publish, holds, native),
             Some(extras) => {

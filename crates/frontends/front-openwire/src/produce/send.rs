@@ -12,6 +12,7 @@ use jms::{is_management, missing_target, take_retain_change};
 use openwire::{Message, OpenwireCommand, ProducerAck};
 
 use super::prepared::PreparedMessage;
+use super::record::PreparedRecord;
 use super::sessions::OpenwireSessions;
 use crate::connection::client::OpenwireClientInfo;
 use crate::connection::commands::no_destination;
@@ -19,7 +20,6 @@ use crate::consume::consumers::OpenwireConsumers;
 use crate::network::body_bytes;
 use crate::scheduler::job_of;
 use crate::transaction::transactions::OpenwireTransactions;
-use crate::wire::codec::encode_stored;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::waiting::{CommandProgress, CommandResult};
 
@@ -118,7 +118,7 @@ impl OpenwireSessions {
             Some(_) => None,
             None => take_retain_change(message, &place),
         };
-        let body = encode_stored(message, &mut record)?;
+        let (record, body) = PreparedRecord::encode(message, record, &scope.cx.commands)?;
         let resendable = message.persistent && scope.client.info().fault_tolerant;
         let producer = resendable
             .then(|| self.numbered(message, copy, scope.client))

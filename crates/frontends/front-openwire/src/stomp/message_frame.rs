@@ -39,6 +39,32 @@ const OWN_HEADERS: [&str; 11] = [
     "timestamp",
 ];
 
+/// The body of a MESSAGE frame.
+pub(crate) struct StompBody<'a> {
+    pub bytes: &'a [u8],
+    /// ActiveMQ's clients recognise text by the absence of a length.
+    is_text: bool,
+}
+
+impl StompBody<'_> {
+    pub fn write(self, frame: StompWriter<'_>) {
+        if self.is_text {
+            frame.body(self.bytes);
+        } else {
+            frame.sized_body(self.bytes);
+        }
+    }
+
+    /// See [`StompWriter::around_body`].
+    pub fn write_around(self, frame: StompWriter<'_>) -> usize {
+        if self.is_text {
+            frame.around_body(self.bytes)
+        } else {
+            frame.around_sized_body(self.bytes)
+        }
+    }
+}
+
 impl StompOutput {
     /// Writes a stored message. `queue` is set if it comes from one. Returns its id and expiration.
     pub fn write_stored(
@@ -48,6 +74,7 @@ impl StompOutput {
         queue: Option<Destination>,
         stamp: &Stamp,
         out: &mut Vec<u8>,
+        write_body: impl FnOnce(StompWriter<'_>, StompBody<'_>),
     ) -> Result<(DispatchedId, Option<Millis>), Unencodable> {
         let envelope = &record.envelope;
         let mut message = match StoredLanguage::of(record) {
@@ -65,7 +92,7 @@ impl StompOutput {
         add_dead_letter_properties(&mut message, envelope);
         stamp.apply(&mut message);
         let sequence = stamp.broker_sequence_id.unwrap_or(0);
-        self.write_message(number, sequence, &message, Some(envelope), out);
+        self.write_message(number, sequence, &message, Some(envelope), out, write_body);
         let id = message.message_id.as_ref().map(DispatchedId::from_wire);
         Ok((id.unwrap_or_default(), envelope.expires))
     }
@@ -89,6 +116,7 @@ impl StompOutput {
         message: &Message<'_>,
         envelope: Option<&Envelope<'_>>,
         out: &mut Vec<u8>,
+        write_body: impl FnOnce(StompWriter<'_>, StompBody<'_>),
     ) {
         let Some(subscription) = self.subscriptions.get(number) else {
             return;
@@ -130,7 +158,7 @@ impl StompOutput {
             frame.header("JMSXGroupID", group);
             frame.header("JMSXGroupSeq", message.group_sequence);
         }
-        self.write_content(message, subscription.form, frame);
+        self.write_content(message, subscription.form, frame, write_body);
         if is_automatic {
             self.subscriptions.automatic.insert(number);
             return;
@@ -149,6 +177,7 @@ impl StompOutput {
         message: &Message<'_>,
         form: Option<StompForm>,
         mut frame: StompWriter<'_>,
+        write_body: impl FnOnce(StompWriter<'_>, StompBody<'_>),
     ) {
         let limits = PrimitiveLimits::default();
         let properties = message.marshalled_properties.as_deref();
@@ -219,11 +248,7 @@ impl StompOutput {
                 (text.as_bytes(), true)
             }
         };
-        // ActiveMQ's clients recognise text by the absence of a length.
-        match is_text {
-            true => frame.body(bytes),
-            false => frame.sized_body(bytes),
-        }
+        write_body(frame, StompBody { bytes, is_text });
     }
 }
 

@@ -43,6 +43,8 @@ mod subscriptions;
 mod temporaries;
 mod transactions;
 
+pub(crate) use message_frame::StompBody;
+
 use openwire::{CanonicalReader, JavaString};
 use stomp::{StompDecoder, StompLimits, StompVersion};
 use transactions::StompTransactions;

@@ -339,7 +339,7 @@ mod tests {
             permit: gateway::guard::SendPermit::NOWHERE,
             destination: DestinationName::new(DestinationKind::Queue, "q"),
             further_parts: Vec::new(),
-            record: vec![0; bytes],
+            record: vec![0; bytes].into(),
             body: 0..bytes,
             persistent: true,
             priority: 4,

@@ -32,6 +32,13 @@ pub trait Connections {
     fn append_shared(&mut self, session: SessionId, bytes: SharedBytes) {
         self.out(session).extend_from_slice(&bytes);
     }
+    /// Like [`Connections::append_shared`], but the bytes precede the last `behind` bytes of the buffer.
+    fn insert_shared(&mut self, session: SessionId, bytes: SharedBytes, behind: usize) {
+        let out = self.out(session);
+        let end = out.split_off(out.len().saturating_sub(behind));
+        self.append_shared(session, bytes);
+        self.out(session).extend_from_slice(&end);
+    }
     /// Begins to connect. The front end gets `opened` or `dial_failed` later: see [`crate::dial`].
     fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId;
     /// Runs work that would stall the event loop. A server does that on a thread, and calls

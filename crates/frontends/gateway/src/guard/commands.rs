@@ -1,7 +1,10 @@
 //! The command batch as front ends see it: it takes only proofs.
 
+use std::sync::Arc;
+
 use broker::command_batch::{
     BranchPreparation, Command, CommandBatch, Credit, LeaseCommand, LeaseSource, PublishCommand,
+    UploadedBody,
 };
 use broker::drops::DropReason;
 use broker::id::{ConsumerId, SessionId, Token};
@@ -152,6 +155,15 @@ impl<'a> GuardedCommands<'a> {
     #[inline]
     pub fn note_unrouted(&mut self, session: SessionId, envelope: &Envelope<'_>, native: &[&[u8]]) {
         self.0.note_unrouted(session, envelope, native);
+    }
+
+    pub fn lend_upload(&mut self, upload: &Arc<Vec<u8>>) {
+        self.0.lend_upload(upload);
+    }
+
+    #[inline]
+    pub fn uploaded(&self, body: &[u8]) -> Option<UploadedBody> {
+        self.0.uploaded(body)
     }
 
     /// Each command of a transaction has its own proof.

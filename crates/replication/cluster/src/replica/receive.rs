@@ -1,5 +1,6 @@
 //! Checks a peer's message and passes it on.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use store::{LogIndex, Store, Term};
@@ -18,6 +19,17 @@ impl Replica {
         &mut self,
         from: MemberNumber,
         bytes: &[u8],
+        now: Duration,
+        store: &mut Store,
+    ) -> Result<(), BadPeerMessage> {
+        self.receive_frame(from, bytes.into(), now, store)
+    }
+
+    /// Like [`Replica::receive`]. An owned frame becomes the memory of its log entry.
+    pub fn receive_frame(
+        &mut self,
+        from: MemberNumber,
+        bytes: Cow<'_, [u8]>,
         now: Duration,
         store: &mut Store,
     ) -> Result<(), BadPeerMessage> {

@@ -34,7 +34,7 @@ fn refusal_of(bytes: &[u8], mut socket: TcpStream, mut channel: LinkChannel) -> 
         channel.read_from(&mut socket).unwrap().unwrap();
         let refusal = channel.next_frame(0, |kind, payload| {
             assert_eq!(kind, LinkFrameKind::Refusal);
-            Ok(wire::decode_refusal(payload))
+            Ok(wire::decode_refusal(&payload))
         });
         if let Some(refusal) = refusal.unwrap() {
             return refusal;

@@ -22,6 +22,7 @@ mod following;
 mod leading;
 mod reading;
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use broker::id::Millis;
@@ -125,10 +126,10 @@ impl BrokerEngine {
     pub fn receive(
         &mut self,
         from: MemberNumber,
-        bytes: &[u8],
+        bytes: Cow<'_, [u8]>,
         boot: Duration,
     ) -> Result<(), BadPeerMessage> {
-        self.with_replica(|replica, store| replica.receive(from, bytes, boot, store))
+        self.with_replica(|replica, store| replica.receive_frame(from, bytes, boot, store))
             .unwrap_or(Ok(()))
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use broker::command_batch::CommandBatch;
 use broker::id::{Millis, NamespaceId, SessionId};
+use broker::padded_bytes::PaddedBytes;
 use broker::topology::Topology;
 use gateway::access::{Access, Credentials, Denied, User};
 use gateway::dial::{DialFailure, Dialler, Endpoint};
@@ -99,11 +100,11 @@ impl ConnectionBuffers for NoConnections {
         Vec::new()
     }
 
-    fn take_unread(&mut self, _: SessionId) -> Vec<u8> {
-        Vec::new()
+    fn take_unread(&mut self, _: SessionId) -> PaddedBytes {
+        PaddedBytes::default()
     }
 
-    fn keep_unread(&mut self, _: SessionId, _: Vec<u8>, _: usize) {}
+    fn keep_unread(&mut self, _: SessionId, _: PaddedBytes, _: usize) {}
 
     fn relieve(&mut self, _: &mut CommandBatch) {}
 

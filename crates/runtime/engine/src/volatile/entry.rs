@@ -3,8 +3,12 @@
 //! If less than a quarter of an entry is live, the rest is copied to a smaller buffer. Otherwise
 //! one remaining message could keep eight megabytes in memory.
 
+use std::sync::Arc;
+
 use broker::command_batch::record_ranges;
 use broker::event::ShardEntry;
+use broker::padded_bytes::PaddedBytes;
+use broker::shared_bytes::{SharedBuffer, SharedBytes};
 
 /// Smaller entries are never copied.
 const SPARSE_BYTES_MIN: usize = 16 << 10;
@@ -30,7 +34,7 @@ pub(super) enum EntryAge {
 }
 
 pub(super) struct VolatileEntry {
-    records: Vec<u8>,
+    records: Arc<PaddedBytes>,
     spans: Box<[VolatileSpan]>,
     live: u32,
     live_bytes: usize,
@@ -39,8 +43,8 @@ pub(super) struct VolatileEntry {
 
 /// Copies to a buffer of the exact size. Shrinking in place would leave a hole behind each entry,
 /// too small for the next one.
-fn copy_exact(records: &[u8]) -> Vec<u8> {
-    records.to_vec()
+fn copy_exact(records: &[u8]) -> PaddedBytes {
+    records.to_vec().into()
 }
 
 impl VolatileEntry {
@@ -57,7 +61,7 @@ impl VolatileEntry {
         VolatileEntry {
             live: spans.len() as u32,
             live_bytes: records.len(),
-            records,
+            records: Arc::new(records),
             spans,
             age: EntryAge::Recent,
         }
@@ -67,6 +71,15 @@ impl VolatileEntry {
         self.live == 0
     }
 
+    /// Whether the entry consists of one large record, which must not be copied.
+    pub fn is_one_large(&self) -> bool {
+        self.spans.len() == 1 && self.live_bytes >= SharedBytes::LARGE_BYTES
+    }
+
+    pub fn buffer(&self) -> SharedBuffer {
+        self.records.clone()
+    }
+
     pub fn memory_bytes(&self) -> usize {
         self.records.capacity() + size_of_val(&*self.spans) + ENTRY_MEMORY_BYTES
     }
@@ -74,8 +87,8 @@ impl VolatileEntry {
     /// Frees unused capacity, because the entry may stay for long.
     pub fn shrink(&mut self) {
         self.age = EntryAge::Kept;
-        if self.records.capacity() > self.records.len() {
-            self.records = copy_exact(&self.records);
+        if self.records.capacity() > self.records.len() && !self.is_one_large() {
+            self.records = Arc::new(copy_exact(&self.records));
         }
     }
 
@@ -112,6 +125,6 @@ impl VolatileEntry {
             records.extend_from_slice(&self.records[span.start as usize..][..span.length as usize]);
             span.start = start;
         }
-        self.records = records;
+        self.records = Arc::new(records.into());
     }
 }

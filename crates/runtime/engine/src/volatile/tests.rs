@@ -44,7 +44,7 @@ fn shard_entry(index: u64, sizes: &[usize]) -> ShardEntry {
         shard: ShardId::VOLATILE,
         index: Index(index),
         time: Millis(0),
-        records,
+        records: records.into(),
         heads: sizes.iter().map(head).collect(),
         facts: Vec::new(),
         must_sync: false,

@@ -2,6 +2,7 @@
 
 mod delegated;
 mod framed;
+mod queued;
 mod stage;
 
 use std::io::{self, Read, Write};
@@ -11,6 +12,7 @@ use std::time::Instant;
 use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
+use broker::padded_bytes::PaddedBytes;
 use broker::shared_bytes::SharedBytes;
 use broker::timeline::{ClientDescription, MessageIdentity};
 use config::{LimitsConfig, ListenerName};
@@ -26,6 +28,7 @@ use crate::net::websocket::WebSocketStream;
 use crate::nodes::relay::RelayOrigin;
 use crate::nodes::relay::header::ClientTls;
 use delegated::Delegation;
+use queued::QueuedOutput;
 pub use stage::ConnectionStage;
 
 /// Bytes per read from a socket. Large, because reading is the most expensive system call.
@@ -57,10 +60,12 @@ pub struct Connection {
     delegation: Option<Box<Delegation>>,
     /// Not consumed by the front end yet: an incomplete frame, or commands behind one that waits
     /// for an answer.
-    unread: Vec<u8>,
+    unread: PaddedBytes,
     out: Vec<u8>,
     /// Belong between the bytes of `out`, of which none is sent. The next flush ends them.
     splices: Option<Box<Splices>>,
+    /// Follows `out`.
+    queued_output: Option<Box<QueuedOutput>>,
     /// Bytes of `out` that were written to the socket.
     sent: usize,
     /// The socket may have bytes to read. Readiness is edge-triggered: it is reported once.
@@ -149,6 +154,8 @@ pub enum SocketFlush {
     All,
     /// The socket is full. Writable readiness will be reported.
     Partial,
+    /// A portion of a large body is sent. The next flush must follow without readiness.
+    Portion,
     Broken,
 }
 
@@ -179,9 +186,10 @@ impl Connection {
             peer,
             socket: Some(socket),
             delegation: None,
-            unread: Vec::new(),
+            unread: PaddedBytes::default(),
             out: Vec::new(),
             splices: None,
+            queued_output: None,
             sent: 0,
             readable: false,
             writable: true,
@@ -225,6 +233,7 @@ impl Connection {
     /// Takes over what belongs to the socket of `old`, and nothing that a lead has decided about it.
     pub fn continue_stream_of(&mut self, mut old: Connection) {
         old.end_splices(0);
+        self.queued_output = old.queued_output;
         (self.unread, self.out, self.sent) = (old.unread, old.out, old.sent);
         (self.listener, self.listener_place) = (old.listener, old.listener_place);
         // TLS may have bytes without an event.
@@ -232,16 +241,30 @@ impl Connection {
     }
 
     pub fn put_before_unread(&mut self, mut bytes: Vec<u8>) {
-        bytes.append(&mut self.unread);
-        self.unread = bytes;
+        bytes.extend_from_slice(&self.unread);
+        self.unread = bytes.into();
     }
 
     pub fn out_mut(&mut self) -> &mut Vec<u8> {
-        &mut self.out
+        match &mut self.queued_output {
+            None => &mut self.out,
+            Some(queued) => &mut queued.end,
+        }
+    }
+
+    /// WebSocket needs each frame of its protocol in one piece.
+    pub fn append_shared(&mut self, body: SharedBytes) {
+        if body.is_large() && self.websocket.is_none() {
+            self.queued_output.get_or_insert_default().push(body);
+        } else if let Some(queued) = &mut self.queued_output {
+            queued.end.extend_from_slice(&body);
+        } else {
+            self.splice(body);
+        }
     }
 
     /// TLS and WebSocket copy the bytes in any case, and a full socket cannot take them.
-    pub fn append_shared(&mut self, bytes: SharedBytes) {
+    fn splice(&mut self, bytes: SharedBytes) {
         let is_direct = self.tls.is_none() && self.websocket.is_none() && self.writable;
         if bytes.len() >= SharedBytes::WORTHWHILE_BYTES && is_direct && self.sent == 0 {
             (self.splices.get_or_insert_default()).push(self.out.len(), bytes);
@@ -264,6 +287,11 @@ impl Connection {
     }
 
     pub fn unsent(&self) -> usize {
+        self.buffered_output() + self.queued_output.as_ref().map_or(0, |it| it.bytes())
+    }
+
+    /// The unsent bytes before the queued ones.
+    fn buffered_output(&self) -> usize {
         let handed = self.delegation.as_ref().map_or(0, |it| it.unsent_bytes);
         let spliced = self.splices.as_ref().map_or(0, |it| it.bytes());
         self.out.len() - self.sent + spliced + handed
@@ -274,26 +302,26 @@ impl Connection {
     }
 
     /// Takes the unread bytes, to offer them to the front end again.
-    pub fn take_unread(&mut self) -> Vec<u8> {
+    pub fn take_unread(&mut self) -> PaddedBytes {
         std::mem::take(&mut self.unread)
     }
 
     /// Keeps the bytes that the front end has not consumed.
-    pub fn keep_unread(&mut self, mut bytes: Vec<u8>, consumed: usize) {
+    pub fn keep_unread(&mut self, mut bytes: PaddedBytes, consumed: usize) {
         if consumed < bytes.len() {
-            bytes.drain(..consumed);
+            bytes.consume(consumed);
             self.unread = bytes;
         }
     }
 
     /// Keeps a copy of the bytes that the front end has not consumed.
     pub fn copy_unread(&mut self, left: &[u8]) {
-        self.unread.clear();
+        self.unread.truncate(0);
         if left.is_empty() {
-            self.unread = Vec::new();
+            self.unread = PaddedBytes::default();
         } else if !self.authenticated {
             // A growing buffer would allocate more than its content.
-            self.unread = left.to_vec();
+            self.unread = left.to_vec().into();
         } else {
             self.unread.extend_from_slice(left);
         }
@@ -522,7 +550,11 @@ impl Connection {
 
     /// Whether the socket has something to send. TLS has bytes of its own.
     pub fn has_output(&self) -> bool {
-        self.unsent() > 0 || self.tls.as_ref().is_some_and(|tls| tls.has_unsent())
+        self.queued_output.is_some() || self.has_buffered_output()
+    }
+
+    fn has_buffered_output(&self) -> bool {
+        self.buffered_output() > 0 || self.tls.as_ref().is_some_and(|tls| tls.has_unsent())
     }
 
     /// Writes without a copy, and keeps what the socket does not take. Nothing may be unsent, and
@@ -536,10 +568,10 @@ impl Connection {
         self.out.extend_from_slice(&bytes[written.unwrap_or(0)..]);
     }
 
-    /// Writes unsent bytes until the socket is full.
+    /// Writes unsent bytes until the socket is full, but only one portion of a large body.
     pub fn flush(&mut self) -> SocketFlush {
         match self.websocket {
-            None => self.flush_stream(),
+            None => self.with_portion(Self::flush_stream),
             Some(_) => self.flush_framed(),
         }
     }
@@ -550,7 +582,7 @@ impl Connection {
             self.sent_bytes += written as u64;
             self.end_splices(written);
         }
-        while self.has_output() {
+        while self.has_buffered_output() {
             if !self.writable {
                 self.compact();
                 return SocketFlush::Partial;
@@ -561,7 +593,7 @@ impl Connection {
                 Some(tls) => tls.write(own(&mut self.socket), unsent),
             };
             match written {
-                Ok(0) if self.unsent() > 0 => return SocketFlush::Broken,
+                Ok(0) if self.buffered_output() > 0 => return SocketFlush::Broken,
                 Ok(n) => {
                     self.sent += n;
                     self.sent_bytes += n as u64;

@@ -12,6 +12,7 @@ use mio::net::TcpStream;
 
 use broker::command_batch::CommandBatch;
 use broker::id::{Millis, NamespaceId, SessionId};
+use broker::padded_bytes::PaddedBytes;
 use broker::shared_bytes::SharedBytes;
 use broker::timeline::ClientDescription;
 use config::LimitsConfig;
@@ -92,6 +93,8 @@ pub struct ConnectionTable {
     ready: Vec<ConnectionSlot>,
     /// Have something to send.
     dirty: Vec<ConnectionSlot>,
+    /// One of them has the next portion of a large body, so the next turn must not wait.
+    pub has_portions: bool,
     /// Their unread bytes are to be offered to the front end again.
     resumed: Vec<SessionId>,
     /// Their front ends have asked that another protocol serves them.
@@ -770,7 +773,7 @@ impl ConnectionBuffers for ConnectionTable {
             true => self.note_io_change(slot),
             false => connection.release_sent(),
         }
-        Some(self.unsent(session))
+        Some(self.at(slot)?.held_output())
     }
 
     fn offer_output(&mut self, session: SessionId) {
@@ -791,12 +794,12 @@ impl ConnectionBuffers for ConnectionTable {
         std::mem::take(&mut self.resumed)
     }
 
-    fn take_unread(&mut self, session: SessionId) -> Vec<u8> {
+    fn take_unread(&mut self, session: SessionId) -> PaddedBytes {
         let connection = self.of(session).filter(|it| it.stage.is_open());
-        connection.map_or_else(Vec::new, Connection::take_unread)
+        connection.map_or_else(PaddedBytes::default, Connection::take_unread)
     }
 
-    fn keep_unread(&mut self, session: SessionId, bytes: Vec<u8>, consumed: usize) {
+    fn keep_unread(&mut self, session: SessionId, bytes: PaddedBytes, consumed: usize) {
         let Some(slot) = self.find(session) else {
             return;
         };
@@ -896,7 +899,7 @@ mod tests {
         let (slot, session) = table.insert(peer, Entrance::Inside, socket);
         table.set_authenticated(session);
         table.out(session).extend_from_slice(b"welcome");
-        table.keep_unread(session, b"request".into(), 7);
+        table.keep_unread(session, b"request".to_vec().into(), 7);
         table.flush(&mut CommandBatch::default());
         let connection = table.at(slot).unwrap();
         assert!(!connection.has_buffer() && connection.take_unread().capacity() == 0);

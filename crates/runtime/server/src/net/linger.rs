@@ -85,7 +85,7 @@ impl LingeringSockets {
         let until = now + LINGER;
         connection.take_unread();
         connection.relayed = None;
-        self.unsent_bytes += connection.unsent();
+        self.unsent_bytes += connection.held_output();
         let lingering = LingeringSocket {
             connection,
             until,
@@ -112,9 +112,9 @@ impl LingeringSockets {
             let Some(lingering) = self.sockets.get_mut(&slot) else {
                 continue;
             };
-            self.unsent_bytes -= lingering.connection.unsent();
+            self.unsent_bytes -= lingering.connection.held_output();
             let progress = lingering.step(scratch);
-            self.unsent_bytes += lingering.connection.unsent();
+            self.unsent_bytes += lingering.connection.held_output();
             match progress {
                 LingerProgress::Busy => self.ready.push(slot),
                 LingerProgress::Idle => {}
@@ -147,7 +147,7 @@ impl LingeringSockets {
 
     fn remove(&mut self, slot: ConnectionSlot) -> Option<(ConnectionSlot, Connection)> {
         let lingering = self.sockets.remove(&slot)?;
-        self.unsent_bytes -= lingering.connection.unsent();
+        self.unsent_bytes -= lingering.connection.held_output();
         Some((slot, lingering.connection))
     }
 }
@@ -157,6 +157,7 @@ impl LingeringSocket {
         match self.connection.flush() {
             SocketFlush::Broken => return LingerProgress::Done,
             SocketFlush::Partial => {}
+            SocketFlush::Portion => return LingerProgress::Busy,
             SocketFlush::All => {
                 self.connection.take_drained();
                 if self.write_side == WriteSide::ClosesAfterFlush {

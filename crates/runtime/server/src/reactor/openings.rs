@@ -31,7 +31,7 @@ impl Reactor {
             return connections.close(session, CloseMode::Now);
         }
         let (peer, transport) = (connection.peer, connection.transport);
-        let bytes = connection.take_unread();
+        let bytes = connection.take_unread().into_vec();
         match transport.opening {
             TransportOpening::WebSocket => self.upgrade(session, peer, transport.dialect, bytes),
             TransportOpening::Detection => self.detect(session, peer, bytes),
@@ -147,7 +147,7 @@ impl Reactor {
 
     pub(super) fn keep_for_later(&mut self, session: SessionId, bytes: Vec<u8>) {
         if let Some(connection) = self.event_loop.connections.of(session) {
-            connection.keep_unread(bytes, 0);
+            connection.keep_unread(bytes.into(), 0);
         }
     }
 

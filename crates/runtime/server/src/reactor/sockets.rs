@@ -131,7 +131,9 @@ impl Reactor {
     /// Whether too many bytes wait for the disk. Then no connection is read from. The store wakes
     /// the reactor when it has caught up.
     pub(super) fn disk_is_behind(&self) -> bool {
-        self.event_loop.engine.unsynced_bytes() > self.lead.config.limits.unsynced_bytes
+        self.event_loop
+            .engine
+            .is_disk_behind(self.lead.config.limits.unsynced_bytes)
     }
 
     /// Reads once from a connection and passes the bytes to its front end. Returns the number of

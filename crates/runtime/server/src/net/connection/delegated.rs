@@ -66,7 +66,7 @@ impl Connection {
         limits: &LimitsConfig,
     ) -> SocketFlush {
         if self.is_delegated() {
-            return self.hand_over(slot, threads, limits);
+            return self.with_portion(|it| it.hand_over(slot, threads, limits));
         }
         let flushed = self.flush();
         if flushed == SocketFlush::All
@@ -117,7 +117,8 @@ impl Connection {
             }
         }
         // Below this number, no delivery and no read waits for the socket.
-        buffers.awaits_progress = !self.out.is_empty() || *unsent_bytes > relieved_bytes;
+        buffers.awaits_progress =
+            !self.out.is_empty() || *unsent_bytes > relieved_bytes || self.queued_output.is_some();
         if std::mem::take(&mut buffers.lacks_lease) || hands_over {
             threads.continue_with(slot, shared);
         }

@@ -22,6 +22,7 @@ impl ConnectionTable {
 
     /// Sends all unsent bytes, as far as the sockets take them.
     pub fn flush(&mut self, commands: &mut CommandBatch) {
+        self.has_portions = false;
         for slot in self.take_dirty() {
             if let Some(connection) = self.at(slot) {
                 connection.dirty = false;
@@ -96,7 +97,7 @@ impl ConnectionTable {
             self.close(session, CloseMode::Now);
             return;
         }
-        self.output.set_unsent(session, unsent);
+        self.output.set_unsent(session, connection.held_output());
         if self.output.is_rationing() {
             connection.release_sent();
         }
@@ -117,6 +118,9 @@ impl ConnectionTable {
         }
         if flushed == SocketFlush::All {
             self.reclaim(slot);
+        } else if flushed == SocketFlush::Portion {
+            self.has_portions = true;
+            self.mark_dirty(slot);
         }
         self.continue_reading(session);
     }

@@ -306,7 +306,7 @@ impl ClusterNode {
             LinkEvent::Frame { from, .. } if refused.iter().any(|(peer, _)| *peer == from) => {}
             LinkEvent::Frame { from, bytes } => {
                 if let Some(last) =
-                    HistoryCheck::decode_log_end(bytes).filter(|_| self.history.is_some())
+                    HistoryCheck::decode_log_end(&bytes).filter(|_| self.history.is_some())
                 {
                     log_ends.push((from, last));
                 } else if let Err(error) = engine.receive(MemberNumber(from), bytes, boot) {

@@ -65,7 +65,7 @@ impl RelayedPair {
         let session = TlsStream::of_link(link.session);
         let mut link = Connection::new(client.session, client.peer, link.socket);
         link.tls = Some(Box::new(session));
-        let early = client.take_unread();
+        let early = client.take_unread().into_vec();
         counters.connections.fetch_add(1, Ordering::Relaxed);
         counters
             .bytes
@@ -320,6 +320,7 @@ impl RelayFlow {
         let flushed = to.flush();
         *self = match flushed {
             SocketFlush::All | SocketFlush::Partial => RelayFlow::Idle,
+            SocketFlush::Portion => RelayFlow::Busy,
             SocketFlush::Broken => RelayFlow::Broken,
         };
         to.take_drained();

@@ -1,0 +1,158 @@
+//! Stores a large body without a copy: the buffer in which it has arrived becomes the log entry.
+//!
+//! ```text
+//! upload      | padding | frame header | body | further input |
+//! log entry        | envelope | header | body | trailer |
+//! ```
+//!
+//! The owner of an upload lends it to the batch, and publishes slices of it as usual. The record is written with a
+//! gap for the body. When the batch is executed, the owner has dropped the upload, and the rest of the record is
+//! written around the body.
+//!
+//! Caveat: a body is copied if its upload is still shared then. That happens for all but one record of a message.
+
+use std::ops::{Deref, Range};
+use std::sync::{Arc, Weak};
+
+use super::{BatchSlot, CommandBatch, Destinations, IndexSummary, MessageBatch};
+use crate::id::ShardId;
+use crate::padded_bytes::PaddedBytes;
+use crate::record::Envelope;
+use crate::shared_bytes::SharedBytes;
+
+/// A large body in the buffer in which it has arrived.
+#[derive(Debug)]
+pub struct UploadedBody {
+    upload: Arc<Vec<u8>>,
+    range: Range<usize>,
+}
+
+impl UploadedBody {
+    pub fn upload(&self) -> &Arc<Vec<u8>> {
+        &self.upload
+    }
+}
+
+impl Deref for UploadedBody {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.upload[self.range.clone()]
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct BatchUploads {
+    lent: Weak<Vec<u8>>,
+    gaps: Vec<BodyGap>,
+}
+
+/// A body that belongs at this offset in the records of a message batch.
+#[derive(Debug)]
+struct BodyGap {
+    shard: ShardId,
+    batch: usize,
+    offset: usize,
+    body: UploadedBody,
+}
+
+impl CommandBatch {
+    /// The next publishes may keep this buffer instead of copying a large body from it.
+    pub fn lend_upload(&mut self, upload: &Arc<Vec<u8>>) {
+        if upload.len() >= SharedBytes::LARGE_BYTES {
+            self.uploads.get_or_insert_default().lent = Arc::downgrade(upload);
+        }
+    }
+
+    /// `None` unless `body` is large, and most of the upload that was lent last.
+    #[inline]
+    pub fn uploaded(&self, body: &[u8]) -> Option<UploadedBody> {
+        let upload = self.uploads.as_ref()?.lent.upgrade()?;
+        let start = body.as_ptr().addr().checked_sub(upload.as_ptr().addr())?;
+        let range = start..start + body.len();
+        let is_kept =
+            range.end <= upload.len() && SharedBytes::is_large_in(body.len(), upload.len());
+        is_kept.then_some(UploadedBody { upload, range })
+    }
+
+    /// The uploaded body among the parts of a message, and its place.
+    #[cold]
+    pub(super) fn uploaded_part(&self, native: &[&[u8]]) -> Option<(usize, UploadedBody)> {
+        (native.iter().enumerate()).find_map(|(place, part)| Some((place, self.uploaded(part)?)))
+    }
+
+    /// Adds a record with a gap. Outside a transaction, it gets a log entry of its own.
+    #[cold]
+    pub(super) fn push_around(
+        &mut self,
+        shard: ShardId,
+        (envelope, native, (place, body)): (&Envelope<'_>, &[&[u8]], (usize, UploadedBody)),
+        summary: IndexSummary,
+        destinations: Destinations,
+    ) -> BatchSlot {
+        let is_alone = self.transaction_start.is_none();
+        if is_alone {
+            self.read_record_bytes = None;
+            self.batches[shard].push(MessageBatch::default());
+        }
+        let number = self.open_batch(shard);
+        let batch = &mut self.batches[shard][number];
+        let (before, behind) = (&native[..place], &native[place + 1..]);
+        let slot = batch.push(envelope, &[before, behind].concat(), summary, destinations);
+        let size = &mut batch.heads[usize::from(slot)].size;
+        *size = u32::try_from(*size as usize + body.len()).expect("a record fits 4 GB");
+        batch.further_bytes += body.len();
+        let offset = batch.records.len() - behind.iter().map(|part| part.len()).sum::<usize>();
+        let gap = BodyGap {
+            shard,
+            batch: number,
+            offset,
+            body,
+        };
+        self.uploads.get_or_insert_default().gaps.push(gap);
+        if is_alone {
+            self.batches[shard].push(MessageBatch::default());
+        }
+        BatchSlot {
+            batch: number as u32,
+            slot,
+        }
+    }
+
+    /// Closes all gaps. No record may be read before.
+    #[inline]
+    pub(crate) fn adopt_uploads(&mut self) {
+        if let Some(uploads) = self.uploads.take() {
+            self.close_gaps(uploads.gaps);
+        }
+    }
+
+    #[cold]
+    fn close_gaps(&mut self, mut gaps: Vec<BodyGap>) {
+        gaps.sort_by_key(|gap| (gap.shard, gap.batch));
+        let mut gaps = gaps.into_iter().peekable();
+        while let Some(first) = gaps.next() {
+            let batch = &mut self.batches[first.shard][first.batch];
+            let (head, mut rest) = batch.records.split_at(first.offset);
+            // A transaction can have further bodies in the same log entry.
+            let mut tail = Vec::new();
+            while let Some(gap) =
+                gaps.next_if(|it| (it.shard, it.batch) == (first.shard, first.batch))
+            {
+                tail.extend_from_slice(
+                    &batch.records[batch.records.len() - rest.len()..gap.offset],
+                );
+                tail.extend_from_slice(&gap.body);
+                rest = &batch.records[gap.offset..];
+            }
+            tail.extend_from_slice(rest);
+            let UploadedBody { upload, range } = first.body;
+            let records = match Arc::try_unwrap(upload) {
+                Ok(buffer) => PaddedBytes::around(buffer, range, head, &tail),
+                Err(shared) => [head, &shared[range], &tail].concat().into(),
+            };
+            batch.further_bytes -= records.len() - batch.records.len();
+            batch.records = records;
+        }
+    }
+}
