@@ -227,7 +227,7 @@ impl Node {
         }
     }
 
-    /// Finds places for the new offsets and sequences of a checked change. Unless it is refused, the caller must log it.
+    /// Finds places for the new offsets and sequences of a checked change. The caller must then log it.
     pub(super) fn track(
         &mut self,
         session: SessionId,

@@ -205,7 +205,7 @@ fn path_of(words: &[&str]) -> Option<Arc<str>> {
     (!words.is_empty()).then(|| words.join(".").into())
 }
 
-/// Compares a path with the first words of a key. Returns whether they match, and how many bytes of the key it has read.
+/// Compares a path with the first words of a key. Returns whether they match, and the bytes read of the key.
 fn match_path(path: &[u8], key: &[u8]) -> (bool, usize) {
     let is_separator = |byte: &u8| char::from(*byte) == Pattern::SEPARATOR;
     let (mut read, mut begins_word) = (0, true);

@@ -233,7 +233,7 @@ fn real_bytes(mut test: TestNode) -> u64 {
 #[test]
 fn charges_are_close_to_the_count_of_the_allocator() {
     const COUNT: u64 = 2000;
-    let mut wrong = Vec::new();
+    let mut wrong = Vec::<&str>::new();
     for is_replicated in [false, true] {
         let empty = real_bytes(prepared(LIMIT, is_replicated).0);
         for (name, growth) in REFUSABLE.iter().chain(CONTENTS) {
@@ -246,7 +246,7 @@ fn charges_are_close_to_the_count_of_the_allocator() {
             );
             assert_eq!(ann.account().charged_bytes(), 0, "{name}");
             // A queue is charged for what it needs after its first use.
-            wrong.extend((charged < real * 9 / 10 || charged > 2 * real).then_some(name));
+            wrong.extend((charged < real * 9 / 10 || charged > 2 * real).then_some(*name));
         }
     }
     assert!(wrong.is_empty(), "{wrong:?}");
