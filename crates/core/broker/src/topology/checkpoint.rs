@@ -132,6 +132,7 @@ impl Topology {
         self.counters = whole.counters;
         self.work = whole.work.clone();
         self.memory = whole.memory.clone();
+        self.limits_met = whole.limits_met.clone();
         self.is_replicated = whole.is_replicated;
         // Caches that were derived from an earlier version are void.
         self.version = whole.version + 1;

@@ -46,6 +46,7 @@ mod exhausted;
 mod explain;
 mod grants;
 mod intake;
+mod limits_met;
 mod machine_version;
 mod memory;
 mod namespace;
@@ -92,6 +93,7 @@ use crate::exhaustion::Exhaustions;
 use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
 };
+use crate::limits_met::LimitsMet;
 use crate::memory::MemoryAccount;
 use crate::work::WorkAccount;
 
@@ -228,6 +230,7 @@ pub struct Topology {
     /// Decides which facts may be logged. Applying does not depend on it.
     machine_version: u32,
     exhaustions: Exhaustions,
+    limits_met: LimitsMet,
     memory: MemoryAccount,
     work: WorkAccount,
     counters: IdCounters,
@@ -292,6 +295,7 @@ impl Topology {
         };
         let mut topology = Topology {
             exhaustions: Exhaustions::default(),
+            limits_met: LimitsMet::default(),
             memory: MemoryAccount::default(),
             work: WorkAccount::default(),
             version: 0,
