@@ -8,18 +8,21 @@ use broker::id::SessionId;
 use gateway::frontend::{Protocol, StompDialect};
 use mqtt::{MqttConnect, MqttPacket};
 use openwire::{KeepAliveInfo, OpenwireCommand};
-use remoting::ResponseCode;
+use remoting::{RequestCode, ResponseCode};
 use testbed::amqp10_client::{self, Amqp10Peer};
 use testbed::harness::GatewayHarness;
 use testbed::harness_access::SIGNING_SECRET;
 use testbed::mqtt_client::{self, MqttPeer};
-use testbed::openwire_client::{OpenwireTestClient, queue};
-use testbed::rocketmq_client::RocketmqTestClient;
+use testbed::openwire_client::{OpenwireTestClient, queue, topic};
+use testbed::rocketmq_client::{RocketmqTestClient, send_fields};
 use testbed::stream_client::StreamPeer;
 use testbed::transcript::TranscriptClient;
 use testbed::transcript_amqp::AmqpTranscriptClient;
 use testbed::transcript_stomp::StompTranscriptClient;
 use testbed::transcript_words::TranscriptLine;
+
+use super::crowds::WIDE;
+use super::scene::Wire;
 
 /// A method that returns text returns all that the client has received since the last such call.
 pub trait Client {
@@ -30,6 +33,9 @@ pub trait Client {
 
     /// Publishes a persistent message, and asks for a confirm.
     fn produce(&mut self, world: &mut GatewayHarness, to: &str, body: &str) -> String;
+
+    /// Sends a request that is routed to the queues of [`WIDE`], and awaits no answer.
+    fn send_wide(&mut self, world: &mut GatewayHarness);
 
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String;
 
@@ -45,15 +51,25 @@ pub trait Client {
 /// The user's name is also its password.
 pub fn log_in(
     world: &mut GatewayHarness,
-    (protocol, dialect): (Protocol, StompDialect),
+    wire: Wire,
     user: &'static str,
+    vhost: &str,
+) -> Box<dyn Client> {
+    log_in_as(world, wire, (user, user), vhost)
+}
+
+/// Logs in with a client id that may differ from the user's name.
+pub fn log_in_as(
+    world: &mut GatewayHarness,
+    (protocol, dialect): Wire,
+    (user, id): (&'static str, &'static str),
     vhost: &str,
 ) -> Box<dyn Client> {
     match protocol {
         Protocol::Amqp => Box::new(amqp(world, user, vhost)),
         Protocol::Amqp10 => Box::new(amqp10(world, user, vhost)),
-        Protocol::Mqtt => Box::new(mqtt(world, user, vhost)),
-        Protocol::Openwire => Box::new(OpenwireTestClient::open_as(world, user, user)),
+        Protocol::Mqtt => Box::new(mqtt(world, user, id, vhost)),
+        Protocol::Openwire => Box::new(OpenwireTestClient::open_as(world, id, user)),
         Protocol::Rocketmq => Box::new(Rocketmq {
             client: RocketmqTestClient::new(world).signing(user, SIGNING_SECRET),
             topic: String::new(),
@@ -104,6 +120,13 @@ impl Client for AmqpTranscriptClient {
         say(self, world, &command)
     }
 
+    fn send_wide(&mut self, world: &mut GatewayHarness) {
+        self.perform(
+            world,
+            &format!("basic.publish amq.topic {WIDE} persistent: x"),
+        );
+    }
+
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String {
         say(self, world, "heartbeat")
     }
@@ -148,6 +171,19 @@ impl Client for Amqp10Peer {
         self.transfer(world, transfer, &message)
     }
 
+    fn send_wide(&mut self, world: &mut GatewayHarness) {
+        let (address, transfer) = (format!("/exchanges/amq.topic/{WIDE}"), self.new_transfer(0));
+        let properties = amqp10::Properties {
+            to: Some(&address),
+            ..Default::default()
+        };
+        self.transfer(
+            world,
+            transfer,
+            &amqp10_client::message_with(&properties, "x"),
+        );
+    }
+
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String {
         const EMPTY_FRAME: [u8; 8] = [0, 0, 0, 8, 2, 0, 0, 0];
         self.send_bytes(world, &EMPTY_FRAME)
@@ -158,13 +194,13 @@ impl Client for Amqp10Peer {
     }
 }
 
-fn mqtt(world: &mut GatewayHarness, user: &str, vhost: &str) -> MqttPeer {
+fn mqtt(world: &mut GatewayHarness, user: &str, id: &str, vhost: &str) -> MqttPeer {
     let name = format!("{vhost}:{user}");
     let connect = MqttConnect {
         user: Some(&name),
         password: Some(user.as_bytes()),
         keep_alive_s: 60,
-        ..mqtt_client::lasting(user)
+        ..mqtt_client::lasting(id)
     };
     // The answer stays unread, because a resumed session delivers at once.
     let (peer, mut bytes) = (MqttPeer::dial(world, connect.version), Vec::new());
@@ -184,6 +220,10 @@ impl Client for MqttPeer {
 
     fn produce(&mut self, world: &mut GatewayHarness, to: &str, body: &str) -> String {
         self.publish(world, to, body, 1)
+    }
+
+    fn send_wide(&mut self, world: &mut GatewayHarness) {
+        self.publish(world, WIDE, "x", 1);
     }
 
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String {
@@ -206,6 +246,11 @@ impl Client for OpenwireTestClient {
 
     fn produce(&mut self, world: &mut GatewayHarness, to: &str, body: &str) -> String {
         self.send(world, queue(to), body).join("; ")
+    }
+
+    fn send_wide(&mut self, world: &mut GatewayHarness) {
+        let message = self.text(topic(WIDE), "x");
+        self.send_frame(world, &OpenwireCommand::Message(message));
     }
 
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String {
@@ -239,6 +284,12 @@ impl Client for Rocketmq {
 
     fn produce(&mut self, world: &mut GatewayHarness, to: &str, body: &str) -> String {
         self.client.send(world, to, 0, "", body).line()
+    }
+
+    fn send_wide(&mut self, world: &mut GatewayHarness) {
+        let fields = send_fields(&self.topic, "0", "");
+        self.client
+            .send_request(world, RequestCode::SendMessageV2, &fields, b"x");
     }
 
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String {
@@ -292,6 +343,13 @@ impl Client for StompTranscriptClient {
         say(self, world, &frame)
     }
 
+    fn send_wide(&mut self, world: &mut GatewayHarness) {
+        self.perform(
+            world,
+            &format!("SEND destination=/topic/{WIDE} persistent=true: x"),
+        );
+    }
+
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String {
         world.send(self.session(), stomp::HEART_BEAT);
         self.listen(world)
@@ -317,6 +375,11 @@ impl Client for StreamPeer {
     fn produce(&mut self, world: &mut GatewayHarness, to: &str, body: &str) -> String {
         self.say(world, &format!("delete-publisher 0; publisher 0 {to}"));
         self.say(world, &format!("publish 0 1={body}"))
+    }
+
+    fn send_wide(&mut self, world: &mut GatewayHarness) {
+        // A message of this protocol has one destination.
+        self.say(world, &format!("route {WIDE} amq.topic"));
     }
 
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String {

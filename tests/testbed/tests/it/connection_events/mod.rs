@@ -5,6 +5,7 @@
 //! without its row and its client.
 
 mod clients;
+mod crowds;
 mod expected;
 mod scene;
 
@@ -19,7 +20,7 @@ use scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
 
 type Play = fn(Wire, &Expected);
 
-const EVENTS: [(&str, Play); 12] = [
+const EVENTS: [(&str, Play); 14] = [
     ("deleted user", deleted_user),
     ("disabled user", disabled_user),
     ("deleted virtual host", deleted_vhost),
@@ -32,6 +33,8 @@ const EVENTS: [(&str, Play); 12] = [
     ("silence after login", silence_after_login),
     ("skip of the clock", clock_skip),
     ("stop", stop),
+    ("burst to many queues", crowds::burst),
+    ("deleted user with many connections", crowds::evicted_crowd),
 ];
 
 const HOUR_MS: u64 = 3_600_000;
