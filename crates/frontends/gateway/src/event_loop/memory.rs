@@ -1,6 +1,7 @@
 //! Measures the connections for the [account of memory](crate::client_memory), and acts on its verdicts.
 
 use broker::id::{Millis, SessionId};
+use broker::limits_met::Limit;
 use broker::memory::MemoryShortage;
 
 use super::{AccessControl, ConnectionBuffers, Engine, EventLoop};
@@ -8,6 +9,7 @@ use crate::client_memory::{ReadVerdict, SWEEP_MS};
 use crate::frontend::CloseMode;
 use crate::output_budget::OutputBudget;
 
+const UPLOADS: Limit = Limit::set_by("uploads in memory", "limits.memory_bytes");
 const STALL_REASON: &str =
     "the message does not arrive, and others need its memory (limits.memory_bytes)";
 
@@ -49,7 +51,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     fn follow_verdict(&mut self, session: SessionId, verdict: ReadVerdict) {
         match verdict {
             ReadVerdict::Continue => {}
-            ReadVerdict::Wait => {}
+            ReadVerdict::Wait => self.engine.topology().limit_met(session, UPLOADS),
             ReadVerdict::Close => self.evict(session, MemoryShortage::TEXT),
         }
     }
@@ -108,6 +110,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// The connection gets no time for an answer, because its memory is needed now.
     #[cold]
     fn evict(&mut self, session: SessionId, reason: &str) {
+        self.engine.topology().limit_met(session, Limit::MEMORY);
         self.with_frontend(session, |frontend, cx| frontend.evict(session, reason, cx));
         self.connections.close(session, CloseMode::AfterFlush);
     }
