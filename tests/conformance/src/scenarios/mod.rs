@@ -414,6 +414,10 @@ fn by_subject() -> Vec<Case> {
         });
     }
     cases.push(Case {
+        environment: &[("TROIKA__LIMITS__MEMORY_BYTES", "134217728")],
+        ..plain(ProgramLanguage::Python, "amqp_memory_share")
+    });
+    cases.push(Case {
         environment: SMALL_MEMORY,
         ..plain(ProgramLanguage::Python, "amqp_blocked")
     });

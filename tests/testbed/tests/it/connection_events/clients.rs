@@ -37,6 +37,11 @@ pub trait Client {
     /// Sends a request that is routed to the queues of [`WIDE`], and awaits no answer.
     fn send_wide(&mut self, world: &mut GatewayHarness);
 
+    /// Publishes, and expects no answer yet.
+    fn begin_produce(&mut self, world: &mut GatewayHarness, to: &str, body: &str) {
+        self.produce(world, to, body);
+    }
+
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String;
 
     /// Sends nothing.
@@ -284,6 +289,12 @@ impl Client for Rocketmq {
 
     fn produce(&mut self, world: &mut GatewayHarness, to: &str, body: &str) -> String {
         self.client.send(world, to, 0, "", body).line()
+    }
+
+    fn begin_produce(&mut self, world: &mut GatewayHarness, to: &str, body: &str) {
+        let fields = send_fields(to, "0", "");
+        self.client
+            .send_request(world, RequestCode::SendMessageV2, &fields, body.as_bytes());
     }
 
     fn send_wide(&mut self, world: &mut GatewayHarness) {

@@ -7,6 +7,7 @@
 mod clients;
 mod crowds;
 mod expected;
+mod memory;
 mod scene;
 
 use std::thread;
@@ -20,7 +21,7 @@ use scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
 
 type Play = fn(Wire, &Expected);
 
-const EVENTS: [(&str, Play); 14] = [
+const EVENTS: [(&str, Play); 17] = [
     ("deleted user", deleted_user),
     ("disabled user", disabled_user),
     ("deleted virtual host", deleted_vhost),
@@ -29,6 +30,9 @@ const EVENTS: [(&str, Play); 14] = [
     ("operator's disconnect", forced_close),
     ("lost socket", lost_socket),
     ("alarm", alarm),
+    ("shortage of memory", memory::shortage),
+    ("uploads in line", memory::uploads_in_line),
+    ("stalled upload", memory::stalled_upload),
     ("silence before login", silence_before_login),
     ("silence after login", silence_after_login),
     ("skip of the clock", clock_skip),

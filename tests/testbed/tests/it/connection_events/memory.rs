@@ -1,0 +1,96 @@
+//! The events of a server that is low on memory.
+
+use broker::id::NamespaceId;
+use broker::memory::{MemoryCharge, MemoryKind};
+use gateway::client_memory::{SWEEP_MS, UPLOAD_STALL_MS};
+use gateway::frontend::CloseMode;
+
+use super::expected::Expected;
+use super::scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
+
+const LIMIT_BYTES: u64 = 64 << 20;
+const BODY_BYTES: usize = 100_000;
+
+/// As if other connections of the subject had this much.
+fn occupy(scene: &Scene, bytes: u64) -> MemoryCharge {
+    let account = scene.world.topology().memory();
+    account.set_exact_limit(LIMIT_BYTES);
+    account
+        .holder(SUBJECT, NamespaceId::DEFAULT)
+        .charge(MemoryKind::Connections, bytes)
+}
+
+/// The largest holder still sends and receives, and its charges end with its connection.
+pub fn shortage(wire: Wire, _: &Expected) {
+    let mut scene = Scene::new(wire);
+    let _others = occupy(&scene, LIMIT_BYTES * 72 / 100);
+    let account = scene.world.topology().memory().clone();
+    let holder = account.of_session(scene.subject.id()).unwrap();
+    assert!(holder.bytes() > 0 && holder.admits(MemoryKind::Connections, 1).is_err());
+    scene.world.advance_time(1_000);
+    round_trip(&mut scene.world, &mut *scene.subject, SUBJECT, "tight");
+    scene.assert_leaves_nothing();
+    assert_eq!(holder.bytes(), 0);
+}
+
+/// Leaves a large message in the socket of each client. The subject's is read first, and lacks the returned end.
+fn begin_uploads(scene: &mut Scene) -> Vec<u8> {
+    let body = "x".repeat(BODY_BYTES);
+    scene.world.use_sockets();
+    scene
+        .subject
+        .begin_produce(&mut scene.world, SUBJECT, &body);
+    let end = scene
+        .world
+        .socket(scene.subject.id())
+        .split_off(BODY_BYTES - 100);
+    read_for(scene, 3_000);
+    scene
+        .bystander
+        .begin_produce(&mut scene.world, BYSTANDER, &body);
+    read_for(scene, UPLOAD_STALL_MS - 1_000);
+    assert!(scene.world.socket(scene.subject.id()).is_empty());
+    assert!(scene.world.socket(scene.bystander.id()).len() > BODY_BYTES / 2);
+    assert_eq!(scene.world.closing(scene.subject.id()), None);
+    scene.subject.listen(&mut scene.world);
+    scene.bystander.listen(&mut scene.world);
+    end
+}
+
+fn read_for(scene: &mut Scene, ms: u64) {
+    for _ in 0..ms / SWEEP_MS {
+        scene.world.read_turn(SWEEP_MS);
+        scene.world.sync();
+    }
+}
+
+fn assert_bystander_finishes(scene: &mut Scene) {
+    read_for(scene, 3_000);
+    assert!(scene.world.socket(scene.bystander.id()).is_empty());
+    assert_ne!(without_noise(&scene.bystander.listen(&mut scene.world)), "");
+    assert_eq!(scene.world.closing(scene.bystander.id()), None);
+}
+
+/// Without any free memory, uploads finish one after the other.
+pub fn uploads_in_line(wire: Wire, _: &Expected) {
+    let mut scene = Scene::new(wire);
+    let _others = occupy(&scene, LIMIT_BYTES);
+    let end = begin_uploads(&mut scene);
+    scene.world.socket(scene.subject.id()).extend(end);
+    assert_bystander_finishes(&mut scene);
+    assert_ne!(scene.seen(), "");
+    assert_eq!(scene.world.closing(scene.subject.id()), None);
+}
+
+pub fn stalled_upload(wire: Wire, _: &Expected) {
+    let mut scene = Scene::new(wire);
+    let _others = occupy(&scene, LIMIT_BYTES);
+    begin_uploads(&mut scene);
+    read_for(&mut scene, 2_000);
+    assert_eq!(
+        scene.world.closing(scene.subject.id()),
+        Some(CloseMode::AfterFlush)
+    );
+    scene.world.disconnect(scene.subject.id());
+    assert_bystander_finishes(&mut scene);
+}
