@@ -79,7 +79,7 @@ impl Node {
         if let PassPurpose::Encode { early_pages_left } = &mut pass.purpose {
             *early_pages_left = early_pages_max.min(*early_pages_left);
         }
-        while self.continue_pass(&mut pass, share, write) {
+        while self.visit_groups(&mut pass, share, write) {
             let state = &mut self.shards[ShardId::LOG].state;
             pass = OwnerPass::new(match pass.purpose {
                 PassPurpose::CountTails { entries } if state.are_tails_too_large(entries) => {
@@ -122,7 +122,7 @@ impl Node {
             return Vec::new();
         }
         let mut pass = begun.unwrap_or(OwnerPass::new(PassPurpose::WritePages));
-        if !self.continue_pass(&mut pass, self.visible.work().share_of(SLICE), write) {
+        if !self.visit_groups(&mut pass, self.visible.work().share_of(SLICE), write) {
             self.page_cache.pass = Some(pass);
             return Vec::new();
         }
@@ -146,7 +146,7 @@ impl Node {
     }
 
     /// Returns whether the pass is complete.
-    fn continue_pass(
+    fn visit_groups(
         &mut self,
         pass: &mut OwnerPass,
         share: WorkShare,
