@@ -11,8 +11,10 @@ use std::collections::BTreeMap;
 use super::{Dispatch, OutstandingState, QueueDispatch};
 use crate::command_batch::ConsumerOptions;
 use crate::id::{ConsumerId, Position, QueueId, SessionId};
-use crate::memory::{MemoryAccount, MemoryCharge, MemoryKind};
+use crate::limits_met::Limit;
+use crate::memory::{MemoryCharge, MemoryKind};
 use crate::shard_state::ShardState;
+use crate::topology::Topology;
 
 const CONSUMER_BYTES: u64 = 450;
 /// The place of a filter in the index of parked consumers.
@@ -66,7 +68,8 @@ impl QueueDispatch {
     }
 
     /// Returns the sessions that are no longer paused.
-    fn count_deliveries(&mut self, account: &MemoryAccount) -> Vec<SessionId> {
+    fn count_deliveries(&mut self, topology: &Topology) -> Vec<SessionId> {
+        let account = topology.memory();
         let mut resumed = self.charges.take().map(|it| it.paused).unwrap_or_default();
         let outstanding = self.outstanding.len();
         let mut sample = BTreeMap::<SessionId, u64>::new();
@@ -97,6 +100,13 @@ impl QueueDispatch {
                 .of_session(*session)
                 .is_some_and(|it| it.admits(MemoryKind::Consumers, it.bytes() / 8).is_err())
         });
+        for session in count
+            .paused
+            .iter()
+            .filter(|it| resumed.binary_search(it).is_err())
+        {
+            topology.limit_met(*session, Limit::MEMORY);
+        }
         resumed.retain(|session| count.paused.binary_search(session).is_err());
         self.has_paused_sessions = !count.paused.is_empty();
         self.charges = (outstanding > 0).then(|| Box::new(count));
@@ -123,17 +133,17 @@ impl Dispatch {
 
     /// Counts the deliveries of the queues whose last step has asked for it.
     #[inline]
-    pub(crate) fn charge_deliveries(&mut self, account: &MemoryAccount, shard_state: &ShardState) {
+    pub(crate) fn charge_deliveries(&mut self, topology: &Topology, shard_state: &ShardState) {
         while let Some(id) = self.uncounted.pop() {
-            self.count_deliveries(id, account, shard_state);
+            self.count_deliveries(id, topology, shard_state);
         }
     }
 
-    fn count_deliveries(&mut self, id: QueueId, account: &MemoryAccount, shard_state: &ShardState) {
+    fn count_deliveries(&mut self, id: QueueId, topology: &Topology, shard_state: &ShardState) {
         let Some(queue) = self.queues.get_mut(&id) else {
             return;
         };
-        for session in queue.count_deliveries(account) {
+        for session in queue.count_deliveries(topology) {
             if self.sessions.contains_key(&session) {
                 self.list_consumers(session, shard_state);
             }
@@ -144,10 +154,10 @@ impl Dispatch {
     pub(crate) fn measure_memory(
         &mut self,
         id: QueueId,
-        account: &MemoryAccount,
+        topology: &Topology,
         shard_state: &ShardState,
     ) -> DispatchMemory {
-        self.count_deliveries(id, account, shard_state);
+        self.count_deliveries(id, topology, shard_state);
         let Some(queue) = self.queues.get_mut(&id) else {
             return DispatchMemory::default();
         };

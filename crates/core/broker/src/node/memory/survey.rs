@@ -70,7 +70,7 @@ impl Node {
         for shard in self.shards.values_mut() {
             shard
                 .dispatch
-                .charge_deliveries(self.planned.memory(), &shard.state);
+                .charge_deliveries(&self.visible, &shard.state);
         }
         if self.stored_memory.is_behind() {
             self.stored_memory.catch_up(&self.planned);
@@ -170,7 +170,7 @@ impl Node {
                 let shard = &mut self.shards[id.shard()];
                 let found = shard
                     .dispatch
-                    .measure_memory(id, self.planned.memory(), &shard.state);
+                    .measure_memory(id, &self.visible, &shard.state);
                 *left = left.saturating_sub(found.sampled);
                 // Memory can become free without a change in this node.
                 survey.has_changes |= found.has_paused_sessions;
