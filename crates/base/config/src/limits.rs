@@ -21,7 +21,7 @@ section! {
         /// Under steady traffic, a [sync may wait](../decisions/group-commit.md) this long for more messages. The value
         /// 0 gives the lowest latency, and costs more CPU time.
         sync_pause_us: u64 = 1000, range(..=10_000), unit("microseconds");
-        /// The [memory alarm](../operate/sizing.md#memory) blocks publishers above this amount.
+        /// The server keeps its [memory](../operate/sizing.md#memory) below this amount by slowing or refusing clients.
         memory_bytes: Option<u64>, range(1..), unit("bytes"), reloaded;
         /// Without `limits.memory_bytes`, the memory alarm blocks publishers above this share of the memory of the
         /// machine, container or service.
