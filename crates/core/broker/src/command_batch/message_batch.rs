@@ -239,8 +239,10 @@ impl BatchSize {
 pub struct MessageBatch {
     pub records: PaddedBytes,
     pub heads: Vec<MessageHead>,
-    /// What counts beside the records: lists of several destinations, and bodies that are still in their uploads.
-    pub(super) further_bytes: usize,
+    /// The number of destinations of the messages that have several.
+    destinations: usize,
+    /// The size of the bodies that are still in their uploads.
+    pub(super) gap_bytes: usize,
 }
 
 impl MessageBatch {
@@ -258,13 +260,14 @@ impl MessageBatch {
         MessageBatch {
             records: Vec::with_capacity(size.record_bytes).into(),
             heads: Vec::with_capacity(size.messages),
-            further_bytes: 0,
+            destinations: 0,
+            gap_bytes: 0,
         }
     }
 
     /// The size of the records, and of their lists of destinations.
     pub(crate) fn bytes(&self) -> usize {
-        self.records.len() + self.further_bytes
+        self.records.len() + self.gap_bytes + self.destinations * Self::DESTINATION_BYTES_MAX
     }
 
     /// The work of adding the messages with several destinations to their queues.
@@ -289,8 +292,7 @@ impl MessageBatch {
         }
         let size = u32::try_from(records.len() - start).expect("a record fits 4 GB");
         if !matches!(destinations, Destinations::One(_)) {
-            let count = destinations.as_slice().len() + destinations.keys().len();
-            self.further_bytes += count * Self::DESTINATION_BYTES_MAX;
+            self.destinations += destinations.as_slice().len() + destinations.keys().len();
         }
         self.heads.push(MessageHead {
             size,

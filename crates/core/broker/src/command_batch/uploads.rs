@@ -101,7 +101,7 @@ impl CommandBatch {
         let slot = batch.push(envelope, &[before, behind].concat(), summary, destinations);
         let size = &mut batch.heads[usize::from(slot)].size;
         *size = u32::try_from(*size as usize + body.len()).expect("a record fits 4 GB");
-        batch.further_bytes += body.len();
+        batch.gap_bytes += body.len();
         let offset = batch.records.len() - behind.iter().map(|part| part.len()).sum::<usize>();
         let gap = BodyGap {
             shard,
@@ -151,7 +151,7 @@ impl CommandBatch {
                 Ok(buffer) => PaddedBytes::around(buffer, range, head, &tail),
                 Err(shared) => [head, &shared[range], &tail].concat().into(),
             };
-            batch.further_bytes -= records.len() - batch.records.len();
+            batch.gap_bytes -= records.len() - batch.records.len();
             batch.records = records;
         }
     }
