@@ -80,7 +80,7 @@ impl BrokerEngine {
     }
 
     /// Returns whether this was the last slice.
-    fn prepare_checkpoint(&mut self) -> bool {
+    pub(super) fn prepare_checkpoint(&mut self) -> bool {
         if let Some(version) = self.replica().map(cluster::Replica::machine_version) {
             self.node.set_machine_version(version);
         }

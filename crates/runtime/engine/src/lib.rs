@@ -339,7 +339,7 @@ impl BrokerEngine {
     }
 
     fn is_log_behind(&self) -> bool {
-        self.unsynced_bytes() - self.records.volatile.unwritten_bytes() > self.unsynced_limit / 2
+        self.unsynced_bytes > self.unsynced_limit / 2
     }
 
     /// Whether more than `bytes_max` wait for the disk. The largest message does not count if it has more than half of

@@ -15,12 +15,12 @@
 //! Invariants:
 //! - A front end gets `opened` first and `closed` last, each once, for every session.
 //! - No step waits for a peer: a full socket delays only its own session. Only the commit of a
-//!   small group waits for the disk, while a sync is faster than waking two threads. All other
+//!   sole client's small group waits for the disk, while a sync is faster than waking two threads. All other
 //!   answers of the store arrive through the waker. A rest between turns has a limit (`resting`).
 //! - The rounds per turn are limited. If work is left, the next turn starts at once.
 //!
 //! Caveats: there is one reactor; only the log and the sockets use other cores. If a sync in the reactor's
-//! thread is unexpectedly slow, it delays all clients once. If a peer disconnects while its front
+//! thread is unexpectedly slow, it delays new connections and operators once. If a peer disconnects while its front
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
 mod accepting;

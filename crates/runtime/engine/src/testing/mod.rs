@@ -2,5 +2,6 @@
 
 pub(super) mod branches;
 pub(super) mod event_loop;
+mod short_turns;
 mod slow_reads;
 mod start_memory;

@@ -15,9 +15,9 @@ use super::event_loop::{TestEventLoop, event_loop};
 use crate::{BrokerEngine, EngineSettings};
 
 const SESSION: SessionId = SessionId(1);
-const NOW: Millis = Millis(1_800_000_000_000);
+pub(super) const NOW: Millis = Millis(1_800_000_000_000);
 
-fn start(disk: &SimDisk) -> BrokerEngine {
+pub(super) fn start(disk: &SimDisk) -> BrokerEngine {
     let mut options = StoreOptions::new(NodeId(5), Arc::new(|| {}));
     options.segment_bytes = 4 << 20;
     let checked = CheckedStore::read_manual(Arc::new(disk.clone()), options).unwrap();

@@ -18,7 +18,7 @@ use gateway::event_loop::EventLoop;
 use gateway::frontends::Frontends;
 use gateway::internal_event::RecordReaders;
 use logins::LoginService;
-use store::{FileDisk, LockedDisk, StoreWaker};
+use store::{Disk, FileDisk, LockedDisk, StoreWaker};
 
 use crate::auth::access::{AccessRules, OutsideBackends};
 use crate::auth::password_checker::PasswordChecker;
@@ -102,6 +102,15 @@ impl Server {
     /// Recovers the data directory, sets up the users, and listens.
     pub fn open(config: &ServerConfig, parts: ServerParts) -> Result<Server, ServerError> {
         let disk = Arc::new(FileDisk::new(config.data_dir.0.as_path()));
+        Server::open_on(disk, config, parts)
+    }
+
+    /// Like [`Server::open`], with all persistent files on `disk`.
+    pub fn open_on(
+        disk: Arc<dyn Disk>,
+        config: &ServerConfig,
+        parts: ServerParts,
+    ) -> Result<Server, ServerError> {
         let lock = StartupLock::try_acquire(disk, config)?;
         let log = Arc::default();
         Server::open_claimed(

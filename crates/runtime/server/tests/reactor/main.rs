@@ -13,6 +13,7 @@ mod panics;
 mod planted_frontend;
 mod proxied;
 mod restart;
+mod slow_sync;
 mod threaded;
 mod unauthenticated;
 
@@ -35,7 +36,7 @@ use gateway::frontends::Frontends;
 use rustix::process::{Pid, Signal, kill_process};
 use server::parts::ServiceContext;
 use server::{Server, ServerError, ServerHandle, ServerParts};
-use store::FileDisk;
+use store::{Disk, FileDisk};
 
 use line_frontend::{FrontendProbe, LineFrontend};
 
@@ -103,11 +104,21 @@ impl TestServer {
         config: ServerConfig,
         frontends: fn(&FrontendProbe) -> [Box<dyn Frontend>; 3],
     ) -> TestServer {
+        let disk = Arc::new(FileDisk::new(config.data_dir.0.as_path()));
+        TestServer::start_on(disk, config, frontends)
+    }
+
+    fn start_on(
+        disk: Arc<dyn Disk>,
+        config: ServerConfig,
+        frontends: fn(&FrontendProbe) -> [Box<dyn Frontend>; 3],
+    ) -> TestServer {
         let probe = FrontendProbe::default();
         let (tell, told) = mpsc::channel();
         let its_probe = probe.clone();
         let thread = std::thread::spawn(move || {
-            let server = Server::open(
+            let server = Server::open_on(
+                disk,
                 &config,
                 ServerParts {
                     create_frontends: Rc::new(move |_| served(frontends(&its_probe))),
