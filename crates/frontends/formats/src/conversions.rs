@@ -117,3 +117,79 @@ impl<'a> Conversion<'a> {
             .downcast_ref()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use broker::event::InMessageGroup;
+    use broker::id::{ConsumerId, Index, MessageRef, Position, QueueId, SessionId, ShardId};
+
+    use super::*;
+    use crate::amqp::rendering::{AddedHeaders, with_shared, with_shared_readable};
+    use crate::amqp10::delivery::{Amqp10Delivery, write_shared};
+    use crate::convert::to_openwire;
+    use crate::mqtt::{MqttDelivery, TopicMapping};
+    use crate::samples::RecordSample;
+
+    /// The record in every form.
+    fn forms(record: &Record<'_>, name: MessageRef, conversion: Conversion<'_>) -> Vec<String> {
+        let (mut forms, mut head) = (Vec::new(), Vec::new());
+        let mut look =
+            |properties: &[u8], body: &[u8]| forms.push(format!("{properties:?} {body:?}"));
+        with_shared(record, AddedHeaders::default(), conversion, &mut look);
+        with_shared_readable(record, AddedHeaders::default(), conversion, &mut look);
+        for offset in [None, Some(Position(7))] {
+            let link = Amqp10Delivery {
+                offset,
+                ..Amqp10Delivery::default()
+            };
+            let rest = write_shared(record, &link, conversion, &mut head);
+            look(&head, &rest);
+        }
+        let mqtt = MqttDelivery::shared(record, TopicMapping::default(), "amq.topic", conversion);
+        let openwire = to_openwire::shared(record, name, conversion);
+        forms.push(format!("{mqtt:?} {openwire:?}"));
+        forms
+    }
+
+    #[test]
+    fn further_subscribers_get_the_same_message_without_a_conversion() {
+        let (mut all, work) = (Conversions::default(), WorkAccount::default());
+        let mqtt = RecordSample::published("a/b", &[]);
+        let samples = [
+            mqtt.through_amqp(),
+            mqtt.through_amqp10(),
+            mqtt.through_openwire(),
+            mqtt.through_rocketmq(),
+            mqtt,
+        ];
+        for subscriber in 0..5 {
+            let spent = work.spent();
+            for (slot, sample) in (0..).zip(&samples) {
+                let (record, message) = (
+                    sample.record(),
+                    MessageRef::new(ShardId::LOG, Index(9), slot),
+                );
+                let delivery = Delivery {
+                    session: SessionId(subscriber),
+                    consumer: ConsumerId(subscriber),
+                    queue: QueueId(subscriber),
+                    position: Position(0),
+                    message,
+                    packed_at: 0,
+                    redelivered: false,
+                    counts: Default::default(),
+                    in_message_group: InMessageGroup::No,
+                };
+                assert_eq!(
+                    forms(&record, message, all.of(&delivery, &work)),
+                    forms(&record, message, Conversion::default())
+                );
+            }
+            assert_eq!(work.spent() > spent, subscriber < 2);
+        }
+        for is_kept in [true, false] {
+            all.trim();
+            assert_eq!(all.bytes.get() > 0, is_kept);
+        }
+    }
+}

@@ -102,12 +102,4 @@ impl TurnAllowance {
     pub fn take_next(&mut self) -> Option<SessionId> {
         (self.left > 0).then(|| self.line.pop_front())?
     }
-
-    /// All that wait, for work that is done when their input is offered again. The first has worked in the last turn,
-    /// and moves to the back.
-    pub fn take_line(&mut self) -> VecDeque<SessionId> {
-        let mut line = std::mem::take(&mut self.line);
-        line.rotate_left(line.len().min(1));
-        line
-    }
 }

@@ -107,10 +107,7 @@ impl StreamConnection {
         arguments: StreamPairs<'_>,
         scope: &mut StreamScope<'_, '_>,
     ) -> Result<(), StreamCode> {
-        scope
-            .shared
-            .lookups
-            .spend(streams.len() * LOOKUPS_PER_PARTITION);
+        scope.charge_lookups(streams.len() * LOOKUPS_PER_PARTITION);
         let partitions_max = scope.shared.settings.stream.max_super_stream_partitions;
         let plan = |cx: &Context<'_>| -> PlannedStreamChange {
             let (exchange, checked) = (
@@ -155,10 +152,7 @@ impl StreamConnection {
             .names
             .address(name)
             .map(|it| scope.cx.topology.binding_count_from(it));
-        scope
-            .shared
-            .lookups
-            .spend(bindings.unwrap_or(0) * LOOKUPS_PER_PARTITION);
+        scope.charge_lookups(bindings.unwrap_or(0) * LOOKUPS_PER_PARTITION);
         let plan = |cx: &Context<'_>| -> PlannedStreamChange {
             self.rights
                 .check_super_stream(StreamUse::Configure, name, [], cx)?;

@@ -21,8 +21,6 @@ pub(crate) enum StreamWait {
     /// The memory that all connections share.
     Room,
     Unpacker,
-    /// The next turn.
-    Lookups,
     /// The decisions of an outside backend.
     Rights,
 }
@@ -52,7 +50,7 @@ impl StreamConnection {
                     break;
                 }
             };
-            self.wait = self.wait_before(&frame, scope);
+            self.wait = self.wait_before(&frame);
             if self.wait.is_none() && self.rights.is_asked() && self.frame_must_wait(&frame, scope)
             {
                 self.wait = Some(StreamWait::Rights);
@@ -137,11 +135,7 @@ impl StreamConnection {
         }
     }
 
-    fn wait_before(
-        &self,
-        frame: &StreamFrame<'_>,
-        scope: &mut StreamScope<'_, '_>,
-    ) -> Option<StreamWait> {
+    fn wait_before(&self, frame: &StreamFrame<'_>) -> Option<StreamWait> {
         let StreamFrame::Request(_, request) = frame else {
             return None;
         };
@@ -155,16 +149,6 @@ impl StreamConnection {
                 .then_some(StreamWait::AllConfirms),
             StreamRequest::Close { .. } => {
                 (!self.unconfirmed.is_empty()).then_some(StreamWait::AllConfirms)
-            }
-            StreamRequest::Metadata { .. }
-            | StreamRequest::Route { .. }
-            | StreamRequest::Partitions { .. }
-            | StreamRequest::CreateSuperStream { .. }
-            | StreamRequest::DeleteSuperStream { .. }
-                if scope.shared.lookups.is_used_up() =>
-            {
-                scope.shared.lookups.line.push_back(self.session);
-                Some(StreamWait::Lookups)
             }
             _ => None,
         }

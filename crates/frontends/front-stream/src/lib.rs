@@ -162,15 +162,10 @@ impl Service for StreamFrontend {
     }
 
     fn next_tick(&self, _: Clocks) -> Option<Millis> {
-        let shared = &self.shared;
-        (shared.unpacking.is_used_up() || shared.lookups.is_used_up()).then_some(Millis(0))
+        self.shared.unpacking.is_used_up().then_some(Millis(0))
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_>) {
-        self.shared.lookups.refill();
-        for session in self.shared.lookups.take_line() {
-            self.with(session, cx, |it, _| it.end_wait(&StreamWait::Lookups));
-        }
         self.shared.unpacking.refill();
         while let Some(session) = self.shared.unpacking.take_next() {
             self.with(session, cx, StreamConnection::called_to_unpack);

@@ -19,8 +19,6 @@ pub(crate) const ALL_UNCONFIRMED_BYTES_MAX: usize = 128 << 20;
 pub(crate) const UNPACKED_BYTES_PER_TURN: usize = 1 << 20;
 /// What the start of a decompressor counts.
 pub(crate) const UNPACKER_START_BYTES: usize = 2 << 10;
-/// The streams and bindings that requests look at in one turn.
-pub(crate) const LOOKUPS_PER_TURN: usize = 16_384;
 
 /// The time for the answer to a ConsumerUpdate.
 pub(crate) const UPDATE_ANSWER_MS: u64 = 60_000;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker::topology::{Address, Queue, QueueType, Route};
+use broker::work::cost;
 use declarations::rabbitmq::{exchange, super_stream};
 use gateway::guard::StreamUse;
 use stream::{NO_LEADER, StreamBroker, StreamCode, StreamList, StreamMetadata, StreamResponse};
@@ -14,6 +15,16 @@ use crate::shared::StreamScope;
 /// The reference of the one broker that a client learns of. Every node relays, so it is the one that it has reached.
 const ONLY_BROKER: u16 = 0;
 
+impl StreamScope<'_, '_> {
+    /// Charges the connection for the streams or bindings that a request looks at.
+    pub fn charge_lookups(&self, count: usize) {
+        self.cx
+            .topology
+            .work()
+            .charge(count as u64 * cost::INDEX_STEP);
+    }
+}
+
 impl StreamConnection {
     pub fn metadata(
         &mut self,
@@ -21,7 +32,7 @@ impl StreamConnection {
         names: StreamList<'_, &str>,
         scope: &mut StreamScope<'_, '_>,
     ) {
-        scope.shared.lookups.spend(names.len());
+        scope.charge_lookups(names.len());
         let mut streams = Vec::new();
         for stream in BTreeSet::from_iter(names) {
             let (code, leader) = match self.permitted_stream(StreamUse::Locate, stream, scope) {
@@ -63,10 +74,7 @@ impl StreamConnection {
         let exchange = self.permitted_exchange(StreamUse::Publish, name, scope)?;
         let (topology, mut route) = (scope.cx.topology, Route::default());
         topology.route(exchange, &[key], &(), &mut route);
-        scope
-            .shared
-            .lookups
-            .spend(route.steps as usize + route.queues.len());
+        scope.charge_lookups(route.queues.len());
         let queues = route
             .queues
             .iter()
@@ -85,10 +93,7 @@ impl StreamConnection {
         scope: &mut StreamScope<'_, '_>,
     ) -> Result<(), StreamCode> {
         let exchange = self.permitted_exchange(StreamUse::Locate, name, scope)?;
-        scope
-            .shared
-            .lookups
-            .spend(scope.cx.topology.binding_count_from(exchange));
+        scope.charge_lookups(scope.cx.topology.binding_count_from(exchange));
         let streams = super_stream::partitions(scope.cx.names, name).unwrap_or_default();
         let streams = self.permitted_names(StreamUse::Locate, name, streams, scope)?;
         let (code, streams) = (StreamCode::OK, StreamList::of(&streams));

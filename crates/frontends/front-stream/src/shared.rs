@@ -14,7 +14,7 @@ use gateway::stream_report::StreamCounters;
 use crate::allowances::{TurnAllowance, UnconfirmedRoom};
 use crate::chunks::BuiltChunk;
 use crate::group::{ActiveGroup, GroupStep};
-use crate::limits::{LOOKUPS_PER_TURN, NAME_SHOWN_MAX, UNPACKED_BYTES_PER_TURN};
+use crate::limits::{NAME_SHOWN_MAX, UNPACKED_BYTES_PER_TURN};
 use crate::settings::StreamSettings;
 
 /// A connection, and the id of one of its subscriptions.
@@ -31,7 +31,6 @@ pub(crate) struct StreamShared {
     pub room: UnconfirmedRoom,
     /// Only the first in its line has an unpacker between two turns.
     pub unpacking: TurnAllowance,
-    pub lookups: TurnAllowance,
     pub last_chunk: BuiltChunk,
     /// Messages of all clients, including closed ones.
     pub traffic: ClientCounters,
@@ -61,7 +60,6 @@ impl StreamShared {
             arrivals: 0,
             room: UnconfirmedRoom::new(),
             unpacking: TurnAllowance::new(UNPACKED_BYTES_PER_TURN),
-            lookups: TurnAllowance::new(LOOKUPS_PER_TURN),
             last_chunk: BuiltChunk::default(),
             traffic: ClientCounters::default(),
             producers: ProducerCounters::default(),

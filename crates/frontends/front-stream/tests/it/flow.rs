@@ -212,7 +212,8 @@ fn lookups_beyond_those_of_a_turn_wait_for_the_next() {
         peer.say(world, &format!("create-super x{partitions}")),
         "create-super-stream ok"
     );
-    world.send(peer.session, &peer.encode("partitions x").repeat(100));
+    world.send_later(peer.session, &peer.encode("partitions x").repeat(100));
+    world.read_turn(0);
     let early = peer.frames(world).len();
     world.run_due();
     assert!(early < 100);

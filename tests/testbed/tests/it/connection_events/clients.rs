@@ -390,7 +390,7 @@ impl Client for StreamPeer {
 
     fn send_wide(&mut self, world: &mut GatewayHarness) {
         // A message of this protocol has one destination.
-        self.say(world, &format!("route {WIDE} amq.topic"));
+        self.say(world, &format!("route amq.topic {WIDE}"));
     }
 
     fn keep_alive(&mut self, world: &mut GatewayHarness) -> String {
