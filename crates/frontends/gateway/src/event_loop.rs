@@ -463,7 +463,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub fn offer_unread(&mut self, session: SessionId) -> bool {
         let unread = self.connections.take_unread(session);
         if unread.len() >= SharedBytes::LARGE_BYTES {
-            return self.offer_large(session, unread);
+            self.offer_large(session, unread);
+            return true;
         }
         let has_unread = !unread.is_empty();
         let consumed = match unread.is_empty() {

@@ -492,7 +492,7 @@ impl Reactor {
     fn sockets_timeout(&mut self) -> Option<Duration> {
         if self.event_loop.connections.has_ready() && !self.disk_is_behind()
             || self.lingering.has_ready()
-            || self.event_loop.connections.has_portions
+            || self.event_loop.connections.has_portions()
         {
             return Some(Duration::ZERO);
         }

@@ -93,8 +93,8 @@ pub struct ConnectionTable {
     ready: Vec<ConnectionSlot>,
     /// Have something to send.
     dirty: Vec<ConnectionSlot>,
-    /// One of them has the next portion of a large body, so the next turn must not wait.
-    pub has_portions: bool,
+    /// Can send the next portion of a large body, and take turns.
+    portions: VecDeque<ConnectionSlot>,
     /// Their unread bytes are to be offered to the front end again.
     resumed: Vec<SessionId>,
     /// Their front ends have asked that another protocol serves them.
@@ -350,6 +350,7 @@ impl ConnectionTable {
         let connections = self.slots().filter_map(|slot| self.remove(slot)).collect();
         self.ready.clear();
         self.dirty.clear();
+        self.portions.clear();
         self.resumed.clear();
         self.closing.clear();
         connections

@@ -13,8 +13,15 @@ use crate::net::connection::SocketFlush;
 
 /// This much is worth a system call. A buffer that grows further would be copied.
 const EARLY_BYTES: usize = 128 << 10;
+/// So many connections continue with a large body in one turn.
+const PORTIONS_MAX: usize = 4;
 
 impl ConnectionTable {
+    /// Whether the next flush must not wait for a socket, because it continues with a large body.
+    pub fn has_portions(&self) -> bool {
+        !self.portions.is_empty()
+    }
+
     /// Whether a connection has got bytes to send since the last flush.
     pub fn has_new_output(&self) -> bool {
         !self.dirty.is_empty()
@@ -22,7 +29,12 @@ impl ConnectionTable {
 
     /// Sends all unsent bytes, as far as the sockets take them.
     pub fn flush(&mut self, commands: &mut CommandBatch) {
-        self.has_portions = false;
+        for _ in 0..PORTIONS_MAX {
+            let Some(slot) = self.portions.pop_front() else {
+                break;
+            };
+            self.mark_dirty(slot);
+        }
         for slot in self.take_dirty() {
             if let Some(connection) = self.at(slot) {
                 connection.dirty = false;
@@ -118,9 +130,8 @@ impl ConnectionTable {
         }
         if flushed == SocketFlush::All {
             self.reclaim(slot);
-        } else if flushed == SocketFlush::Portion {
-            self.has_portions = true;
-            self.mark_dirty(slot);
+        } else if flushed == SocketFlush::Portion && !self.portions.contains(&slot) {
+            self.portions.push_back(slot);
         }
         self.continue_reading(session);
     }
