@@ -85,8 +85,12 @@ pub struct LoopView<'a> {
     /// What the next lead begins with.
     pub config: &'a mut ServerConfig,
     pub audit: &'a mut AuditLog,
+    pub turn_observer: &'a mut Option<TurnObserver>,
     pub(crate) transition: &'a mut NodeTransition,
 }
+
+/// Runs before each turn, so that a test can measure turns from outside.
+pub type TurnObserver = Box<dyn FnMut(&mut ServerEventLoop) + Send>;
 
 type MailboxQuery = Box<dyn FnOnce(&mut LoopView<'_>) -> Box<dyn Any + Send> + Send>;
 // One type of channel for all answers, because each is 8 KB of code.
@@ -146,6 +150,7 @@ pub struct ControlMailbox {
     answers: Vec<PendingAnswer>,
     /// Who has sent the query that runs.
     asker: Option<QueryAsker>,
+    turn_observer: Option<TurnObserver>,
     pub(crate) transition: NodeTransition,
 }
 
@@ -189,6 +194,7 @@ pub fn mailbox(waker: Arc<Waker>, node: Arc<NodeIdentity>) -> (ControlHandle, Co
         local_clients: Vec::new(),
         answers: Vec::new(),
         asker: None,
+        turn_observer: None,
         transition: NodeTransition::default(),
     };
     (handle, mailbox)
@@ -302,6 +308,9 @@ impl ControlMailbox {
         config: &mut ServerConfig,
         audit: &mut AuditLog,
     ) {
+        if let Some(observe) = &mut self.turn_observer {
+            observe(event_loop);
+        }
         for _ in 0..QUERIES_MAX {
             let Some((claim, letter)) = self.next_letter() else {
                 return;
@@ -335,6 +344,7 @@ impl ControlMailbox {
                     local_clients: &mut self.local_clients,
                     config,
                     audit,
+                    turn_observer: &mut self.turn_observer,
                     transition: &mut self.transition,
                 })
             });

@@ -88,6 +88,7 @@ pub struct ResourceMonitor {
     limits: AlarmLimits,
     data_dir: PathBuf,
     usage: ResourceUsage,
+    owns_process: bool,
     /// `usage` was measured and not yet returned by [`ResourceMonitor::take_disk`].
     is_unreported: bool,
     next_check: Option<Instant>,
@@ -114,6 +115,7 @@ impl ResourceMonitor {
             limits,
             data_dir: config.data_dir.0.clone(),
             usage: ResourceUsage::default(),
+            owns_process: true,
             is_unreported: false,
             next_check: None,
             store_is_full: false,
@@ -147,7 +149,14 @@ impl ResourceMonitor {
 
     /// The usage now, not that of the last check.
     pub fn measure(&self) -> ResourceUsage {
-        ResourceUsage::measure(&self.data_dir)
+        let mut usage = ResourceUsage::measure(&self.data_dir);
+        usage.resident_bytes = usage.resident_bytes.filter(|_| self.owns_process);
+        usage
+    }
+
+    /// For a test whose clients share the process: its size counts as unknown from now on.
+    pub fn ignore_process_size(&mut self) {
+        (self.owns_process, self.usage.resident_bytes) = (false, None);
     }
 
     /// What histories and topics must give up, if the disk was measured since the last call.
