@@ -127,7 +127,8 @@ mod tests {
     use crate::amqp::rendering::{AddedHeaders, with_shared, with_shared_readable};
     use crate::amqp10::delivery::{Amqp10Delivery, write_shared};
     use crate::convert::to_openwire;
-    use crate::mqtt::{MqttDelivery, TopicMapping};
+    use crate::mqtt::delivery::MqttDelivery;
+    use crate::mqtt::topics::TopicMapping;
     use crate::samples::RecordSample;
 
     /// The record in every form.
@@ -145,7 +146,7 @@ mod tests {
             let rest = write_shared(record, &link, conversion, &mut head);
             look(&head, &rest);
         }
-        let mqtt = MqttDelivery::shared(record, TopicMapping::default(), "amq.topic", conversion);
+        let mqtt = MqttDelivery::shared(record, TopicMapping::Swap, "amq.topic", conversion);
         let openwire = to_openwire::shared(record, name, conversion);
         forms.push(format!("{mqtt:?} {openwire:?}"));
         forms

@@ -272,7 +272,7 @@ impl MessageBatch {
 
     /// The work of adding the messages with several destinations to their queues.
     pub(crate) fn fan_out_cost(&self) -> u64 {
-        (self.further_bytes / Self::DESTINATION_BYTES_MAX) as u64 * cost::DESTINATION
+        self.destinations as u64 * cost::DESTINATION
     }
 
     /// Adds a message and returns its slot. The parts of `native` are written back to back after
