@@ -197,7 +197,7 @@ const KINDS: [ListKind; 26] = [
         name: "vhosts",
         objects: ListedObjects::Vhosts,
         columns: &fields!(VhostRow:
-            name, description, queues, max_queues, max_connections, protected,
+            name, description, queues, max_queues, max_connections, protected, max_stored_bytes,
         ),
     },
     ListKind {

@@ -41,6 +41,9 @@ pub struct VhostFields {
     /// Refuse more queues; -1 removes the limit
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     max_queues: Option<i64>,
+    /// Block its publishers at this size of messages; -1 removes the limit
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true)]
+    max_stored_bytes: Option<i64>,
     /// The type of queues that are declared without one
     #[arg(long, value_name = "TYPE", value_parser = ["classic", "quorum", "stream"])]
     default_queue_type: Option<String>,
@@ -64,6 +67,7 @@ pub fn change_vhost(verb: VhostVerb, server: &ServerOptions) -> Result<(), Comma
                 protected: fields.protected,
                 max_connections: fields.max_connections,
                 max_queues: fields.max_queues,
+                max_stored_bytes: fields.max_stored_bytes,
                 default_queue_type: fields.default_queue_type,
             }))?;
         }

@@ -137,6 +137,9 @@ pub(super) fn set_vhost(handle: &ControlHandle, change: &VhostChange) -> Result<
     if let Some(max) = change.max_connections {
         spec.connections_max = u64::try_from(max).ok();
     }
+    if let Some(max) = change.max_stored_bytes {
+        spec.stored_bytes_max = u64::try_from(max).ok();
+    }
     if let Some(max) = change.max_queues {
         spec.queues_max = u64::try_from(max).ok();
     }

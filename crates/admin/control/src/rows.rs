@@ -379,6 +379,7 @@ pub(super) fn vhost(namespace: &Namespace) -> VhostRow {
         protected: spec.protected,
         queues: namespace.queue_count(),
         max_queues: limits::effective(spec.queues_max),
+        max_stored_bytes: limits::effective(spec.stored_bytes_max),
         max_connections: limits::effective(spec.connections_max),
     }
 }

@@ -432,6 +432,9 @@ pub struct VhostChange {
     pub max_connections: Option<i64>,
     /// A negative number ends the limit.
     pub max_queues: Option<i64>,
+    /// A negative number ends the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_stored_bytes: Option<i64>,
     /// The type of queues that are declared without one: classic, quorum or stream.
     pub default_queue_type: Option<String>,
 }

@@ -185,9 +185,10 @@ fn vhost_values(vhost: &VhostConfig) -> Value {
         protected,
         max_connections,
         max_queues,
+        max_stored_bytes,
         default_queue_type,
     } = vhost;
-    json!([
+    let values = json!([
         name,
         description,
         tags,
@@ -195,7 +196,12 @@ fn vhost_values(vhost: &VhostConfig) -> Value {
         max_connections,
         max_queues,
         default_queue_type
-    ])
+    ]);
+    // Without the limit, the hash is that of older members.
+    match max_stored_bytes {
+        Some(max) => json!([values, max]),
+        None => values,
+    }
 }
 
 #[cfg(test)]
@@ -222,6 +228,7 @@ mod tests {
             &ANN.replace("one", "two"),
             SHOP,
             &format!("{SHOP}max_queues = 3"),
+            &format!("{SHOP}max_stored_bytes = 3"),
             "access.anonymous_networks = []",
             "access.trust = '127.0.0.2'",
             "access.default_users = false",

@@ -18,6 +18,8 @@ section! {
         max_connections: Option<u64>, unset("no limit");
         /// The virtual host holds at most this many queues.
         max_queues: Option<u64>, unset("no limit");
+        /// Its publishers are [blocked](../operate/tenants.md#limit-the-disk) while its messages have this size.
+        max_stored_bytes: Option<u64>, unit("bytes"), unset("no limit");
         /// A queue that a client declares without a type is of this one: `classic`, `quorum` or `stream`.
         default_queue_type: DefaultQueueType;
     }

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use crate::limits_met::Limit;
+
 /// The kind of object that a refused command was about.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum ResourceKind {
@@ -154,6 +156,42 @@ impl ResourceWords {
 }
 
 impl Refusal {
+    /// The limit that has caused it. The server knows the keys of the [configured](crate::topology::TopologyLimits) ones.
+    pub fn limit(&self) -> Option<Limit> {
+        match self {
+            Refusal::LimitReached { limit, .. } => Some(Limit::fixed(limit)),
+            Refusal::NamespaceFull { .. } => {
+                Some(Limit::set_by("queues of a virtual host", "max-queues"))
+            }
+            Refusal::QueueFull { .. } => Some(Limit::set_by(
+                "length of a queue",
+                "max-length or max-length-bytes",
+            )),
+            Refusal::NameTooLong { .. } => Some(Limit::NAME),
+            Refusal::TooLong { .. } => Some(Limit::fixed("bytes of a text in a declaration")),
+            Refusal::LowMemory => Some(Limit::MEMORY),
+            Refusal::DiskFull => Some(Limit::fixed("size of the disk")),
+            Refusal::NotFound { .. }
+            | Refusal::AddressTaken { .. }
+            | Refusal::Inequivalent { .. }
+            | Refusal::ArgumentsDiffer { .. }
+            | Refusal::Locked { .. }
+            | Refusal::ExclusiveUse { .. }
+            | Refusal::InUse { .. }
+            | Refusal::NotEmpty { .. }
+            | Refusal::Reserved { .. }
+            | Refusal::Protected { .. }
+            | Refusal::NotStorable { .. }
+            | Refusal::UpgradeNeeded { .. }
+            | Refusal::KeepsNothing { .. }
+            | Refusal::NameMissing
+            | Refusal::ReadOnly
+            | Refusal::NoTransaction
+            | Refusal::AlreadyPrepared
+            | Refusal::NoMessage => None,
+        }
+    }
+
     /// The refusal in the words of its reader.
     pub fn text(&self, words: &ResourceWords) -> String {
         let of = |kind: &ResourceKind| words.of(*kind);

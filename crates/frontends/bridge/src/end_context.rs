@@ -2,7 +2,7 @@
 
 use amqp::PropertiesRef;
 use broker::command_batch::Command;
-use broker::id::{SessionId, Token};
+use broker::id::{NamespaceId, SessionId, Token};
 use broker::map::IdMap;
 use broker::record::{Envelope, Record};
 use broker::topology::RouteCache;
@@ -115,13 +115,15 @@ impl EndContext<'_, '_> {
         &self.link.options
     }
 
-    pub fn alarms(&self) -> Alarms {
-        self.shared.alarms
+    pub fn alarms(&self, target: NamespaceId) -> Alarms {
+        self.shared
+            .alarms
+            .in_namespace(target, self.cx.topology.full_namespaces())
     }
 
-    /// Why this broker takes no messages now.
-    pub fn alarm(&self) -> Option<&'static str> {
-        let Alarms { memory, disk } = self.alarms();
+    /// Why this broker takes no messages for a namespace now.
+    pub fn alarm(&self, target: NamespaceId) -> Option<&'static str> {
+        let Alarms { memory, disk } = self.alarms(target);
         (memory.then_some("low on memory")).or(disk.then_some("low on disk"))
     }
 

@@ -441,8 +441,9 @@ impl AmqpConnection {
 
     /// Blocks a connection that tries to publish during an alarm; the message stays unread.
     pub fn block_publisher(&mut self, scope: &mut AmqpScope<'_, '_>) {
+        let alarms = scope.shell.alarms(scope.cx);
         // In RabbitMQ's words.
-        let reason = match (scope.shell.alarms.memory, scope.shell.alarms.disk) {
+        let reason = match (alarms.memory, alarms.disk) {
             (false, false) => return,
             (true, false) => "low on memory",
             (false, true) => "low on disk",

@@ -157,7 +157,8 @@ impl AmqpInput {
         connection: &AmqpConnection,
         scope: &AmqpScope<'_, '_>,
     ) -> Option<NextFrame<'b>> {
-        if !scope.shell.alarms.any() || connection.phase() != AmqpConnectionPhase::Running {
+        if !scope.shell.alarms(scope.cx).any() || connection.phase() != AmqpConnectionPhase::Running
+        {
             return None;
         }
         let Ok(Split::Whole { frame, consumed }) = Frame::split(input, self.machine.frame_max())

@@ -214,7 +214,7 @@ impl Service for AmqpFrontend {
     }
 
     fn on_alarms(&mut self, before: Alarms, cx: &mut Context<'_>) {
-        let alarms = self.shell.state.alarms;
+        let alarms = self.shell.state.server_alarms();
         self.scope(cx).announce_alarms(before, alarms);
     }
 

@@ -194,16 +194,17 @@ pub(crate) fn of(
 }
 
 /// The names and values of limits.
-type LimitList = [(&'static str, Option<u64>); 2];
+type LimitList<const N: usize> = [(&'static str, Option<u64>); N];
 
-fn vhost_limits(spec: &NamespaceSpec) -> LimitList {
+fn vhost_limits(spec: &NamespaceSpec) -> LimitList<3> {
     [
         ("max-connections", spec.connections_max),
         ("max-queues", spec.queues_max),
+        ("max-stored-bytes", spec.stored_bytes_max),
     ]
 }
 
-fn user_limits(user: &UserSpec) -> LimitList {
+fn user_limits(user: &UserSpec) -> LimitList<2> {
     [
         ("max-connections", user.connections_max),
         ("max-channels", user.channels_max),
@@ -211,11 +212,11 @@ fn user_limits(user: &UserSpec) -> LimitList {
 }
 
 /// `keys` are those of events for limits that were set and cleared.
-fn limits_event(
+fn limits_event<const N: usize>(
     keys: [&'static str; 2],
     owner: Table,
-    limits: LimitList,
-    before: LimitList,
+    limits: LimitList<N>,
+    before: LimitList<N>,
 ) -> Option<TopologyEvent> {
     if limits == before {
         return None;

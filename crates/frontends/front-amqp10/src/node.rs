@@ -38,7 +38,7 @@ pub(crate) trait TargetNode {
 
     /// Whether the sender gets more credit. After a `false`, [`Amqp10Session::review_credit`] asks again.
     fn takes_more(&self, scope: &Amqp10Scope<'_, '_>) -> bool {
-        !scope.shell.alarms.any()
+        !scope.shell.alarms(scope.cx).any()
     }
 
     fn detached(&self, _end: LinkEnding, _scope: &mut Amqp10Scope<'_, '_>) {}

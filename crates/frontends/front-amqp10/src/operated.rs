@@ -61,7 +61,7 @@ impl OperatedFrontend for Amqp10Frontend {
 
     fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
         let slot = self.shell.get(session)?;
-        let alarms = self.shell.state.alarms;
+        let alarms = self.shell.state.alarms_in(slot.client.namespace);
         Some(slot.connection.report(&slot.client, &self.shared, alarms))
     }
 

@@ -193,7 +193,7 @@ impl MqttConnection {
                     return Ok(input.end());
                 }
             };
-            if scope.shell.alarms.any() && matches!(packet, MqttPacket::Publish(_)) {
+            if scope.shell.alarms(scope.cx).any() && matches!(packet, MqttPacket::Publish(_)) {
                 self.awaits_alarm = true;
                 break;
             }

@@ -223,7 +223,7 @@ impl MqttScope<'_, '_> {
 
     /// Publishes a will as soon as the disk has room for it.
     pub fn will_due(&mut self, session: SessionId, client: MqttClientKey, orphan: OrphanedWill) {
-        if !self.shell.alarms.disk {
+        if !self.shell.alarms_in(client.0).disk {
             return self.publish_will(session, &client, orphan);
         }
         let (due, wait) = (self.cx.steady_now().plus(RETRY_MS), WillWait::Space);

@@ -112,7 +112,7 @@ impl RocketmqFrontend {
         work: impl FnOnce(&mut ConnectionParts, &mut RocketmqScope<'_, '_>) -> T,
     ) -> Option<T> {
         self.shell.with(session, cx, |connection, state, cx| {
-            let (shared, alarms) = (&mut self.shared, state.alarms);
+            let (shared, alarms) = (&mut self.shared, state.alarms(cx));
             let RocketmqConnection { caller, parts } = connection;
             work(
                 parts,

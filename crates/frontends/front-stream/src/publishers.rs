@@ -34,7 +34,7 @@ impl StreamConnection {
         scope: &mut StreamScope<'_, '_>,
     ) -> Result<(), StreamCode> {
         // RabbitMQ's clients expect this during a disk alarm.
-        if scope.shell.alarms.disk {
+        if scope.shell.alarms(scope.cx).disk {
             return Err(StreamCode::PRECONDITION_FAILED);
         }
         let found = self.permitted_stream(StreamUse::Publish, stream, scope);

@@ -181,7 +181,7 @@ impl StreamConnection {
         let shared = &mut *scope.shared;
         if self.reserved_bytes > 0 {
             None
-        } else if scope.shell.alarms.any() {
+        } else if scope.shell.alarms(scope.cx).any() {
             Some(StreamWait::Alarm)
         } else if self.unconfirmed.is_full(&shared.settings) {
             Some(StreamWait::FewerConfirms)

@@ -28,6 +28,7 @@
 //!   clients, so that they cannot see or cause another order.
 
 mod large_input;
+mod limits;
 mod memory;
 mod output;
 mod recording;
@@ -41,7 +42,7 @@ use broker::node::{Node, PublisherPace};
 use broker::padded_bytes::PaddedBytes;
 use broker::shared_bytes::SharedBytes;
 use broker::timeline::{ClientDescription, TimelineRecorder};
-use broker::topology::Topology;
+use broker::topology::{FullNamespaces, Topology};
 use broker::work::cost;
 
 use crate::access::{Access, RightsDecision, RightsQuestion};
@@ -183,6 +184,8 @@ pub struct EventLoop<E, C, A> {
     pub access: A,
     pub clocks: Clocks,
     alarms: Alarms,
+    /// As the front ends know them.
+    full: FullNamespaces,
     decisions: Decisions,
     shares: InputShares,
     expiries: Expiries,
@@ -215,6 +218,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             access,
             clocks: Clocks::default(),
             alarms: Alarms::NONE,
+            full: FullNamespaces::default(),
             decisions: Decisions::default(),
             shares: InputShares::default(),
             expiries: Expiries::default(),
@@ -232,6 +236,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.commands = CommandBatch::charging(self.work());
         self.internal_events.clear();
         self.alarms = Alarms::NONE;
+        self.full = FullNamespaces::default();
         self.decisions = Decisions::default();
         self.shares = InputShares::default();
         self.expiries = Expiries::default();
@@ -580,6 +585,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         let messages = self.engine.step(batch, self.now)?;
         self.finish_recording();
         self.dispatch();
+        self.follow_full_namespaces();
         self.turns.rounds_spent += self.work().spent() - spent;
         Ok(Some(messages))
     }
@@ -603,6 +609,13 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                     }
                     continue;
                 };
+                if let Event::Done {
+                    result: Err(refusal),
+                    ..
+                } = &event
+                {
+                    cx.topology.refused(session, refusal);
+                }
                 match frontends.enter(session, cx) {
                     Some(frontend) => frontend.event(event, cx),
                     None if readers.contains(session) => {

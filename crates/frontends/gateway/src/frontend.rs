@@ -14,7 +14,7 @@ use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId, Token};
 use broker::shared_table::TableReport;
-use broker::topology::{Topology, TopologyFact};
+use broker::topology::{FullNamespaces, Topology, TopologyFact};
 
 use crate::access::{Denied, User};
 use crate::client_memory::BufferedBytes;
@@ -62,6 +62,14 @@ impl Alarms {
 
     pub fn any(self) -> bool {
         self != Alarms::NONE
+    }
+
+    /// Adds the disk alarm if the namespace is full.
+    pub fn in_namespace(self, namespace: NamespaceId, full: &FullNamespaces) -> Alarms {
+        Alarms {
+            disk: self.disk || full.contains(&namespace),
+            ..self
+        }
     }
 }
 
@@ -198,8 +206,8 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// Ends a batch: writes what was collected during it (confirms, credit).
     fn finish(&mut self, cx: &mut Context<'_>);
 
-    /// The alarms changed. Called once per change, for every front end; a new front end starts
-    /// without alarms.
+    /// The alarms or the [full namespaces](Topology::full_namespaces) have changed. Called once per change, for every
+    /// front end; a new front end starts without either.
     fn alarms_changed(&mut self, _alarms: Alarms, _cx: &mut Context<'_>) {}
 
     /// Closes a connection because its node is drained or stops. Its unsettled deliveries must only be released.

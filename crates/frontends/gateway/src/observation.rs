@@ -98,7 +98,8 @@ impl Observer<'_, '_> {
         if destinations.is_empty() && holds.is_empty() {
             return;
         }
-        if self.alarms.any() && !message.announces_alarm() {
+        if (self.alarms.any() || topology.is_full(envelope.namespace)) && !message.announces_alarm()
+        {
             let count = SessionCommand::CountDrop(DropReason::Alarm);
             return self.cx.commands.push(session, count);
         }

@@ -164,6 +164,10 @@ fn refusals(
             );
         }
     }
+    if scope.topology().is_full(scope.namespace()) {
+        let text = "publishers are blocked: the virtual host has reached max-stored-bytes";
+        add("vhost_full", text.to_owned());
+    }
     let bytes_max = handle.ask(FindMessageLimit)?;
     if request.body_bytes > bytes_max {
         let text =

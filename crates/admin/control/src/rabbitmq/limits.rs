@@ -8,6 +8,8 @@ use super::terms::{JsonTerm, Pairs};
 
 const CONNECTIONS: &str = "max-connections";
 const QUEUES: &str = "max-queues";
+/// RabbitMQ has no such limit.
+const STORED_BYTES: &str = "max-stored-bytes";
 const CHANNELS: &str = "max-channels";
 
 /// Stands for a negative number. It is never reached, and is read back as -1: tools compare what they
@@ -34,6 +36,7 @@ pub fn of(spec: &NamespaceSpec) -> RabbitLimits {
     let limits = [
         (CONNECTIONS, spec.connections_max),
         (QUEUES, spec.queues_max),
+        (STORED_BYTES, spec.stored_bytes_max),
     ];
     let set = limits.into_iter();
     set.filter_map(|(name, limit)| Some((name.to_owned(), shown(limit?))))
@@ -42,8 +45,9 @@ pub fn of(spec: &NamespaceSpec) -> RabbitLimits {
 
 /// Replaces all limits of a virtual host. A negative number is no limit.
 pub fn set(spec: &mut NamespaceSpec, limits: &Map<String, Value>) -> Result<(), String> {
-    let limits = read(limits, [CONNECTIONS, QUEUES], "limits")?;
-    [spec.connections_max, spec.queues_max] = limits.map(|max| max.map(stored));
+    let limits = read(limits, [CONNECTIONS, QUEUES, STORED_BYTES], "limits")?;
+    [spec.connections_max, spec.queues_max, spec.stored_bytes_max] =
+        limits.map(|max| max.map(stored));
     Ok(())
 }
 

@@ -163,6 +163,7 @@ pub struct VhostRow {
     pub queues: usize,
     pub max_queues: Option<u64>,
     pub max_connections: Option<u64>,
+    pub max_stored_bytes: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

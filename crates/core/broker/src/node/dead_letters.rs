@@ -139,7 +139,10 @@ impl Node {
         let in_cycles = routed - targets.destinations.len();
         // Among n queues that all dead-letter to each other, one message has n! paths without a cycle.
         let copies = targets.destinations.len() + targets.holds.len();
-        if is_cascade && copies > 1 && self.is_short_of_room() {
+        if is_cascade
+            && copies > 1
+            && (self.is_short_of_room() || self.visible.is_full(envelope.namespace))
+        {
             return Err(Obstacle::Alarm);
         }
         // Targets that have received the message before need not accept it. If all targets form a

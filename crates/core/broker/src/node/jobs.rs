@@ -11,6 +11,9 @@ use crate::schedule::{
 };
 use crate::topology::{Action, QueueSpec, TopologyChange};
 
+/// A repeating job of a [full namespace](super::full_namespaces) is due again after this time.
+const FULL_RETRY_MS: u64 = 10_000;
+
 impl Node {
     /// While an alarm blocks publishers, jobs make no more messages than they remove. Each lead begins
     /// without an alarm.
@@ -77,6 +80,10 @@ impl Node {
         }
         if !self.has_target(envelope) {
             return self.count_drops(DropReason::DelayedUnroutable, 1);
+        }
+        if schedule.continues() && self.visible.is_full(envelope.namespace) {
+            // Postponed jobs would take the places of the due messages of other namespaces.
+            return self.arm(record, schedule, (now, now.plus(FULL_RETRY_MS)), records);
         }
         let next = Schedule {
             fired: schedule.fired + 1,

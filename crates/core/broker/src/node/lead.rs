@@ -99,6 +99,7 @@ impl Node {
         self.stored_memory.begin_lead(&self.planned);
         self.tracking.lead_began = now;
         self.restore_branches();
+        self.restore_storage_limits();
         self.restore_waiting_room();
         self.restore_retained();
         self.restore_replays(now);

@@ -49,6 +49,7 @@ mod entry_size;
 mod execute;
 mod extended_records;
 mod extras;
+mod full_namespaces;
 mod full_queues;
 mod handle;
 mod history;
@@ -63,6 +64,7 @@ mod live;
 mod loads;
 mod local_cursors;
 mod memory;
+mod namespace_sizes;
 mod offline;
 mod owner_passes;
 mod owner_sizes;
@@ -133,12 +135,14 @@ pub use digest::{
     StateDigest,
 };
 pub use entry_size::ENTRY_BYTES_MAX;
+use full_namespaces::StorageLimits;
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
 pub use intake::IntakeReport;
 pub use lead::LeadRemains;
 pub use local_cursors::LocalCursor;
 use memory::StoredMemory;
+pub use namespace_sizes::NamespaceWalk;
 use page_cache::PageCache;
 use pending_barriers::PendingBarriers;
 use pending_removals::PendingRemovals;
@@ -207,6 +211,7 @@ pub struct Node {
     temporary_targets: TemporaryTargets,
     created_objects: CreatedObjects,
     stored_memory: StoredMemory,
+    storage_limits: StorageLimits,
     tracking: TrackingTables,
     undelivered: UndeliveredRemovals,
     branches: BranchTable,
@@ -303,6 +308,7 @@ impl Node {
             temporary_targets: TemporaryTargets::default(),
             created_objects: CreatedObjects::default(),
             stored_memory: StoredMemory::default(),
+            storage_limits: StorageLimits::default(),
             tracking: TrackingTables::default(),
             undelivered: UndeliveredRemovals::default(),
             branches: BranchTable::default(),
@@ -406,6 +412,9 @@ impl Node {
             self.share_topology();
         }
         self.advanced = now;
+        if self.storage_limits.is_used() {
+            self.check_storage_limits(now);
+        }
         self.pending_loads.advance(now);
         self.trim(now, effects);
         for shard in self.shards.values_mut() {
@@ -497,6 +506,10 @@ impl Node {
                     if let TopologyFact::QueueSet { id, .. } = change {
                         self.created_queues.applied(*id);
                         self.watch_idle(*id, now);
+                    } else if let TopologyFact::NamespaceSet { id, .. }
+                    | TopologyFact::NamespaceClosed { id } = change
+                    {
+                        self.follow_storage_limit(*id);
                     }
                     effects
                         .events
@@ -526,6 +539,9 @@ impl Node {
             }
         }
         self.stored_memory.survey.note_change();
+        if self.storage_limits.is_used() {
+            self.count_arrivals(&pending.heads, &pending.facts);
+        }
         let buckets = self.timer_progress.applied(&pending.facts);
         if source == ShardId::LOG {
             self.page_cache.stored(&pending.heads);
@@ -552,6 +568,7 @@ impl Node {
             || self.is_deletion_released()
             || self.has_retained_work()
             || self.histories.needs_step
+            || self.storage_limits.is_measuring()
             || self.stored_memory.is_behind()
     }
 
@@ -588,6 +605,7 @@ impl Node {
             self.waiting_room.deadline(),
             self.retained_deadline(),
             self.histories.deadline(),
+            self.storage_limits.deadline(),
             self.survey_deadline(),
         ];
         shards.chain(others).flatten().min()

@@ -4,6 +4,7 @@
 //! that moves may count twice, or not at all.
 
 use super::{Bucket, IndexMeasurement, IndexPages, ShardState};
+use crate::command_batch::MessageHead;
 use crate::id::{AddressId, Index, MessageRef, PartitionId, QueueId};
 
 /// A step ends once it has examined this many index entries or page descriptions.
@@ -85,6 +86,11 @@ impl OwnerSizes {
 }
 
 impl ShardState {
+    pub(crate) fn prepared_heads(&self, transaction: u64) -> Vec<MessageHead> {
+        let messages = self.prepared.get(&transaction).into_iter().flatten();
+        messages.map(|(_, _, head)| head.clone()).collect()
+    }
+
     pub(crate) fn add_queue_size(&self, id: QueueId, sizes: &mut OwnerSizes) {
         sizes.cost += LOOKUP_COST;
         let queue = self.queues.get(&id).into_iter();

@@ -19,6 +19,7 @@ use crate::event::PageSlot;
 use crate::id::{Index, Millis, Position};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::position_set::PositionSet;
+use crate::work::WorkAccount;
 
 /// The state of one queue.
 #[derive(Default)]
@@ -56,6 +57,11 @@ impl QueueState {
                 .iter()
                 .map(|(_, it)| it.memory_bytes())
                 .sum::<u64>()
+    }
+
+    /// The size of its live records.
+    pub(crate) fn stored_bytes(&self, work: &WorkAccount) -> u64 {
+        self.pages.iter().map(|(_, it)| it.stored_bytes(work)).sum()
     }
 
     pub fn stored(&self) -> StoredCounters {

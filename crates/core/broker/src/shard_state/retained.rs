@@ -33,6 +33,8 @@ pub(crate) struct RetainedSets(pub BTreeMap<RetainedSet, RetainedIndex>);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RetainedShares {
     by_kind: [UserShares; 2],
+    /// The size of the records of each set that has any.
+    stored_bytes: BTreeMap<RetainedSet, u64>,
     /// None is 0.
     pub memory_bytes: BTreeMap<(RetainedSet, Arc<str>), u64>,
 }
@@ -51,8 +53,13 @@ impl RetainedShares {
         &self.by_kind[kind as usize]
     }
 
+    pub fn stored_bytes(&self, set: RetainedSet) -> u64 {
+        self.stored_bytes.get(&set).copied().unwrap_or(0)
+    }
+
     pub fn take(&mut self, set: RetainedSet, key: &RetainedKey, entry: &RetainedEntry) {
         self.by_kind[set.kind() as usize].take(&entry.user, key.units());
+        *self.stored_bytes.entry(set).or_default() += u64::from(entry.size);
         *self
             .memory_bytes
             .entry((set, Arc::clone(&entry.user)))
@@ -61,6 +68,10 @@ impl RetainedShares {
 
     pub fn release(&mut self, set: RetainedSet, key: &RetainedKey, entry: &RetainedEntry) {
         self.by_kind[set.kind() as usize].release(&entry.user, key.units());
+        match self.stored_bytes(set).saturating_sub(entry.size.into()) {
+            0 => self.stored_bytes.remove(&set),
+            left => self.stored_bytes.insert(set, left),
+        };
         if let Entry::Occupied(mut bytes) = self.memory_bytes.entry((set, Arc::clone(&entry.user)))
         {
             *bytes.get_mut() -= key.memory_bytes();

@@ -3,6 +3,7 @@
 use super::Topology;
 use crate::id::SessionId;
 use crate::limits_met::{Limit, LimitedParty, LimitsMet};
+use crate::refusal::Refusal;
 
 impl Topology {
     #[inline]
@@ -14,6 +15,19 @@ impl Topology {
     #[cold]
     pub fn limit_met(&self, session: SessionId, limit: Limit) {
         self.limits_met.note(limit, self.party_of(session));
+    }
+
+    /// Counts and logs a refusal, if a limit has caused it.
+    #[cold]
+    pub fn refused(&self, session: SessionId, refusal: &Refusal) {
+        let Some(limit) = refusal.limit() else {
+            return;
+        };
+        let mut party = self.party_of(session);
+        if let Refusal::QueueFull { name } | Refusal::NamespaceFull { name, .. } = refusal {
+            party = party.about(name);
+        }
+        self.limits_met.note(limit, party);
     }
 
     /// A session has a user and a namespace once its client has logged in.

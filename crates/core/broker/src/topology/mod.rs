@@ -112,7 +112,7 @@ pub use coverage::covers_pattern;
 pub use deduplication::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 pub use explain::{AddressArrival, AddressVisit, BindingVerdict};
 pub(crate) use memory::{ObjectSize, StoredObject};
-pub use namespace::{Namespace, NamespaceSpec};
+pub use namespace::{FullNamespaces, Namespace, NamespaceSpec};
 pub use newer_option::NewerOption;
 pub use options::UnknownOption;
 pub use pattern::Pattern;
@@ -231,6 +231,7 @@ pub struct Topology {
     machine_version: u32,
     exhaustions: Exhaustions,
     limits_met: LimitsMet,
+    full_namespaces: FullNamespaces,
     memory: MemoryAccount,
     work: WorkAccount,
     counters: IdCounters,
@@ -296,6 +297,7 @@ impl Topology {
         let mut topology = Topology {
             exhaustions: Exhaustions::default(),
             limits_met: LimitsMet::default(),
+            full_namespaces: FullNamespaces::default(),
             memory: MemoryAccount::default(),
             work: WorkAccount::default(),
             version: 0,

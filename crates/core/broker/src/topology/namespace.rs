@@ -1,5 +1,7 @@
 //! Namespaces. Each has its own names, and its own predeclared addresses.
 
+use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
@@ -15,6 +17,7 @@ use super::spec::{AddressSpec, QueueSpec, TopologyFact};
 use super::text_limits::check_namespace_texts;
 use super::{Topology, TopologyScope};
 use crate::id::{AddressId, ConsumerGroupId, NamespaceId, QueueId};
+use crate::node::MACHINE_VERSION_FIFTH;
 use crate::refusal::{Refusal, ResourceKind};
 
 /// The declaration of a namespace.
@@ -28,6 +31,8 @@ pub struct NamespaceSpec {
     /// The maximum number of connections; checked by the front ends.
     pub connections_max: Option<u64>,
     pub queues_max: Option<u64>,
+    /// With this many bytes of messages, it [is full](Topology::is_full).
+    pub stored_bytes_max: Option<u64>,
     /// The type of queues that are declared without one.
     pub queue_type: QueueType,
     pub unknown_options: Box<[UnknownOption]>,
@@ -43,6 +48,7 @@ impl NamespaceSpec {
             protected: false,
             connections_max: None,
             queues_max: None,
+            stored_bytes_max: None,
             queue_type: QueueType::default(),
             unknown_options: Box::default(),
         }
@@ -79,6 +85,14 @@ impl Namespace {
         self.names.groups.size()
     }
 
+    pub(crate) fn queue_after(&self, name: Option<&str>) -> Option<(&Arc<str>, &QueueId)> {
+        entry_after(&self.names.queues, name)
+    }
+
+    pub(crate) fn address_after(&self, name: Option<&str>) -> Option<(&Arc<str>, &AddressId)> {
+        entry_after(&self.names.addresses, name)
+    }
+
     pub(crate) fn is_open(&self) -> bool {
         self.state == NamespaceState::Open
     }
@@ -95,6 +109,17 @@ impl Namespace {
         }
     }
 }
+
+fn entry_after<'m, V>(
+    map: &'m RedBlackTreeMapSync<Arc<str>, V>,
+    name: Option<&str>,
+) -> Option<(&'m Arc<str>, &'m V)> {
+    let start = name.map_or(Bound::Unbounded, Bound::Excluded);
+    map.range::<str, _>((start, Bound::Unbounded)).next()
+}
+
+/// The namespaces that have reached their limit of stored bytes. A clone is a snapshot.
+pub type FullNamespaces = Arc<BTreeSet<NamespaceId>>;
 
 type TopicPermissions = RedBlackTreeMapSync<Arc<str>, Arc<TopicPermission>>;
 
@@ -152,6 +177,27 @@ impl Topology {
     pub fn namespaces(&self) -> impl Iterator<Item = &Namespace> {
         let ids = self.namespace_names.values();
         ids.filter_map(|id| self.namespaces.get(id))
+    }
+
+    /// Only a leader knows them. They are not logged.
+    #[inline]
+    pub fn full_namespaces(&self) -> &FullNamespaces {
+        &self.full_namespaces
+    }
+
+    /// Whether a namespace has reached its limit of stored bytes, so that its publishers are blocked.
+    #[inline]
+    pub fn is_full(&self, id: NamespaceId) -> bool {
+        self.full_namespaces.contains(&id)
+    }
+
+    pub(crate) fn set_full(&mut self, id: NamespaceId, is_full: bool) {
+        let full = Arc::make_mut(&mut self.full_namespaces);
+        if is_full {
+            full.insert(id);
+        } else {
+            full.remove(&id);
+        }
     }
 
     /// Deleted namespaces that still have objects.
@@ -238,6 +284,9 @@ impl Topology {
             )?;
         }
         check_namespace_texts(spec, known.map(|known| &*known.spec))?;
+        if spec.stored_bytes_max.is_some() {
+            self.require_version(MACHINE_VERSION_FIFTH, "a limit of stored bytes")?;
+        }
         let id = known.map_or(NamespaceId(self.counters.namespace), |known| known.id);
         let created = known.is_none();
         let answer = TopologyAnswer::NamespaceSet { id, created };

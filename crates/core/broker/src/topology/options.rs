@@ -180,6 +180,7 @@ stored_options! {
         6 => protected,
         8 => connections_max,
         10 => queues_max,
+        12 => stored_bytes_max,
         50 => queue_type,
     }
 }

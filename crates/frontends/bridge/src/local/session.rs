@@ -13,7 +13,7 @@ use crate::end_context::{CALL_TOKEN, EndContext};
 
 pub(super) struct LocalSession {
     pub id: SessionId,
-    namespace: NamespaceId,
+    pub namespace: NamespaceId,
     /// Set while the broker executes the oldest call. Within, `None` for a change of the plan.
     executing: Option<Option<LocalAnswer>>,
 }

@@ -72,7 +72,9 @@ impl LocalTarget {
     }
 
     fn is_free(&self, cx: &EndContext<'_, '_>) -> bool {
-        !cx.alarms().any() && self.session.as_ref().is_some_and(|it| !it.is_busy())
+        self.session
+            .as_ref()
+            .is_some_and(|it| !it.is_busy() && !cx.alarms(it.namespace).any())
     }
 
     /// Returns whether the message has a destination.
@@ -262,7 +264,10 @@ impl LinkEnd for LocalTarget {
             return Err(LinkFault(format!("vhost '{}' was deleted", self.vhost)));
         }
         self.session().execute_calls(cx)?;
-        self.state = EndState::new(cx.attempt.calls.is_ready, cx.alarm());
+        self.state = EndState::new(
+            cx.attempt.calls.is_ready,
+            cx.alarm(self.session().namespace),
+        );
         Ok(())
     }
 }

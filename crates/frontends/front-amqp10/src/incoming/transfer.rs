@@ -42,7 +42,7 @@ impl Amqp10Session {
             return self.discard_frame_of(handle);
         };
         let node = Rc::clone(&link.node);
-        if scope.shell.alarms.any() && !node.takes_more(scope) {
+        if scope.shell.alarms(scope.cx).any() && !node.takes_more(scope) {
             scope.client.bytes_during_alarm += payload.len();
         }
         let (joined, upload);

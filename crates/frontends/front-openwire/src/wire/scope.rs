@@ -39,7 +39,7 @@ pub(crate) struct OpenwireScope<'a, 'c> {
 
 impl OpenwireScope<'_, '_> {
     pub fn alarms(&self) -> Alarms {
-        self.others.state.alarms
+        self.others.state.alarms(self.cx)
     }
 
     pub fn send(&mut self, command: &OpenwireCommand<'_>) {

@@ -113,9 +113,17 @@ impl<S: Service> Frontend for S {
 
     fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {
         let before = std::mem::replace(&mut self.shell_mut().state.alarms, alarms);
+        let (full, own) = (cx.topology.full_namespaces(), cx.names.namespace());
+        self.shell_mut().state.full = (!full.is_empty()).then(|| Arc::clone(full));
         self.on_alarms(before, cx);
-        if !alarms.any() {
-            for session in std::mem::take(&mut self.shell_mut().indexes.blocked) {
+        if alarms.any() {
+            return;
+        }
+        for session in std::mem::take(&mut self.shell_mut().indexes.blocked) {
+            let namespace = self.shell().get(session).and_then(Connection::namespace);
+            if full.contains(&namespace.unwrap_or(own)) {
+                self.shell_mut().indexes.blocked.insert(session);
+            } else {
                 send(self, session, Signal::Unblocked, cx);
             }
         }

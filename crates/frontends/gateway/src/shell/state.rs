@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker::id::{NamespaceId, SessionId};
+use broker::topology::FullNamespaces;
 use declarations::predeclared::TRACE;
 
 use crate::clock::SteadyTime;
@@ -15,7 +16,9 @@ const LOG_PAUSE_MS: u64 = 10_000;
 
 #[derive(Default)]
 pub struct ShellState {
-    pub alarms: Alarms,
+    pub(super) alarms: Alarms,
+    /// `None` if no namespace is full, which is the cheapest to test.
+    pub(super) full: Option<FullNamespaces>,
     /// The namespaces whose messages are copied to the firehose.
     pub(super) traced: BTreeSet<NamespaceId>,
     pub is_stopping: bool,
@@ -25,6 +28,26 @@ pub struct ShellState {
 }
 
 impl ShellState {
+    /// What blocks the current connection from publishing.
+    #[inline]
+    pub fn alarms(&self, cx: &Context<'_>) -> Alarms {
+        self.alarms_in(cx.names.namespace())
+    }
+
+    /// A namespace that has reached its limit of stored bytes has a disk alarm of its own.
+    #[inline]
+    pub fn alarms_in(&self, namespace: NamespaceId) -> Alarms {
+        match &self.full {
+            None => self.alarms,
+            Some(full) => self.alarms.in_namespace(namespace, full),
+        }
+    }
+
+    /// For announcements. They do not say whether a connection may publish.
+    pub fn server_alarms(&self) -> Alarms {
+        self.alarms
+    }
+
     /// Whether the messages of the current connection must be copied to the firehose.
     #[inline]
     pub fn is_traced(&self, cx: &Context<'_>) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use broker::id::SessionId;
 use broker::map::IdMap;
+use broker::topology::FullNamespaces;
 
 use super::evictions::Eviction;
 use super::{Connection, ShellState};
@@ -181,7 +182,11 @@ impl Indexes {
             entries.is_unfinished = true;
             self.unfinished.push_back(id);
         }
-        if state.alarms.any() && connection.is_blocked() {
+        let is_full =
+            |full: &FullNamespaces| connection.namespace().is_none_or(|id| full.contains(&id));
+        if (state.alarms.any() || state.full.as_ref().is_some_and(is_full))
+            && connection.is_blocked()
+        {
             self.blocked.insert(id);
         }
         true

@@ -49,6 +49,7 @@ fn spec(vhost: &VhostConfig, known: Option<&NamespaceSpec>) -> NamespaceSpec {
         protected: vhost.protected,
         connections_max: vhost.max_connections.or(known.connections_max),
         queues_max: vhost.max_queues.or(known.queues_max),
+        stored_bytes_max: vhost.max_stored_bytes.or(known.stored_bytes_max),
         queue_type: match vhost.default_queue_type {
             DefaultQueueType::Classic => QueueType::Classic,
             DefaultQueueType::Quorum => QueueType::Quorum,

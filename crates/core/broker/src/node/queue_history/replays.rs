@@ -270,7 +270,7 @@ impl Node {
             if replay.progress.next == order.positions.end {
                 return ReplayTurn::Ends(ReplayEnd::Finished);
             }
-            if self.is_short_of_room() {
+            if self.is_short_of_room_for(order.target) {
                 return ReplayTurn::Waits(ReplayWait::Alarm);
             }
             if !replay.is_due(now) {

@@ -289,7 +289,7 @@ impl Node {
     /// How many copies of this size the queue takes now. Half of its limit is left for other messages, so that it
     /// drops none.
     fn room_for_copies(&mut self, job: &CopyJob, size: u32) -> u64 {
-        let is_short_of_room = self.is_short_of_room();
+        let is_short_of_room = self.is_short_of_room_for(job.queue);
         if is_short_of_room && size > ALARM_RECORD_BYTES_MAX {
             return 0;
         }

@@ -7,6 +7,7 @@
 
 use super::{IndexPage, IndexPages, PAGE_ENTRIES};
 use crate::index_entry::{EntryFlags, IndexEntry};
+use crate::work::{WorkAccount, cost};
 
 /// The number of index entries that one measurement reads.
 const ENTRIES_MAX: u64 = 1024;
@@ -94,6 +95,18 @@ impl IndexMeasurement {
 }
 
 impl IndexPages {
+    /// The size of the live records. Nothing is extrapolated: pages beyond the first [`PAGES_MAX`] count in full.
+    pub(crate) fn stored_bytes(&self, work: &WorkAccount) -> u64 {
+        let pages = self.closed.values().take(PAGES_MAX);
+        work.charge(
+            pages.len() as u64 * cost::INDEX_STEP
+                + cost::bytes(self.tail.len() * IndexEntry::BYTES),
+        );
+        let settled: u64 = pages.map(|it| it.bytes - it.live_bytes()).sum();
+        let tail: u64 = self.tail_live().map(|it| u64::from(it.size())).sum();
+        self.closed_bytes.saturating_sub(settled) + tail
+    }
+
     pub fn measure(&self, measurement: &mut IndexMeasurement) {
         measurement.messages += self.live;
         measurement.memory_bytes += (self.tail.capacity() * IndexEntry::BYTES) as u64;

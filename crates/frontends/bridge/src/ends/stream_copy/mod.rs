@@ -264,7 +264,7 @@ impl LinkEnd for StreamCopySource {
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        let alarms = cx.alarms();
+        let alarms = cx.alarms(self.target.0);
         self.alarm = (alarms.memory.then_some("low on memory here"))
             .or(alarms.disk.then_some("low on disk here"));
         if self.awaited == 0 && self.alarm.is_none() && !cx.is_exhausted() {

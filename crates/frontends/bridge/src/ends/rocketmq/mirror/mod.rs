@@ -328,7 +328,7 @@ impl LinkEnd for MirrorSource {
                 self.unprobed.push(number);
             }
         }
-        self.alarm = cx.alarm();
+        self.alarm = cx.alarm(self.namespace);
         match self.is_ready && self.alarm.is_none() && !cx.is_exhausted() {
             true => self.pull_resting(cx),
             false => Ok(()),

@@ -23,7 +23,7 @@ impl MirrorSource {
         mut records: &[u8],
         cx: &mut EndContext<'_, '_>,
     ) -> EndResult {
-        if cx.alarms().any() || cx.is_exhausted() {
+        if cx.alarms(self.namespace).any() || cx.is_exhausted() {
             self.rest(number);
             return Ok(());
         }

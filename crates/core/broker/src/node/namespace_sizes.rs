@@ -1,0 +1,91 @@
+//! Adds up the messages of one namespace, in steps that read no page.
+//!
+//! Caveats: a message counts for each queue that has it. Delayed messages and those of prepared transactions count
+//! when they reach a queue: until then, only their records name the namespace. The state changes between the steps,
+//! so a message that moves may count twice, or not at all.
+
+use std::sync::Arc;
+
+use super::Node;
+use crate::id::{AddressId, NamespaceId, PartitionId, ShardId};
+use crate::retained::RetainedSet;
+use crate::work::{WorkShare, cost};
+
+/// The progress of [`Node::measure_namespace`].
+#[derive(Debug)]
+pub struct NamespaceWalk {
+    pub namespace: NamespaceId,
+    /// The sum of the records so far.
+    pub bytes: u64,
+    place: WalkPlace,
+}
+
+#[derive(Debug)]
+enum WalkPlace {
+    QueueAfter(Option<Arc<str>>),
+    AddressAfter(Option<Arc<str>>),
+    /// Among the partitions of the address with this name and id.
+    PartitionAfter(Arc<str>, AddressId, Option<PartitionId>),
+}
+
+impl NamespaceWalk {
+    pub fn new(namespace: NamespaceId) -> NamespaceWalk {
+        NamespaceWalk {
+            namespace,
+            bytes: 0,
+            place: WalkPlace::QueueAfter(None),
+        }
+    }
+}
+
+impl Node {
+    /// Continues a walk until the share is used. Returns whether it is complete.
+    pub fn measure_namespace(&self, walk: &mut NamespaceWalk, share: WorkShare) -> bool {
+        let work = self.visible.work();
+        while !work.has_used(share) {
+            work.charge(cost::OWNER);
+            match self.measure_next(walk) {
+                Some(place) => walk.place = place,
+                None => return true,
+            }
+        }
+        false
+    }
+
+    fn measure_next(&self, walk: &mut NamespaceWalk) -> Option<WalkPlace> {
+        let namespace = self.visible.namespace_by_id(walk.namespace)?;
+        let (log, work) = (&self.shards[ShardId::LOG].state, self.visible.work());
+        let retained = log.retained().shares();
+        Some(match &walk.place {
+            WalkPlace::QueueAfter(last) => {
+                let Some((name, id)) = namespace.queue_after(last.as_deref()) else {
+                    walk.bytes += retained.stored_bytes(RetainedSet::Wills(namespace.id));
+                    return Some(WalkPlace::AddressAfter(None));
+                };
+                let queue = self.shards[id.shard()].state.queue(*id);
+                walk.bytes += queue.map_or(0, |it| it.stored_bytes(work));
+                walk.bytes += log.history(*id).map_or(0, |it| it.bytes());
+                WalkPlace::QueueAfter(Some(Arc::clone(name)))
+            }
+            WalkPlace::AddressAfter(last) => {
+                let (name, id) = namespace.address_after(last.as_deref())?;
+                walk.bytes += retained.stored_bytes(RetainedSet::Address(*id));
+                let before = id.0.checked_sub(1).map(AddressId);
+                let before = before.map(|address| PartitionId {
+                    address,
+                    number: u32::MAX,
+                });
+                WalkPlace::PartitionAfter(Arc::clone(name), *id, before)
+            }
+            WalkPlace::PartitionAfter(name, address, last) => {
+                match log.partitions_after(*last).next() {
+                    Some((id, pages)) if id.address == *address => {
+                        walk.bytes += pages.stored_bytes(work);
+                        WalkPlace::PartitionAfter(Arc::clone(name), *address, Some(id))
+                    }
+                    Some(_) | None => WalkPlace::AddressAfter(Some(Arc::clone(name))),
+                }
+            }
+        })
+    }
+}
