@@ -116,8 +116,11 @@ impl Node {
     ) {
         let copy = publish.copies[ShardId::LOG].expect("a message with extras is logged");
         let is_resent = self.is_duplicate(publish.producer.as_ref());
-        // A transaction was checked as a whole.
-        let is_checked = context.transaction.is_some();
+        // What can be refused was checked before. Other threads change the account, so a second check could differ.
+        let is_checked = context.transaction.is_some()
+            || publish.token.is_some()
+            || addressed.extras.bookmarks.is_some();
+        let session = publish.session;
         self.publish(publish, context);
         if is_resent {
             return;
@@ -133,14 +136,19 @@ impl Node {
             user: Arc::clone(&addressed.extras.user),
         };
         for change in self.key_changes(&addressed) {
-            let (set, key, entry) = match change {
-                Ok((set, key, RetainChange::Clear)) => (set, key, None),
-                Ok((set, key, RetainChange::Keep))
-                    if is_checked || self.check_retained(set, &key, &entry.user, 0).is_ok() =>
-                {
-                    (set, key, Some(entry.clone()))
+            let checked = change.and_then(|(set, key, change)| {
+                let keeps = change == RetainChange::Keep;
+                if keeps && !is_checked {
+                    self.check_retained(set, &key, &entry.user, 0)?;
                 }
-                Ok(_) | Err(_) => {
+                Ok((set, key, keeps.then(|| entry.clone())))
+            });
+            let (set, key, entry) = match checked {
+                Ok(change) => change,
+                Err(refusal) => {
+                    if let Some(limit) = refusal.limit() {
+                        self.visible.limit_met(session, limit);
+                    }
                     self.count_drops(DropReason::Refused, 1);
                     continue;
                 }
