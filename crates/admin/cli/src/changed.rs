@@ -156,6 +156,7 @@ impl ChangedObject {
             },
             ChangeRequest::SetVhostLimits { .. }
             | ChangeRequest::ChangeVhostLimits { .. }
+            | ChangeRequest::SetUsers(_)
             | ChangeRequest::SetUserLimits { .. }
             | ChangeRequest::Send(_)
             | ChangeRequest::MoveMessages { .. }

@@ -45,6 +45,7 @@ pub(crate) fn sentence(change: &ChangeRequest) -> Option<String> {
         } => of("deleted", policy(*operator), name, vhost),
         ChangeRequest::AddUser(it) => of("added", "user", &it.name, "/"),
         ChangeRequest::ChangeUser(it) => of("changed", "user", &it.name, "/"),
+        ChangeRequest::SetUsers(_) => return None,
         ChangeRequest::SetUserLimits { user, .. } => of("set the limits of", "user", user, "/"),
         ChangeRequest::DeleteUser { name } => of("deleted", "user", name, "/"),
         ChangeRequest::SetPermission(PermissionChange { vhost, user, .. }) => {

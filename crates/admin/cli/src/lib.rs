@@ -53,6 +53,8 @@ mod trace;
 mod transaction;
 mod user;
 mod user_check;
+mod user_generate;
+mod user_names;
 mod vhost;
 
 use std::cell::OnceCell;

@@ -9,6 +9,7 @@ use super::list::{ListFilter, list_objects};
 use crate::failure::CommandFailure;
 use crate::password::read_secret;
 use crate::user_check::{UserCheckOptions, check_user};
+use crate::user_generate::{GenerateOptions, generate_users};
 
 /// Create, change, delete or list the users of a running server
 #[derive(Subcommand)]
@@ -23,6 +24,11 @@ pub enum UserVerb {
         #[arg(long, value_name = "TAGS", value_delimiter = ',')]
         tags: Vec<String>,
     },
+    /// Create users with random passwords that are fast to check, and print them as CSV
+    ///
+    /// Each password has 128 random bits. The server gets only its hash, so it cannot be shown
+    /// again.
+    Generate(GenerateOptions),
     /// Delete a user with its permissions, and close its connections
     Delete { name: String },
     /// Change the password of a user; connected clients stay connected
@@ -91,6 +97,7 @@ impl PasswordOptions {
 pub fn change_user(verb: UserVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     let change = match verb {
         UserVerb::Check(options) => return check_user(options, server),
+        UserVerb::Generate(options) => return generate_users(options, server),
         UserVerb::List(filter) => return list_objects("users", &filter, server),
         UserVerb::Delete { name } => ChangeRequest::DeleteUser { name },
         UserVerb::Add {

@@ -103,6 +103,10 @@ impl ControlState {
             ChangeRequest::ChangeUser(change) => {
                 users::change_user(handle, change).map(|()| of_tags(change))
             }
+            ChangeRequest::SetUsers(list) => {
+                let tags = list.tags.as_deref().unwrap_or_default();
+                users::set_users(handle, list).map(|()| logged(without_effect::of_tags(tags)))
+            }
             ChangeRequest::SetUserLimits { user, limits } => {
                 users::set_user_limits(handle, user, limits).map(done)
             }

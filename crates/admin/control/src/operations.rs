@@ -259,6 +259,10 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         ChangeRequest::AddUser(UserChange { name, .. })
         | ChangeRequest::ChangeUser(UserChange { name, .. })
         | ChangeRequest::SetUserLimits { user: name, .. } => global("set user", name),
+        ChangeRequest::SetUsers(list) => global(
+            "set user",
+            &format!("a list of {}", list.password_hashes.len()),
+        ),
         ChangeRequest::DeleteUser { name } => global("delete user", name),
         ChangeRequest::SetPermission(change) => {
             within(&change.vhost, "set permission", &change.user)

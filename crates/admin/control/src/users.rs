@@ -5,18 +5,20 @@ use std::sync::Arc;
 use api::login_check::LoginCheckRequest;
 use api::missing::ObjectKind;
 use api::request::{
-    ClearPassword, NewPassword, PermissionChange, TopicPermissionChange, UserChange,
+    ClearPassword, NewPassword, PermissionChange, TopicPermissionChange, UserChange, UserList,
 };
 use broker::id::NamespaceId;
 use broker::topology::{
     PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange, UserSpec,
     compile_pattern,
 };
-use config::{SecretKey, password};
+use config::password::PasswordHashing;
+use config::{PasswordRule, SecretKey, password};
 use gateway::access::stored_topic_pattern;
 use logins::Steps;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
+use server::setup::apply_changes::ApplyChanges;
 use server::setup::users::{
     TakePasswordRule, is_built_in, origin_after_change, secret_after_change,
 };
@@ -29,34 +31,102 @@ use crate::rabbitmq::limits;
 use crate::rabbitmq::users::LOOPBACK_USER;
 use crate::service::ControlState;
 
+/// Changes of a list of users that the event loop makes in one step.
+const CHANGES_AT_ONCE: usize = 128;
+
 pub(super) fn add_user(handle: &ControlHandle, change: &UserChange) -> Result<(), ControlError> {
-    let name = &change.name;
+    let _alone = handle.lock_rewriting();
+    let spec = new_user(&handle.ask(TakeTopology)?, &change.name)?;
+    set_user(handle, spec, change)
+}
+
+/// Tries all changes on a copy of the topology first, so that a mistake in the list changes nothing.
+pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), ControlError> {
+    let _alone = handle.lock_rewriting();
+    let (mut draft, rule) = (handle.ask(TakeTopology)?, handle.ask(TakePasswordRule)?);
+    let namespace = scope(&draft, &list.vhost)?.namespace();
+    let mut patterns = Vec::from_iter(list.permission.iter().flatten().cloned());
+    let topic_patterns = list.topic_permission.iter().flat_map(|it| &it[1..]);
+    patterns.extend(topic_patterns.map(|it| stored_topic_pattern(it)));
+    for pattern in &patterns {
+        checked_pattern(pattern)?;
+    }
+    let mut changes = Vec::new();
+    for (name, hash) in &list.password_hashes {
+        let spec = match draft.user(name) {
+            Some(known) if list.renew => before_change(known),
+            _ => new_user(&draft, name)?,
+        };
+        let change = UserChange {
+            password: Some(NewPassword::Hash(hash.clone())),
+            tags: list.tags.clone(),
+            ..UserChange::default()
+        };
+        let user = TopologyChange::SetUser(with_change(spec, &change, &rule)?);
+        changes.push((NamespaceId::DEFAULT, user));
+        changes.extend(listed_permissions(list, name).map(|it| (namespace, it)));
+    }
+    let Ok(tried) = ApplyChanges::apply(&mut draft, changes.clone());
+    Result::<(), _>::from_iter(tried)?;
+    let mut server = handle;
+    for some in changes.chunks(CHANGES_AT_ONCE) {
+        Result::<(), _>::from_iter(server.apply(some.to_vec())?)?;
+    }
+    Ok(())
+}
+
+/// The topic permission is first, because it restricts what the other one allows.
+fn listed_permissions(list: &UserList, user: &str) -> impl Iterator<Item = TopologyChange> {
+    let for_topic = list
+        .topic_permission
+        .as_ref()
+        .map(|[exchange, write, read]| {
+            TopologyChange::SetTopicPermission(TopicPermissionSpec {
+                write: stored_topic_pattern(write).into(),
+                read: stored_topic_pattern(read).into(),
+                ..TopicPermissionSpec::new(user, exchange.as_str())
+            })
+        });
+    let for_vhost = list.permission.as_ref().map(|[configure, write, read]| {
+        TopologyChange::SetPermission(PermissionSpec {
+            configure: configure.as_str().into(),
+            write: write.as_str().into(),
+            read: read.as_str().into(),
+            ..PermissionSpec::new(user)
+        })
+    });
+    for_topic.into_iter().chain(for_vhost)
+}
+
+/// A user without credentials, if the name is free.
+fn new_user(topology: &Topology, name: &str) -> Result<UserSpec, ControlError> {
     if name.is_empty() {
         let text = "a user needs a name";
         return Err(ControlError::Invalid(text.to_owned()));
     }
-    let _alone = handle.lock_rewriting();
     // RabbitMQ has no `admin`, so its guides add one.
     let is_taken = |known: &Arc<UserSpec>| name == LOOPBACK_USER || !is_built_in(known);
-    if handle.ask(TakeTopology)?.user(name).is_some_and(is_taken) {
+    if topology.user(name).is_some_and(is_taken) {
         let text = format!("user \"{name}\" already exists");
         return Err(ControlError::Exists(text));
     }
-    let spec = UserSpec {
+    Ok(UserSpec {
         loopback_only: name == LOOPBACK_USER,
         ..UserSpec::created(name)
-    };
-    set_user(handle, spec, change)
+    })
 }
 
 /// The user as a change begins with it.
 fn changed_user(handle: &ControlHandle, name: &str) -> Result<UserSpec, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let known = find_user(&topology, name)?;
-    Ok(UserSpec {
+    find_user(&topology, name).map(before_change)
+}
+
+fn before_change(known: &UserSpec) -> UserSpec {
+    UserSpec {
         origin: origin_after_change(known),
         ..known.clone()
-    })
+    }
 }
 
 pub(super) fn change_user(handle: &ControlHandle, change: &UserChange) -> Result<(), ControlError> {
@@ -80,10 +150,19 @@ pub(super) fn set_user_limits(
 
 fn set_user(
     handle: &ControlHandle,
-    mut spec: UserSpec,
+    spec: UserSpec,
     change: &UserChange,
 ) -> Result<(), ControlError> {
     let rule = handle.ask(TakePasswordRule)?;
+    let change = TopologyChange::SetUser(with_change(spec, change, &rule)?);
+    change_in(handle, NamespaceId::DEFAULT, change).map(drop)
+}
+
+fn with_change(
+    mut spec: UserSpec,
+    change: &UserChange,
+    rule: &PasswordRule,
+) -> Result<UserSpec, ControlError> {
     if let Some(NewPassword::Clear(ClearPassword(password))) = &change.password {
         rule.check(password).map_err(ControlError::Invalid)?;
     }
@@ -95,7 +174,7 @@ fn set_user(
             // It was restricted for its password, which each login checks, too.
             spec.loopback_only = false;
         }
-        let hash = password_hash(password)?;
+        let hash = password_hash(password, rule.hashing)?;
         spec.signing_secret = secret_after_change(&spec, &hash);
         spec.password_hash = hash.into();
     }
@@ -111,8 +190,7 @@ fn set_user(
     if let Some(max) = change.max_channels {
         spec.channels_max = u64::try_from(max).ok();
     }
-    let change = TopologyChange::SetUser(spec);
-    change_in(handle, NamespaceId::DEFAULT, change).map(drop)
+    Ok(spec)
 }
 
 pub(super) fn find_user<'t>(
@@ -123,7 +201,7 @@ pub(super) fn find_user<'t>(
     topology.user(name).map(|user| &**user).ok_or_else(missing)
 }
 
-fn password_hash(password: &NewPassword) -> Result<String, ControlError> {
+fn password_hash(password: &NewPassword, hashing: PasswordHashing) -> Result<String, ControlError> {
     let invalid = |text: &str| Err(ControlError::Invalid(text.to_owned()));
     match password {
         NewPassword::None => Ok(String::new()),
@@ -133,15 +211,13 @@ fn password_hash(password: &NewPassword) -> Result<String, ControlError> {
         NewPassword::Clear(ClearPassword(password)) => {
             password::check_length(password).map_err(ControlError::Invalid)?;
             let refused = |error| ControlError::Refused(format!("no random salt: {error}"));
-            password::hash(password.as_bytes()).map_err(refused)
+            hashing.hash(password.as_bytes()).map_err(refused)
         }
         NewPassword::Hash(hash) if !password::is_hash(&hash.0) => {
             invalid("this is not a password hash: `troika hash-password` prints one")
         }
         NewPassword::Hash(hash) => Ok(hash.0.clone()),
-        NewPassword::RabbitmqHash(hash) => {
-            password::from_rabbitmq_sha256(&hash.0).map_err(ControlError::Invalid)
-        }
+        NewPassword::RabbitmqHash(hash) => hashing.convert(&hash.0).map_err(ControlError::Invalid),
     }
 }
 

@@ -9,6 +9,8 @@
 //! The first clients know only three errors, and fail on other lines. So a client gets the exact kinds
 //! of errors only if it asks for them with [`ERROR_KINDS`].
 
+use std::collections::BTreeMap;
+
 use config::SecretKey;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -191,6 +193,8 @@ pub enum ChangeRequest {
     AddUser(UserChange),
     /// Changes the fields that are given. Refused if the user does not exist.
     ChangeUser(UserChange),
+    /// Creates many users, or gives them new passwords.
+    SetUsers(UserList),
     /// Changes the limits of a user that are given. Their names are RabbitMQ's.
     SetUserLimits {
         user: String,
@@ -437,6 +441,25 @@ pub struct VhostChange {
     pub max_stored_bytes: Option<i64>,
     /// The type of queues that are declared without one: classic, quorum or stream.
     pub default_queue_type: Option<String>,
+}
+
+/// Users that differ only in their names and passwords.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UserList {
+    /// The hash for each user name, in the form of [`NewPassword::Hash`].
+    pub password_hashes: BTreeMap<String, HashedPassword>,
+    /// Users that exist are changed. Without it, such a user refuses the whole list.
+    #[serde(default)]
+    pub renew: bool,
+    pub tags: Option<Vec<String>>,
+    /// The virtual host of both permissions.
+    #[serde(default = "default_vhost")]
+    pub vhost: String,
+    /// The patterns for configure, write and read.
+    pub permission: Option<[String; 3]>,
+    /// An exchange, and the patterns for write and read.
+    pub topic_permission: Option<[String; 3]>,
 }
 
 /// What to set of a user.

@@ -221,6 +221,10 @@ section! {
         /// gives a warning.
         #[serde(skip_serializing_if = "Option::is_none")]
         password_pattern: Option<String>, since(4);
+        /// New passwords are stored with this hash: `argon2id`, or RabbitMQ's `sha256`, `sha512` or `md5`, which are
+        /// [fast to check and to guess](../operate/passwords.md#choose-the-hash).
+        #[serde(skip_serializing_if = "password::PasswordHashing::is_default")]
+        password_hashing: password::PasswordHashing, since(5);
         /// OpenWire, STOMP, AMQP 1.0 and MQTT clients from all networks need no credentials.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         activemq_anonymous: bool, since(3);

@@ -1,8 +1,9 @@
-//! Password hashes. New ones are Argon2id in the usual text form, `$argon2id$v=19$…`. Each guess costs
-//! 19 MB of memory and some ten milliseconds, also for the server.
+//! Password hashes. By default, new ones are Argon2id in the usual text form, `$argon2id$v=19$…`. Each guess
+//! costs 19 MB of memory and some ten milliseconds, also for the server.
 //!
 //! RabbitMQ's hashes are kept as they are: `sha256$<base64 salt>$<base64 hash>`. They are one round
 //! of a digest over the salt and the password, so that checking them costs nothing.
+//! A [`GeneratedPassword`] gets such a hash, and [`PasswordHashing`] can choose them for all new passwords.
 //!
 //! Caveat: RabbitMQ cannot check Argon2id. It imports such a user, who then needs a new password.
 
@@ -13,6 +14,8 @@ use argon2::{ARGON2ID_IDENT, Algorithm, Argon2, Block, Params, Version};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD as BASE64};
 use md5::Md5;
+use serde::{Deserialize, Serialize};
+use settings::Setting;
 use sha2::{Digest, Sha256, Sha512};
 
 use turns::HashingTurns;
@@ -36,6 +39,79 @@ static SLOW_HASHING: HashingTurns = HashingTurns::new();
 
 /// RabbitMQ reads the first four bytes of its hashes as the salt.
 const SALT_BYTES: usize = 4;
+
+/// How a password is stored that the server receives in plain text.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PasswordHashing {
+    #[default]
+    Argon2id,
+    Sha256,
+    Sha512,
+    Md5,
+}
+
+impl Setting for PasswordHashing {
+    fn omitted(&self) -> serde_json::Value {
+        serde_json::json!(self)
+    }
+}
+
+impl PasswordHashing {
+    pub fn is_default(&self) -> bool {
+        *self == PasswordHashing::default()
+    }
+
+    /// Hashes a password with a new random salt.
+    pub fn hash(self, password: &[u8]) -> Result<String, getrandom::Error> {
+        match self.scheme() {
+            Some(scheme) => scheme.hash(password),
+            None => hash(password),
+        }
+    }
+
+    /// Whether a stored hash has this algorithm.
+    pub fn is_used_by(self, hash: &str) -> bool {
+        match self.scheme() {
+            Some(scheme) => FastHash::parse(hash).is_some_and(|it| it.scheme == scheme),
+            None => is_slow(hash),
+        }
+    }
+
+    /// Converts the output of `rabbitmqctl hash_password`, which has this algorithm or SHA-256.
+    pub fn convert(self, text: &str) -> Result<String, String> {
+        let own = self.scheme().unwrap_or(Scheme::Sha256);
+        from_rabbitmq(text, Scheme::Sha256.rabbitmq_name())
+            .or_else(|_| from_rabbitmq(text, own.rabbitmq_name()))
+    }
+
+    fn scheme(self) -> Option<Scheme> {
+        match self {
+            PasswordHashing::Argon2id => None,
+            PasswordHashing::Sha256 => Some(Scheme::Sha256),
+            PasswordHashing::Sha512 => Some(Scheme::Sha512),
+            PasswordHashing::Md5 => Some(Scheme::Md5),
+        }
+    }
+}
+
+/// A password of 128 random bits. It cannot be guessed from any hash, so it needs no slow one.
+pub struct GeneratedPassword {
+    /// 32 hexadecimal digits, which need no escaping in a URI, a shell or CSV.
+    pub text: String,
+    /// RabbitMQ's SHA-256, which RabbitMQ and all releases of Troika can check.
+    pub hash: String,
+}
+
+impl GeneratedPassword {
+    pub fn new() -> Result<GeneratedPassword, getrandom::Error> {
+        let mut bits = [0; 16];
+        getrandom::fill(&mut bits)?;
+        let text = format!("{:032x}", u128::from_be_bytes(bits));
+        let hash = fast_hash(text.as_bytes())?;
+        Ok(GeneratedPassword { text, hash })
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Scheme {
@@ -73,6 +149,13 @@ impl Scheme {
             Scheme::Sha512 => digest::<Sha512>(salt, password),
             Scheme::Md5 => digest::<Md5>(salt, password),
         }
+    }
+
+    fn hash(self, password: &[u8]) -> Result<String, getrandom::Error> {
+        let mut salt = vec![0; SALT_BYTES];
+        getrandom::fill(&mut salt)?;
+        let (scheme, hash) = (self, self.digest(&salt, password));
+        Ok(FastHash { scheme, salt, hash }.to_text())
     }
 
     fn hash_bytes(self) -> usize {
@@ -171,11 +254,7 @@ pub fn salted_hash(text: &[u8], salt: u128) -> String {
 
 /// Hashes a password as RabbitMQ does.
 pub fn fast_hash(password: &[u8]) -> Result<String, getrandom::Error> {
-    let mut salt = vec![0; SALT_BYTES];
-    getrandom::fill(&mut salt)?;
-    let scheme = Scheme::Sha256;
-    let hash = scheme.digest(&salt, password);
-    Ok(FastHash { scheme, salt, hash }.to_text())
+    Scheme::Sha256.hash(password)
 }
 
 /// Hashes a password like `rabbitmqctl hash_password`.
@@ -250,11 +329,6 @@ impl HashMemory {
 fn decode(text: &str) -> Option<Vec<u8>> {
     let text: String = text.split_ascii_whitespace().collect();
     BASE64.decode(text.trim_end_matches('=')).ok()
-}
-
-/// Converts a hash that RabbitMQ creates by default.
-pub fn from_rabbitmq_sha256(text: &str) -> Result<String, String> {
-    from_rabbitmq(text, Scheme::Sha256.rabbitmq_name())
 }
 
 /// Converts a hash without the name of its algorithm, as clients send it back to the HTTP API, and as

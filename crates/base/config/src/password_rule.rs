@@ -3,6 +3,7 @@
 use patterns::budget::StepBudget;
 use patterns::{NamePattern, compile_pattern};
 
+use super::password::PasswordHashing;
 use super::{AccessConfig, ConfigError, PasswordConfig, ServerConfig};
 
 /// The default accepts every password.
@@ -10,6 +11,8 @@ use super::{AccessConfig, ConfigError, PasswordConfig, ServerConfig};
 pub struct PasswordRule {
     bytes_min: usize,
     pattern: Option<String>,
+    /// How an accepted password is stored.
+    pub hashing: PasswordHashing,
 }
 
 impl PasswordRule {
@@ -17,6 +20,7 @@ impl PasswordRule {
         PasswordRule {
             bytes_min: access.password_min_length.unwrap_or(0),
             pattern: access.password_pattern.clone(),
+            hashing: access.password_hashing,
         }
     }
 

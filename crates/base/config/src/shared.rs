@@ -52,6 +52,11 @@ impl ServerConfig {
         self.first_in_use(&settings, 4)
     }
 
+    /// The first shared setting in use that needs the fifth machine version.
+    pub fn shared_setting_of_fifth_version(&self) -> Option<&'static str> {
+        self.first_in_use(&[], 5)
+    }
+
     /// The first of `settings` that is in use, or else a key of this machine version that the cluster would store.
     fn first_in_use(
         &self,
@@ -92,6 +97,7 @@ impl ServerConfig {
             remote_users,
             password_min_length,
             password_pattern,
+            password_hashing,
             activemq_anonymous,
             activemq_anonymous_group,
         } = &self.access;
@@ -130,6 +136,9 @@ impl ServerConfig {
             }
             if password_min_length.is_some() || password_pattern.is_some() {
                 values.push(json!({ "passwords": [password_min_length, password_pattern] }));
+            }
+            if !password_hashing.is_default() {
+                values.push(json!({ "password_hashing": password_hashing }));
             }
             let name = self.amqp.cluster_name.as_ref();
             values.extend(name.map(|name| json!({ "cluster_name": name })));
@@ -234,6 +243,7 @@ mod tests {
             "access.default_users = false",
             "access.password_min_length = 9",
             "access.password_pattern = 'a'",
+            "access.password_hashing = 'sha256'",
             "amqp.cluster_name = 'shop'",
             &format!("{ANN}permissions = []"),
             "access.loopback_users = \"ann\"",
@@ -316,5 +326,13 @@ mod tests {
         let hash = config.shared_hash(1);
         assert_eq!(hash, parse(&format!("{ANN}{BOB}{SHOP}")).shared_hash(1));
         assert_ne!(hash, config.shared_hash(2));
+    }
+
+    #[test]
+    fn only_a_fast_hash_for_passwords_needs_the_fifth_version() {
+        for (name, needed) in [("argon2id", None), ("md5", Some("access.password_hashing"))] {
+            let config = parse(&format!("access.password_hashing = '{name}'"));
+            assert_eq!(config.shared_setting_of_fifth_version(), needed);
+        }
     }
 }

@@ -111,6 +111,7 @@ impl RequestPlace {
             | ChangeRequest::DeletePolicy { .. }
             | ChangeRequest::AddUser(_)
             | ChangeRequest::ChangeUser(_)
+            | ChangeRequest::SetUsers(_)
             | ChangeRequest::SetUserLimits { .. }
             | ChangeRequest::DeleteUser { .. }
             | ChangeRequest::SetPermission(_)

@@ -70,12 +70,16 @@ impl UserDefinition {
             (Some(password), _) => {
                 let known = known.map(|known| &*known.password_hash);
                 match known.filter(|hash| password::verify(password.as_bytes(), hash)) {
+                    Some(hash) if password::is_slow(hash) && !rule.hashing.is_used_by(hash) => {
+                        let hashed = rule.hashing.hash(password.as_bytes());
+                        hashed.map_err(|error| error.to_string())?
+                    }
                     // Another salt would look like another password.
                     Some(hash) => hash.to_owned(),
                     None => {
                         password::check_length(password)?;
                         rule.check(password)?;
-                        let hashed = password::hash(password.as_bytes());
+                        let hashed = rule.hashing.hash(password.as_bytes());
                         hashed.map_err(|error| error.to_string())?
                     }
                 }

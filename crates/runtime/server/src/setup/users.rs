@@ -15,6 +15,7 @@ use broker::topology::{
 };
 use config::activemq::CONSOLE_TAG;
 use config::networks::Network;
+use config::password::PasswordHashing;
 use config::trust::TrustedNetwork;
 use config::{PasswordConfig, PasswordRule, ServerConfig, UserConfig, password};
 
@@ -159,7 +160,7 @@ pub fn changes(
         .collect();
     for user in &wanted {
         let known = topology.user(&user.name).map(|known| &**known);
-        let spec = spec(user, known)?;
+        let spec = spec(user, known, config.access.password_hashing)?;
         if known != Some(&spec) {
             changes.push(TopologyChange::SetUser(spec));
         }
@@ -221,19 +222,31 @@ fn default_user(topology: &Topology, name: &str) -> Result<UserConfig, ServerErr
     })
 }
 
-/// Converts a user for the topology. If the password is unchanged, its hash is kept, unless it is of a
-/// version that had only fast ones. Limits are set at run time only.
-fn spec(user: &UserConfig, known: Option<&UserSpec>) -> Result<UserSpec, ServerError> {
+/// Converts a user for the topology. If the password is unchanged, its hash is kept, unless it has
+/// another algorithm. Limits are set at run time only.
+fn spec(
+    user: &UserConfig,
+    known: Option<&UserSpec>,
+    hashing: PasswordHashing,
+) -> Result<UserSpec, ServerError> {
     let known_hash = known.map(|known| &*known.password_hash);
     let password_hash = match &user.password {
         None => String::new(),
         Some(PasswordConfig::Hash(hash)) => hash.clone(),
         Some(PasswordConfig::Clear(password)) => {
+            // With a fast hash, `is_built_in` would take this user for one that the server has created.
+            let looks_built_in = user.loopback_only && *password == user.name;
+            let hashing = if looks_built_in {
+                PasswordHashing::Argon2id
+            } else {
+                hashing
+            };
             let password = password.as_bytes();
-            let is_kept = |hash: &&str| password::is_slow(hash) && password::verify(password, hash);
+            let is_kept =
+                |hash: &&str| hashing.is_used_by(hash) && password::verify(password, hash);
             match known_hash.filter(is_kept) {
                 Some(hash) => hash.into(),
-                None => password::hash(password)?,
+                None => hashing.hash(password)?,
             }
         }
     };

@@ -62,10 +62,6 @@ const FULFILLED: &ReasonedKeys = &[
         "mqtt.durable_queue_type",
     ),
     (
-        "Troika stores new passwords as Argon2id, and reads RabbitMQ's hashes",
-        "password_hashing_module",
-    ),
-    (
         "it applies only with management.enable_uaa, which is off",
         "management.uaa_* management.enable_uaa",
     ),

@@ -263,6 +263,7 @@ impl<'a> ConfTranslator<'a> {
             ["auth_cache", _, ..] => self.take_cache(&key["auth_cache.".len()..], line),
             ["auth_http", _, ..] => self.take_http_backend(&key["auth_http.".len()..], line),
             ["auth_ldap", _, ..] => self.take_ldap(&key["auth_ldap.".len()..], line),
+            ["password_hashing_module"] => self.take_password_hashing(line),
             ["credential_validator", name] => self.take_password_rule(name, line),
             ["definitions", "import_backend"] => match value {
                 "local_filesystem" | "local" | "rabbit_definitions_import_local_filesystem" => {

@@ -351,6 +351,22 @@ fn only_the_chosen_validator_applies() {
 }
 
 #[test]
+fn the_hashing_module_chooses_the_hash() {
+    for (module, beginning) in [
+        ("sha256", "sha256$"),
+        ("sha512", "sha512$"),
+        ("md5", "md5$"),
+        ("bcrypt", "$argon2id$"),
+    ] {
+        let line = format!("password_hashing_module = rabbit_password_hashing_{module}");
+        let hashing = config(&line).access.password_hashing;
+        let hash = hashing.hash(b"sesame").unwrap();
+        assert!(hash.starts_with(beginning) && hashing.is_used_by(&hash));
+        assert!(crate::password::verify(b"sesame", &hash));
+    }
+}
+
+#[test]
 fn limits_are_taken() {
     let found = config(
         "max_connections = 1\nmax_channels_per_connection = 2\nranch_connection_max = 3\n\

@@ -2,7 +2,7 @@
 
 use api::node::rabbitmq_name;
 use broker::id::NamespaceId;
-use broker::node::{MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD};
+use broker::node::{MACHINE_VERSION_FIFTH, MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD};
 use broker::topology::Topology;
 use config::{ServerConfig, password};
 
@@ -235,6 +235,10 @@ impl OwnFile {
             (
                 MACHINE_VERSION_FOURTH,
                 self.config.shared_setting_of_fourth_version(),
+            ),
+            (
+                MACHINE_VERSION_FIFTH,
+                self.config.shared_setting_of_fifth_version(),
             ),
         ] {
             let allowed = setting.map(|setting| topology.require_version(version, setting));

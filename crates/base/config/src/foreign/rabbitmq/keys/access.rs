@@ -20,6 +20,17 @@ impl ConfTranslator<'_> {
         }
     }
 
+    pub(super) fn take_password_hashing(&mut self, line: &ConfLine) -> KeyResult {
+        match line.value.strip_prefix("rabbit_password_hashing_") {
+            Some(name @ ("sha256" | "sha512" | "md5")) => {
+                self.set("access.password_hashing", name, line)
+            }
+            _ => Ok(KeyOutcome::Changed(
+                "Troika runs no module of Erlang, and stores new passwords as Argon2id".into(),
+            )),
+        }
+    }
+
     pub(super) fn take_password_rule(&mut self, name: &str, line: &ConfLine) -> KeyResult {
         let backend = self.value("credential_validator.validation_backend");
         match (name, backend) {
