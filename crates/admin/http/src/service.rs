@@ -33,7 +33,7 @@ use super::activemq;
 use super::admission::{AdmittedUser, UserCheck, admit};
 use super::console::EmbeddedFiles;
 use super::forwarding::{self, FORWARDS_MAX, ForwardSlots, ForwardTarget, RequestOrigin};
-use super::login::{ApiUser, LoginTurn, Permitted};
+use super::login::{ApiUser, LoginTurn, Permitted, form_credentials};
 use super::metrics::{self, SCRAPES_MAX};
 use super::node::ApiNode;
 use super::open_connections::{ConnectionActivity, PortConnections};
@@ -436,7 +436,13 @@ impl Api {
             (_, Permitted::Anyone) => {
                 request.body = read(body, LOGIN_BYTES_MAX).await?;
                 request.chained = self.form_login(&request.body, &request.head.peer).await;
-                self.login_turn(&request.head.peer).await.into()
+                let is_slow = |it| self.node.logins.needs_slow_hash(&it, &request.topology);
+                if request.chained.is_none() && form_credentials(&request.body).is_none_or(is_slow)
+                {
+                    self.login_turn(&request.head.peer).await.into()
+                } else {
+                    Vec::new()
+                }
             }
             (ApiMethod::Put | ApiMethod::Post | ApiMethod::Delete, _) => {
                 let slot;

@@ -37,6 +37,8 @@ const BEGINNING_BYTES: usize = 16 << 10;
 pub(crate) struct ForwardSlots {
     usual: NetworkSlots,
     messages: NetworkSlots,
+    /// A usual request also takes one of these if the leader may need a slow hash for it.
+    new_logins: NetworkSlots,
 }
 
 /// What the thread tells the task.
@@ -54,6 +56,7 @@ impl Default for ForwardSlots {
         ForwardSlots {
             usual: slots(USUAL_MAX),
             messages: slots(MESSAGES_MAX),
+            new_logins: slots(USUAL_MAX / 2),
         }
     }
 }
@@ -93,7 +96,16 @@ impl Api {
             length,
             is_whole,
         };
-        let slots = match parts.uri.path().starts_with("/api/message") {
+        let is_for_messages = parts.uri.path().starts_with("/api/message");
+        let logins = &self.node.logins;
+        let mut login_slot = None;
+        if !is_for_messages
+            && !logins.is_known_to_leader(&parts.headers)
+            && self.needs_slow_hash(&parts.headers).await
+        {
+            login_slot = Some(self.forwards.new_logins.acquire(peer.remote.ip()).await);
+        }
+        let slots = match is_for_messages {
             true => &self.forwards.messages,
             false => &self.forwards.usual,
         };
@@ -101,7 +113,7 @@ impl Api {
         let (forwarding, payload) = (Arc::clone(forwarding), encode_head(&head, &beginning));
         let (steps, mut received) = mpsc::channel(1);
         spawn_blocking(move || {
-            let _slot = slot;
+            let _slots = (slot, login_slot);
             if let Err(error) = exchange(&forwarding, &payload, patience, &steps) {
                 // Fails only if the client has left.
                 let _ = steps.blocking_send(LeaderStep::Failed(error));
@@ -115,7 +127,10 @@ impl Api {
                     let _ = reply.send(part);
                 }
                 Some(LeaderStep::Answer(head, first)) => {
-                    return response(&head, first, received).ok_or_else(ApiError::internal);
+                    let response =
+                        response(&head, first, received).ok_or_else(ApiError::internal)?;
+                    logins.leader_answered(&parts.headers, response.status());
+                    return Ok(response);
                 }
                 Some(LeaderStep::Failed(error)) => return Err(error.into()),
                 Some(LeaderStep::Part(_)) | None => return Err(ApiError::internal()),

@@ -9,16 +9,18 @@ use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use broker::topology::Topology;
 use engine::clock::since_1970;
 use gateway::access::LoginLease;
 use logins::{Chain, ChainAdmission, ChainRefusal, LoginAttempt, Secret};
 use server::auth::access::chained::{self, StoredPassword, guessed_name};
-use server::auth::login_throttle::TOO_MANY_FAILURES;
+use server::auth::login_throttle::{TOO_MANY_FAILURES, note_lockout};
+use server::auth::password_checker::PasswordAttempt;
 use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 
-use super::basic_credentials;
+use super::{basic_credentials, header_credentials};
 use crate::reply::ApiError;
 use crate::request::{HttpPeer, RequestHead};
 use crate::service::{Api, failed};
@@ -87,7 +89,7 @@ impl Api {
                 let presented = header.and_then(Presented::of_header);
                 turn.chained = Some(self.run_chain(&chain, presented, peer).await);
             }
-            None if self.node.logins.may_be_new(headers) => {
+            None if self.needs_slow_hash(headers).await => {
                 turn._places = Some(self.login_turn(peer).await);
             }
             None => {}
@@ -122,6 +124,23 @@ impl Api {
         Some(self.run_chain(&chain, Some(presented), peer).await)
     }
 
+    /// Whether this node could check the password in the headers of a request only with a slow hash.
+    pub async fn needs_slow_hash(&self, headers: &HeaderMap) -> bool {
+        let logins = &self.node.logins;
+        let Some(credentials) = header_credentials(headers).filter(|_| logins.may_be_new(headers))
+        else {
+            return false;
+        };
+        let topology = self.own_topology().await.ok();
+        topology.is_none_or(|topology| logins.needs_slow_hash(&credentials, &topology))
+    }
+
+    async fn own_topology(&self) -> Result<Topology, ApiError> {
+        let handle = self.node.control.handle.clone();
+        let topology = spawn_blocking(move || handle.ask(InAnyRole(TakeTopology)));
+        Ok(topology.await.map_err(failed)??)
+    }
+
     async fn run_chain(
         &self,
         chain: &Chain,
@@ -147,24 +166,24 @@ impl Api {
             is_token,
         } = presented;
         let (logins, guessed) = (&self.node.logins, guessed_name(&name));
-        let throttled =
-            |name| ChainedLogin::Refused(name, ChainRefusal::because(TOO_MANY_FAILURES));
+        let topology = self.own_topology().await?;
+        let throttled = |name| {
+            note_lockout(&topology, peer.remote.ip());
+            ChainedLogin::Refused(name, ChainRefusal::because(TOO_MANY_FAILURES))
+        };
         if !is_token && logins.has_guessed(peer.remote, &guessed, true) {
             return Ok(throttled(name));
         }
-        let handle = self.node.control.handle.clone();
-        let topology = spawn_blocking(move || handle.ask(InAnyRole(TakeTopology)));
-        let topology = topology.await.map_err(failed)??;
-        let hash = chained::stored_hash(&topology, &name);
-        let is_right = match chained::check_fast(chain, &logins.passwords, password.reveal(), &hash)
-        {
+        let attempt = PasswordAttempt::new(&topology, &name, password.reveal());
+        let is_right = match chained::check_fast(chain, &logins.passwords, attempt) {
             Some(is_right) => is_right,
             None => {
                 let places = self.login_turn(peer).await;
                 let (passwords, password) = (Arc::clone(&logins.passwords), password.clone());
+                let (topology, name) = (topology.clone(), name.clone());
                 let check = move || {
                     let _places = places;
-                    passwords.check(password.reveal(), &hash)
+                    passwords.check(PasswordAttempt::new(&topology, &name, password.reveal()))
                 };
                 spawn_blocking(check).await.map_err(failed)?
             }

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use api::names::NOT_ADMINISTRATOR;
-use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, StatusCode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::id::Millis;
@@ -21,8 +21,8 @@ use gateway::access::User;
 use gateway::guard::StoredRights;
 use server::auth::access::chained::check_admitted;
 use server::auth::access::{DISABLED, LoginRefusal, verify_password};
-use server::auth::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
-use server::auth::password_checker::PasswordChecker;
+use server::auth::login_throttle::{LoginThrottle, TOO_MANY_FAILURES, note_lockout};
+use server::auth::password_checker::{PasswordAttempt, PasswordChecker};
 use server::auth::remote_logins::RemoteLogins;
 use server::logs::throttle::LogThrottle;
 
@@ -34,6 +34,8 @@ pub(super) use chained::{ChainedLogin, LoginTurn};
 
 /// Takes the place of a stored hash for credentials that were right.
 const HEADER: &str = "Authorization";
+/// Takes the place of a stored hash for credentials that the leader has accepted in a forwarded request.
+const FORWARDED: &str = "Forwarded";
 pub(super) const LOCALHOST_ONLY: &str = "User can only log in via localhost";
 /// Characters of a refused user name that are logged.
 const NAME_SHOWN_MAX: usize = 128;
@@ -175,13 +177,40 @@ impl Logins {
 
     /// Whether the password of a request may need a slow hash.
     pub fn may_be_new(&self, headers: &HeaderMap) -> bool {
-        let header = headers
-            .get(AUTHORIZATION)
-            .and_then(|value| value.to_str().ok());
-        let credentials = header.and_then(basic_credentials);
-        credentials.is_some_and(|(name, password)| {
+        header_credentials(headers).is_some_and(|(name, password)| {
             !self.passwords.remembers(&joined(&name, &password), HEADER)
         })
+    }
+
+    /// Whether these credentials can be decided only with a slow hash.
+    pub fn needs_slow_hash(
+        &self,
+        (name, password): &(String, String),
+        topology: &Topology,
+    ) -> bool {
+        let attempt = PasswordAttempt::new(topology, name, password.as_bytes());
+        self.passwords.recall(attempt).is_none()
+    }
+
+    /// Whether the leader has accepted the password of a request before.
+    pub fn is_known_to_leader(&self, headers: &HeaderMap) -> bool {
+        header_credentials(headers).is_some_and(|(name, password)| {
+            self.passwords
+                .remembers(&joined(&name, &password), FORWARDED)
+        })
+    }
+
+    /// Notes the leader's answer to a request. That decides how the next one waits, and admits nobody.
+    pub fn leader_answered(&self, headers: &HeaderMap, status: StatusCode) {
+        let Some((name, password)) = header_credentials(headers) else {
+            return;
+        };
+        if status.is_success() {
+            self.passwords
+                .remember(&joined(&name, &password), FORWARDED);
+        } else if status == StatusCode::UNAUTHORIZED {
+            self.passwords.forget(&joined(&name, &password), FORWARDED);
+        }
     }
 
     /// The number of requests with right and with wrong credentials.
@@ -228,7 +257,7 @@ impl Logins {
         let user = self.log_in(&name, &password, topology, peer);
         match &user {
             Ok(_) => self.passwords.remember(&joined(&name, &password), HEADER),
-            // The password was changed: from now on, it needs a slow hash each time.
+            // The password was changed, so it may need a slow hash again.
             Err(_) => self.passwords.forget(&joined(&name, &password), HEADER),
         }
         user
@@ -242,10 +271,11 @@ impl Logins {
         topology: &Topology,
         peer: &HttpPeer,
     ) -> Result<ApiUser, ApiError> {
-        let check = |password: &[u8], stored: &str| self.passwords.check(password, stored);
+        let check = |attempt: PasswordAttempt<'_>| self.passwords.check(attempt);
         let verified = verify_password(topology, name, password.as_bytes(), check);
         let verified = match topology.user(name) {
             Some(user) if self.has_guessed(peer.remote, &user.name, verified.is_ok()) => {
+                note_lockout(topology, peer.remote.ip());
                 Err(TOO_MANY_FAILURES)
             }
             _ => verified,
@@ -378,6 +408,10 @@ pub(super) fn form_credentials(form: &[u8]) -> Option<(String, String)> {
         fields.last().map(|(_, value)| value.into_owned())
     };
     field("username").zip(field("password"))
+}
+
+fn header_credentials(headers: &HeaderMap) -> Option<(String, String)> {
+    basic_credentials(headers.get(AUTHORIZATION)?.to_str().ok()?)
 }
 
 /// The user and the password of a header.

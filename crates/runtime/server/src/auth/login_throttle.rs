@@ -12,6 +12,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use broker::id::Millis;
+use broker::limits_met::{Limit, LimitedParty};
+use broker::topology::Topology;
 use broker::user_shares::UserShares;
 
 use crate::logs::throttle::network;
@@ -26,6 +28,14 @@ const WINDOW_MS: u64 = 60_000;
 const COUNTED_MAX: usize = 10_000;
 /// Between two searches for counts whose window has ended.
 const SWEEP_MS: u64 = 1000;
+
+/// Counts a login that [`LoginThrottle::refuses`] among the limits that were met.
+pub fn note_lockout(topology: &Topology, address: IpAddr) {
+    const LIMIT: Limit = Limit::fixed("failed logins of a user from one address");
+    topology
+        .limits_met()
+        .note(LIMIT, LimitedParty::named(address));
+}
 
 #[derive(Default)]
 pub struct LoginThrottle {

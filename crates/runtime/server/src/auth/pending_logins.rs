@@ -1,13 +1,14 @@
 //! Logins whose password is checked by other threads, because a slow hash would delay all clients.
 //!
 //! The event loop keeps the waiting logins, and gives each thread one at a time. Protocols take turns, and within a
-//! protocol networks do. So neither a fleet nor a client that guesses passwords delays the others much. There is at
-//! most one login for each unauthenticated connection, whose number is limited. No time limit runs for it meanwhile.
+//! protocol networks do. So neither a fleet nor a client that guesses passwords delays the others much. A waiting
+//! login takes no [place](crate::net::admission) from other clients, and no time limit runs for it.
 //!
-//! Passwords that the [`PasswordChecker`] remembers do not wait.
+//! Passwords that the [`PasswordChecker`] remembers do not wait. When a check ends, the waiting logins with the same
+//! name and password are next, because they need no hash any more.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use gateway::frontend::{CloseMode, Connections, Peer, Protocol};
 use logins::Secret;
 
 use crate::auth::access::{DeviceNames, finish_login};
-use crate::auth::password_checker::PasswordChecker;
+use crate::auth::password_checker::{AttemptId, PasswordAttempt, PasswordChecker};
 use crate::logs::throttle::network;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 use crate::net::connection_table::ConnectionTable;
@@ -56,6 +57,7 @@ pub struct PendingLogin {
     pub password: Secret,
     /// The hash that the user had when the client logged in; empty if there was none.
     pub stored_hash: Arc<str>,
+    pub(crate) attempt_id: AttemptId,
     /// For a chain of backends.
     pub device: Option<DeviceNames>,
 }
@@ -115,7 +117,11 @@ impl PendingLogins {
     /// Gives each idle thread the next login whose client is still there.
     pub fn check_next(&self, connections: &mut ConnectionTable) {
         for session in self.added.borrow_mut().drain(..) {
-            connections.pause_login(session);
+            if self.queue.borrow().turns.contains_key(&session) {
+                connections.await_hash(session);
+            } else {
+                connections.pause_login(session);
+            }
         }
         let mut idle_threads = self.idle_threads.borrow_mut();
         while let Some(&thread) = idle_threads.last()
@@ -134,7 +140,8 @@ impl PendingLogins {
     }
 
     /// A thread has answered.
-    pub fn checked(&self, thread: usize) {
+    pub fn checked(&self, thread: usize, attempt: AttemptId) {
+        self.queue.borrow_mut().checked.insert(attempt);
         self.idle_threads.borrow_mut().push(thread);
     }
 }
@@ -149,8 +156,12 @@ fn check_passwords(
         let mut memory = HashMemory::default();
         let following = std::iter::from_fn(|| logins.recv_timeout(MEMORY_KEPT).ok());
         for login in std::iter::once(first).chain(following) {
-            let is_right =
-                passwords.check_in(&mut memory, login.password.reveal(), &login.stored_hash);
+            let attempt = PasswordAttempt {
+                name: &login.name,
+                password: login.password.reveal(),
+                stored: &login.stored_hash,
+            };
+            let is_right = passwords.check_in(&mut memory, attempt);
             let checked = CheckedLogin {
                 thread,
                 login,
@@ -182,7 +193,7 @@ impl LoopQuery for CheckedLogin {
             is_right,
         } = self;
         let event_loop = &mut *view.event_loop;
-        event_loop.access.password_checked(thread);
+        event_loop.access.password_checked(thread, login.attempt_id);
         let (topology, now) = (event_loop.engine.topology(), event_loop.now);
         let session = login.session;
         if let Login::Finished(result) = event_loop.access.finish(login, is_right, topology, now) {
@@ -200,6 +211,9 @@ struct LoginQueue {
     protocols: VecDeque<(Protocol, ProtocolLogins)>,
     turns: HashMap<SessionId, (Protocol, QueueTurn)>,
     pushed: u64,
+    by_attempt: BTreeSet<(AttemptId, SessionId)>,
+    /// Attempts whose result is known, while equal ones may be waiting.
+    checked: BTreeSet<AttemptId>,
 }
 
 #[derive(Default)]
@@ -226,10 +240,18 @@ impl LoginQueue {
         self.pushed += 1;
         let turn = (own.round + *count, self.pushed);
         self.turns.insert(login.session, (protocol, turn));
+        self.by_attempt.insert((login.attempt_id, login.session));
         own.waiting.insert(turn, login);
     }
 
     fn pop(&mut self) -> Option<PendingLogin> {
+        while let Some(&attempt) = self.checked.first() {
+            let next = self.by_attempt.range((attempt, SessionId(0))..).next();
+            if let Some(&(_, session)) = next.filter(|it| it.0 == attempt) {
+                return self.remove(session);
+            }
+            self.checked.pop_first();
+        }
         let (_, own) = self.protocols.front_mut()?;
         let (turn, login) = own.waiting.first_key_value()?;
         let session = login.session;
@@ -243,6 +265,7 @@ impl LoginQueue {
         let at = self.position(protocol)?;
         let own = &mut self.protocols[at].1;
         let login = own.waiting.remove(&turn)?;
+        self.by_attempt.remove(&(login.attempt_id, session));
         let from = network(login.peer.remote.ip());
         match own.networks.get_mut(&from)? {
             1 => drop(own.networks.remove(&from)),
@@ -278,6 +301,7 @@ mod tests {
             password: Secret::new(b"sesame"),
             device: None,
             stored_hash: "".into(),
+            attempt_id: u128::from(session.0 % 10).to_le_bytes(),
         }
     }
 
@@ -334,7 +358,7 @@ mod tests {
             Vec::from_iter(checked.try_iter().map(|login| login.session))
         };
         assert_eq!([next(), next()], [vec![sessions[1], sessions[3]], vec![]]);
-        pending.checked(0);
+        pending.checked(0, [1; 16]);
         assert_eq!(next(), [sessions[4]]);
         assert_eq!(table.take_closing(), [sessions[0]]);
     }
@@ -344,5 +368,18 @@ mod tests {
         let machines = [(1, 8), (2, 8), (8, 8), (8, 1), (8, 0), (128, 512)];
         let threads = machines.map(|(cores, gigabytes)| threads_for(cores, gigabytes << 30));
         assert_eq!(threads, [1, 1, 4, 2, 1, THREADS_MAX]);
+    }
+
+    #[test]
+    fn logins_that_repeat_a_checked_one_are_next() {
+        let mut queue = LoginQueue::default();
+        for number in [1, 2, 11, 3, 21] {
+            queue.push(login(SessionId(number), Protocol::Amqp, "10.0.0.7"));
+        }
+        let first = queue.pop().unwrap();
+        queue.checked.insert(first.attempt_id);
+        let order = std::iter::from_fn(|| queue.pop()).map(|login| login.session.0);
+        assert_eq!(order.collect::<Vec<_>>(), [11, 21, 2, 3]);
+        assert!(queue.checked.is_empty() && queue.by_attempt.is_empty());
     }
 }

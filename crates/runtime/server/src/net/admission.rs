@@ -10,6 +10,9 @@
 //! - Its entrance is *flooded*: most connections there stall or send a wrong password. Then the network with the
 //!   most connections loses its oldest at once.
 //!
+//! A connection gives up its place while it waits for a slow hash, so that clients who need none are read. Memory
+//! limits these connections: beyond `hash_waits_bytes_max`, the network with the most loses its newest.
+//!
 //! Caveat: a flood delays the clients of its own port until it is recognized, which takes [`PATIENCE`].
 
 use std::collections::{BTreeSet, HashMap};
@@ -17,9 +20,10 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use config::ListenerName;
-use gateway::frontend::Protocol;
+use gateway::frontend::{Protocol, UNAUTHENTICATED_BYTES_MAX};
 
 use crate::logs::throttle::network;
+use crate::net::connection::Connection;
 use crate::net::connection_table::ConnectionSlot;
 use crate::system::fair_queue::FairQueue;
 
@@ -35,6 +39,31 @@ const FAILURES_MAX: usize = 4 * FLOOD_FAILURES;
 const FAILURES_PER_LOGIN: usize = 4;
 /// Each entrance can have this fraction of the limit, whatever the others have.
 const RESERVE_DIVISOR: usize = 16;
+/// The state of a connection before its login, and that of its TLS.
+const CONNECTION_BYTES: usize = 4 << 10;
+const TLS_BYTES: usize = 16 << 10;
+/// Connections that wait for a slow hash may have this fraction of the memory limit.
+const HASH_WAITS_DIVISOR: u64 = 8;
+/// They may always have this much for each place, and for at least this many places.
+const PLACE_BYTES: usize = 32 << 10;
+const PLACES_MIN: usize = 1000;
+
+/// The memory that a connection can take while it waits for a slow hash. Its login is kept twice.
+pub(crate) fn hash_wait_bytes(connection: &Connection) -> usize {
+    let tls = if connection.tls.is_some() {
+        TLS_BYTES
+    } else {
+        0
+    };
+    CONNECTION_BYTES + tls + UNAUTHENTICATED_BYTES_MAX + 2 * connection.received_bytes as usize
+}
+
+/// The memory for all connections that wait for a slow hash.
+pub(crate) fn hash_waits_bytes_max(places: usize, memory_limit: Option<u64>) -> usize {
+    let share = memory_limit.unwrap_or(0) / HASH_WAITS_DIVISOR;
+    let least = places.max(PLACES_MIN).saturating_mul(PLACE_BYTES);
+    least.max(share as usize)
+}
 
 /// How a connection has reached this node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,6 +91,8 @@ pub(crate) struct LoginPlaces {
     /// Those that were ever used: a few.
     entrances: Vec<EntrancePlaces>,
     taken: u64,
+    /// The connections that wait for a slow hash, weighted by bytes. Their numbers are inverted: the newest is first.
+    hash_waits: FairQueue<IpAddr, ConnectionSlot>,
 }
 
 struct LoginPlace {
@@ -164,14 +195,34 @@ impl LoginPlaces {
         }
     }
 
+    /// The client needs no place until it is resumed, but this much memory.
+    pub fn await_hash(&mut self, slot: ConnectionSlot, bytes: usize, now: Instant) {
+        self.pause(slot, now);
+        if let Some(place) = self.places.get(&slot) {
+            let by_network = &mut self.entrances[place.entrance].by_network;
+            by_network.remove(&place.network, place.number);
+            self.hash_waits
+                .insert(&place.network, !place.number, bytes, slot);
+        }
+    }
+
+    /// The connection that must be closed if those that wait for a slow hash have more than `bytes_max`.
+    pub fn excess_hash_wait(&self, bytes_max: usize) -> Option<ConnectionSlot> {
+        let waits = &self.hash_waits;
+        waits.peek().copied().filter(|_| waits.weight() > bytes_max)
+    }
+
     /// The server waits for the client again.
     pub fn resume(&mut self, slot: ConnectionSlot, now: Instant) {
         if let Some(place) = self.places.get_mut(&slot)
             && let Some(paused_at) = place.paused_at.take()
         {
             place.since += now.saturating_duration_since(paused_at);
-            let awaited = &mut self.entrances[place.entrance].awaited;
-            awaited.insert((place.since, slot));
+            let own = &mut self.entrances[place.entrance];
+            own.awaited.insert((place.since, slot));
+            if let Some(slot) = self.hash_waits.remove(&place.network, !place.number) {
+                own.by_network.insert(&place.network, place.number, 1, slot);
+            }
         }
     }
 
@@ -205,6 +256,7 @@ impl LoginPlaces {
 
     fn free(&mut self, slot: ConnectionSlot) -> Option<(LoginPlace, &mut EntrancePlaces)> {
         let place = self.places.remove(&slot)?;
+        self.hash_waits.remove(&place.network, !place.number);
         let own = &mut self.entrances[place.entrance];
         own.by_network.remove(&place.network, place.number);
         own.awaited.remove(&(place.since, slot));
@@ -215,7 +267,8 @@ impl LoginPlaces {
     pub fn vacancy(&self, entrance: Entrance, max: usize, now: Instant) -> Vacancy {
         let own = self.entrances.iter().find(|it| it.entrance == entrance);
         let own = own.map_or(0, |it| it.by_network.weight());
-        if self.len() < max || own < max.div_ceil(RESERVE_DIVISOR) {
+        let taken: usize = self.entrances.iter().map(|it| it.by_network.weight()).sum();
+        if taken < max || own < max.div_ceil(RESERVE_DIVISOR) {
             return Vacancy::Free;
         }
         let mut earliest = None;
@@ -232,12 +285,18 @@ impl LoginPlaces {
     }
 
     /// For a server with as many connections as it may have: the oldest one of the network that has the most, if
-    /// that would be more than the network of `address` has, even with a new one.
+    /// that would be more than the network of `address` has, even with a new one. Otherwise a network with
+    /// more connections that wait for a slow hash loses the newest of these.
     pub fn crowding_out(&self, address: IpAddr) -> Option<ConnectionSlot> {
         let queues = || self.entrances.iter().map(|it| &it.by_network);
         let own: usize = queues().map(|it| it.weight_of(&network(address))).sum();
         let most = queues().max_by_key(|it| it.heaviest())?;
-        most.peek().copied().filter(|_| most.heaviest() > own + 1)
+        let oldest = most.peek().filter(|_| most.heaviest() > own + 1);
+        let waits = &self.hash_waits;
+        let newest = waits
+            .peek()
+            .filter(|_| waits.heaviest() > (own + 1) * PLACE_BYTES);
+        oldest.or(newest).copied()
     }
 }
 
@@ -334,5 +393,25 @@ mod tests {
         }
         (0..FLOOD_FAILURES).for_each(|_| it.0.password_refused(ConnectionSlot(0)));
         assert_eq!(it.accept(FLEET, 2, 2), (2, vec![0, 1]));
+    }
+
+    #[test]
+    fn a_wait_for_a_slow_hash_takes_memory_and_no_place() {
+        let mut it = TimedPlaces::new();
+        for slot in 0..100 {
+            assert_eq!(it.accept(FLEET, 1 + u8::from(slot >= 90), 1), (1, vec![]));
+            it.0.await_hash(ConnectionSlot(slot), PLACE_BYTES, it.1);
+        }
+        let newest = ConnectionSlot(89);
+        assert_eq!(it.0.crowding_out([10, 0, 0, 1].into()), Some(newest));
+        assert_eq!(it.0.excess_hash_wait(99 * PLACE_BYTES), Some(newest));
+        it.0.ended(newest, it.1);
+        assert_eq!(it.0.excess_hash_wait(99 * PLACE_BYTES), None);
+        // After its check, a client has a place again, and can stall.
+        it.0.resume(ConnectionSlot(7), it.1);
+        assert_eq!(it.0.excess_hash_wait(98 * PLACE_BYTES), None);
+        assert_eq!(it.accept(FLEET, 1, 100), (MAX - 1, vec![]));
+        it.1 += PATIENCE;
+        assert_eq!(it.accept(FLEET, 1, 1), (1, vec![7]));
     }
 }

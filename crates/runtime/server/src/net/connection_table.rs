@@ -29,7 +29,7 @@ use gateway::refused_change::RefusedChange;
 use crate::logs::audit::RefusedChanges;
 use crate::logs::client_log::ClientLog;
 use crate::logs::throttle::network;
-use crate::net::admission::{Entrance, LoginPlaces};
+use crate::net::admission::{Entrance, LoginPlaces, hash_wait_bytes};
 use crate::net::advertising::AdvertisingRules;
 use crate::net::connection::{Connection, PendingClose};
 use crate::net::dialling::rules::DialRules;
@@ -242,6 +242,15 @@ impl ConnectionTable {
     pub(crate) fn pause_login(&mut self, session: SessionId) {
         if let Some(slot) = self.find(session) {
             self.places.pause(slot, Instant::now());
+        }
+    }
+
+    /// A client waits for a slow hash of its password, and leaves its place to the next one.
+    pub(crate) fn await_hash(&mut self, session: SessionId) {
+        if let Some(connection) = self.get(session) {
+            let bytes = hash_wait_bytes(connection);
+            self.places
+                .await_hash(slot_of(session), bytes, Instant::now());
         }
     }
 

@@ -9,11 +9,12 @@ use mio::net::TcpStream;
 use mio::{Interest, Token};
 
 use broker::id::SessionId;
+use broker::limits_met::{Limit, LimitedParty};
 use config::{ListenerName, TlsMode};
 use gateway::frontend::Peer;
 
 use super::Reactor;
-use crate::net::admission::{Entrance, Vacancy};
+use crate::net::admission::{Entrance, Vacancy, hash_waits_bytes_max};
 use crate::net::connection::ConnectionStage;
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::listeners::Listener;
@@ -29,9 +30,17 @@ const ACCEPTS_MAX: usize = 256;
 /// more file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
+const UNAUTHENTICATED_KEY: &str = "limits.unauthenticated_connections";
+const PLACES: Limit = Limit::set_by("connections that have not logged in", UNAUTHENTICATED_KEY);
+const HASH_WAITS: Limit = Limit::set_by("logins that wait for a slow hash", UNAUTHENTICATED_KEY);
+const CONNECTIONS: Limit = Limit::set_by("connections", "limits.connections");
+const OF_LISTENER: Limit = Limit::set_by("connections of a listener", "listeners.connections_of");
+const OPEN_FILES: Limit = Limit::set_by("open files", "ulimit -n");
+
 impl Reactor {
     /// Must follow the reads of a turn, so that no client is displaced whose login has arrived.
     pub(super) fn accept(&mut self) {
+        self.limit_hash_waits();
         if self.accept_retry.is_some_and(|at| at <= Instant::now()) {
             self.accept_retry = None;
             self.listeners
@@ -49,6 +58,37 @@ impl Reactor {
                 }
             }
         }
+    }
+
+    /// Closes the excess without an answer: a client whose password is refused may never try again.
+    fn limit_hash_waits(&mut self) {
+        if self
+            .event_loop
+            .connections
+            .places
+            .excess_hash_wait(0)
+            .is_none()
+        {
+            return;
+        }
+        let places = self.lead.config.limits.unauthenticated_connections;
+        let bytes_max = hash_waits_bytes_max(places, self.topology().memory().limit_bytes());
+        while let Some(slot) = self
+            .event_loop
+            .connections
+            .places
+            .excess_hash_wait(bytes_max)
+            && let Some(connection) = self.event_loop.connections.at(slot)
+        {
+            let remote = connection.peer.remote;
+            self.note_limit(HASH_WAITS, remote);
+            self.remove_connection(slot);
+        }
+    }
+
+    fn note_limit(&self, limit: Limit, remote: SocketAddr) {
+        let party = LimitedParty::named(remote.ip());
+        self.topology().limits_met().note(limit, party);
     }
 
     /// Gives places to the oldest clients of a listener.
@@ -100,6 +140,7 @@ impl Reactor {
         let Some((_, remote)) = longest.and_then(|it| it.waiting.pop_back()) else {
             return false;
         };
+        self.note_limit(OPEN_FILES, remote);
         if let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
             let what = "connection refused: there are as many as the limit of open files allows";
             tracing::warn!(%remote, suppressed, "{what}");
@@ -169,10 +210,16 @@ impl Reactor {
     /// Closes a connection that has not logged in, because another one needs its place.
     pub(super) fn displace(&mut self, slot: ConnectionSlot) {
         let (max, now) = (self.unauthenticated_max(), self.event_loop.now);
-        if let Some(connection) = self.event_loop.connections.at(slot)
-            && let Some(suppressed) = self.rejected_log.next_line(now)
-        {
-            let remote = connection.peer.remote;
+        let Some(remote) = self
+            .event_loop
+            .connections
+            .at(slot)
+            .map(|it| it.peer.remote)
+        else {
+            return;
+        };
+        self.note_limit(PLACES, remote);
+        if let Some(suppressed) = self.rejected_log.next_line(now) {
             let what = "connection closed before its login: as many as limits.unauthenticated_connections allows \
                         have not logged in";
             tracing::warn!(%remote, suppressed, "{what}, {max}");
@@ -213,6 +260,9 @@ impl Reactor {
             return true;
         };
         let has_room = Arc::strong_count(self.listener_places.entry(name).or_default()) <= max;
+        if !has_room {
+            self.note_limit(OF_LISTENER, remote);
+        }
         if !has_room && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
             let what = "connection refused: there are as many as listeners.connections_of";
             tracing::warn!(%remote, suppressed, "{what}.{name} allows, {max}");
@@ -222,20 +272,23 @@ impl Reactor {
 
     /// Makes room for a new client, or logs that there is none.
     pub(super) fn admits(&mut self, remote: SocketAddr) -> bool {
-        let has_room = self.has_room_for_a_connection(remote);
-        if !has_room && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
-            let descriptors_max = self.event_loop.connections.descriptors_max();
-            let by_files = descriptors_max.saturating_sub(self.relayed_connections());
-            let (max, limit) = match self.lead.config.limits.connections {
-                Some(max) if max <= by_files && self.relayed_connections() == 0 => {
-                    (max, "limits.connections")
-                }
-                _ => (by_files, "the limit of open files"),
-            };
-            let what = format!("connection refused: there are as many as {limit} allows");
+        if self.has_room_for_a_connection(remote) {
+            return true;
+        }
+        let descriptors_max = self.event_loop.connections.descriptors_max();
+        let by_files = descriptors_max.saturating_sub(self.relayed_connections());
+        let (max, limit, name) = match self.lead.config.limits.connections {
+            Some(max) if max <= by_files && self.relayed_connections() == 0 => {
+                (max, CONNECTIONS, "limits.connections")
+            }
+            _ => (by_files, OPEN_FILES, "the limit of open files"),
+        };
+        self.note_limit(limit, remote);
+        if let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
+            let what = format!("connection refused: there are as many as {name} allows");
             tracing::warn!(%remote, suppressed, "{what}, {max}");
         }
-        has_room
+        false
     }
 
     /// Adds a connection to the table, without a limit. The front end does not know it yet.

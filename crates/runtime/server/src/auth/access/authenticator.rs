@@ -18,7 +18,8 @@ use logins::Secret;
 use super::chained::stored_hash;
 use super::outside::DeviceNames;
 use super::{AccessRules, DISABLED, LoginRefusal, NAME_SHOWN_MAX, name_in, verify_password};
-use crate::auth::login_throttle::TOO_MANY_FAILURES;
+use crate::auth::login_throttle::{TOO_MANY_FAILURES, note_lockout};
+use crate::auth::password_checker::PasswordAttempt;
 use crate::auth::pending_logins::PendingLogin;
 use crate::reactor::frontend_panics::CAUSED_A_PANIC;
 
@@ -84,7 +85,7 @@ impl Authenticator<'_> {
         &self,
         peer: &Peer,
         credentials: Credentials<'_>,
-        check: impl FnOnce(&[u8], &str) -> bool,
+        check: impl FnOnce(PasswordAttempt<'_>) -> bool,
     ) -> Result<&UserSpec, LoginRefusal> {
         let user = match credentials {
             Credentials::Missing => return Err("no credentials".into()),
@@ -160,7 +161,10 @@ impl Authenticator<'_> {
     ) -> Result<(), &'static str> {
         let mut logins = self.rules.logins.borrow_mut();
         match logins.refuses(self.now, peer.remote.ip(), name, is_proven) {
-            true => Err(TOO_MANY_FAILURES),
+            true => {
+                note_lockout(self.topology, peer.remote.ip());
+                Err(TOO_MANY_FAILURES)
+            }
             false => Ok(()),
         }
     }
@@ -195,7 +199,7 @@ impl Authenticator<'_> {
         &self,
         peer: &Peer,
         credentials: Credentials<'_>,
-        check: impl FnOnce(&[u8], &str) -> bool,
+        check: impl FnOnce(PasswordAttempt<'_>) -> bool,
     ) -> Result<User, Denied> {
         let user = match self.verify_credentials(peer, credentials, check) {
             Ok(user) => Ok(User::stored(user)),
@@ -220,18 +224,16 @@ impl Authenticator<'_> {
         panics.refuses_user(peer.remote.ip(), user.id(), self.now)
     }
 
-    /// Whether a password can be checked without a slow hash.
-    fn can_decide_fast(&self, peer: &Peer, credentials: Credentials<'_>) -> bool {
-        let Credentials::Password { name, password } = credentials else {
-            return true;
-        };
-        let user = self.topology.user(name);
-        let stored = user.map_or("", |user| &user.password_hash);
-        // ActiveMQ's clients often send a password that nobody needs. They learn nothing from the
-        // time of the answer.
-        let is_ignored = || self.admits_unproven(peer, credentials);
-        self.rules.passwords.check_fast(password, stored)
-            || !password::is_slow(stored) && is_ignored()
+    /// Whether a password is right. `None` if the answer must wait for a slow hash.
+    fn check_fast(&self, peer: &Peer, attempt: PasswordAttempt<'_>) -> Option<bool> {
+        self.rules.passwords.recall(attempt).or_else(|| {
+            let PasswordAttempt { name, password, .. } = attempt;
+            // ActiveMQ's clients often send a password that nobody needs. They learn nothing from the
+            // time of the answer.
+            let is_ignored = !password::is_slow(attempt.stored)
+                && self.admits_unproven(peer, Credentials::Password { name, password });
+            is_ignored.then_some(false)
+        })
     }
 
     /// Logs a denial.
@@ -268,14 +270,18 @@ impl Authenticator<'_> {
         }
         if let Some(pending) = &self.rules.pending
             && let Credentials::Password { name, password } = credentials
-            && !self.can_decide_fast(peer, credentials)
         {
+            let attempt = PasswordAttempt::new(self.topology, name, password);
+            if let Some(is_right) = self.check_fast(peer, attempt) {
+                return Login::Finished(own.decide(peer, credentials, |_| is_right));
+            }
             pending.add(PendingLogin {
                 session,
                 peer: *peer,
                 name: name.into(),
                 password: Secret::new(password),
                 stored_hash: stored_hash(self.topology, name),
+                attempt_id: self.rules.passwords.id_of(attempt),
                 device: None,
             });
             return Login::Pending;
@@ -286,15 +292,10 @@ impl Authenticator<'_> {
 
 impl Access for Authenticator<'_> {
     fn authenticate(&self, peer: &Peer, credentials: Credentials<'_>) -> Result<User, Denied> {
-        let passwords = &self.rules.passwords;
-        match self.can_decide_fast(peer, credentials) {
-            true => self.decide(peer, credentials, |password, stored| {
-                passwords.check_fast(password, stored)
-            }),
-            false => self.decide(peer, credentials, |password, stored| {
-                passwords.check(password, stored)
-            }),
-        }
+        self.decide(peer, credentials, |attempt| {
+            let known = self.check_fast(peer, attempt);
+            known.unwrap_or_else(|| self.rules.passwords.check(attempt))
+        })
     }
 
     fn log_in(&self, session: SessionId, peer: &Peer, credentials: Credentials<'_>) -> Login {

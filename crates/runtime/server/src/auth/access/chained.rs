@@ -12,7 +12,7 @@ use gateway::access::UserKind;
 use logins::{Chain, ChainAdmission, ChainRequest, LoginAttempt, Secret, Steps};
 
 use super::{DISABLED, LoginRefusal, NAME_SHOWN_MAX, verify_password};
-use crate::auth::password_checker::PasswordChecker;
+use crate::auth::password_checker::{PasswordAttempt, PasswordChecker};
 use crate::auth::remote_logins::RemoteLogins;
 use crate::setup::users::is_built_in;
 
@@ -35,14 +35,13 @@ pub fn stored_hash(topology: &Topology, name: &str) -> Arc<str> {
 pub fn check_fast(
     chain: &Chain,
     passwords: &PasswordChecker,
-    password: &[u8],
-    stored: &str,
+    attempt: PasswordAttempt<'_>,
 ) -> Option<bool> {
     if !chain.checks_stored_passwords() {
         return Some(false);
     }
-    let is_right = passwords.check_fast(password, stored);
-    (is_right || !password::is_slow(stored)).then_some(is_right)
+    let is_fast = !password::is_slow(attempt.stored);
+    passwords.recall(attempt).or(is_fast.then_some(false))
 }
 
 /// The name under which failed logins are counted. A directory takes any case, and ignores blanks around a name.
@@ -63,7 +62,7 @@ pub fn request(
 ) -> (ChainRequest, StoredPassword) {
     let (name, password) = (&attempt.name, attempt.password.as_ref().map(Secret::reveal));
     let stored = match password {
-        Some(password) => verify_password(topology, name, password, |_, _| is_right).map(drop),
+        Some(password) => verify_password(topology, name, password, |_| is_right).map(drop),
         None => Ok(()),
     };
     let password = StoredPassword {

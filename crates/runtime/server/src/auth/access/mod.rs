@@ -26,7 +26,7 @@ use gateway::event_loop::AccessControl;
 use logins::Chain;
 
 use crate::auth::login_throttle::LoginThrottle;
-use crate::auth::password_checker::PasswordChecker;
+use crate::auth::password_checker::{AttemptId, PasswordAttempt, PasswordChecker};
 use crate::auth::pending_logins::{PendingLogin, PendingLogins};
 use crate::auth::remote_logins::{NamedUsers, RemoteLogins};
 use crate::logs::throttle::SourceThrottle;
@@ -132,9 +132,9 @@ impl AccessRules {
     }
 
     /// A thread that checks passwords has answered.
-    pub(crate) fn password_checked(&self, thread: usize) {
+    pub(crate) fn password_checked(&self, thread: usize, attempt: AttemptId) {
         if let Some(pending) = &self.pending {
-            pending.checked(thread);
+            pending.checked(thread, attempt);
         }
     }
 
@@ -158,7 +158,7 @@ impl AccessRules {
             Some(chain) => {
                 authenticator.run_chain(&chain, session, &peer, credentials, is_right, login.device)
             }
-            None => Login::Finished(authenticator.decide(&peer, credentials, |_, _| is_right)),
+            None => Login::Finished(authenticator.decide(&peer, credentials, |_| is_right)),
         }
     }
 
@@ -223,16 +223,16 @@ impl AccessControl for AccessRules {
     }
 }
 
-/// The user with this name and password, or the reason for the refusal. `check` gets the password and
-/// the stored hash, which is empty if there is none.
+/// The user with this name and password, or the reason for the refusal. `check` says whether the
+/// password is right, and is also called for an unknown user.
 pub fn verify_password<'t>(
     topology: &'t Topology,
     name: &str,
     password: &[u8],
-    check: impl FnOnce(&[u8], &str) -> bool,
+    check: impl FnOnce(PasswordAttempt<'_>) -> bool,
 ) -> Result<&'t Arc<UserSpec>, &'static str> {
     let user = topology.user(name);
-    let is_right = check(password, user.map_or("", |user| &user.password_hash));
+    let is_right = check(PasswordAttempt::new(topology, name, password));
     let user = user.ok_or("no such user")?;
     if password.is_empty() {
         return Err("blank password");

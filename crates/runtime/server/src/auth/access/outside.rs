@@ -16,6 +16,7 @@ use super::authenticator::{ACTIVEMQ_ONLY, Authenticator, NO_STORED_USERS, is_of_
 use super::chained::{self, StoredPassword, guessed_name};
 use super::{LoginRefusal, finish_login};
 use crate::auth::login_throttle::TOO_MANY_FAILURES;
+use crate::auth::password_checker::PasswordAttempt;
 use crate::auth::pending_logins::PendingLogin;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 
@@ -70,16 +71,16 @@ impl Authenticator<'_> {
         let chain = outside.service.chain()?;
         let is_right = match credentials {
             Credentials::Password { name, password } => {
-                let stored_hash = chained::stored_hash(self.topology, name);
-                let known =
-                    chained::check_fast(&chain, &self.rules.passwords, password, &stored_hash);
+                let attempt = PasswordAttempt::new(self.topology, name, password);
+                let known = chained::check_fast(&chain, &self.rules.passwords, attempt);
                 let Some(is_right) = known else {
                     pending.add(PendingLogin {
                         session,
                         peer: *peer,
                         name: name.into(),
                         password: Secret::new(password),
-                        stored_hash,
+                        stored_hash: chained::stored_hash(self.topology, name),
+                        attempt_id: self.rules.passwords.id_of(attempt),
                         device,
                     });
                     return Some(Login::Pending);
@@ -128,7 +129,7 @@ impl Authenticator<'_> {
             return Login::Finished(Err(self.deny(peer, name, reason, None)));
         }
         if is_right && chain.begins_with_stored_users() && self.topology.user(name).is_some() {
-            return Login::Finished(self.decide(peer, credentials, |_, _| true));
+            return Login::Finished(self.decide(peer, credentials, |_| true));
         }
         let (vhost, client_id) = device.map(|it| (it.vhost, it.client_id)).unzip();
         let attempt = LoginAttempt {
