@@ -1,5 +1,8 @@
 //! Large bodies are sent from the memory of the log. They must arrive whole, however full the socket is.
 
+mod clients;
+mod copies;
+
 use std::io::{Read, Write};
 
 use amqp::client::{AmqpClient, AmqpClientOptions, encoded};

@@ -156,3 +156,85 @@ impl CommandBatch {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command_batch::{Destination, IfDeleted, PublishCommand, record_ranges};
+    use crate::id::{Millis, QueueId, SessionId, Token};
+    use crate::record::{Language, Record};
+
+    const BODY_START: usize = 100;
+
+    fn upload(seed: u8) -> Arc<Vec<u8>> {
+        Arc::new([seed, 1, 2, 3, 4, 5, 6].repeat(200_000))
+    }
+
+    /// Publishes most of an upload between two small messages, and returns the three messages.
+    fn publish(
+        batch: &mut CommandBatch,
+        upload: Arc<Vec<u8>>,
+        head: &[u8],
+        shards: &[ShardId],
+    ) -> Vec<Vec<u8>> {
+        let destinations = Vec::from_iter(
+            shards
+                .iter()
+                .map(|shard| Destination::Queue(QueueId::new(1, *shard))),
+        );
+        let command = PublishCommand {
+            token: None,
+            envelope: &Envelope::new(Language(1), "", "q", Millis(1)),
+            destinations: &destinations,
+            tag_hash: 0,
+            producer: None,
+            if_deleted: IfDeleted::Notify,
+        };
+        batch.lend_upload(&upload);
+        let messages: [&[&[u8]]; 3] = [
+            &[&upload[..9]],
+            &[head, &upload[BODY_START..upload.len() - 2], b"tail"],
+            &[b"last"],
+        ];
+        for native in messages {
+            batch.publish(SessionId::default(), command, native);
+        }
+        messages.map(|native| native.concat()).into()
+    }
+
+    fn stored(batch: &CommandBatch, shard: ShardId) -> Vec<&[u8]> {
+        let records = batch.batches[shard]
+            .iter()
+            .flat_map(|it| record_ranges(&it.heads).map(|range| &it.records[range]));
+        records
+            .map(|record| Record::decode(record).unwrap().native)
+            .collect()
+    }
+
+    #[test]
+    fn a_record_is_whole_with_any_head_and_in_both_shards() {
+        for head_bytes in [0, 50, BODY_START, 5000] {
+            let mut batch = CommandBatch::default();
+            let sent = publish(&mut batch, upload(0), &vec![9; head_bytes], &ShardId::ALL);
+            let batch = batch.take();
+            assert!(
+                ShardId::ALL
+                    .iter()
+                    .all(|shard| stored(&batch, *shard) == sent),
+                "{head_bytes}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_bodies_of_a_transaction_stay_in_one_log_entry() {
+        let mut batch = CommandBatch::default();
+        batch.begin(SessionId::default());
+        let sent =
+            [7, 8, 9].map(|seed| publish(&mut batch, upload(seed), b"head", &[ShardId::LOG]));
+        batch.commit(SessionId::default(), Token(1));
+        let batch = batch.take();
+        assert_eq!(batch.batches[ShardId::LOG].len(), 1);
+        assert!(stored(&batch, ShardId::LOG) == sent.concat());
+    }
+}

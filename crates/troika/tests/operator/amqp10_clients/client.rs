@@ -75,6 +75,33 @@ impl<S: Read + Write> BlockingAmqp10<S> {
         }
     }
 
+    /// Sends these sections in a session of their own, and waits until they are accepted.
+    pub fn send(&mut self, address: &str, sections: &[&[u8]]) {
+        let session = self.client.begin(&mut self.out).unwrap();
+        let sender = self
+            .client
+            .attach_sender(session, "out", address, &mut self.out)
+            .unwrap();
+        while !self.client.can_send(sender) {
+            self.wait_for("Flow").unwrap();
+        }
+        self.client
+            .send(sender, sections, Amqp10Send::default(), &mut self.out)
+            .unwrap();
+        assert!(self.wait_for("Settled").unwrap().contains("Accepted"));
+    }
+
+    /// The sections of one message, as text. It stays unsettled.
+    pub fn receive(&mut self, address: &str) -> String {
+        let session = self.client.begin(&mut self.out).unwrap();
+        let receiver = self
+            .client
+            .attach_receiver(session, "in", address, &mut self.out)
+            .unwrap();
+        self.client.set_credit(receiver, 1, &mut self.out).unwrap();
+        self.wait_for("Delivery").unwrap()
+    }
+
     /// Sends a message on the link `out`, and receives it on the link `in`. It stays unsettled.
     pub fn send_and_receive(&mut self, queue: &str) {
         let address = format!("/queue/{queue}");
