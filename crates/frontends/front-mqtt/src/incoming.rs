@@ -11,7 +11,6 @@ use broker::command_batch::{Command, PublishExtras, RetainChange};
 use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::refusal::Refusal;
 use gateway::client_memory::ENTRY_BYTES;
-use gateway::guard::SessionCommand;
 use mqtt::{
     MqttAck, MqttPacket, MqttProperties, MqttProperty, MqttPublish, MqttReason, MqttVersion, Qos,
     has_disallowed,

@@ -57,7 +57,6 @@ use gateway::operated::FrontendTable;
 use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
 
 use connection::StreamConnection;
-use input::StreamWait;
 use shared::{StreamScope, StreamShared};
 
 pub use settings::StreamSettings;

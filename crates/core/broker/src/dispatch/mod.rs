@@ -420,9 +420,13 @@ impl Dispatch {
             filters: &self.filters,
         };
         let (loads, leads) = (&mut self.pending_loads, &mut self.leads);
+        let earlier = effects.events.len();
         if self.reads.advance(context, loads, leads, effects) {
             self.lag.served_backlog(now);
         }
+        let answered =
+            effects.events[earlier..].chunk_by(|one, next| one.session() == next.session());
+        self.spent += answered.count() as u64 * crate::work::cost::WRITE;
         let is_free = |id, position| match (self.queues.get(&id), shard_state.queue(id)) {
             (Some(queue), Some(known)) => known.is_live(position) && queue.is_free(position),
             (None, _) | (_, None) => false,

@@ -8,7 +8,7 @@ use declarations::activemq::dead_letter::add_dead_letter_properties;
 use formats::conversions::Conversion;
 use formats::convert::from_openwire::{COMPRESSED, INFLATED_BYTES_MAX, plain_body, scalar};
 use formats::convert::vouched::VouchedName;
-use formats::convert::{self, PortableBody, json, to_openwire};
+use formats::convert::{PortableBody, json, to_openwire};
 use formats::language::StoredLanguage;
 use formats::openwire::part_label::address_to_part;
 use jms::map_forms::{self, StompForm};

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::filters::FilterEvaluator;
 use super::leads::FloodLeads;
 use super::pending_loads::PendingLoads;
+use super::visits::RECEIVERS_MAX;
 use crate::command_batch::{Destination, KeySearch, OffsetBoundary, PartitionRead};
 use crate::event::{DelayedPlace, Effects, Event, Load, LookupCandidate, Records};
 use crate::id::{MessageRef, Millis, PartitionId, QueueId, SessionId, Token};
@@ -237,7 +238,13 @@ impl Reads {
             self.take_waiting((partition, number));
         }
         let mut tasks = std::mem::take(&mut self.loading);
-        tasks.append(&mut self.ready);
+        // Each connection costs a write. Loaded records are only there for this step, so their reads never wait.
+        let served = self
+            .ready
+            .chunk_by(|one, next| one.0 == next.0)
+            .take(RECEIVERS_MAX);
+        let count: usize = served.map(<[_]>::len).sum();
+        tasks.extend(self.ready.drain(..count));
         let mut is_behind = false;
         let start = context.filters.spent();
         for (session, token, task) in tasks {
