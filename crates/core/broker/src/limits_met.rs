@@ -37,6 +37,7 @@ pub struct Limit {
 impl Limit {
     /// The [account](crate::memory) has refused a request, or closed a connection.
     pub const MEMORY: Limit = Limit::set_by("share of the memory", "limits.memory_bytes");
+    pub const COPIES: Limit = Limit::fixed("MB or 256 copies of a message");
     pub const NAME: Limit = Limit::fixed("bytes of a name or key");
     pub const STORED_BYTES: Limit =
         Limit::set_by("stored bytes of a virtual host", "max-stored-bytes");

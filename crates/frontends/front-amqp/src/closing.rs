@@ -2,7 +2,9 @@
 
 use amqp::error::{AmqpMalformed, Severity, Violation};
 use amqp::{ChannelNumber, Method, ReplyCode, encode};
+use broker::limits_met::Limit;
 use declarations::rabbitmq::error::AmqpError;
+use gateway::common_limits;
 use gateway::frontend::{CLOSED_BY_CLIENT, CloseMode};
 use gateway::guard::SessionCommand;
 
@@ -20,6 +22,17 @@ impl AmqpConnection {
             | AmqpConnectionPhase::Authenticating
             | AmqpConnectionPhase::Tuning => self.drop_silently(scope),
             AmqpConnectionPhase::Opening | AmqpConnectionPhase::Running => {
+                if let AmqpMalformed::FrameTooLarge { .. } = violation.cause {
+                    scope.cx.topology.limit_met(
+                        self.session,
+                        Limit::set_by("bytes of an AMQP frame", "amqp.frame_max"),
+                    );
+                } else if let AmqpMalformed::TooMuchUnfinished { .. } = violation.cause {
+                    scope
+                        .cx
+                        .topology
+                        .limit_met(self.session, common_limits::UNFINISHED_BYTES);
+                }
                 let reason = violation.to_string();
                 scope.cx.connections.set_end_reason(self.session, &reason);
                 encode::close_for(self.out(scope), violation);
@@ -45,6 +58,7 @@ impl AmqpConnection {
         error: AmqpError,
         scope: &mut AmqpScope<'_, '_>,
     ) {
+        scope.cx.count_error(self.session, error.limit.as_deref());
         match (self.phase(), error.code.severity()) {
             (
                 AmqpConnectionPhase::Greeting

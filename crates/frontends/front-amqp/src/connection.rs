@@ -7,9 +7,11 @@ use std::sync::Arc;
 use amqp::tune::Tuning;
 use amqp::{AmqpEvent, ChannelNumber, FrameMax, Method, encode};
 use broker::id::{NamespaceId, SessionId, Token};
+use broker::limits_met::Limit;
 use declarations::rabbitmq::error::AmqpError;
 use declarations::resource::Resource;
 use gateway::access::Action;
+use gateway::common_limits;
 use gateway::frontend::{Context, Peer, Protocol};
 use gateway::guard::{PermittedCommand, SessionCommand};
 use gateway::shell::{Liveness, ShellState};
@@ -183,7 +185,8 @@ impl AmqpConnection {
             }
             AmqpEvent::MessageTooLarge(refused) => {
                 let error = match self.channels.contains(refused.channel.0) {
-                    true => AmqpError::precondition(refused.explanation()),
+                    true => AmqpError::precondition(refused.explanation())
+                        .at(common_limits::MESSAGE_BYTES),
                     false => AmqpError::channel_error("expected 'channel.open'"),
                 };
                 let ids = (refused.class_id, refused.method_id);
@@ -345,6 +348,10 @@ impl AmqpConnection {
         if open >= usize::from(most) {
             return Err(AmqpError::not_allowed(format!(
                 "number of channels opened ({open}) has reached the negotiated channel_max ({most})"
+            ))
+            .at(Limit::set_by(
+                "channels of a connection",
+                "amqp.channel_max",
             )));
         }
         let admitted = scope.cx.admit_memory(self.session, CHANNEL_BYTES);
@@ -355,6 +362,10 @@ impl AmqpConnection {
             return Err(AmqpError::not_allowed(format!(
                 "number of channels opened on node '{node}' has reached the maximum allowed limit \
                  of {node_max}"
+            ))
+            .at(Limit::set_by(
+                "channels of the server",
+                "amqp.channel_max_per_node",
             )));
         }
         self.count_channel(scope)?;
@@ -386,7 +397,8 @@ impl AmqpConnection {
              {}",
             user.name(),
             max.unwrap_or(u64::MAX)
-        )))
+        ))
+        .at(common_limits::USER_CHANNELS))
     }
 
     /// `count` channels were closed.

@@ -7,6 +7,7 @@ use broker::command_batch::{AckMode, Command, ConsumerOptions, Exclusivity, Take
 use broker::event::CommandAnswer;
 use broker::filter::Predicate;
 use broker::id::{ConsumerId, QueueId};
+use broker::limits_met::Limit;
 use broker::map::IdMap;
 use broker::refusal::Refusal;
 use broker::topology::{BindingTarget, QueueType};
@@ -133,7 +134,8 @@ impl AmqpConnection {
                 if self.channels.get(at.channel)?.unsettled.len() >= UNSETTLED_PER_CHANNEL_MAX {
                     return Err(AmqpError::precondition(format!(
                         "the channel holds {UNSETTLED_PER_CHANNEL_MAX} unsettled deliveries"
-                    )));
+                    ))
+                    .at(Limit::fixed("unacknowledged gets of a channel")));
                 }
                 let holder = self.channels.getter(|| scope.cx.new_consumer());
                 let mode = if no_ack {
@@ -191,12 +193,17 @@ impl AmqpConnection {
         if channel.consumers().len() >= per_channel {
             return Err(AmqpError::not_allowed(format!(
                 "reached maximum ({per_channel}) of consumers per channel"
+            ))
+            .at(Limit::set_by(
+                "consumers of a channel",
+                "amqp.consumer_max_per_channel",
             )));
         }
         if consumers >= CONSUMERS_MAX {
             return Err(AmqpError::not_allowed(format!(
                 "reached maximum ({CONSUMERS_MAX}) of consumers per connection"
-            )));
+            ))
+            .at(Limit::fixed("consumers of a connection")));
         }
         if asked.queue == DIRECT_REPLY_TO {
             return self.consume_replies(at, asked, scope);
@@ -248,6 +255,7 @@ impl AmqpConnection {
         let claim = scope.shared.consumers.claim(&user).ok_or_else(|| {
             let held = scope.shared.consumers.held_by(&user);
             AmqpError::not_allowed(format!("reached maximum ({held}) of consumers per user"))
+                .at(Limit::fixed("AMQP consumers of one user"))
         })?;
         let channel = self.channels.get(at.channel)?;
         let (prefetch, has_window) = match new.queue_type {

@@ -6,6 +6,7 @@ use amqp::{Method, ProtocolHeader, SaslMechanism, TableRef};
 use broker::memory::MemoryShortage;
 use declarations::rabbitmq::error::AmqpError;
 use gateway::access::{Credentials, Denied, Login, User};
+use gateway::common_limits;
 use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{CloseMode, EntryRefusal, Protocol};
 use gateway::sasl::{self, SaslResponse};
@@ -151,7 +152,8 @@ impl AmqpConnection {
         if scope.shared.open_connections >= connections_max {
             return Err(AmqpError::not_allowed(format!(
                 "connection refused: node connection limit ({connections_max}) is reached"
-            )));
+            ))
+            .at(common_limits::AMQP_CONNECTIONS));
         }
         let Some(namespace) = scope.cx.topology.namespace(vhost) else {
             return Err(AmqpError::not_allowed(format!("vhost {vhost} not found")));

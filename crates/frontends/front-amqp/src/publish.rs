@@ -7,6 +7,7 @@ use amqp::{BasicProperties, ChannelNumber, Content, Method, ReplyCode, TableRef,
 use broker::command_batch::{Destination, IfDeleted, MessageCopies, PublishCommand};
 use broker::counters::ClientCounters;
 use broker::id::{MessageRef, Token};
+use broker::limits_met::Limit;
 use broker::properties::{Properties, Value};
 use broker::record::Envelope;
 use broker::topology::{Address, OtherTargets, is_same_name};
@@ -204,9 +205,9 @@ impl AmqpConnection {
         if copied > 0
             && copied + scope.cx.commands.copied_bytes(self.session) > MessageCopies::BYTES_MAX
         {
-            return Err(AmqpError::precondition(
-                MessageCopies::refusal().to_string(),
-            ));
+            return Err(
+                AmqpError::precondition(MessageCopies::refusal().to_string()).at(Limit::COPIES),
+            );
         }
         self.store(number, message, scope);
         Ok(())

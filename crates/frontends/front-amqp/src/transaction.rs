@@ -16,10 +16,12 @@ use amqp::Method;
 use broker::command_batch::{Destination, MessageCopies, Positions};
 use broker::event::CommandAnswer;
 use broker::id::{Position, QueueId};
+use broker::limits_met::Limit;
 use broker::record::{Envelope, Record};
 use broker::refusal::Refusal;
 use broker::topology::{OtherTargets, Topology};
 use declarations::rabbitmq::error::AmqpError;
+use gateway::common_limits;
 use gateway::guard::SendPermit;
 use gateway::report::TransactionReport;
 
@@ -165,7 +167,8 @@ impl AmqpConnection {
             return Err(AmqpError::precondition(format!(
                 "transactions of the connection have reached the maximum of \
                  {TRANSACTION_BYTES_MAX} bytes"
-            )));
+            ))
+            .at(Limit::fixed("bytes in the transactions of a connection")));
         }
         let admitted = scope.cx.admit_memory(self.session, held.counted_bytes);
         admitted.map_err(|it| AmqpError::precondition(it.to_string()))?;
@@ -173,7 +176,8 @@ impl AmqpConnection {
         if transaction.messages.len() >= messages_max {
             return Err(AmqpError::precondition(format!(
                 "transaction has reached the maximum of {messages_max} uncommitted publishes"
-            )));
+            ))
+            .at(common_limits::TRANSACTION_MESSAGES));
         }
         transaction.messages.push(held);
         self.channels.transaction_bytes = bytes;
@@ -216,7 +220,8 @@ impl AmqpConnection {
             return Err(AmqpError::precondition(format!(
                 "transaction has reached the maximum of {TRANSACTION_SETTLEMENTS_MAX} uncommitted \
                  acknowledgements"
-            )));
+            ))
+            .at(common_limits::TRANSACTION_STEPS));
         }
         Ok(())
     }

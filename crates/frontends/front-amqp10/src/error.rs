@@ -2,6 +2,8 @@
 
 use amqp::ReplyCode;
 use amqp10::{Amqp10Malformed, Error, Map, Symbol, Value, condition};
+use broker::command_batch::MessageCopies;
+use broker::limits_met::Limit;
 use broker::memory::MemoryShortage;
 use broker::refusal::Refusal;
 use declarations::rabbitmq::error::AmqpError;
@@ -16,6 +18,8 @@ pub(crate) struct Amqp10Error {
     /// A text of AMQP 0-9-1 has a placeholder for the virtual host.
     text: ErrorText,
     info: Vec<(&'static str, String)>,
+    /// The limit that was met, which is counted when the error is sent. The event loop counts those of the broker.
+    pub limit: Option<Box<Limit>>,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -26,7 +30,7 @@ enum ErrorText {
 
 impl From<MemoryShortage> for Amqp10Error {
     fn from(_: MemoryShortage) -> Amqp10Error {
-        Amqp10Error::limit(MemoryShortage::TEXT)
+        Amqp10Error::exceeded(MemoryShortage::TEXT)
     }
 }
 
@@ -35,6 +39,7 @@ impl Amqp10Error {
         Amqp10Error {
             condition,
             text: ErrorText::Own(text.into()),
+            limit: None,
             info: Vec::new(),
         }
     }
@@ -43,7 +48,19 @@ impl Amqp10Error {
         Amqp10Error::new(condition::INVALID_FIELD, text)
     }
 
-    pub fn limit(text: impl Into<String>) -> Amqp10Error {
+    /// Names the limit that has caused it.
+    #[cold]
+    pub fn at(mut self, limit: Limit) -> Amqp10Error {
+        self.limit = Some(Box::new(limit));
+        self
+    }
+
+    pub fn limit(limit: Limit, text: impl Into<String>) -> Amqp10Error {
+        Amqp10Error::exceeded(text).at(limit)
+    }
+
+    /// For a time-out, or for a limit that the gateway has counted.
+    pub fn exceeded(text: impl Into<String>) -> Amqp10Error {
         Amqp10Error::new(condition::RESOURCE_LIMIT_EXCEEDED, text)
     }
 
@@ -52,6 +69,10 @@ impl Amqp10Error {
             condition::NOT_IMPLEMENTED,
             format!("not supported: {feature}"),
         )
+    }
+
+    pub fn too_many_copies() -> Amqp10Error {
+        Amqp10Error::from(MessageCopies::refusal()).at(Limit::COPIES)
     }
 
     pub fn queue_deleted() -> Amqp10Error {
@@ -116,6 +137,7 @@ impl From<AmqpError> for Amqp10Error {
         let found = conditions.into_iter().find(|(code, _)| *code == error.code);
         Amqp10Error {
             condition: found.map_or(condition::PRECONDITION_FAILED, |(_, condition)| condition),
+            limit: error.limit.clone(),
             text: ErrorText::Rabbitmq(Box::new(error)),
             info: Vec::new(),
         }
@@ -131,7 +153,7 @@ impl From<declarations::forbidden::Forbidden> for Amqp10Error {
 impl From<Refusal> for Amqp10Error {
     fn from(refusal: Refusal) -> Amqp10Error {
         if let Refusal::QueueFull { name } = &refusal {
-            let error = Amqp10Error::limit(format!("queue '{name}' exceeded maximum length"));
+            let error = Amqp10Error::exceeded(format!("queue '{name}' exceeded maximum length"));
             return error
                 .with_info("queue", &**name)
                 .with_info("reason", "maxlen");

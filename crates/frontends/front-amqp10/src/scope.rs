@@ -51,6 +51,8 @@ impl Amqp10Scope<'_, '_> {
         error: &Amqp10Error,
         frame: impl for<'e> FnOnce(Error<'e>) -> Performative<'e>,
     ) {
+        self.cx
+            .count_error(self.client.session, error.limit.as_deref());
         let vhost = self.client.vhost.clone();
         error.on_wire(&vhost, self.client.frame_bytes_max, |error| {
             self.send(channel, &frame(error))

@@ -53,7 +53,7 @@ fn close(reason: CloseReason<'_>, scope: &mut Amqp10Scope<'_, '_>) {
             forced(format!("Connection forced: \"{text}\""))
         }
         CloseReason::TableFreed | CloseReason::LockedOut { .. } => forced(reason.to_string()),
-        CloseReason::Memory(text) => Amqp10Error::limit(text),
+        CloseReason::Memory(text) => Amqp10Error::exceeded(text),
         CloseReason::VhostDeleted => forced(format!("vhost '{}' is deleted", client.vhost)),
         CloseReason::Expired => Amqp10Error::new(UNAUTHORIZED_ACCESS, reason.to_string()),
         CloseReason::Dismissed(_) | CloseReason::Stopping => {

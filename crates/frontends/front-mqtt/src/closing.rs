@@ -73,6 +73,7 @@ impl MqttConnection {
     /// Tells the client why, as far as its version can, and closes.
     #[cold]
     pub fn fail(&mut self, fault: &MqttFault, scope: &mut MqttScope<'_, '_>) {
+        scope.cx.count_error(self.session, fault.limit.as_deref());
         let mut buffer = Vec::new();
         let properties =
             MqttProperties::write([MqttProperty::ReasonString(&fault.text)], &mut buffer);

@@ -6,6 +6,7 @@ use broker::command_batch::Command;
 use broker::counters::ClientCounters;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Durability, NamespaceId, QueueId, SessionId};
+use broker::limits_met::Limit;
 use broker::refusal::Refusal;
 use gateway::clock::SteadyTime;
 use gateway::frontend::{Peer, UNAUTHENTICATED_BYTES_MAX};
@@ -229,6 +230,17 @@ impl MqttConnection {
         scope: &mut MqttScope<'_, '_>,
     ) {
         scope.shared.counters.malformed_packets += 1;
+        if malformed.reason == MqttReason::PACKET_TOO_LARGE {
+            let limit = if self.phase == MqttPhase::Running {
+                Limit::set_by("bytes of an MQTT packet", "mqtt.max_packet_size")
+            } else {
+                Limit::set_by(
+                    "bytes of an MQTT CONNECT",
+                    "mqtt.max_packet_size_unauthenticated",
+                )
+            };
+            scope.cx.topology.limit_met(self.session, limit);
+        }
         if self.phase == MqttPhase::Running {
             return self.fail(&MqttFault::new(malformed.reason, malformed.what), scope);
         }

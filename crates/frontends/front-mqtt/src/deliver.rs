@@ -122,6 +122,12 @@ impl MqttConnection {
             feed.accept(position);
             scope.shared.counters.excluded_deliveries += u64::from(!is_wanted);
             scope.shared.counters.oversized_deliveries += u64::from(is_wanted);
+            if is_wanted {
+                scope
+                    .cx
+                    .topology
+                    .limit_met(self.session, crate::fault::CLIENT_PACKET_BYTES);
+            }
             reserved
                 .into_iter()
                 .for_each(|it| self.outgoing.give_up(it, queue));

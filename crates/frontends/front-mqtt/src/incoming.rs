@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::command_batch::{Command, PublishExtras, RetainChange};
+use broker::limits_met::Limit;
 use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::refusal::Refusal;
 use gateway::client_memory::ENTRY_BYTES;
@@ -209,7 +210,12 @@ impl MqttConnection {
         let max = scope.shared.settings.mqtt.receive_maximum;
         if self.incoming.unreleased.len() >= usize::from(max) {
             let text = format!("more than {max} messages with QoS 2 are unfinished");
-            return Err(MqttFault::new(MqttReason::RECEIVE_MAXIMUM_EXCEEDED, text));
+            return Err(
+                MqttFault::new(MqttReason::RECEIVE_MAXIMUM_EXCEEDED, text).at(Limit::set_by(
+                    "unfinished MQTT messages with QoS 2",
+                    "mqtt.receive_maximum",
+                )),
+            );
         }
         // The client has not waited for PUBCOMP. The removal must not follow the new bookmark.
         if self.incoming.released.contains(&id) {
@@ -411,6 +417,7 @@ impl MqttConnection {
                 if self.closes_for(fault, scope) {
                     return Err(MqttFault::clone(fault));
                 }
+                scope.cx.count_error(self.session, fault.limit.as_deref());
                 ack.reason = fault.reason;
                 let text =
                     (self.terms.wants_problems).then_some(MqttProperty::ReasonString(&fault.text));
@@ -475,6 +482,7 @@ fn check_length(topic: &str) -> Result<(), MqttFault> {
         false => Err(MqttFault::new(
             MqttReason::TOPIC_NAME_INVALID,
             format!("a topic must not be longer than {TOPIC_BYTES_MAX} bytes"),
-        )),
+        )
+        .at(Limit::NAME)),
     }
 }

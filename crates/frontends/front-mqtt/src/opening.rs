@@ -5,6 +5,7 @@ use std::sync::Arc;
 use broker::command_batch::Command;
 use broker::event::CommandAnswer;
 use broker::id::{Durability, QueueId};
+use broker::limits_met::Limit;
 use broker::queue_bookmarks::{BookmarkQuery, LISTED_MAX};
 use broker::refusal::Refusal;
 use broker::topology::{BindingTarget, Queue, QueueSpec, QueueType, TopologyChange};
@@ -253,7 +254,8 @@ impl MqttConnection {
                     .has_room(&self.user_id(), &self.client_id, stored)
             {
                 let text = "the user has too many wills that wait for their delay";
-                return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text));
+                return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text)
+                    .at(Limit::fixed("delayed wills of one user")));
             }
         }
         // A session without a queue has no other protection.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use broker::command_batch::Command;
 use broker::id::{BindingId, NamespaceId};
+use broker::limits_met::Limit;
 use broker::refusal::Refusal;
 use broker::retained::{RetainedCommand, RetainedCopy};
 use broker::topology::{BindingTarget, BindingTargetName, QueueSpec, TopologyChange};
@@ -134,7 +135,8 @@ fn check_count(filters: impl Iterator) -> Result<(), MqttFault> {
         false => Err(MqttFault::new(
             MqttReason::QUOTA_EXCEEDED,
             format!("a packet must not have more than {FILTERS_MAX} filters"),
-        )),
+        )
+        .at(Limit::fixed("filters in an MQTT packet"))),
     }
 }
 
@@ -169,7 +171,12 @@ impl MqttConnection {
                     };
                     if is_new && count >= max {
                         let text = format!("a session must not have more than {max} subscriptions");
-                        return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text));
+                        let limit = if max < scope.shared.settings.mqtt.max_subscriptions {
+                            SHARES
+                        } else {
+                            SUBSCRIPTIONS
+                        };
+                        return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text).at(limit));
                     }
                     Ok((planned, is_new))
                 });
@@ -195,6 +202,7 @@ impl MqttConnection {
                     pending.added.insert(Arc::clone(&planned.key), planned);
                 }
                 Err(fault) => {
+                    scope.cx.count_error(self.session, fault.limit.as_deref());
                     pending.reasons.push(fault.reason.0);
                     if pending.refusal.is_none() {
                         self.audit(&queue, filter, &fault, scope);
@@ -232,13 +240,13 @@ impl MqttConnection {
             MqttFault::new(MqttReason::TOPIC_FILTER_INVALID, text)
         };
         if filter.len() > TOPIC_BYTES_MAX {
-            return Err(invalid());
+            return Err(invalid().at(Limit::NAME));
         }
         let place = SharedPlace::of(filter, scope.shared.mapping);
         let key = key_of(filter, place.as_ref(), scope.shared.mapping);
         let routed = place.as_ref().map_or(&key, |place| &place.key);
         if routed.split('.').count() > FILTER_LEVELS_MAX {
-            return Err(invalid());
+            return Err(invalid().at(Limit::fixed("levels of an MQTT filter")));
         }
         self.rights.check_filter(routed, scope.cx)?;
         if place.is_some() {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker::id::QueueId;
+use broker::limits_met::Limit;
 use gateway::frontend::{CLOSED_BY_CLIENT, CloseMode};
 use gateway::guard::{SessionCommand, StreamUse};
 use stream::{StreamCode, StreamFrame, StreamKey, StreamRequest, StreamResponse};
@@ -32,6 +33,17 @@ impl StreamConnection {
     /// Before Open, the peer may speak another protocol, and gets no answer. Clients match the reasons.
     pub fn refuse_frame(&mut self, code: StreamCode, why: &str, scope: &mut StreamScope<'_, '_>) {
         scope.shared.counters.count_error(code.0);
+        if code == StreamCode::FRAME_TOO_LARGE {
+            let limit = if self.is_open() {
+                Limit::set_by("bytes of a stream frame", "stream.frame_max")
+            } else {
+                Limit::set_by(
+                    "bytes of a stream frame before Open",
+                    "stream.initial_frame_max",
+                )
+            };
+            scope.cx.topology.limit_met(self.session, limit);
+        }
         if !self.is_open() {
             return self.close(why, scope);
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use broker::id::QueueId;
+use broker::limits_met::Limit;
 use broker::streams::{StreamCommand, StreamTracking};
 use gateway::guard::StreamUse;
 use stream::StreamCode;
@@ -41,6 +42,9 @@ impl StreamConnection {
         if !matches!(found, Err(StreamCode::ACCESS_REFUSED))
             && (name.len() > REFERENCE_BYTES_MAX || self.publishers.contains_key(&id))
         {
+            if name.len() > REFERENCE_BYTES_MAX {
+                scope.cx.topology.limit_met(self.session, Limit::NAME);
+            }
             return Err(StreamCode::PRECONDITION_FAILED);
         }
         let queue = found?;

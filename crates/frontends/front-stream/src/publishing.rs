@@ -4,9 +4,11 @@
 //! publisher are looked at once for a run. A frame that must wait is copied, so that it continues without the client.
 //! A bad entry is refused with the rest of its frame, so that the ids of the frame have no gap.
 
+use broker::limits_met::Limit;
 use broker::record::Envelope;
 use broker::streams::{AppendedEntry, AppendedMessages, PackedMessages, StreamAppend};
 use formats::language::UNCHECKED_AMQP10;
+use gateway::common_limits;
 use stream::{
     StreamBody, StreamCode, StreamEntries, StreamEntry, StreamMessages, StreamPublish,
     StreamUnpacker,
@@ -45,6 +47,22 @@ impl UnfinishedFrame {
 
 /// Why an entry is refused. The text is for the operator's log.
 type EntryFault = (StreamCode, &'static str);
+
+fn limit_of(why: &str) -> Option<Limit> {
+    match why {
+        LARGE_MESSAGE => Some(common_limits::MESSAGE_BYTES),
+        LARGE_BATCH => Some(Limit::set_by(
+            "bytes of a sub-entry batch",
+            "stream.max_uncompressed_sub_entry_batch_size",
+        )),
+        LONG_FILTER => Some(Limit::NAME),
+        _ => None,
+    }
+}
+
+const LONG_FILTER: &str = "a filter value is too long";
+const LARGE_BATCH: &str = "a batch is too large";
+const LARGE_MESSAGE: &str = "a message is larger than amqp.max_message_size";
 
 impl StreamConnection {
     pub fn publish(&mut self, publish: StreamPublish<'_>, scope: &mut StreamScope<'_, '_>) {
@@ -285,6 +303,7 @@ impl StreamConnection {
         (code, why): EntryFault,
         scope: &mut StreamScope<'_, '_>,
     ) {
+        scope.cx.count_error(self.session, limit_of(why).as_ref());
         if let Some(known) = self.publishers.get(&publisher) {
             let (client, stream) = (self.peer.remote, &known.stream_name);
             scope.warn(|| {
@@ -316,13 +335,13 @@ fn checked<'m>(
     let bad = |why| (StreamCode::PRECONDITION_FAILED, why);
     let check_size = |message: &[u8]| match message.len() as u64 <= settings.amqp.max_message_size {
         true => Ok(()),
-        false => Err(bad("a message is larger than amqp.max_message_size")),
+        false => Err(bad(LARGE_MESSAGE)),
     };
     // As in RabbitMQ, an empty value counts as none.
     let filter_value = match entry.filter {
         None | Some([]) => None,
         Some(value) if value.len() > FILTER_VALUE_BYTES_MAX => {
-            return Err(bad("a filter value is too long"));
+            return Err(bad(LONG_FILTER));
         }
         Some(value) => Some(str::from_utf8(value).map_err(|_| bad("a filter value is not UTF-8"))?),
     };
@@ -342,7 +361,7 @@ fn checked<'m>(
                 batch.unpacked_bytes <= settings.stream.max_uncompressed_sub_entry_batch_size
             });
             (
-                AppendedMessages::Packed(packed.ok_or(bad("a batch is too large"))?),
+                AppendedMessages::Packed(packed.ok_or(bad(LARGE_BATCH))?),
                 Some(all),
             )
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Credit, StreamStart};
 use broker::id::{ConsumerId, Millis, Position, QueueId};
+use broker::limits_met::Limit;
 use broker::streams::{StreamCommand, StreamFilter, StreamSubscription};
 use gateway::frontend::Context;
 use gateway::guard::{SessionCommand, StreamUse};
@@ -110,6 +111,10 @@ impl StreamConnection {
                 .get("name")
                 .is_some_and(|name| name.len() > REFERENCE_BYTES_MAX);
         if is_too_large && !matches!(found, Err(StreamCode::ACCESS_REFUSED)) {
+            scope.cx.topology.limit_met(
+                self.session,
+                Limit::fixed("bytes of the properties of a subscription"),
+            );
             return Err(StreamCode::PRECONDITION_FAILED);
         }
         let queue = found?;

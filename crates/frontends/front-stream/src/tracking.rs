@@ -2,6 +2,7 @@
 
 use broker::command_batch::Command;
 use broker::event::CommandAnswer;
+use broker::limits_met::Limit;
 use broker::queue_bookmarks::{BookmarkQuery, BookmarkReply, QueueBookmarkChange};
 use broker::streams::{StreamCommand, StreamTracking};
 use gateway::guard::StreamUse;
@@ -61,6 +62,7 @@ impl StreamConnection {
     ) -> Result<(), StreamCode> {
         let queue = self.permitted_stream(StreamUse::Read, stream, scope)?.id;
         if name.len() > REFERENCE_BYTES_MAX {
+            scope.cx.topology.limit_met(self.session, Limit::NAME);
             return Err(StreamCode::PRECONDITION_FAILED);
         }
         let values = vec![(StreamTracking::Offset.bookmark(name), Some(offset))];

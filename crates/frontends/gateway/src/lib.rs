@@ -22,6 +22,7 @@ pub mod access;
 pub mod bridges;
 pub mod client_memory;
 pub mod clock;
+pub mod common_limits;
 pub mod dial;
 pub mod event_loop;
 pub mod expiry;

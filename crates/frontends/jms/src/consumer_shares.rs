@@ -24,7 +24,7 @@ impl Default for ConsumerShares {
     }
 }
 
-fn no_room(what: &str, shares: &ClaimedShares, user: &str) -> OpenwireError {
+fn no_room(what: &'static str, shares: &ClaimedShares, user: &str) -> OpenwireError {
     OpenwireError::limit(what, shares.share_of(user))
 }
 

@@ -37,6 +37,7 @@ mod grpc;
 mod handshakes;
 mod held_clients;
 mod lead;
+mod limits;
 mod lingering;
 mod local_clients;
 mod member;
@@ -407,6 +408,7 @@ impl Reactor {
         self.send_to_peers()?;
         self.report_drops();
         self.report_exhaustions();
+        self.report_limits();
         let has_synced = self.event_loop.engine.node().applied() != applied;
         work.has_output = self.event_loop.connections.has_new_output();
         if !has_synced && work.has_output {
@@ -421,6 +423,7 @@ impl Reactor {
 
     /// The turn of a node without a lead, or without its lease.
     fn stand_by(&mut self, start: Instant) -> Result<TurnWork, ServerError> {
+        self.report_limits();
         self.event_loop.complete()?;
         check_alarms(&mut self.monitor, &self.event_loop.engine, start);
         self.share_disk_shortage();

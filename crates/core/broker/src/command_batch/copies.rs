@@ -9,6 +9,7 @@
 
 use super::{CommandBatch, Destination};
 use crate::id::SessionId;
+use crate::limits_met::Limit;
 use crate::record::Envelope;
 use crate::refusal::Refusal;
 use crate::work::cost;
@@ -55,7 +56,7 @@ impl MessageCopies {
 
     pub fn refusal() -> Refusal {
         Refusal::LimitReached {
-            limit: "MB or 256 copies of a message",
+            limit: Limit::COPIES.name,
             max: (Self::BYTES_MAX >> 20) as u64,
         }
     }

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use broker::command_batch::IfDeleted;
+use broker::limits_met::Limit;
 use broker::topology::{Pattern, RoutingRules, TopologyScope};
 use formats::openwire::temporary::{shown_temporary_name, stored_name};
 use openwire::{Destination, DestinationKind, ExceptionClass};
@@ -156,10 +157,10 @@ pub fn split_composite(
         }
         if places.len() > COMPOSITE_MAX {
             let message = format!("A composite destination has at most {COMPOSITE_MAX} parts");
-            return Err(OpenwireError::new(
-                ExceptionClass::ResourceAllocation,
-                message,
-            ));
+            return Err(
+                OpenwireError::new(ExceptionClass::ResourceAllocation, message)
+                    .at(Limit::fixed("the number of parts of a destination")),
+            );
         }
     }
     if places.is_empty() {

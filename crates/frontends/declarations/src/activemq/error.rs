@@ -1,5 +1,6 @@
 //! Maps refusals to the exceptions that clients receive.
 
+use broker::limits_met::Limit;
 use broker::memory::MemoryShortage;
 use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::Action;
@@ -17,6 +18,8 @@ pub struct OpenwireError {
     pub message: String,
     /// The code of an XAException.
     pub xa: Option<XaErrorCode>,
+    /// The limit that was met, which is counted when the error is sent. The event loop counts those of the broker.
+    pub limit: Option<Box<Limit>>,
 }
 
 /// The codes of the XA specification that clients receive.
@@ -102,6 +105,7 @@ impl OpenwireError {
             class,
             message: message.into(),
             xa: None,
+            limit: None,
         }
     }
 
@@ -113,9 +117,16 @@ impl OpenwireError {
         OpenwireError::new(ExceptionClass::IllegalState, message)
     }
 
-    pub fn limit(what: &str, max: usize) -> OpenwireError {
+    pub fn limit(what: &'static str, max: usize) -> OpenwireError {
         let message = format!("{what} has reached {max}");
-        OpenwireError::new(ExceptionClass::ResourceAllocation, message)
+        OpenwireError::new(ExceptionClass::ResourceAllocation, message).at(Limit::fixed(what))
+    }
+
+    /// Names the limit that has caused it.
+    #[cold]
+    pub fn at(mut self, limit: Limit) -> OpenwireError {
+        self.limit = Some(Box::new(limit));
+        self
     }
 
     pub fn xa(code: XaErrorCode, message: impl Into<String>) -> OpenwireError {
@@ -123,6 +134,7 @@ impl OpenwireError {
             class: ExceptionClass::Xa,
             message: message.into(),
             xa: Some(code),
+            limit: None,
         }
     }
 
@@ -203,7 +215,7 @@ impl OpenwireError {
     /// # Errors
     /// `count` has reached its limit.
     #[inline]
-    pub fn check_room(what: &str, count: usize, max: usize) -> Result<(), OpenwireError> {
+    pub fn check_room(what: &'static str, count: usize, max: usize) -> Result<(), OpenwireError> {
         match count < max {
             true => Ok(()),
             false => Err(OpenwireError::limit(what, max)),

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use amqp::ReplyCode;
+use broker::limits_met::Limit;
 use broker::refusal::{DeclaredField, Refusal, ResourceKind};
 
 use crate::forbidden::{Forbidden, ForbiddenObject};
@@ -17,6 +18,8 @@ pub struct AmqpError {
     pub code: ReplyCode,
     /// Without the name of the code.
     text: Cow<'static, str>,
+    /// The limit that was met, which is counted when the error is sent. The event loop counts those of the broker.
+    pub limit: Option<Box<Limit>>,
 }
 
 /// How error texts refer to a queue.
@@ -52,7 +55,15 @@ impl AmqpError {
         AmqpError {
             code,
             text: text.into(),
+            limit: None,
         }
+    }
+
+    /// Names the limit that has caused it.
+    #[cold]
+    pub fn at(mut self, limit: Limit) -> AmqpError {
+        self.limit = Some(Box::new(limit));
+        self
     }
 
     /// The text for a client of this virtual host, without the name of the code.

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use broker::limits_met::Limit;
 use broker::refusal::{Refusal, ResourceKind};
 use remoting::header::HeaderError;
 use remoting::{ResponseCode, Version};
@@ -13,6 +14,8 @@ use crate::forbidden::{Forbidden, ForbiddenObject};
 pub struct RocketmqError {
     pub code: ResponseCode,
     pub remark: Cow<'static, str>,
+    /// The limit that was met, which is counted when the error is sent. The event loop counts those of the broker.
+    pub limit: Option<Box<Limit>>,
 }
 
 impl From<Forbidden> for RocketmqError {
@@ -37,6 +40,7 @@ impl RocketmqError {
         RocketmqError {
             code,
             remark: remark.into(),
+            limit: None,
         }
     }
 
@@ -79,7 +83,19 @@ impl RocketmqError {
     }
 
     /// A limit of this broker was reached; the client may retry.
-    pub fn busy(what: &str) -> RocketmqError {
+    pub fn busy(what: &'static str) -> RocketmqError {
+        RocketmqError::retry_later(what).at(Limit::fixed(what))
+    }
+
+    /// Names the limit that has caused it.
+    #[cold]
+    pub fn at(mut self, limit: Limit) -> RocketmqError {
+        self.limit = Some(Box::new(limit));
+        self
+    }
+
+    /// `SYSTEM_BUSY` for a state that passes, or for a limit that the gateway has counted.
+    pub fn retry_later(what: &str) -> RocketmqError {
         let remark = format!("[REJECTREQUEST]system busy, start flow control for a while: {what}");
         RocketmqError::new(ResponseCode::SystemBusy, remark)
     }
@@ -137,7 +153,7 @@ impl From<&Refusal> for RocketmqError {
                  the broker's disk is full"
                     .into()
             }
-            Refusal::QueueFull { .. } => return RocketmqError::busy(&refusal.to_string()),
+            Refusal::QueueFull { .. } => return RocketmqError::retry_later(&refusal.to_string()),
             other => other.to_string(),
         };
         RocketmqError::new(code, remark)

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use broker::limits_met::Limit;
 use declarations::activemq::error::OpenwireError;
 use declarations::forbidden::Forbidden;
 use declarations::rabbitmq::error::AmqpError;
@@ -23,11 +24,17 @@ pub(super) enum AdapterError {
     Final(&'static str, Cow<'static, str>),
     /// A method was refused, which closes the connection.
     Method(AmqpError),
+    /// A limit has caused the error.
+    Limited(Box<(Limit, AdapterError)>),
 }
 
 impl AdapterError {
     pub fn frame(message: &'static str, detail: impl Into<Cow<'static, str>>) -> AdapterError {
         AdapterError::Frame(message, detail.into())
+    }
+
+    pub fn at(self, limit: Limit) -> AdapterError {
+        AdapterError::Limited(Box::new((limit, self)))
     }
 
     pub fn header(name: &str, value: &str) -> AdapterError {
@@ -71,7 +78,12 @@ impl StompAdapter {
             AdapterError::Frame(message, detail) | AdapterError::Final(message, detail) => {
                 self.abort(message, &detail, conn, scope);
             }
+            AdapterError::Limited(limited) => {
+                scope.cx.topology.limit_met(conn.session, limited.0);
+                self.refuse(limited.1, is_final, conn, scope);
+            }
             AdapterError::Method(error) => {
+                scope.cx.count_error(conn.session, error.limit.as_deref());
                 let text = error.code.text(&error.text(&conn.vhost));
                 self.abort_with_reply(&text, conn, scope);
             }

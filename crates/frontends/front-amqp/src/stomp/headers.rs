@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use gateway::common_limits;
 use stomp::StompFrame;
 
 use super::error::{AdapterError, AdapterResult};
@@ -54,5 +55,5 @@ pub(super) fn kept<'f>(frame: &'f StompFrame<'_>, name: &str) -> AdapterResult<O
 
 pub(super) fn too_long(what: &str, bytes_max: usize) -> AdapterError {
     let detail = format!("The {what} has more than {bytes_max} bytes");
-    AdapterError::frame("Invalid header", detail)
+    AdapterError::frame("Invalid header", detail).at(common_limits::STOMP_HEADERS)
 }

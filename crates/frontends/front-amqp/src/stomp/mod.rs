@@ -49,10 +49,11 @@ mod transactions;
 use std::collections::VecDeque;
 
 use amqp::{AmqpEvent, ChannelNumber, Method};
+use gateway::common_limits;
 use gateway::frontend::{CloseMode, Context};
 use gateway::shell::{Input, Liveness};
 use settings::StompConfig;
-use stomp::{StompCommand, StompDecoder, StompFrame, StompLimits, StompWriter};
+use stomp::{StompCommand, StompDecoder, StompFrame, StompLimits, StompMalformed, StompWriter};
 
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, MethodRef};
 use declaration::{AbandonedQueue, RecentDeclarations};
@@ -170,6 +171,19 @@ impl StompAdapter {
                 Ok(Some(decoded)) => decoded,
                 Ok(None) => return at,
                 Err(malformed) => {
+                    if let StompMalformed::FrameTooLarge { .. } = malformed {
+                        scope
+                            .cx
+                            .topology
+                            .limit_met(conn.session, common_limits::STOMP_FRAME_BYTES);
+                    } else if let StompMalformed::LineTooLong { .. }
+                    | StompMalformed::TooManyHeaders { .. } = malformed
+                    {
+                        scope
+                            .cx
+                            .topology
+                            .limit_met(conn.session, common_limits::STOMP_HEADERS);
+                    }
                     self.abort("Bad frame", &malformed.to_string(), conn, scope);
                     continue;
                 }

@@ -17,6 +17,7 @@ use declarations::activemq::wildcard::is_wildcard;
 use declarations::rabbitmq::error::AmqpError;
 use formats::convert::from_amqp::body_mark;
 use formats::openwire::message_group::group_of;
+use gateway::common_limits;
 use gateway::guard::SendPermit;
 use openwire::DestinationKind;
 use stomp::{StompCommand, StompFrame};
@@ -227,7 +228,9 @@ impl StompAdapter {
         );
         if size > size_max {
             let text = format!("message size {size} is larger than configured max size {size_max}");
-            return Err(AmqpError::precondition(text).into());
+            return Err(AmqpError::precondition(text)
+                .at(common_limits::MESSAGE_BYTES)
+                .into());
         }
         let destination = RabbitmqDestination::of(frame, conn, scope)?;
         self.transactions.of(frame)?;

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 
 use amqp::Method;
 use gateway::client_memory::ENTRY_BYTES;
+use gateway::common_limits;
 use stomp::{StompCommand, StompFrame};
 
 use super::acknowledge::NamedSettlement;
@@ -92,7 +93,10 @@ impl StompAdapter {
         let detail = if open.contains_key(name) {
             format!("The transaction '{name}' is already open")
         } else if open.len() == OPEN_MAX {
-            format!("The connection has {OPEN_MAX} open transactions")
+            let detail = format!("The connection has {OPEN_MAX} open transactions");
+            return Err(
+                AdapterError::frame(BAD_TRANSACTION, detail).at(common_limits::TRANSACTIONS)
+            );
         } else {
             open.insert(name.into(), AdapterTransaction::default());
             self.steps.push_back(AdapterStep::Finish);
@@ -114,7 +118,9 @@ impl StompAdapter {
         if is_full {
             let detail =
                 format!("Transactions have {TRANSACTION_SETTLEMENTS_MAX} acknowledgements");
-            return Err(AdapterError::frame(BAD_TRANSACTION, detail));
+            return Err(
+                AdapterError::frame(BAD_TRANSACTION, detail).at(common_limits::TRANSACTION_STEPS)
+            );
         }
         transaction.settlements.push(named);
         self.transactions.settlements += 1;

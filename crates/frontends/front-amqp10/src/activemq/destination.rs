@@ -6,6 +6,7 @@ use std::sync::Arc;
 use amqp10::Symbols;
 use broker::command_batch::{Command, DeleteCondition};
 use broker::id::Token;
+use broker::limits_met::Limit;
 use broker::refusal::Refusal;
 use broker::topology::TopologyChange;
 use declarations::activemq::destination::{DestinationName, split_composite};
@@ -69,7 +70,7 @@ impl RecentAddress {
         }
         if address.len() > NAME_BYTES_MAX {
             let text = format!("an address must not be longer than {NAME_BYTES_MAX} bytes");
-            return Err(Amqp10Error::invalid_field(text));
+            return Err(Amqp10Error::invalid_field(text).at(Limit::NAME));
         }
         let places = JmsPlaces::from(split_composite(&destination_of(address, kind))?.0);
         self.0 = Some((address.into(), kind, Rc::clone(&places)));

@@ -3,6 +3,8 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use broker::limits_met::Limit;
+
 use crate::error::Amqp10Error;
 use crate::scope::Amqp10Scope;
 
@@ -25,16 +27,17 @@ impl HeldPayloads {
         &self,
         parts: &[&[u8]],
         extra_bytes: usize,
-        (what, bytes_max): (&str, usize),
+        (what, bytes_max): (&'static str, usize),
         scope: &Amqp10Scope<'_, '_>,
     ) -> Result<HeldPayload, Amqp10Error> {
         let counted =
             parts.iter().map(|part| part.len()).sum::<usize>() + extra_bytes + OVERHEAD_BYTES;
         let before = self.0.get();
         if before > 0 && before + counted > bytes_max {
-            return Err(Amqp10Error::limit(format!(
-                "the {what} of a connection exceed {bytes_max} bytes"
-            )));
+            return Err(Amqp10Error::limit(
+                Limit::fixed(what),
+                format!("the {what} of a connection exceed {bytes_max} bytes"),
+            ));
         }
         scope.cx.admit_memory(scope.client.session, counted)?;
         self.0.set(before + counted);

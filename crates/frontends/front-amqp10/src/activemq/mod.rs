@@ -69,6 +69,8 @@ impl From<OpenwireError> for Amqp10Error {
             | ExceptionClass::Xa
             | ExceptionClass::Io => condition::PRECONDITION_FAILED,
         };
-        Amqp10Error::new(condition, error.message)
+        let mut converted = Amqp10Error::new(condition, error.message);
+        converted.limit = error.limit;
+        converted
     }
 }

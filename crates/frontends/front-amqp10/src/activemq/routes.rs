@@ -173,7 +173,7 @@ impl JmsRoute {
             )
         });
         let composite = CompositeRoutes::of(parts, native[0].len() + native[1].len())
-            .ok_or_else(MessageCopies::refusal)?;
+            .ok_or_else(Amqp10Error::too_many_copies)?;
         count_copies(composite.copied_bytes, scope)?;
         for record in composite.records() {
             let (address, key) = record.first.object.route();
@@ -278,6 +278,6 @@ impl JmsRoute {
 fn count_copies(bytes: usize, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
     match scope.cx.commands.count_copies(scope.client.session, bytes) {
         true => Ok(()),
-        false => Err(MessageCopies::refusal().into()),
+        false => Err(Amqp10Error::too_many_copies()),
     }
 }

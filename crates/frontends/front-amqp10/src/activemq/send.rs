@@ -200,7 +200,7 @@ fn attempt(
     if times.is_some()
         && MessageCopies::bytes(others.len(), message.payload.len()) > MessageCopies::BYTES_MAX
     {
-        return Err(MessageCopies::refusal().into());
+        return Err(Amqp10Error::too_many_copies());
     }
     if let Some(name) = places.iter().find_map(|it| {
         it.missing_queue(scope.cx.names)

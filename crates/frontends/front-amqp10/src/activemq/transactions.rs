@@ -15,6 +15,7 @@ use amqp10::{
 use broker::command_batch::{DeliveryOutcome, MessageCopies, Positions};
 use broker::id::{Position, QueueId};
 use formats::amqp10::received::ReceivedAmqp10;
+use gateway::common_limits;
 use gateway::guard::Rehearsal;
 use jms::{SpaceRequest, TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, TRANSACTIONS_MAX};
 
@@ -155,9 +156,10 @@ impl TransactionCoordinator {
         let id = scope.client.jms.new_number().to_be_bytes();
         let open = &mut scope.client.jms.transactions.open;
         if open.len() >= TRANSACTIONS_MAX {
-            return Err(Amqp10Error::limit(format!(
-                "reached maximum ({TRANSACTIONS_MAX}) of transactions per connection"
-            )));
+            return Err(Amqp10Error::limit(
+                common_limits::TRANSACTIONS,
+                format!("reached maximum ({TRANSACTIONS_MAX}) of transactions per connection"),
+            ));
         }
         open.insert(
             id,
@@ -194,9 +196,10 @@ pub(crate) fn send(
         )?;
         let transaction = find(id, scope)?;
         if transaction.exchange_sends >= messages_max {
-            return Err(Amqp10Error::limit(format!(
-                "reached maximum ({messages_max}) of messages per transaction"
-            )));
+            return Err(Amqp10Error::limit(
+                common_limits::TRANSACTION_MESSAGES,
+                format!("reached maximum ({messages_max}) of messages per transaction"),
+            ));
         }
         transaction.exchange_sends += 1;
         let route = ExchangeRoute {
@@ -557,7 +560,10 @@ fn unknown_id() -> Amqp10Error {
 }
 
 fn too_many_steps() -> Amqp10Error {
-    Amqp10Error::limit(format!(
-        "reached maximum ({TRANSACTION_STEPS_MAX}) of messages and outcomes per transaction"
-    ))
+    Amqp10Error::limit(
+        common_limits::TRANSACTION_STEPS,
+        format!(
+            "reached maximum ({TRANSACTION_STEPS_MAX}) of messages and outcomes per transaction"
+        ),
+    )
 }

@@ -133,7 +133,7 @@ impl Amqp10Connection {
             LivenessCheck::Alive => {}
             LivenessCheck::SendHeartbeat => scope.out().extend_from_slice(&HEARTBEAT),
             LivenessCheck::Silent => self.close(
-                &Amqp10Error::limit(format!(
+                &Amqp10Error::exceeded(format!(
                     "no frame received from client within idle timeout threshold of {ms} ms"
                 )),
                 scope,

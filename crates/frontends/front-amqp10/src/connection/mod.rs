@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use amqp10::{AMQP_HEADER, Begin, Frame, FrameType, Performative, SASL_HEADER, condition};
 use broker::id::Token;
+use gateway::common_limits;
 use gateway::frontend::UNAUTHENTICATED_BYTES_MAX;
 use gateway::shell::Input;
 
@@ -313,10 +314,13 @@ fn count_session(scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
         .user(&user)
         .and_then(|known| known.channels_max)
     {
-        Some(max) if sessions.count(&user) > max => Err(Amqp10Error::limit(format!(
-            "reached maximum ({max}) of sessions for user '{}'",
-            scope.client.user_name()
-        ))),
+        Some(max) if sessions.count(&user) > max => Err(Amqp10Error::limit(
+            common_limits::USER_CHANNELS,
+            format!(
+                "reached maximum ({max}) of sessions for user '{}'",
+                scope.client.user_name()
+            ),
+        )),
         Some(_) | None => Ok(()),
     }
 }

@@ -7,6 +7,7 @@ use broker::memory::MemoryShortage;
 use declarations::rabbitmq::parameter::cluster_name;
 use formats::language::StoredLanguage;
 use gateway::access::UserKind;
+use gateway::common_limits;
 use gateway::frontend::EntryRefusal;
 
 use super::{Amqp10Connection, Amqp10Phase, report};
@@ -77,9 +78,10 @@ fn check(open: &Open<'_>) -> Result<(), Amqp10Error> {
 fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
     let connections_max = scope.shared.settings.amqp.connection_limit();
     if scope.shared.open_connections >= connections_max {
-        return Err(Amqp10Error::limit(format!(
-            "connection refused: node connection limit ({connections_max}) is reached"
-        )));
+        return Err(Amqp10Error::limit(
+            common_limits::AMQP_CONNECTIONS,
+            format!("connection refused: node connection limit ({connections_max}) is reached"),
+        ));
     }
     let topology = scope.cx.topology;
     let vhost = name.unwrap_or_else(|| topology.namespace_name(scope.client.namespace));
@@ -105,11 +107,11 @@ fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<()
         );
         match refusal {
             EntryRefusal::NoPermission => Amqp10Error::new(condition::UNAUTHORIZED_ACCESS, refused),
-            EntryRefusal::NamespaceLimit(max) => Amqp10Error::limit(format!(
+            EntryRefusal::NamespaceLimit(max) => Amqp10Error::exceeded(format!(
                 "{refused}: vhost connection limit ({max}) is reached"
             )),
             EntryRefusal::Memory => MemoryShortage.into(),
-            EntryRefusal::UserLimit(max) => Amqp10Error::limit(format!(
+            EntryRefusal::UserLimit(max) => Amqp10Error::exceeded(format!(
                 "connection refused for user '{}': user connection limit ({max}) is reached",
                 user.name()
             )),

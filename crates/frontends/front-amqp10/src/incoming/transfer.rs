@@ -7,7 +7,9 @@ use amqp10::{
     DeliveryState, Disposition, Flow, Outcome, Performative, ReceiverSettleMode, Role,
     SenderSettleMode, Transfer, condition,
 };
+use broker::limits_met::Limit;
 use broker::padded_bytes::PaddedBytes;
+use gateway::common_limits;
 
 use super::{ArrivedMessage, IncomingLink, TransferReceipt, TransferVerdict, UnfinishedMessage};
 use crate::activemq::transactions;
@@ -264,17 +266,21 @@ impl IncomingLink {
         let bytes_max =
             UNFINISHED_BYTES_MAX.max(scope.shared.settings.amqp.max_message_size as usize);
         if scope.client.unfinished_bytes + bytes > bytes_max {
-            return Err(Amqp10Error::limit(format!(
-                "the unfinished messages of a connection exceed {bytes_max} bytes"
-            )));
+            return Err(Amqp10Error::limit(
+                common_limits::UNFINISHED_BYTES,
+                format!("the unfinished messages of a connection exceed {bytes_max} bytes"),
+            ));
         }
         let share_max = scope.shared.settings.unfinished_share();
         let shares = &mut scope.shared.unfinished;
         if !shares.has_room(&message.user, bytes, share_max) {
-            return Err(Amqp10Error::limit(format!(
-                "the unfinished messages of a user exceed {} bytes",
-                shares.share_of(&message.user, share_max)
-            )));
+            return Err(Amqp10Error::limit(
+                Limit::fixed("bytes of unfinished messages of one user"),
+                format!(
+                    "the unfinished messages of a user exceed {} bytes",
+                    shares.share_of(&message.user, share_max)
+                ),
+            ));
         }
         shares.take(&message.user, bytes);
         scope.client.unfinished_bytes += bytes;
@@ -323,7 +329,7 @@ fn check_size(bytes: usize, scope: &Amqp10Scope<'_, '_>) -> Result<(), Amqp10Err
         return Ok(());
     }
     let text = format!("message size ({bytes} bytes) > maximum message size ({bytes_max} bytes)");
-    Err(Amqp10Error::new(condition::MESSAGE_SIZE_EXCEEDED, text))
+    Err(Amqp10Error::new(condition::MESSAGE_SIZE_EXCEEDED, text).at(common_limits::MESSAGE_BYTES))
 }
 
 fn transaction_of<'a>(transfer: &Transfer<'a>) -> Option<&'a [u8]> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use amqp10::condition;
 use broker::command_batch::{AckMode, DeliveryOutcome, Positions};
 use broker::event::Delivery;
+use broker::limits_met::Limit;
 use broker::topology::QueueType;
 use formats::amqp10::delivery::{self, Amqp10Delivery};
 use openwire::DestinationKind;
@@ -69,7 +70,10 @@ impl Amqp10Session {
                 format!("message size ({bytes} bytes) > maximum message size ({bytes_max} bytes)");
             return self.fail_link(
                 handle,
-                &Amqp10Error::new(condition::MESSAGE_SIZE_EXCEEDED, text),
+                &Amqp10Error::new(condition::MESSAGE_SIZE_EXCEEDED, text).at(Limit::set_by(
+                    "bytes of a delivery to a link",
+                    "the client's max-message-size",
+                )),
                 scope,
             );
         }

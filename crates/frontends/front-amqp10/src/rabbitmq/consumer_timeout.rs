@@ -31,7 +31,7 @@ pub(crate) fn timed_out(
     if ids.len() < positions.len() || !session.backlog.is_empty() {
         let text =
             format!("a delivery was not settled within the consumer timeout of {timeout_ms} ms");
-        return session.fail_link(handle, &Amqp10Error::limit(text), scope);
+        return session.fail_link(handle, &Amqp10Error::exceeded(text), scope);
     }
     for first in ids {
         let released = Disposition {

@@ -7,6 +7,7 @@
 use amqp::Table;
 use amqp10::{Filter, Map, STREAM_FILTER, STREAM_MATCH_UNFILTERED, STREAM_OFFSET_SPEC, Value};
 use broker::filter::{FilterLimits, Predicate};
+use broker::limits_met::Limit;
 use broker::properties::Value as PropertyValue;
 use broker::topology::QueueType;
 use formats::selector::{self, Unparsable};
@@ -39,9 +40,10 @@ impl<'a> FiltersInEffect<'a> {
         queue_type: QueueType,
     ) -> Result<FiltersInEffect<'a>, Amqp10Error> {
         if filters.len() > FILTERS_MAX {
-            return Err(Amqp10Error::limit(format!(
-                "a source must not have more than {FILTERS_MAX} filters"
-            )));
+            return Err(Amqp10Error::limit(
+                Limit::fixed("filters of a link"),
+                format!("a source must not have more than {FILTERS_MAX} filters"),
+            ));
         }
         let mut in_effect = FiltersInEffect::default();
         for (key, value) in filters {

@@ -6,6 +6,7 @@ use amqp10::{
     Attach, Coordinator, Performative, Role, Source, Symbols, Target, TargetOrCoordinator, Value,
     condition,
 };
+use broker::limits_met::Limit;
 use broker::user_shares::ShareClaim;
 
 use super::Amqp10Session;
@@ -58,13 +59,21 @@ impl Amqp10Session {
         }
         if scope.client.links.half_detached > scope.shared.settings.links_max {
             return Err(Amqp10Error::limit(
+                Limit::fixed("unanswered detaches of a connection"),
                 "the client has not answered the detach of too many links",
             ));
         }
         let links_max = scope.shared.settings.amqp.link_max_per_session;
         if self.incoming.len() + self.outgoing.len() >= links_max {
             let text = format!("reached maximum ({links_max}) of links per session");
-            self.refuse(attach, &Amqp10Error::limit(text), scope);
+            self.refuse(
+                attach,
+                &Amqp10Error::limit(
+                    Limit::set_by("links of a session", "amqp.link_max_per_session"),
+                    text,
+                ),
+                scope,
+            );
             return Ok(());
         }
         match admit(attach, scope) {
@@ -302,13 +311,14 @@ fn admit(attach: &Attach<'_>, scope: &Amqp10Scope<'_, '_>) -> Result<ShareClaim,
     {
         let text =
             format!("link names and addresses must not be longer than {NAME_BYTES_MAX} bytes");
-        return Err(Amqp10Error::invalid_field(text));
+        return Err(Amqp10Error::invalid_field(text).at(Limit::NAME));
     }
     let links_max = scope.shared.settings.links_max;
     if scope.client.links.len() >= links_max {
-        return Err(Amqp10Error::limit(format!(
-            "reached maximum ({links_max}) of links per connection"
-        )));
+        return Err(Amqp10Error::limit(
+            Limit::fixed("links of a connection"),
+            format!("reached maximum ({links_max}) of links per connection"),
+        ));
     }
     let name_bytes: usize = names.into_iter().flatten().map(str::len).sum();
     scope
@@ -316,10 +326,13 @@ fn admit(attach: &Attach<'_>, scope: &Amqp10Scope<'_, '_>) -> Result<ShareClaim,
         .admit_memory(scope.client.session, LINK_BYTES + name_bytes)?;
     let (shares, user) = (&scope.shared.links, scope.client.user_id());
     let refusal = || {
-        Amqp10Error::limit(format!(
-            "reached maximum ({}) of links per user",
-            shares.held_by(&user)
-        ))
+        Amqp10Error::limit(
+            Limit::fixed("links of one user"),
+            format!(
+                "reached maximum ({}) of links per user",
+                shares.held_by(&user)
+            ),
+        )
     };
     shares.claim(&user).ok_or_else(refusal)
 }

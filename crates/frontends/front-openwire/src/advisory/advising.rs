@@ -6,6 +6,7 @@
 //! them.
 
 use broker::id::SessionId;
+use broker::limits_met::Limit;
 use declarations::activemq::destination::DestinationName;
 use gateway::frontend::CloseMode;
 use jms::{Advisory, ConsumerKey, HOUSEKEEPING_SESSION};
@@ -89,6 +90,10 @@ impl OpenwireConsumers {
             (is_deferred, is_overrun) = (true, replay.is_overrun());
         }
         if is_overrun {
+            scope.cx.topology.limit_met(
+                scope.session,
+                Limit::fixed("unsent advisories of a connection"),
+            );
             let reason = "it does not read its advisories";
             scope.cx.connections.set_end_reason(scope.session, reason);
             scope.cx.connections.close(scope.session, CloseMode::Now);
@@ -101,6 +106,10 @@ impl OpenwireConsumers {
             && !Advisory::is_temporaries_topic(advisory.topic())
             && scope.wire.network.is_none()
         {
+            scope.cx.topology.limit_met(
+                scope.session,
+                Limit::fixed("unsent advisories of a connection"),
+            );
             return;
         }
         let (rights, is_broker) = (scope.client.rights(), scope.wire.network.is_some());

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use broker::event::{Delivery, RemovedMessage};
 use broker::id::QueueId;
+use broker::limits_met::Limit;
 use broker::record::DeathReason;
 use declarations::activemq::destination::DestinationName;
 use jms::{Advisory, AdvisoryValue, ConsumerKey, MessageEvent, TopicSubscription, destination_in};
@@ -129,6 +130,12 @@ impl OpenwireConsumers {
             |event| (scope.jms).advisory_of_stored(event, &place, delivery.message, scope.cx);
         let is_full = consumer.room() == 0 && consumer.window.prefetch() > 0;
         let advisories = &mut consumer.advisories;
+        if wanted.consumed && advisories.unconsumed_bytes >= CONSUMED_ADVISORY_BYTES_MAX {
+            scope.cx.topology.limit_met(
+                scope.session,
+                Limit::fixed("waiting MessageConsumed advisories of a consumer"),
+            );
+        }
         if wanted.consumed
             && advisories.unconsumed_bytes < CONSUMED_ADVISORY_BYTES_MAX
             && let Some(advisory) = stored(MessageEvent::Consumed)

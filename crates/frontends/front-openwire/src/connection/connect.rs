@@ -114,7 +114,11 @@ impl OpenwireConnection {
 }
 
 fn entry_error(refusal: EntryRefusal, user: &str) -> OpenwireError {
-    let limit = |what, max| OpenwireError::limit(what, max as usize);
+    // The gateway has counted it.
+    let limit = |what, max| OpenwireError {
+        limit: None,
+        ..OpenwireError::limit(what, max as usize)
+    };
     match refusal {
         EntryRefusal::NoPermission => {
             let text = format!("User {user} has no permission for this virtual host");

@@ -1,6 +1,7 @@
 //! Reads commands from the connection's input, one at a time. While a command waits for the broker,
 //! its bytes and all later ones stay with the server.
 
+use broker::limits_met::Limit;
 use declarations::activemq::error::OpenwireError;
 use gateway::frontend::{CloseMode, UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX};
 use gateway::shell::Input;
@@ -123,6 +124,12 @@ fn handle_malformed(malformed: &OpenwireMalformed, scope: &mut OpenwireScope<'_,
     let networks = &mut scope.shared.networks;
     networks.note_failure(scope.session, "the peer does not send valid OpenWire");
     if scope.wire.lifecycle.phase() != OpenwirePhase::Negotiating {
+        if let OpenwireMalformed::FrameTooLarge { .. } = malformed {
+            scope.cx.topology.limit_met(
+                scope.session,
+                Limit::set_by("bytes of an OpenWire frame", "openwire.max_frame_size"),
+            );
+        }
         let reason = malformed.to_string();
         scope.cx.connections.set_end_reason(scope.session, &reason);
         let failure = OpenwireError::new(ExceptionClass::Io, reason);

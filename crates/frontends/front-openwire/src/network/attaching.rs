@@ -5,6 +5,7 @@ use std::sync::Arc;
 use broker::command_batch::{AckMode, ConsumerOptions, Credit, Exclusivity, StreamStart};
 use broker::filter::Predicate;
 use broker::id::{ConsumerId as Attached, QueueId};
+use broker::limits_met::Limit;
 use broker::refusal::Refusal;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::wildcard;
@@ -81,6 +82,10 @@ impl Forwarder {
             Err(forbidden) => return Err(quoted(&forbidden.to_string())),
         };
         if self.demands.sources.len() >= DEMAND_MAX {
+            scope.cx.topology.limit_met(
+                scope.session,
+                Limit::fixed("consumers of a peer in a network"),
+            );
             return Err(format!("the peer asks for more than {DEMAND_MAX} queues"));
         }
         let (shares, user) = (&scope.jms.consumer_shares, scope.client.user());

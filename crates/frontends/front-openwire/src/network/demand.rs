@@ -10,6 +10,7 @@ use broker::command_batch::DeleteCondition;
 use broker::counters::DeliveryCounters;
 use broker::filter::Predicate;
 use broker::id::{ConsumerId as Attached, Millis, QueueId};
+use broker::limits_met::Limit;
 use broker::user_shares::ShareClaim;
 use declarations::activemq::destination::DestinationName;
 use formats::selector;
@@ -197,6 +198,10 @@ impl Forwarder {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         if self.demands.held.len().max(self.demands.all.len()) >= DEMAND_MAX {
+            scope.cx.topology.limit_met(
+                scope.session,
+                Limit::fixed("consumers of a peer in a network"),
+            );
             return Err(format!("the peer has more than {DEMAND_MAX} consumers"));
         }
         let number = match self.demands.numbers.get(&key) {

@@ -265,7 +265,7 @@ fn check_queue_count(count: usize) -> Result<(), OpenwireError> {
     check_at_most("statistics-queues", count, STATISTICS_QUEUES_MAX)
 }
 
-fn check_at_most(what: &str, count: usize, max: usize) -> Result<(), OpenwireError> {
+fn check_at_most(what: &'static str, count: usize, max: usize) -> Result<(), OpenwireError> {
     OpenwireError::check_room(what, count.saturating_sub(1), max)
 }
 

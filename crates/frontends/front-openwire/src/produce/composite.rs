@@ -5,6 +5,7 @@
 //! machine version 4. These copies have the limit of [`MessageCopies`].
 
 use broker::command_batch::{MessageCopies, ProducerSequence};
+use broker::limits_met::Limit;
 use broker::node::MACHINE_VERSION_FOURTH;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
@@ -23,7 +24,7 @@ use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
 
 fn too_many_copies() -> OpenwireError {
-    OpenwireError::of(&MessageCopies::refusal(), RefusedOperation::Other)
+    OpenwireError::of(&MessageCopies::refusal(), RefusedOperation::Other).at(Limit::COPIES)
 }
 
 impl OpenwireSessions {

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use declarations::activemq::error::OpenwireError;
+use gateway::common_limits;
 use stomp::StompFrame;
 
 /// The longest name that a connection keeps for its client: of a receipt, subscription, transaction
@@ -50,7 +51,7 @@ pub(super) fn kept<'f>(
 pub(super) fn short<'v>(what: &str, value: &'v str) -> Result<&'v str, OpenwireError> {
     if value.len() > NAME_BYTES_MAX {
         let message = format!("The {what} has more than {NAME_BYTES_MAX} bytes");
-        return Err(OpenwireError::jms(message));
+        return Err(OpenwireError::jms(message).at(common_limits::STOMP_HEADERS));
     }
     Ok(value)
 }

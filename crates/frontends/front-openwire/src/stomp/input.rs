@@ -1,8 +1,9 @@
 //! Reads frames from the connection's input, one at a time.
 
 use declarations::activemq::error::OpenwireError;
+use gateway::common_limits;
 use gateway::shell::Input;
-use stomp::{StompCommand, StompFrame};
+use stomp::{StompCommand, StompFrame, StompMalformed};
 
 use super::StompConnection;
 use super::headers::kept;
@@ -43,6 +44,19 @@ impl StompConnection {
                     return at;
                 }
                 Err(malformed) => {
+                    if let StompMalformed::FrameTooLarge { .. } = malformed {
+                        scope
+                            .cx
+                            .topology
+                            .limit_met(scope.session, common_limits::STOMP_FRAME_BYTES);
+                    } else if let StompMalformed::LineTooLong { .. }
+                    | StompMalformed::TooManyHeaders { .. } = malformed
+                    {
+                        scope
+                            .cx
+                            .topology
+                            .limit_met(scope.session, common_limits::STOMP_HEADERS);
+                    }
                     scope.close_with_error(&malformed.to_string(), None);
                     continue;
                 }
@@ -94,6 +108,9 @@ impl StompConnection {
             if receipt.is_none() {
                 self.spoil_transaction(frame, &mut conn.transactions);
             }
+            scope
+                .cx
+                .count_error(scope.session, failure.limit.as_deref());
             scope.send_error(&failure.message, receipt);
             CommandProgress::Done
         })

@@ -4,6 +4,7 @@
 use std::io::Write;
 use std::sync::Arc;
 
+use broker::limits_met::Limit;
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
 use openwire::XaTransactionId;
 
@@ -24,7 +25,7 @@ pub(crate) fn branch_name(xid: &XaTransactionId) -> Result<Arc<str>, OpenwireErr
         let part = part.as_deref().unwrap_or_default();
         if part.len() > XID_PART_BYTES_MAX {
             let text = format!("A part of the Xid is longer than {XID_PART_BYTES_MAX} bytes");
-            return Err(OpenwireError::xa(XaErrorCode::Invalid, text));
+            return Err(OpenwireError::xa(XaErrorCode::Invalid, text).at(Limit::NAME));
         }
         name[end] = b':';
         for (digits, byte) in name[end + 1..].chunks_exact_mut(2).zip(part) {

@@ -82,6 +82,7 @@ impl OpenwireScope<'_, '_> {
         if let Some(peer) = &mut self.wire.network {
             peer.forget_unanswered(base.command_id);
         }
+        self.cx.count_error(self.session, failure.limit.as_deref());
         let throwable = failure.throwable();
         self.send(&if base.response_required {
             OpenwireCommand::ExceptionResponse(ExceptionResponse::to(base.command_id, throwable))

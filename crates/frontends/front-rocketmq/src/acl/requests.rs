@@ -1,5 +1,6 @@
 //! The requests of both versions. All need an administrator.
 
+use broker::limits_met::Limit;
 use broker::topology::UserSpec;
 use declarations::rocketmq::acl_entry::{layer_of, quoted, rule_for};
 use declarations::rocketmq::error::RocketmqError;
@@ -184,7 +185,8 @@ fn read(request: &Request<'_>, scope: &RocketmqScope<'_, '_>) -> Result<Vec<u8>,
             .map(|user| names.access(&user.name).rules().len());
         if entries.sum::<usize>() > LISTED_ENTRIES_MAX {
             let remark = format!("more than {LISTED_ENTRIES_MAX} entries: ask for fewer users");
-            return Err(RocketmqError::new(ResponseCode::SystemError, remark));
+            return Err(RocketmqError::new(ResponseCode::SystemError, remark)
+                .at(Limit::fixed("ACL entries in one list")));
         }
         Ok(users
             .into_iter()

@@ -37,7 +37,7 @@ pub fn heartbeat(
         .map_err(RocketmqError::busy)?;
     if let growth @ 1.. = clients.growth_bytes(responder.session, &heartbeat) {
         let admitted = scope.cx.admit_memory(responder.session, growth);
-        admitted.map_err(|it| RocketmqError::busy(&it.to_string()))?;
+        admitted.map_err(|it| RocketmqError::retry_later(&it.to_string()))?;
     }
     let mut accepted = Vec::with_capacity(heartbeat.consumer_data_set.len());
     for data in &heartbeat.consumer_data_set {

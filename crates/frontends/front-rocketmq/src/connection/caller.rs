@@ -185,12 +185,12 @@ fn entry_error(refusal: EntryRefusal) -> RocketmqError {
             let remark = "no permission on this virtual host";
             RocketmqError::new(ResponseCode::NoPermission, remark)
         }
-        EntryRefusal::NamespaceLimit(max) => RocketmqError::busy(&format!(
+        EntryRefusal::NamespaceLimit(max) => RocketmqError::retry_later(&format!(
             "this virtual host is limited to {max} connections"
         )),
-        EntryRefusal::Memory => RocketmqError::busy(MemoryShortage::TEXT),
+        EntryRefusal::Memory => RocketmqError::retry_later(MemoryShortage::TEXT),
         EntryRefusal::UserLimit(max) => {
-            RocketmqError::busy(&format!("this user is limited to {max} connections"))
+            RocketmqError::retry_later(&format!("this user is limited to {max} connections"))
         }
     }
 }

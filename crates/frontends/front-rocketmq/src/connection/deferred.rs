@@ -82,7 +82,7 @@ impl ConnectionParts {
         let admitted = scope
             .cx
             .admit_memory(scope.caller.session, deferred.payload.bytes());
-        let admitted = admitted.map_err(|it| RocketmqError::busy(&it.to_string()));
+        let admitted = admitted.map_err(|it| RocketmqError::retry_later(&it.to_string()));
         if let Err(refused) = admitted.and_then(|()| self.deferred.reserve(&deferred.payload)) {
             deferred.responder.refuse(&refused, scope.cx);
             return;

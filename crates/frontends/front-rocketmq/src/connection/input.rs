@@ -1,6 +1,7 @@
 //! Reads the frames of a connection, and closes it if they are unreadable or missing.
 
 use broker::id::SessionId;
+use broker::limits_met::Limit;
 use gateway::clock::SteadyTime;
 use gateway::frontend::{CloseMode, Context, UNAUTHENTICATED_UNSENT_BYTES_MAX};
 use gateway::shell::{Liveness, LivenessCheck};
@@ -82,6 +83,15 @@ impl RocketmqInput {
             // The protocol has no error response for an unreadable frame.
             Err(error) => {
                 registry::refuse_large_registration(rest, scope);
+                if let FrameError::FrameTooLarge { .. }
+                | FrameError::HeaderTooLarge { .. }
+                | FrameError::TooManyFields { .. } = error
+                {
+                    scope
+                        .cx
+                        .topology
+                        .limit_met(session, Limit::fixed("size of a RocketMQ frame"));
+                }
                 self.close(session, &error.to_string(), scope.cx);
             }
         }

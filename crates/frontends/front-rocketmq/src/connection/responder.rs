@@ -52,6 +52,7 @@ impl Responder {
     }
 
     pub fn refuse(&self, refused: &RocketmqError, cx: &mut Context<'_>) {
+        cx.count_error(self.session, refused.limit.as_deref());
         if !self.oneway {
             let out = cx.connections.out(self.session);
             let prefix = self.prefix(refused.code);

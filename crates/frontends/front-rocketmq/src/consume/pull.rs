@@ -6,11 +6,13 @@ use std::sync::Arc;
 use broker::command_batch::{Command, LeaseSource, PartitionRead};
 use broker::event::{ReadOutcome, ReadResult};
 use broker::id::{ConsumerGroupId, MessageRef, Millis, PartitionId, Position, SessionId, Token};
+use broker::limits_met::Limit;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use formats::convert::to_rocketmq::RocketmqLocation;
 use gateway::access::Action;
+use gateway::common_limits;
 use gateway::frontend::Context;
 use remoting::ResponseCode;
 use remoting::header::Header;
@@ -129,6 +131,10 @@ impl RocketmqConsumer {
             if let Some(user) = &user
                 && !scope.shared.held_pulls.has_room(user, HELD_MAX)
             {
+                scope.cx.topology.limit_met(
+                    responder.session,
+                    Limit::fixed("waiting pulls and pops of one user"),
+                );
                 return self.answer_pull(responder, &pull, result, scope);
             }
             if result.outcome == ReadOutcome::NoneMatched {
@@ -200,7 +206,8 @@ impl RocketmqConsumer {
             return;
         }
         if messages.is_empty() && omitted.is_some() {
-            let busy = RocketmqError::busy("unsent bytes on all connections");
+            let busy =
+                RocketmqError::retry_later(common_limits::OUTPUT.name).at(common_limits::OUTPUT);
             return refuse(responder, &busy, scope.cx);
         }
         let (reader, count) = ((pull.group, pull.partition), messages.len() as u64);
@@ -437,5 +444,6 @@ fn selection(
 /// Refuses a pull, with the header fields that every response needs.
 fn refuse(responder: Responder, refused: &RocketmqError, cx: &mut Context<'_>) {
     let header = PullMessageResponse::default();
+    cx.count_error(responder.session, refused.limit.as_deref());
     responder.fields_under(refused.code, Some(&refused.remark), &header, cx);
 }

@@ -114,7 +114,7 @@ impl OpenConnections {
     ) -> Result<Opaque, RocketmqError> {
         let opaque = self
             .next_opaque(session)
-            .ok_or_else(|| RocketmqError::busy("the client has disconnected"))?;
+            .ok_or_else(|| RocketmqError::retry_later("the client has disconnected"))?;
         let prefix = Prefix::request(code, opaque, self.own_version);
         let written = FrameWriter::begin(cx.connections.out(session), prefix)
             .header(header)

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use broker::command_batch::MessageCopies;
 use broker::id::{MessageRef, PartitionId, Position};
+use broker::limits_met::Limit;
 use broker::topology::Address;
 use declarations::rocketmq::error::RocketmqError;
 use gateway::guard::SendPermit;
@@ -92,7 +93,9 @@ impl RocketmqProducer {
                 "the properties of a batch are copied to each message, and may take {} bytes in all",
                 MessageCopies::BYTES_MAX
             );
-            return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark).into());
+            return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark)
+                .at(Limit::COPIES)
+                .into());
         }
         let responder = request.responder;
         let token = if responder.oneway {

@@ -1,6 +1,7 @@
 //! Parses the message properties that the broker acts on, and adds the broker's own.
 
 use broker::id::Millis;
+use broker::limits_met::Limit;
 use declarations::rocketmq::error::RocketmqError;
 use formats::convert::vouched::ROCKETMQ_USER;
 use remoting::ResponseCode;
@@ -135,7 +136,9 @@ impl<'a> SystemProperties<'a> {
                  {delay_ms_max}ms; or if set del msg, the delay time should be bigger than the \
                  current time"
             );
-            return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));
+            return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark).at(
+                Limit::set_by("delay of a RocketMQ message", "rocketmq.timer_max_delay_ms"),
+            ));
         }
         Ok(DeliveryTime::Timed(tick_before(at)))
     }

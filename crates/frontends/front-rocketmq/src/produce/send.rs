@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::id::{MessageRef, PartitionId, Position};
+use broker::limits_met::Limit;
 use broker::record::Envelope;
 use broker::refusal::Refusal;
 use declarations::forbidden::Forbidden;
@@ -350,7 +351,19 @@ pub fn check_size(
             "the message is illegal, maybe msg body or properties length not matched. msg body \
              length limit {bytes_max}B, msg properties length limit 32KB."
         );
-        return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));
+        let error = RocketmqError::new(ResponseCode::MessageIllegal, remark);
+        return Err(if body.is_empty() {
+            error
+        } else if body.len() > bytes_max {
+            error.at(Limit::set_by(
+                "bytes of a RocketMQ message",
+                "rocketmq.max_message_size",
+            ))
+        } else {
+            error.at(Limit::fixed(
+                "bytes of the properties of a RocketMQ message",
+            ))
+        });
     }
     Ok(())
 }

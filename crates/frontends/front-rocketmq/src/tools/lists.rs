@@ -130,7 +130,8 @@ fn check_names<'n>(
 fn naming(name: &str, error: RequestError) -> RequestError {
     match error {
         RequestError::Refused(it) => {
-            RocketmqError::new(it.code, format!("{name}: {}", it.remark)).into()
+            let remark = format!("{name}: {}", it.remark).into();
+            RocketmqError { remark, ..it }.into()
         }
         RequestError::Missing(_) => error,
     }

@@ -100,7 +100,9 @@ impl HalfMessage {
         }
         // The decision is not in the log yet, so it cannot be confirmed.
         if self.is_deciding {
-            return Err(RocketmqError::busy("this transaction is being decided"));
+            return Err(RocketmqError::retry_later(
+                "this transaction is being decided",
+            ));
         }
         Ok(())
     }
@@ -210,7 +212,9 @@ impl HalfMessages {
         now: Millis,
     ) -> Result<Option<MessageRef>, RocketmqError> {
         if self.phase != TransactionPhase::Ready {
-            return Err(RocketmqError::busy("transactions are being recovered"));
+            return Err(RocketmqError::retry_later(
+                "transactions are being recovered",
+            ));
         }
         let Some((message, half)) = self.undecided.get_mut(&position) else {
             return match position < self.next {
@@ -464,7 +468,7 @@ mod tests {
         assert!(decide(&mut halves, 3).is_err(), "not recovered yet");
         halves.end_recovery(Millis(0));
         assert_eq!(decide(&mut halves, 3), Ok(Some(message)));
-        let busy = RocketmqError::busy("this transaction is being decided");
+        let busy = RocketmqError::retry_later("this transaction is being decided");
         assert_eq!(decide(&mut halves, 3), Err(busy));
         halves.cancel_decision(Position(3));
         assert_eq!(decide(&mut halves, 3), Ok(Some(message)));

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use broker::limits_met::LimitedParty;
+
 use super::{AccessControl, ConnectionBuffers, Engine, EventLoop};
+use crate::common_limits::OUTPUT;
 use crate::frontend::CloseMode;
 use crate::output_budget::OutputBudget;
 
@@ -50,6 +53,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             let stalled;
             (stalled, grants) = connections.output_budget_mut()?.check(&unsent, now);
             for session in stalled {
+                self.engine.topology().limit_met(session, OUTPUT);
                 connections.set_end_reason(session, STALL_REASON);
                 connections.close(session, CloseMode::Now);
             }
@@ -58,6 +62,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             }
             if let Some(line) = connections.output_budget_mut()?.take_warning(now) {
                 connections.warn_of_output(&line);
+                self.engine
+                    .topology()
+                    .limits_met()
+                    .note(OUTPUT, LimitedParty::default());
             }
         }
         for request in self.engine.rationed_node()?.take_ration_requests() {

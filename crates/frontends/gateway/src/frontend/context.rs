@@ -4,6 +4,7 @@ use broker::command_batch::{Command, DeliveryOutcome, Positions};
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Delivery, Records};
 use broker::id::{ConsumerId, MessageRef, Millis, QueueId, ReactorId, SessionId, Token};
+use broker::limits_met::{Limit, LimitedParty};
 use broker::memory::{MemoryHolder, MemoryKind, MemoryShortage};
 use broker::record::Record;
 use broker::topology::{Namespace, Topology, TopologyChange, TopologyScope};
@@ -94,7 +95,15 @@ impl<'a> Context<'a> {
     /// Whether a connection may keep `bytes` more. If not, the request must be refused with the protocol's error. A
     /// connection that grows without asking is [closed](crate::client_memory) a little later.
     pub fn admit_memory(&self, session: SessionId, bytes: usize) -> Result<(), MemoryShortage> {
-        self.memory.admit(session, bytes)
+        let admitted = self.memory.admit(session, bytes);
+        admitted.inspect_err(|_| self.topology.limit_met(session, Limit::MEMORY))
+    }
+
+    /// Counts and logs the limit that an error names, if any. Each protocol calls it where it sends its errors.
+    pub fn count_error(&self, session: SessionId, limit: Option<&Limit>) {
+        if let Some(limit) = limit {
+            self.topology.limit_met(session, *limit);
+        }
     }
 
     /// Pays for what a connection adds to the state that the connections of its front end share. `None` before the login.
@@ -165,6 +174,16 @@ impl<'a> Context<'a> {
         if !self.admits(session, user, namespace) {
             return Err(EntryRefusal::NoPermission);
         }
+        let topology = self.topology;
+        let refuse = |limit, refusal| {
+            let party = LimitedParty {
+                session: Some(session),
+                namespace: Some(namespace.id),
+                ..LimitedParty::user(user.id())
+            };
+            topology.limits_met().note(limit, party);
+            Err(refusal)
+        };
         let socket_bytes = match self.connections.tls_identity(session) {
             TlsIdentity::Plain => PLAIN_BYTES,
             TlsIdentity::Unknown | TlsIdentity::User(_) => TLS_BYTES,
@@ -182,20 +201,22 @@ impl<'a> Context<'a> {
                 .admits(MemoryKind::Connections, socket_bytes as u64)
                 .is_err()
         {
-            return Err(EntryRefusal::Memory);
+            return refuse(Limit::MEMORY, EntryRefusal::Memory);
         }
         let max = namespace.spec.connections_max;
         let max = max.filter(|_| replaced == ReplacedConnection::None);
         let max = max.unwrap_or(u64::MAX);
         if !self.connections.set_namespace(session, namespace.id, max) {
-            return Err(EntryRefusal::NamespaceLimit(max));
+            let limit = Limit::set_by("connections of a virtual host", "max-connections");
+            return refuse(limit, EntryRefusal::NamespaceLimit(max));
         }
         let known = self.topology.user(user.id());
         let max = known.and_then(|known| known.connections_max);
         let max = max.filter(|_| replaced != ReplacedConnection::OfSameUser);
         let max = max.unwrap_or(u64::MAX);
         if !self.connections.set_user(session, user.id(), max) {
-            return Err(EntryRefusal::UserLimit(max));
+            let limit = Limit::set_by("connections of a user", "max-connections");
+            return refuse(limit, EntryRefusal::UserLimit(max));
         }
         self.expiries.enter(session, user);
         if let Some(holder) = &holder {

@@ -4,6 +4,7 @@ pub(crate) mod memory_usage;
 pub(crate) mod system_usage;
 
 use broker::id::{Millis, SessionId};
+use broker::limits_met::Limit;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
 use gateway::frontend::{Alarms, Context};
@@ -123,7 +124,11 @@ impl JmsState {
                 DestinationRoom::Free => {}
                 DestinationRoom::Unknown => return (SpaceVerdict::Wait(None), Vec::new()),
                 DestinationRoom::Full { until, .. } => {
-                    request.full_store = Some(store);
+                    if request.full_store.replace(store).is_none() {
+                        let key = "activemq.store_usage or activemq.temp_usage";
+                        cx.topology
+                            .limit_met(session, Limit::set_by("bytes in ActiveMQ's stores", key));
+                    }
                     return (request.refused(Some(until)), Vec::new());
                 }
             }
@@ -139,6 +144,11 @@ impl JmsState {
                 DestinationRoom::Full { bytes, until } => {
                     let mut advisories = Vec::new();
                     if !std::mem::replace(&mut request.is_advised, true) {
+                        let limit =
+                            Limit::set_by("bytes of a destination", "memory_limit of its policy");
+                        cx.topology
+                            .limits_met()
+                            .note(limit, cx.topology.party_of(session).about(&place.name));
                         let usage = format!("Main:memory:{}:memory", place.qualified());
                         advisories = self.advisories_of_full(place, &usage, bytes);
                     }

@@ -2,6 +2,7 @@
 
 pub mod audit;
 pub(crate) mod client_log;
+pub mod limits;
 pub(crate) mod recent_lines;
 pub(crate) mod report;
 pub mod server_log;

@@ -23,6 +23,7 @@ use amqp10::{Attach, Map, Message, Outcome, Role, Source, Target, Value, conditi
 use broker::command_batch::DeliveryOutcome;
 use broker::event::Delivery;
 use broker::id::QueueId;
+use broker::limits_met::Limit;
 use broker::record::Record;
 use formats::amqp10::delivery::Amqp10Delivery;
 use gateway::guard::Rehearsal;
@@ -142,7 +143,8 @@ impl TargetNode for ManagementTarget {
         if message.payload.len() > REQUEST_BYTES_MAX {
             let text =
                 format!("a management request must not be larger than {REQUEST_BYTES_MAX} bytes");
-            return Err(Amqp10Error::new(condition::MESSAGE_SIZE_EXCEEDED, text));
+            return Err(Amqp10Error::new(condition::MESSAGE_SIZE_EXCEEDED, text)
+                .at(Limit::fixed("bytes of a management request")));
         }
         let request = Message::scan(message.payload)?;
         match self.requester(&request, session) {
@@ -224,6 +226,7 @@ impl ManagementRequester {
         if !session.send_own_message(self.handle, &payload, scope) {
             session.fail(
                 &Amqp10Error::limit(
+                    Limit::fixed("unsent management responses"),
                     "the management link to the client has no room for the response",
                 ),
                 scope,

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::command_batch::{LeaseCommand, LeaseReceipt, ReceiptOutcome, ReceiptRenewal};
 use broker::id::{ConsumerGroupId, Millis, PartitionId, Position};
+use broker::limits_met::Limit;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
@@ -181,7 +182,7 @@ pub fn batch_ack(
     let too_large = || {
         let remark =
             format!("a batch has at most {BATCH_MESSAGES_MAX} acks in {BATCH_BYTES_MAX} bytes");
-        RocketmqError::invalid(responder.version, remark)
+        RocketmqError::invalid(responder.version, remark).at(Limit::fixed("acks in one batch"))
     };
     let acks = match body.len() {
         0 => Vec::new(),

@@ -11,6 +11,7 @@ use broker::refusal::Refusal;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
 use formats::convert::to_rocketmq::RocketmqLocation;
+use gateway::common_limits;
 use gateway::frontend::Context;
 use remoting::ResponseCode;
 use remoting::header::pop::PopMessageResponse;
@@ -132,7 +133,8 @@ impl RocketmqConsumer {
             return refuse(responder, &busy, scope.cx);
         }
         if !scope.cx.may_send(responder.session, || taken.records.len()) {
-            let busy = RocketmqError::busy("unsent bytes on all connections");
+            let busy =
+                RocketmqError::retry_later(common_limits::OUTPUT.name).at(common_limits::OUTPUT);
             return refuse(responder, &busy, scope.cx);
         }
         let (settings, broker_group) =
@@ -222,5 +224,6 @@ pub(super) fn deleted(code: ResponseCode) -> RocketmqError {
 /// Refuses a request, with the header fields that clients decode before they check the code.
 pub(super) fn refuse(responder: Responder, refused: &RocketmqError, cx: &mut Context<'_>) {
     let header = PopMessageResponse::default();
+    cx.count_error(responder.session, refused.limit.as_deref());
     responder.fields_under(refused.code, Some(&refused.remark), &header, cx);
 }

@@ -6,6 +6,7 @@ use broker::command_batch::{
     LeaseCommand, LeaseSource, LeaseStart, LeaseTake, TakeMode, TakeOrder,
 };
 use broker::id::{Millis, PartitionId};
+use broker::limits_met::Limit;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
@@ -163,7 +164,8 @@ impl RocketmqConsumer {
             .is_some_and(|user| !shared.held_pulls.has_room(user, HELD_MAX))
         {
             let remark = "too many requests of this user wait for messages";
-            return Err(RocketmqError::new(ResponseCode::PollingFull, remark));
+            return Err(RocketmqError::new(ResponseCode::PollingFull, remark)
+                .at(Limit::fixed("waiting pulls and pops of one user")));
         }
         let (source, continuation) = (take.source, RequestContinuation::Pop(continuation));
         let take = |token| LeaseCommand::Take { token, take }.into();
