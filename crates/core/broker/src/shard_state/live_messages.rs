@@ -376,8 +376,10 @@ mod tests {
         let queue = state.queues.get_mut(&QueueId(3)).unwrap();
         first_band(queue).settle_range(Position(0)..Position(1000), &mut freed);
         let id = *state.partitions.keys().next().unwrap();
-        let pages = &mut state.partitions.get_mut(&id).unwrap().pages;
-        pages.settle_range(Position(0)..Position(1200), &mut freed);
+        let partition = state.partitions.get_mut(&id).unwrap();
+        partition
+            .pages
+            .settle_range(Position(0)..Position(1200), &mut freed);
         let carry = |state: &mut ShardState| {
             // An open transaction is committed, and coarse buckets are rescheduled to finer ones.
             for (index, _, head) in state.prepared.remove(&1).unwrap_or_default() {
