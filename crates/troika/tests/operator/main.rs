@@ -26,6 +26,7 @@ mod description;
 mod disk;
 mod elected_brokers;
 mod federation_links;
+mod fleets;
 mod forced_cleaning;
 mod formation;
 mod forwarding;

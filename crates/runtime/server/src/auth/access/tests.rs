@@ -267,3 +267,21 @@ fn the_default_users_have_any_password_where_none_is_needed() {
         assert_eq!(found.as_deref(), user, "{password:?} from {remote}");
     }
 }
+
+#[test]
+fn a_remembered_wrong_password_counts_as_a_failure_each_time() {
+    let (topology, rules) = (topology(), AccessRules::unconfigured());
+    let access = rules.access(&topology, Millis(0));
+    let from = Peer {
+        remote: ([10, 0, 0, 7], 1).into(),
+        ..peer(Protocol::Amqp, HERE)
+    };
+    let name = "ann";
+    let admits = |password: &[u8]| {
+        access
+            .authenticate(&from, Credentials::Password { name, password })
+            .is_ok()
+    };
+    assert!((0..100).all(|_| !admits(b"wrong")) && admits(b"sesame"));
+    assert!(!admits(b"wrong") && !admits(b"sesame"));
+}
