@@ -28,6 +28,10 @@ use crate::shared::MqttScope;
 use crate::subscriptions::MqttSubscription;
 use crate::token::MqttToken;
 
+const SUBSCRIPTIONS: Limit =
+    Limit::set_by("subscriptions of an MQTT session", "mqtt.max_subscriptions");
+const SHARES: Limit = Limit::fixed("subscriptions of an MQTT session with shared ones");
+
 /// A SUBSCRIBE or UNSUBSCRIBE that has no answer yet.
 #[derive(Default)]
 pub(crate) struct PendingFilters {

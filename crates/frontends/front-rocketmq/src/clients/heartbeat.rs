@@ -2,6 +2,7 @@
 //! notices (40), queue locks of orderly consumers (41, 42), and checks of subscriptions (46).
 
 use broker::id::SessionId;
+use broker::limits_met::Limit;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::group;
@@ -287,6 +288,12 @@ pub fn lock_queues(
         lock_ok_mq_set: held,
     };
     let (group, responder) = (&consumer_group, request.responder);
+    if std::mem::take(&mut scope.shared.locks.has_met_limit) {
+        scope
+            .cx
+            .topology
+            .limit_met(responder.session, Limit::fixed("queue locks of one user"));
+    }
     (scope.shared).answer_when_locked(group, responder, to_vec(&body), scope.cx);
     Ok(())
 }

@@ -6,6 +6,7 @@ use gateway::clock::SteadyTime;
 use gateway::frontend::{CloseMode, Context, UNAUTHENTICATED_UNSENT_BYTES_MAX};
 use gateway::shell::{Liveness, LivenessCheck};
 use remoting::CommandRef;
+use remoting::FrameError;
 use remoting::frame::{RemotingDecoder, RemotingLimits};
 
 use super::RocketmqScope;

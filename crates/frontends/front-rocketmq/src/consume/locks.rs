@@ -23,6 +23,8 @@ const NAMES_BYTES_MAX: usize = 2048;
 
 #[derive(Debug, Default)]
 pub struct QueueLocks {
+    /// A limit has refused a lock. The request takes this, and counts it.
+    pub has_met_limit: bool,
     held: BTreeMap<LockKey, QueueLock>,
     shares: UserShares,
     /// By group.
@@ -78,6 +80,7 @@ impl QueueLocks {
     ) -> bool {
         let bytes = group.len() + topic.len() + client.id.len();
         if bytes > NAMES_BYTES_MAX {
+            self.has_met_limit = true;
             return false;
         }
         let key = key(group, topic, queue);
@@ -94,6 +97,7 @@ impl QueueLocks {
         // locks for each requested queue.
         let weight = 1 + bytes / LOCK_BYTES;
         let has_room = self.shares.has_room(client.user, weight, LOCKS_MAX);
+        self.has_met_limit |= !has_room;
         if has_room {
             self.shares.take(client.user, weight);
             let lock = QueueLock {

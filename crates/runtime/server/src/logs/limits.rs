@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use broker::limits_met::{Limit, MetLimit};
-use broker::topology::Topology;
+use broker::topology::{Topology, name_of_user};
 
 /// The key that raises a limit. The broker does not know those of its topology.
 pub fn key_of(limit: Limit) -> Option<&'static str> {
@@ -20,7 +20,7 @@ pub(crate) fn warn(met: &MetLimit, address: Option<SocketAddr>, topology: &Topol
     tracing::warn!(
         limit = met.limit.name,
         raised_by = key_of(met.limit).unwrap_or("nothing: it is fixed"),
-        user = met.party.user.as_deref(),
+        user = met.party.user.as_deref().map(name_of_user),
         vhost = met.party.namespace.map(|id| topology.namespace_name(id)),
         subject = met.party.subject.as_deref(),
         address = address.map(tracing::field::display),
