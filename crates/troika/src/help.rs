@@ -7,7 +7,10 @@ use clap::builder::StyledStr;
 
 /// Each command that is not hidden has one group. Scripts may look for headings that end in "commands:".
 const GROUPS: [(&str, &str); 8] = [
-    ("Server", "serve status disk log changes report cluster"),
+    (
+        "Server",
+        "serve status disk memory log changes report cluster",
+    ),
     (
         "Message",
         "send explain trace dead-letters scheduled transaction",

@@ -31,6 +31,7 @@ pub fn diagnose(server: &ServerOptions) -> Result<(), CommandFailure> {
     if let Some(cluster) = &status.cluster {
         say!("{}", role_line(cluster));
     }
+    print_limits_met(&diagnosis);
     print_findings(&diagnosis);
     for user in &diagnosis.default_passwords {
         let (shown, word) = (shown_text(user), argument(user));
@@ -73,6 +74,29 @@ pub fn print_findings(diagnosis: &Diagnosis) {
     }
 }
 
+/// They do not make the server unhealthy.
+pub fn print_limits_met(diagnosis: &Diagnosis) {
+    for met in &diagnosis.limits_met {
+        let mut line = format!(
+            "limit met: {}, {}, last {} ago",
+            met.limit,
+            count(met.times, "time"),
+            age(met.last_ms)
+        );
+        for (word, name) in [
+            ("by user", &met.user),
+            ("in vhost", &met.vhost),
+            ("at", &met.subject),
+        ] {
+            line.extend(name.iter().map(|name| format!(" {word} {name}")));
+        }
+        match &met.raised_by {
+            Some(key) => say!("{}; {} raises it", shown_text(&line), shown_text(key)),
+            None => say!("{}; it is fixed", shown_text(&line)),
+        }
+    }
+}
+
 /// How long ago something happened, in its largest unit.
 fn age(since_ms: u64) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -96,9 +120,10 @@ fn advice(finding: &Finding) -> Option<String> {
         [&finding.queue, &finding.group].map(|name| argument(name.as_deref().unwrap_or_default()));
     Some(match finding.code {
         FindingCode::MemoryAlarm => "troika list queues --sort=-ready".to_owned(),
-        FindingCode::DiskAlarm | FindingCode::DiskNearlyFull | FindingCode::PublishersSlowed => {
-            "troika disk".to_owned()
-        }
+        FindingCode::DiskAlarm
+        | FindingCode::DiskNearlyFull
+        | FindingCode::PublishersSlowed
+        | FindingCode::VhostFull => "troika disk".to_owned(),
         FindingCode::CertificateBroken | FindingCode::CertificateExpires => {
             "troika list certificates".to_owned()
         }

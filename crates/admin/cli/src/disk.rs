@@ -1,6 +1,6 @@
 //! `troika disk`: what the disk of each node holds, and whose messages take the most space.
 
-use api::answer::{DiskOwner, DiskState, DiskStatus, NodeDisk};
+use api::answer::{DiskOwner, DiskState, DiskStatus, NodeDisk, VhostDisk};
 use api::question;
 use clap::Args;
 use terminal::table::{row, table, table_below};
@@ -31,6 +31,11 @@ pub fn disk(options: &DiskOptions) -> Result<(), CommandFailure> {
         let mut owners = vec![row(&["owner", "vhost", "name", "size"])];
         owners.extend(report.owners.iter().map(owner_cells));
         table_below(&owners);
+        if report.vhosts.len() > 1 || report.vhosts.iter().any(|it| it.limit_bytes.is_some()) {
+            let mut vhosts = vec![row(&["vhost", "size", "limit", "state"])];
+            vhosts.extend(report.vhosts.iter().map(vhost_cells));
+            table_below(&vhosts);
+        }
         Ok(())
     })
 }
@@ -64,7 +69,18 @@ fn owner_cells(owner: &DiskOwner) -> Vec<String> {
     ]
 }
 
-fn size(bytes: u64) -> String {
+fn vhost_cells(vhost: &VhostDisk) -> Vec<String> {
+    let limit = vhost.limit_bytes.map_or("-".to_owned(), size);
+    let state = if vhost.is_full { "full" } else { "ok" };
+    vec![
+        shown_text(&vhost.name),
+        size(vhost.bytes),
+        limit,
+        state.to_owned(),
+    ]
+}
+
+pub(super) fn size(bytes: u64) -> String {
     match bytes {
         0..1_000_000 => format!("{} kB", bytes.div_ceil(1000)),
         1_000_000..1_000_000_000 => format!("{:.1} MB", bytes as f64 / 1e6),

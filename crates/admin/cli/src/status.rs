@@ -12,7 +12,7 @@ use terminal::table::{row, table_below};
 
 use super::ServerOptions;
 use super::cluster::role_line;
-use super::diagnosis::print_findings;
+use super::diagnosis::{print_findings, print_limits_met};
 use super::disk::disk_line;
 use super::output::{WatchOption, print_json, shown_text};
 use crate::failure::CommandFailure;
@@ -46,6 +46,7 @@ pub fn status(options: &StatusOptions) -> Result<(), CommandFailure> {
             let status = server.ask(&question::status())?.result;
             let diagnosis = server.ask(&question::diagnose())?.result;
             print_status(&status);
+            print_limits_met(&diagnosis);
             print_findings(&diagnosis);
         }
         Ok(())

@@ -5,6 +5,7 @@
 
 mod bridges;
 pub(crate) mod group_progress;
+mod limits;
 mod logins;
 mod name_servers;
 pub(crate) mod panics;
@@ -19,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use api::answer::{
     BrokerListing, Diagnosis, DiagnosisStatus, DiskState, DiskStatus, Finding, FindingCode,
+    MetLimitRow,
 };
 use broker::id::ConsumerGroupId;
 use broker::topology::Topology;
@@ -117,6 +119,7 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
         default_passwords: of_lead.default_passwords,
         trust: state.remote_logins.trust().summary(),
         listing: of_lead.listing,
+        limits_met: limits::recent(&handle.ask(InAnyRole(TakeTopology))?, of_lead.limits_met),
     })
 }
 
@@ -129,6 +132,8 @@ pub(crate) struct LeadFindings {
     default_passwords: Vec<String>,
     #[serde(default)]
     listing: Option<BrokerListing>,
+    #[serde(default)]
+    limits_met: Vec<MetLimitRow>,
 }
 
 impl LeadFindings {
@@ -155,6 +160,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     found.truncate(FINDINGS_MAX);
     let (listing, faults) = name_servers::faults(handle)?;
     found.extend(faults);
+    found.extend(limits::full_vhosts(&topology));
     found.extend(logins::failing(&state.logins));
     found.extend(
         crate::tables::reports(state)?
@@ -168,6 +174,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
         found,
         others,
         listing,
+        limits_met: limits::recent(&topology, Vec::new()),
         default_passwords: users.map(String::from).collect(),
     })
 }

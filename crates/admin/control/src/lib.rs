@@ -59,6 +59,7 @@ mod groups;
 pub mod kinds;
 pub mod lists;
 mod login_check;
+mod memory;
 pub mod messages;
 pub mod mqtt;
 pub mod object_change;

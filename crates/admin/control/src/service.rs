@@ -35,8 +35,8 @@ use super::messages::{dead_letters, explain, follow, hashes, history, scheduled,
 use super::page::{EmitRow, Page};
 use super::rabbitmq::parameters::DefaultParameters;
 use super::{
-    backups, cluster, definitions, details, diagnosis, disk, lists, operations, policies, rights,
-    status, users,
+    backups, cluster, definitions, details, diagnosis, disk, lists, memory, operations, policies,
+    rights, status, users,
 };
 use crate::error::ControlError;
 use crate::forwarding::RequestPlace;
@@ -342,6 +342,7 @@ impl ControlState {
             }
             ControlRequest::Diagnose => result(diagnosis::diagnose(self)),
             ControlRequest::Disk => result(disk::report(self)),
+            ControlRequest::Memory => result(memory::holders(&self.handle)),
             ControlRequest::OwnDisk => result(self.handle.ask(disk::MeasureDisk)),
             ControlRequest::PreviewTableFreeing { table, user } => {
                 result(tables::preview(self, table, user))

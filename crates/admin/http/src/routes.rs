@@ -455,6 +455,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/diagnosis": get(Monitoring, troika::diagnosis, "What is wrong") by Node;
     "/troika/disk": get(Monitoring, troika::disk, "What the disks hold, and the largest owners") by Node;
     "/troika/explain/{vhost}": ask(Vhost, troika::explain, "How a message would be routed");
+    "/troika/memory": get(Monitoring, troika::memory, "Who holds the memory");
     "/troika/messages": get(Administrator, troika::find, "Messages that match, with their queues and topics");
     "/troika/messages/{vhost}/{name}":
         get(Vhost, troika::peek, "Matching messages, left in place; a topic takes partition, offset, newest_first");

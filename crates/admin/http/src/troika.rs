@@ -5,8 +5,8 @@
 //! and to remove them, write to put them elsewhere.
 
 use api::answer::{
-    ChangeOutcome, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages, MessageRow,
-    SearchExtent, TransferOutcome,
+    ChangeOutcome, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages, MemoryHolders,
+    MessageRow, SearchExtent, TransferOutcome,
 };
 use api::bodies::TransferFields;
 use api::cluster::{ClusterCommand, ClusterStatus};
@@ -43,6 +43,10 @@ pub(super) fn diagnosis(request: &ApiRequest) -> ApiResult<Diagnosis> {
 
 pub(super) fn disk(request: &ApiRequest) -> ApiResult<DiskReport> {
     Ok(ApiReply::json(&request.ask(&question::disk())?.result))
+}
+
+pub(super) fn memory(request: &ApiRequest) -> ApiResult<MemoryHolders> {
+    Ok(ApiReply::json(&request.ask(&question::memory())?.result))
 }
 
 pub(super) fn cluster(request: &ApiRequest) -> ApiResult<Option<ClusterStatus>> {

@@ -8,10 +8,10 @@ use serde_json::Value;
 use crate::answer::{
     AuditRow, BackupFileRow, BegunBackup, BindingRow, CertificateRow, ChangeOutcome, ChannelRow,
     ConnectionRow, ConsumerRow, DeadLetterRow, DeadLetterTotal, Diagnosis, DiskReport, DiskStatus,
-    ExchangeRow, Explanation, FreedTable, GroupRow, LogLine, LogPosition, MessageRow, OpenedTap,
-    PolicyPreview, QueueRow, RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow,
-    ShownGroup, ShownQueue, ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow,
-    VhostAdmission, VhostRow,
+    ExchangeRow, Explanation, FreedTable, GroupRow, LogLine, LogPosition, MemoryHolders,
+    MessageRow, OpenedTap, PolicyPreview, QueueRow, RightsRow, SearchExtent, SentMessage,
+    ServerStatus, SettingRow, ShownGroup, ShownQueue, ShownTopic, TapLoss, TopicRow,
+    TransferOutcome, UserRow, VhostAdmission, VhostRow,
 };
 use crate::client::ControlClientError;
 use crate::message_hash::{HashRequest, MessageHashes};
@@ -164,6 +164,10 @@ pub fn diagnose() -> Question<NoRow, Diagnosis> {
 
 pub fn disk() -> Question<NoRow, DiskReport> {
     Question::new(ControlRequest::Disk)
+}
+
+pub fn memory() -> Question<NoRow, MemoryHolders> {
+    Question::new(ControlRequest::Memory)
 }
 
 pub fn own_disk() -> Question<NoRow, Option<DiskStatus>> {

@@ -94,6 +94,8 @@ pub enum ControlRequest {
     Disk,
     /// Returns what the disk of this node holds. Members ask each other.
     OwnDisk,
+    /// Returns who holds the memory.
+    Memory,
     /// What [`ChangeRequest::FreeTable`] would do.
     PreviewTableFreeing {
         table: String,

@@ -9,6 +9,7 @@
 
 pub(crate) mod findings;
 pub mod owners;
+pub mod vhosts;
 pub mod watch;
 
 use std::collections::BTreeSet;
@@ -94,7 +95,12 @@ pub(crate) fn report(state: &ControlState) -> Result<DiskReport, LoopEnded> {
         }));
     });
     let owners = owners::largest(&state.handle)?;
-    Ok(DiskReport { nodes, owners })
+    let vhosts = vhosts::largest(&state.handle)?;
+    Ok(DiskReport {
+        nodes,
+        owners,
+        vhosts,
+    })
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ impl RequestPlace {
             ControlRequest::List(list) => RequestPlace::of_list(list.what),
             ControlRequest::Change(change) => RequestPlace::of_change(change),
             ControlRequest::Show { .. }
+            | ControlRequest::Memory
             | ControlRequest::CheckPassword { .. }
             | ControlRequest::CheckLogin(_)
             | ControlRequest::Rights { .. }

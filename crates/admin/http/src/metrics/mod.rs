@@ -22,6 +22,7 @@ mod catalog;
 mod cluster;
 mod disk;
 mod family;
+mod limits;
 mod logins;
 mod memory;
 mod mqtt;
@@ -230,9 +231,9 @@ impl Metrics {
                 Ok(())
             }
             MetricsPage::Aggregated => rabbitmq::aggregated(scrape, out),
-            MetricsPage::PerObject => {
-                rabbitmq::per_object(scrape, out).and_then(|()| disk::write_owners(scrape, out))
-            }
+            MetricsPage::PerObject => rabbitmq::per_object(scrape, out)
+                .and_then(|()| disk::write_owners(scrape, out))
+                .and_then(|()| limits::write_vhosts(scrape, out)),
             MetricsPage::Detailed(selection) => rabbitmq::detailed(selection, scrape, out),
             MetricsPage::MemoryBreakdown => rabbitmq::memory_breakdown(scrape, out),
             MetricsPage::Activemq => activemq::write(scrape, out),

@@ -71,6 +71,7 @@ pub(super) fn write_totals(
 pub(super) fn write_health(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     write_log(scrape, out)?;
     super::disk::write(scrape, out)?;
+    super::limits::write(scrape, out)?;
     super::spans::write(scrape, out)?;
     let alarms = scrape.overview.alarms;
     for (name, help, is_raised) in [

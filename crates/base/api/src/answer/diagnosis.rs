@@ -22,6 +22,26 @@ pub struct Diagnosis {
     /// Whether one of `rocketmq.name_servers` lists this broker. Absent without them, and without a leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listing: Option<BrokerListing>,
+    /// The limits that clients have met in the last hour, the latest first. They do not change the status.
+    #[serde(default)]
+    pub limits_met: Vec<MetLimitRow>,
+}
+
+/// A limit, and who has met it last.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct MetLimitRow {
+    /// In English, as in the log and the metric.
+    pub limit: String,
+    /// The key that raises it; null if it is fixed.
+    pub raised_by: Option<String>,
+    /// By all clients, since the start of the server.
+    pub times: u64,
+    pub last_ms: u64,
+    pub user: Option<String>,
+    pub vhost: Option<String>,
+    /// The name of a queue, or the address of a client that has not logged in.
+    pub subject: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -122,6 +142,7 @@ pub enum FindingCode {
     DiskAlarm,
     DiskNearlyFull,
     PublishersSlowed,
+    VhostFull,
     Suspended,
     PortTaken,
     FrontendPanic,

@@ -9,6 +9,21 @@ pub struct DiskReport {
     pub nodes: Vec<NodeDisk>,
     /// The ten largest, as the node that was asked has stored them.
     pub owners: Vec<DiskOwner>,
+    /// The ten largest, and those that have reached their limit.
+    #[serde(default)]
+    pub vhosts: Vec<VhostDisk>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct VhostDisk {
+    pub name: String,
+    /// The size of its messages. A message counts for each queue that has it.
+    pub bytes: u64,
+    /// Its limit `max-stored-bytes`.
+    pub limit_bytes: Option<u64>,
+    /// It has reached the limit, so its publishers are blocked.
+    pub is_full: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
