@@ -49,6 +49,7 @@ const GUIDES: &[&str] = &[
     "docs/operate/replay.md",
     "docs/operate/ports.md",
     "docs/operate/access.md",
+    "docs/operate/passwords.md",
     "docs/operate/logins.md",
     "docs/operate/tls.md",
     "docs/operate/monitor.md",
