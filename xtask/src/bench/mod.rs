@@ -8,7 +8,8 @@
 //! `docs/decisions/measurements.md`, with charts in `docs/images`.
 //!
 //! Slow results are no errors. Only what does not depend on the machine's speed can fail: `memory` above
-//! its limits, and `instructions` if a count differs by more than a tenth from the committed one.
+//! its limits, and `instructions` if a count differs by more than a tenth from the committed one. `elections` is the
+//! exception: it fails if a load causes an election.
 //!
 //! Caveats:
 //! - The generators run on the same cores as the broker. So messages per second are comparable only
@@ -20,6 +21,7 @@ mod activemq_features;
 mod amqp10;
 mod backlog;
 mod bridges;
+mod bystander;
 mod cluster;
 mod cluster_layout;
 mod compare;
@@ -60,17 +62,19 @@ pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
                          [operator] [instructions] [logins] [threads] [traces] [replay] [limit]
-                         [lean] [replication] [machines] [space]
+                         [lean] [replication] [machines] [space] [bystander] [elections]
                          [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
-                         [--troika FILE] [--packaged FILE]";
+                         [--troika FILE] [--packaged FILE] [--scale X]";
 
 pub const HELP: &str =
     "bench   beside the real brokers with their clients or ours (lean), as a cluster, beside NATS (replication), with
         more machines, bridges, I/O threads, memory, the operator's jobs, beside a bare program (limit):
         all of these if none is named; writes their tables and charts in docs.
         Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
-        printed, amqp-features, replay, routing, instructions, logins and space
+        printed, amqp-features, replay, routing, instructions, logins, space, bystander (a small client beside
+        a big one) and elections (the same loads on three nodes)
+        --scale X    for these two: 1 is a million messages, 50,000 queues and 10,000 clients (1)
         --address A  where the peer takes the user guest, and --pid N its process on this machine
         --name X     the peer's product and version; without it, its results are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
@@ -116,6 +120,10 @@ pub enum BenchSubject {
     Backlog,
     /// How disk and memory follow the messages.
     Space,
+    /// What a small client notices of a big one.
+    Bystander,
+    /// Whether a big client causes an election.
+    Elections,
     Routing,
     Operator,
     /// The history of a queue.
@@ -130,7 +138,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 27] = [
+    const ALL: [BenchSubject; 29] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -151,6 +159,8 @@ impl BenchSubject {
         BenchSubject::Memory,
         BenchSubject::Backlog,
         BenchSubject::Space,
+        BenchSubject::Bystander,
+        BenchSubject::Elections,
         BenchSubject::Routing,
         BenchSubject::Operator,
         BenchSubject::Replay,
@@ -170,6 +180,8 @@ impl BenchSubject {
                 | BenchSubject::Instructions
                 | BenchSubject::Logins
                 | BenchSubject::Space
+                | BenchSubject::Bystander
+                | BenchSubject::Elections
         )
     }
 
@@ -195,6 +207,8 @@ impl BenchSubject {
             BenchSubject::Memory => "memory",
             BenchSubject::Backlog => "backlog",
             BenchSubject::Space => "space",
+            BenchSubject::Bystander => "bystander",
+            BenchSubject::Elections => "elections",
             BenchSubject::Routing => "routing",
             BenchSubject::Operator => "operator",
             BenchSubject::Replay => "replay",
@@ -207,7 +221,7 @@ impl BenchSubject {
 }
 
 /// Duration and repetitions of the measurements, and where the results are written.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct BenchPlan {
     pub subjects: Vec<BenchSubject>,
     pub seconds: u64,
@@ -218,6 +232,8 @@ pub struct BenchPlan {
     pub only: Option<String>,
     pub target: ReportTarget,
     pub amount: BenchAmount,
+    /// The factor for the amounts in the bystander's scenes.
+    pub scale: Option<f64>,
     pub troika: Option<PathBuf>,
     /// A second build, for the manual's tables.
     pub packaged: Option<PathBuf>,
@@ -255,6 +271,7 @@ impl BenchPlan {
             only: None,
             target: ReportTarget::Documents,
             amount: BenchAmount::Million,
+            scale: None,
             troika: None,
             packaged: None,
             peer: None,
@@ -285,6 +302,13 @@ impl BenchPlan {
                     plan.amount = BenchAmount::Quick;
                 }
                 "--long" => plan.amount = BenchAmount::Long,
+                "--scale" => {
+                    let scale = value()?
+                        .parse()
+                        .ok()
+                        .filter(|it| (0.001..=100.0).contains(it));
+                    plan.scale = Some(scale.ok_or("--scale needs a number from 0.001 to 100")?);
+                }
                 "--troika" => plan.troika = Some(value()?.into()),
                 "--packaged" => plan.packaged = Some(value()?.into()),
                 "--address" => {
@@ -316,6 +340,11 @@ impl BenchPlan {
                 "--jvm-warmup is only for amqp10 or machines\n{USAGE}"
             ));
         }
+        if plan.scale.is_some() && !plan.has_scenes() {
+            return Err(format!(
+                "--scale is only for bystander and elections\n{USAGE}"
+            ));
+        }
         plan.peer = address.zip(pid);
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
@@ -330,6 +359,11 @@ impl BenchPlan {
             ));
         }
         Ok(plan)
+    }
+
+    fn has_scenes(&self) -> bool {
+        let subjects = [BenchSubject::Bystander, BenchSubject::Elections];
+        subjects.iter().any(|it| self.subjects.contains(it))
     }
 
     /// The same plan with the warm-up of this broker.
@@ -357,7 +391,7 @@ fn number(word: &str, value: &str) -> Result<u64, String> {
 
 pub fn run(words: &[&str]) -> Result<(), String> {
     let plan = BenchPlan::parse(words)?;
-    if plan.subjects.contains(&BenchSubject::Space) {
+    if plan.subjects.contains(&BenchSubject::Space) || plan.has_scenes() {
         // It may start this program again, so it precedes all measurements.
         conformance::toolchain::rights::acquire()?;
     }
@@ -388,6 +422,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Backlog => backlog::run(&plan)?,
             BenchSubject::Space => space::run(&plan)?,
+            BenchSubject::Bystander | BenchSubject::Elections => bystander::run(subject, &plan)?,
             BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,
             BenchSubject::Replay => replay::run(&plan)?,
@@ -458,6 +493,8 @@ mod tests {
             &["--name", "x"],
             &["cluster", "--jvm-warmup", "30"],
             &["cluster", "--packaged", "troika"],
+            &["cluster", "--scale", "1"],
+            &["bystander", "--scale", "0"],
             &["am"],
             &["--rounds", "0"],
             &["--seconds"],
