@@ -12,6 +12,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use axum::routing::any;
+use broker::limits_met::{Limit, LimitedParty};
 use config::{HttpConfig, ListenerName};
 use control::service::ControlState;
 use hyper::server::conn::http1;
@@ -449,7 +450,15 @@ impl Api {
                 (request.body, slot) = self
                     .bodies
                     .read(&request.user, body, self.node.http.max_body_size)
-                    .await?;
+                    .await
+                    .inspect_err(|error| {
+                        if *error == super::service::large_body() {
+                            let limit =
+                                Limit::set_by("bytes of an HTTP request", "http.max_body_size");
+                            let party = LimitedParty::user(request.user.identity.id());
+                            request.topology.limits_met().note(limit, party);
+                        }
+                    })?;
                 slot
             }
         };
@@ -530,14 +539,17 @@ impl FairSlots {
 }
 
 pub(super) async fn read(body: Body, bytes_max: usize) -> Result<Bytes, ApiError> {
-    let too_large = || ApiError::bad_request("Exceeded HTTP request body size limit");
     if body.size_hint().lower() > REFUSED_AT_ONCE_BYTES {
-        return Err(too_large());
+        return Err(large_body());
     }
     match timeout(BODY_TIME_MAX, to_bytes(body, bytes_max)).await {
-        Ok(read) => read.map_err(|_| too_large()),
+        Ok(read) => read.map_err(|_| large_body()),
         Err(_) => Err(late_body()),
     }
+}
+
+pub(super) fn large_body() -> ApiError {
+    ApiError::bad_request("Exceeded HTTP request body size limit")
 }
 
 pub(super) fn late_body() -> ApiError {

@@ -179,6 +179,8 @@ impl JmsState {
                 change(TopologyChange::DeclareQueue(spec), cx);
             }
         }
+        self.topics.limits_met = cx.topology.limits_met().clone();
+        self.recovery_buffers.limits_met = cx.topology.limits_met().clone();
         let nobody = Arc::default();
         for name in &self.settings.topics {
             self.topics.add(name, &nobody);

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use broker::id::{Millis, QueueId};
+use broker::limits_met::{Limit, LimitedParty, LimitsMet};
 use broker::shared_table::TableUsage;
 use broker::topology::{BindingTarget, TopologyFact, TopologyScope};
 use broker::user_shares::UserShares;
@@ -20,6 +21,8 @@ use crate::policy::{DestinationPolicies, RecoveryPolicy};
 
 #[derive(Default)]
 pub struct RecoveryBuffers {
+    /// That of the server, once the lead has begun.
+    pub(crate) limits_met: LimitsMet,
     topics: BTreeMap<Arc<str>, RecoveryBuffer>,
     /// The number of the last message that was kept.
     serial: u64,
@@ -86,6 +89,11 @@ impl RecoveryBuffers {
         let buffer = self.topics.entry(Arc::clone(topic)).or_default();
         let has_room =
             |shares: &UserShares| shares.has_room(sender, bytes, RECOVERY_BUFFER_BYTES_MAX);
+        if !has_room(&self.shares) {
+            let limit = Limit::fixed("bytes in the recovery buffers of one user");
+            self.limits_met
+                .note(limit, LimitedParty::user(sender).about(topic));
+        }
         while !has_room(&self.shares) && !buffer.messages.is_empty() {
             buffer.drop_oldest(&mut self.shares);
         }

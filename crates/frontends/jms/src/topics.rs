@@ -9,6 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use broker::id::Millis;
+use broker::limits_met::{Limit, LimitedParty, LimitsMet};
 use broker::shared_table::TableUsage;
 use broker::topology::{BindingTarget, TopologyScope};
 use broker::user_shares::UserShares;
@@ -28,6 +29,8 @@ use crate::state::JmsState;
 /// Topics that were used and not removed since.
 #[derive(Default)]
 pub struct KnownTopics {
+    /// That of the server, once the lead has begun.
+    pub(crate) limits_met: LimitsMet,
     topics: BTreeMap<Box<str>, KnownTopic>,
     shares: UserShares,
 }
@@ -42,7 +45,13 @@ struct KnownTopic {
 impl KnownTopics {
     /// Returns whether the topic is new. Topics beyond the user's share are not announced.
     pub(crate) fn add(&mut self, name: &str, user: &Arc<str>) -> bool {
-        let is_new = !self.topics.contains_key(name) && self.shares.has_room(user, 1, TOPICS_MAX);
+        let is_new = !self.topics.contains_key(name);
+        if is_new && !self.shares.has_room(user, 1, TOPICS_MAX) {
+            let limit = Limit::fixed("announced topics of one user");
+            self.limits_met
+                .note(limit, LimitedParty::user(user).about(name));
+            return false;
+        }
         if is_new {
             self.shares.take(user, 1);
             let topic = KnownTopic {

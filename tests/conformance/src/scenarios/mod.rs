@@ -53,6 +53,7 @@ const GUIDES: &[&str] = &[
     "docs/operate/logins.md",
     "docs/operate/tls.md",
     "docs/operate/monitor.md",
+    "docs/operate/tenants.md",
     "docs/operate/backup.md",
     "docs/operate/troubleshoot.md",
     "docs/reference/http-api.md",
@@ -444,6 +445,7 @@ fn by_subject() -> Vec<Case> {
     cases.extend(logins::with_directory());
     for file in [
         "amqp_vhosts",
+        "amqp_tenants",
         "amqp_definitions",
         "amqp_migration",
         "amqp_permissions",

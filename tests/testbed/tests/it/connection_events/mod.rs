@@ -9,6 +9,7 @@ mod crowds;
 mod expected;
 mod memory;
 mod scene;
+mod tenants;
 
 use std::thread;
 
@@ -21,7 +22,7 @@ use scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
 
 type Play = fn(Wire, &Expected);
 
-const EVENTS: [(&str, Play); 17] = [
+const EVENTS: [(&str, Play); 19] = [
     ("deleted user", deleted_user),
     ("disabled user", disabled_user),
     ("deleted virtual host", deleted_vhost),
@@ -30,6 +31,8 @@ const EVENTS: [(&str, Play); 17] = [
     ("operator's disconnect", forced_close),
     ("lost socket", lost_socket),
     ("alarm", alarm),
+    ("full virtual host", tenants::full_vhost),
+    ("another full virtual host", tenants::full_neighbour),
     ("shortage of memory", memory::shortage),
     ("uploads in line", memory::uploads_in_line),
     ("stalled upload", memory::stalled_upload),
