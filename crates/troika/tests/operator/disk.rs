@@ -202,6 +202,8 @@ fn owners_add_up_over_several_steps() {
     );
     let queues = rows(owners).filter(|it| it["kind"] == "queue");
     assert_eq!(Vec::from_iter(queues.map(|it| &it["name"])), ["q0", "q999"]);
+    let sum: u64 = rows(owners).map(|it| it["bytes"].as_u64().unwrap()).sum();
+    assert_eq!(shown(dir, "disk")["vhosts"][0]["bytes"], sum);
 }
 
 #[test]

@@ -85,6 +85,7 @@ mod surface;
 mod surprises;
 mod tables;
 mod take_over;
+mod tenants;
 mod timelines;
 mod topology;
 mod transactions;

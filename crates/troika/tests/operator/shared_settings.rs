@@ -366,3 +366,23 @@ fn the_founder_names_the_cluster_and_every_leader_has_its_rule_for_passwords() {
     }
     is_called("shop");
 }
+
+#[test]
+fn a_virtual_host_stays_full_after_an_election() {
+    let limit = "[[vhosts]]\nname = \"/\"\nmax_stored_bytes = 10\n";
+    let text = file("ann", "") + limit;
+    let nodes = ThreeNodes::start([&text, &text, &text]);
+    let expect = |leader, is_full| {
+        nodes.on_leader(leader, "vhost_full", || {
+            let seen = nodes.ask(2, "status")["diagnosis"]["findings"].take();
+            let is_expected = seen.is_array() && seen.to_string().contains("vhost_full") == is_full;
+            is_expected.then_some(()).ok_or(seen.to_string())
+        })
+    };
+    nodes.expect(0, "ann", [false; 3]);
+    nodes.command(0, "send queue://defined --body enough", None);
+    expect(0, true);
+    expect(1, true);
+    nodes.command(1, "queue purge defined --yes", None);
+    expect(1, false);
+}
