@@ -25,6 +25,7 @@ use crate::translate::metadata::CallMetadata;
 use crate::translate::{names, route};
 
 const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
+const REQUEST_SIZE: &str = "size of a gRPC request";
 
 /// Those with one request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -144,18 +145,30 @@ impl GrpcCall {
             ),
         };
         let unreadable = |error: CallStatus| match error.code() {
-            CallCode::OutOfRange => Status::new(
-                too_large,
-                format!("{what} cannot exceed the max {bytes_max}"),
-            ),
-            CallCode::ResourceExhausted => Status::new(code::TOO_MANY_REQUESTS, error.message()),
+            CallCode::OutOfRange => {
+                self.session.memory.limit_met(REQUEST_SIZE);
+                Status::new(
+                    too_large,
+                    format!("{what} cannot exceed the max {bytes_max}"),
+                )
+            }
+            CallCode::ResourceExhausted => {
+                self.session
+                    .memory
+                    .limit_met("bytes of unanswered gRPC requests");
+                Status::new(code::TOO_MANY_REQUESTS, error.message())
+            }
             _ => Status::new(code::BAD_REQUEST, error.message()),
         };
         // It holds the request's share of the budget until the answer.
         let mut requests = framing::requests(body, bytes_max, &self.session.requests);
         let request = requests.message().await.map_err(unreadable)?;
         match (request, requests.message().await.map_err(unreadable)?) {
-            (Some(request), None) => self.execute(method, request).await,
+            (Some(request), None) => self.execute(method, request).await.inspect_err(|it| {
+                if let code::PAYLOAD_TOO_LARGE | code::MESSAGE_PROPERTIES_TOO_LARGE = it.code {
+                    self.session.memory.limit_met(REQUEST_SIZE);
+                }
+            }),
             _ => Err(Status::new(
                 code::BAD_REQUEST,
                 "this call takes exactly one message",
@@ -229,7 +242,12 @@ impl GrpcCall {
     fn check_backlog(&self) -> Result<(), Status> {
         let message = "this connection has too many answers that it has not read";
         match self.session.has_backlog() {
-            true => Err(Status::new(code::TOO_MANY_REQUESTS, message)),
+            true => {
+                self.session
+                    .memory
+                    .limit_met("bytes of unread gRPC answers");
+                Err(Status::new(code::TOO_MANY_REQUESTS, message))
+            }
             false => Ok(()),
         }
     }

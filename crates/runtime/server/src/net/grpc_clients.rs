@@ -14,6 +14,7 @@ use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 
 use broker::id::SessionId;
+use broker::limits_met::{Limit, LimitedParty, LimitsMet};
 use broker::memory::MemoryAccount;
 pub use broker::memory::{MemoryCharge, MemoryHolder, MemoryKind};
 use gateway::frontend::Peer;
@@ -44,11 +45,24 @@ pub struct GrpcClient {
 pub struct GrpcMemory {
     pub(crate) account: MemoryAccount,
     pub(crate) session: SessionId,
+    pub(crate) limits_met: LimitsMet,
 }
 
 impl GrpcMemory {
     pub fn holder(&self) -> Option<MemoryHolder> {
         self.account.of_session(self.session)
+    }
+
+    /// Counts and logs that the client has met a bound of the translation.
+    pub fn limit_met(&self, name: &'static str) {
+        let holder = self.holder();
+        let party = LimitedParty {
+            session: Some(self.session),
+            user: holder.as_ref().map(|it| it.user().clone()),
+            namespace: holder.map(|it| it.namespace()),
+            subject: None,
+        };
+        self.limits_met.note(Limit::fixed(name), party);
     }
 }
 

@@ -83,13 +83,18 @@ impl Reactor {
         let (mut socket, tls) = replaced.ok_or(io::ErrorKind::NotFound)?;
         registry.deregister(&mut socket)?;
         let account = self.topology().memory().clone();
+        let limits_met = self.topology().limits_met().clone();
         (self.lead.grpc)(GrpcClient {
             peer,
             socket: socket.into(),
             tls,
             unread,
             frontend,
-            memory: GrpcMemory { account, session },
+            memory: GrpcMemory {
+                account,
+                session,
+                limits_met,
+            },
         })
     }
 }
