@@ -106,7 +106,7 @@ impl InputTurns {
         } else {
             self.lines[weight as usize].owners.is_empty() && self.is_open(weight, backlog)
         };
-        (has_room || self.called == Some(session)) && !self.waiting.contains_key(&session)
+        (has_room || self.called == Some(session)) && !self.is_waiting(session)
     }
 
     /// Puts a connection in line, unless it waits already.
@@ -166,6 +166,10 @@ impl InputTurns {
         let mut lines = Weight::ALL.iter().zip(&self.lines);
         !self.interrupted.is_empty()
             || lines.any(|(weight, line)| !line.owners.is_empty() && !weight.awaits_log(backlog))
+    }
+
+    pub fn is_waiting(&self, session: SessionId) -> bool {
+        self.waiting.contains_key(&session)
     }
 
     pub fn waiting(&self) -> impl ExactSizeIterator<Item = SessionId> {

@@ -40,6 +40,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.turns.input.is_due(self.backlog())
     }
 
+    /// Whether the input of this connection waits in line.
+    pub fn awaits_turn(&self, session: SessionId) -> bool {
+        self.turns.input.is_waiting(session)
+    }
+
     /// Continues the connections that have waited, until it finds one whose socket the caller may read now. Each turn
     /// must call it until it returns `None`.
     pub fn next_to_read(&mut self) -> Option<SessionId> {

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use broker::command_batch::Command;
 use broker::id::SessionId;
 use broker::work::{TURN, cost};
 use gateway::dial::is_bridge_session;
@@ -337,6 +338,7 @@ impl Reactor {
             let Some(slot) = self.event_loop.connections.find(session) else {
                 continue;
             };
+            let awaits_turn = self.event_loop.awaits_turn(session);
             self.event_loop.connections.recall_if_peer_closed(slot);
             let Some(connection) = self.event_loop.connections.at(slot) else {
                 continue;
@@ -346,6 +348,13 @@ impl Reactor {
             };
             let is_over = connection.unsent() == 0 && ending.peer_closed || ending.deadline <= now;
             match ending.closing {
+                // A client may write a burst and close at once. Its frames still get their turns.
+                CloseMode::Now if ending.peer_closed && awaits_turn => {
+                    if !std::mem::replace(&mut connection.delivery_paused, true) {
+                        self.event_loop.commands.push(session, Command::Pause);
+                    }
+                    self.event_loop.connections.keep_closing(session);
+                }
                 CloseMode::Now => self.remove_connection(slot),
                 CloseMode::AfterFlush => self.start_lingering(slot, WriteSide::ClosesAfterFlush),
                 CloseMode::AwaitPeer => self.start_lingering(slot, WriteSide::WaitsForPeer),

@@ -107,6 +107,9 @@ impl ConnectionTable {
         let unsent = connection.unsent();
         if flushed == SocketFlush::Broken {
             self.close(session, CloseMode::Now);
+            if let Some(ending) = self.at(slot).and_then(|it| it.pending_close.as_mut()) {
+                ending.peer_closed = true;
+            }
             return;
         }
         self.output.set_unsent(session, connection.held_output());
