@@ -26,6 +26,7 @@ mod cluster;
 mod cluster_layout;
 mod compare;
 mod failover;
+mod fleet;
 mod foreign;
 mod instructions;
 mod limit;
@@ -427,7 +428,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Operator => operator::run(&plan)?,
             BenchSubject::Replay => replay::run(&plan)?,
             BenchSubject::Instructions => println!("{}", instructions::line()?),
-            BenchSubject::Logins => logins::run(&troika_binary(plan.troika.as_deref())?)?,
+            BenchSubject::Logins => logins::run(&plan, &troika_binary(plan.troika.as_deref())?)?,
             BenchSubject::Limit => limit::run(&plan)?,
             BenchSubject::Peer => peer::run(&plan)?,
         }

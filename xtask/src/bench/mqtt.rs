@@ -80,12 +80,16 @@ struct MqttBench<'a> {
     troika: &'a Path,
 }
 
-pub fn run(plan: &BenchPlan) -> Result<(), String> {
-    // The brokers inherit it.
+/// Raises the limit of open files, which the brokers inherit.
+pub fn allow_all_files() -> Result<(), String> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let current = maximum;
     setrlimit(Resource::Nofile, Rlimit { current, maximum })
-        .map_err(|error| format!("the limit of open files: {error}"))?;
+        .map_err(|error| format!("the limit of open files: {error}"))
+}
+
+pub fn run(plan: &BenchPlan) -> Result<(), String> {
+    allow_all_files()?;
     let troika = &troika_binary(plan.troika.as_deref())?;
     let bench = MqttBench { plan, troika };
     let compared = bench.compared()?;
