@@ -392,7 +392,12 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         if self.decisions.holds(session) || !self.has_turn(session, WaitingInput::InSocket) {
             return None;
         }
-        let pace = self.engine.publisher_pace(session, self.now);
+        // Others wait for the upload that has the pass, so flow control must not slow it.
+        let pace = if self.memory.line.has_pass(session) {
+            PublisherPace::Free
+        } else {
+            self.engine.publisher_pace(session, self.now)
+        };
         let affordable = self.affordable_bytes(session)?;
         Some(
             self.shares

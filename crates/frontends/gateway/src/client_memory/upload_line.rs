@@ -53,6 +53,7 @@ impl UploadLine {
         self.waiting.contains_key(&session)
     }
 
+    #[inline]
     pub fn has_pass(&self, session: SessionId) -> bool {
         self.pass.as_ref().is_some_and(|it| it.session == session)
     }

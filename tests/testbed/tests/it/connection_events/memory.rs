@@ -3,7 +3,7 @@
 use broker::id::NamespaceId;
 use broker::memory::{MemoryCharge, MemoryKind};
 use gateway::client_memory::{SWEEP_MS, UPLOAD_STALL_MS};
-use gateway::frontend::CloseMode;
+use gateway::frontend::{CloseMode, Protocol, StompDialect};
 
 use super::expected::Expected;
 use super::scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
@@ -30,6 +30,8 @@ pub fn shortage(wire: Wire, _: &Expected) {
     scene.world.advance_time(1_000);
     round_trip(&mut scene.world, &mut *scene.subject, SUBJECT, "tight");
     scene.assert_leaves_nothing();
+    // The broker counts its deliveries in the background.
+    scene.world.advance_time(3_000);
     assert_eq!(holder.bytes(), 0);
 }
 
@@ -93,4 +95,21 @@ pub fn stalled_upload(wire: Wire, _: &Expected) {
     );
     scene.world.disconnect(scene.subject.id());
     assert_bystander_finishes(&mut scene);
+}
+
+/// STOMP does not ask the account before it begins a transaction.
+#[test]
+fn a_connection_that_grows_without_asking_is_closed() {
+    for dialect in [StompDialect::Activemq, StompDialect::Rabbitmq] {
+        let mut scene = Scene::new((Protocol::Stomp, dialect));
+        let (_others, session) = (occupy(&scene, LIMIT_BYTES * 74 / 100), scene.subject.id());
+        assert!((0..100).any(|number| {
+            let frame = format!("BEGIN\ntransaction:{number:01000}\n\n\0");
+            scene.world.send(session, frame.as_bytes());
+            scene.world.closing(session).is_some()
+        }));
+        let seen = scene.seen();
+        assert!(seen.contains("limits.memory_bytes"), "{seen}");
+        scene.assert_leaves_nothing();
+    }
 }
