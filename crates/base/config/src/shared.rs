@@ -54,7 +54,8 @@ impl ServerConfig {
 
     /// The first shared setting in use that needs the fifth machine version.
     pub fn shared_setting_of_fifth_version(&self) -> Option<&'static str> {
-        self.first_in_use(&[], 5)
+        let has_limit = self.vhosts.iter().any(|it| it.max_stored_bytes.is_some());
+        self.first_in_use(&[("vhosts.max_stored_bytes", has_limit)], 5)
     }
 
     /// The first of `settings` that is in use, or else a key of this machine version that the cluster would store.
@@ -326,6 +327,15 @@ mod tests {
         let hash = config.shared_hash(1);
         assert_eq!(hash, parse(&format!("{ANN}{BOB}{SHOP}")).shared_hash(1));
         assert_ne!(hash, config.shared_hash(2));
+    }
+
+    #[test]
+    fn a_limit_of_stored_bytes_needs_the_fifth_version() {
+        let config = parse("[[vhosts]]\nname = 'shop'\nmax_stored_bytes = 3");
+        assert_eq!(
+            config.shared_setting_of_fifth_version(),
+            Some("vhosts.max_stored_bytes")
+        );
     }
 
     #[test]
