@@ -33,7 +33,7 @@ impl RetainedKey {
     const BYTES_PER_UNIT: usize = 256;
 
     /// The entries of a key in all indexes.
-    pub const ENTRY_BYTES: u64 = 360;
+    pub const ENTRY_BYTES: u64 = 420;
 
     pub fn memory_bytes(&self) -> u64 {
         Self::ENTRY_BYTES + self.0.len() as u64

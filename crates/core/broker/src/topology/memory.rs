@@ -7,12 +7,12 @@ use super::{QueuePolicies, Topology};
 use crate::id::{AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId};
 
 /// The nodes of an object in one topology, without its texts.
-const QUEUE_BYTES: usize = 800;
+const QUEUE_BYTES: usize = 650;
 const ADDRESS_BYTES: usize = 750;
 const BINDING_BYTES: usize = 650;
 const GROUP_BYTES: usize = 400;
 /// What the shard state and dispatch have for an empty queue.
-const QUEUE_STATE_BYTES: usize = 1600;
+const QUEUE_STATE_BYTES: usize = 1400;
 /// The charge itself, the note of the creator, and the headers of the texts.
 const BOOKKEEPING_BYTES: usize = 250;
 
