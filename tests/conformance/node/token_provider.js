@@ -33,6 +33,7 @@ const secrets = [CLIENT_SECRET];
 let issuer, answer, follower, home, browser, page;
 let isDown = false;
 let consoleTokenSeconds = 3600;
+let renewedSeconds = 3600;
 const counts = { keys: 0, renewals: 0 };
 const errors = [];
 
@@ -78,7 +79,10 @@ async function provide(...keys) {
     issueRefreshToken: () => true,
     rotateRefreshToken: true,
     extraTokenClaims: (_, token) => ({ realm_access: { roles: ROLES[token.accountId ?? token.clientId] } }),
-    ttl: { AccessToken: () => consoleTokenSeconds, ClientCredentials: 3600 },
+    ttl: {
+      AccessToken: ({ oidc }) => (oidc.params.grant_type === 'refresh_token' ? renewedSeconds : consoleTokenSeconds),
+      ClientCredentials: 3600,
+    },
     features: {
       clientCredentials: { enabled: true },
       resourceIndicators: {
@@ -292,6 +296,7 @@ async function log_out_at_the_provider_too() {
 
 async function a_session_ends_if_the_provider_refuses_its_renewal() {
   consoleTokenSeconds = 6;
+  renewedSeconds = 6;
   await page.goto(home);
   await signOn('ann');
   await page.getByRole('heading', { name: 'Overview' }).waitFor();
