@@ -1,7 +1,7 @@
 //! What many subscribers need: several changes as one, long patterns, the options of their queues, and one message
 //! for all.
 
-use broker::command_batch::{AckMode, Command, Destination};
+use broker::command_batch::{AckMode, Command, CommandBatch, Destination};
 use broker::drops::DropReason;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{ConsumerId, Durability, SessionId};
@@ -208,9 +208,12 @@ fn a_message_for_many_queues_is_delivered_in_several_steps() {
     test.run();
     assert_eq!((test.events.len(), test.delivered_max), (QUEUES, 113));
     assert_eq!(test.released, ["m"]);
-    let sent = (1..).find(|_| {
+    let work = test.node.topology().work().clone();
+    test.commands = CommandBatch::charging(&work);
+    let share = work.share();
+    let sent = (1..100).find(|_| {
         test.publish(S, None, &envelope, &destinations, "m");
-        test.commands.backlog() >= broker::work::BACKLOG_MAX
+        work.has_used(share)
     });
-    assert_eq!(sent, Some(9), "its sender waits before 50,000 destinations");
+    assert_eq!(sent, Some(2), "its sender waits after 10,000 destinations");
 }

@@ -513,7 +513,9 @@ impl Connection {
             // The client gets no more answers.
             Some(ending) => match ending.closing {
                 CloseMode::Grace { .. } => !ending.peer_closed,
-                CloseMode::Now | CloseMode::AfterFlush | CloseMode::AwaitPeer => false,
+                // A write has failed while its input was waiting for a turn.
+                CloseMode::Now => ending.peer_closed,
+                CloseMode::AfterFlush | CloseMode::AwaitPeer => false,
             },
         };
         takes_answers && !self.read_paused && self.unread_len() < limits.unread_bytes

@@ -2,7 +2,7 @@
 
 use broker::id::Durability;
 use broker::topology::{BindingTargetName, QueueSpec, TopologyChange};
-use gateway::frontend::Protocol;
+use gateway::frontend::{Protocol, StompDialect};
 use testbed::harness::GatewayHarness;
 
 use super::clients::log_in_as;
@@ -33,7 +33,6 @@ fn widened(wire: Wire) -> Scene {
             arguments: [].into(),
         });
     }
-    scene.world.use_sockets();
     scene
 }
 
@@ -48,13 +47,17 @@ pub fn burst(wire: Wire, _: &Expected) {
 
 #[test]
 fn a_burst_that_is_parked_behind_a_declaration_takes_turns_too() {
-    let mut scene = widened((Protocol::Amqp, gateway::frontend::StompDialect::Activemq));
+    let wire = (Protocol::Amqp, StompDialect::Activemq);
+    let mut scene = widened(wire);
+    scene.subject = log_in_as(&mut scene.world, wire, (SUBJECT, "second"), "/");
+    scene.world.use_sockets();
     scene.subject.consume(&mut scene.world, "new");
     play_burst(scene, Protocol::Amqp);
 }
 
 fn play_burst(mut scene: Scene, protocol: Protocol) {
     let Scene { world, subject, .. } = &mut scene;
+    world.use_sockets();
     (0..BURST).for_each(|_| subject.send_wide(world));
     let (mut done, before) = (0, world.logged_records());
     for turn in 0..2 * BURST {
