@@ -74,6 +74,8 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         | BenchSubject::Operator
         | BenchSubject::Backlog
         | BenchSubject::Space
+        | BenchSubject::Bystander
+        | BenchSubject::Elections
         | BenchSubject::Limit
         | BenchSubject::Replay
         | BenchSubject::Instructions => (LoadProtocol::Amqp, ComparedBroker::Troika),
@@ -306,6 +308,8 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Operator
         | BenchSubject::Backlog
         | BenchSubject::Space
+        | BenchSubject::Bystander
+        | BenchSubject::Elections
         | BenchSubject::Limit
         | BenchSubject::Replay
         | BenchSubject::Instructions => Vec::new(),
