@@ -35,6 +35,8 @@ const PAGES = {
   policies: 'policies',
   bridges: 'bridges',
   cluster: 'cluster',
+  disk: 'disk',
+  memory: 'memory',
   start: 'start',
   settings: 'settings',
   configuration: 'settings?view=configuration',

@@ -11,7 +11,7 @@ import { t } from './words.svelte';
 export type { Diagnosis, Finding };
 
 const OF_CLUSTER = ['no_leader', 'cluster_at_risk', 'member_absent', 'member_lags', 'member_alarm'] as const;
-const OF_DISK = ['disk_alarm', 'disk_nearly_full', 'publishers_slowed'] as const;
+const OF_DISK = ['disk_alarm', 'disk_nearly_full', 'publishers_slowed', 'vhost_full'] as const;
 
 /** Those for which the catalogues have words. */
 const PROBLEMS = [
@@ -60,6 +60,7 @@ export const valuesOf = (finding: Finding): Record<string, string | number> => (
   reason: finding.code === 'bridge_fails' ? faultText(finding) : (finding.reason ?? ''),
   target: finding.target ?? '',
   text: finding.text,
+  vhost: finding.vhost ?? '',
 });
 
 const size = (value: number | null | undefined) => (value == null ? '–' : bytes(value));

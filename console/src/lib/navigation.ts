@@ -31,6 +31,7 @@ export const NAVIGATION: readonly Place[] = [
   { word: 'page.bridges', icon: 'bridge', path: ['bridges'], holds: ['bridges'] },
   { word: 'page.cluster', icon: 'cluster', path: ['cluster'], holds: ['cluster'] },
   { word: 'disk', icon: 'disk', path: ['disk'], holds: ['disk'] },
+  { word: 'memory', icon: 'memory', path: ['memory'], holds: ['memory'] },
   { word: 'page.settings', icon: 'settings', path: ['settings'], holds: ['settings'] },
   { word: 'page.start', icon: 'code', path: ['start'], holds: ['start'], isFirst: true },
 ];

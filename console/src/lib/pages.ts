@@ -30,6 +30,7 @@ const PAGES: Record<string, [Load<Page>, ...string[]]> = {
   'bridges/': [() => import('../pages/Bridge.svelte'), 'vhost', 'kind', 'name'],
   cluster: [() => import('../pages/Cluster.svelte')],
   disk: [() => import('../pages/Disk.svelte')],
+  memory: [() => import('../pages/Memory.svelte')],
   start: [() => import('../pages/Start.svelte')],
   settings: [() => import('../pages/Settings.svelte')],
 };

@@ -23,7 +23,7 @@
 <Title title={t('disk')} />
 
 <Failure error={report.error} />
-{#each findings as finding (finding.code)}
+{#each findings as finding, at (at)}
   <div class={['verdict', finding.code === 'disk_alarm' ? 'critical' : 'warning']}><Problem {finding} /></div>
 {/each}
 
@@ -31,6 +31,35 @@
   <div class="nodes">
     {#each report.data.nodes as node, at (at)}<DiskParts {node} />{/each}
   </div>
+
+  <section>
+    <h2>{t('vhosts')}</h2>
+    <div class="scroll">
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">{t('name')}</th><th scope="col" class="number">{t('size')}</th><th
+              scope="col"
+              class="number"
+            >
+              {t('disk.vhost.limit')}
+            </th><th scope="col" class="wide">{t('state')}</th>
+          </tr>
+        </thead>
+        <tbody>
+          {#each report.data.vhosts ?? [] as vhost (vhost.name)}
+            <tr>
+              <td><Name text={vhost.name} /></td><td class="number">{bytes(vhost.bytes)}</td><td
+                class="number"
+              >
+                {vhost.limit_bytes == null ? t('unlimited') : bytes(vhost.limit_bytes)}
+              </td><td class="wide">{t(vhost.is_full ? 'disk.vhost.full' : 'disk.vhost.ok')}</td>
+            </tr>
+          {/each}
+        </tbody>
+      </table>
+    </div>
+  </section>
 
   <section>
     <h2>{t('disk.owners')}</h2>

@@ -62,7 +62,7 @@
     <h2>{t('limits')}</h2>
     <Limits
       url="/vhost-limits{path(name)}"
-      names={['max-connections', 'max-queues']}
+      names={['max-connections', 'max-queues', 'max-stored-bytes']}
       values={vhost.data.limits}
       ondone={() => vhost.reload()}
     />

@@ -8,7 +8,7 @@
 
   interface Props {
     url: string;
-    names: readonly ('max-connections' | 'max-channels' | 'max-queues')[];
+    names: readonly ('max-connections' | 'max-channels' | 'max-queues' | 'max-stored-bytes')[];
     values: Record<string, number>;
     ondone: () => void;
   }

@@ -7,6 +7,7 @@
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
   import KindMark from './KindMark.svelte';
+  import LimitsMet from './LimitsMet.svelte';
   import Name from './Name.svelte';
   import Problem from './Problem.svelte';
 
@@ -59,6 +60,7 @@
       <a href={t('manual.access')} target="_blank">{t('default_passwords.guide')}</a>
     </p>
   {/if}
+  {#if diagnosis.data.limits_met?.length}<LimitsMet rows={diagnosis.data.limits_met} />{/if}
 {/if}
 
 <style>

@@ -715,6 +715,7 @@ const PAGES = [
   ['bridges', '/', 'shovel', hostile],
   ['cluster'],
   ['disk'],
+  ['memory'],
   ['start'],
   ['settings'],
   ...['configuration', 'definitions', 'changes', 'log'].map((view) => ['settings', { view }]),

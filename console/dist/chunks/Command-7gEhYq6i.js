@@ -1,1 +1,0 @@
-import{An as e,Dn as t,In as n,Ln as r,Tn as i,dn as a,fn as o,kn as s,mn as c,v as l,zn as u}from"../console.js";var d=c(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(c,f){r(f,!0);var p=d(),m=t(p),h=s(m,!0),g=e(m,2);l(g,{get text(){return f.text}}),u(p),i(e=>a(h,e),[()=>f.text.trimEnd()]),o(c,p),n()}export{f as t};

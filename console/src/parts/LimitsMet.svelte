@@ -1,0 +1,32 @@
+<!-- The limits that clients have met recently. They have the names of the log and the metric. -->
+<script lang="ts">
+  import type { MetLimitRow } from '../lib/answers';
+  import { t } from '../lib/words.svelte';
+  import Time from './Time.svelte';
+
+  const { rows }: { rows: MetLimitRow[] } = $props();
+</script>
+
+<section>
+  <h2>{t('met')}</h2>
+  <ul class="plain">
+    {#each rows as row (row.limit)}
+      <li>
+        <strong lang="en">{row.limit}</strong>
+        <span class="name">{[row.user, row.vhost, row.subject].filter(Boolean).join(' · ')}</span>
+        <span>{t('met.times', { count: row.times })} · <Time at={row.last_ms} /></span>
+        <span>{row.raised_by ? t('met.key', { key: row.raised_by }) : t('met.fixed')}</span>
+      </li>
+    {/each}
+  </ul>
+</section>
+
+<style>
+  li {
+    display: grid;
+    grid-template-columns: repeat(auto-fit, minmax(12rem, 1fr));
+    gap: 0.1rem 1.25rem;
+    padding: 0.3rem 0;
+    overflow-wrap: anywhere;
+  }
+</style>
