@@ -8,6 +8,7 @@ use api::request::VhostChange;
 use broker::command_batch::{Command, DeleteCondition};
 use broker::event::{CommandAnswer, QueueStatus};
 use broker::id::{NamespaceId, SessionId};
+use broker::limits_met::{Limit, LimitedParty};
 use broker::topology::{NamespaceSpec, Queue, QueueType, TopologyChange, TopologyScope};
 use declarations::predeclared::is_reserved_name;
 use declarations::rabbitmq::definition::DefinedQueue;
@@ -118,6 +119,10 @@ pub(super) fn set_vhost(handle: &ControlHandle, change: &VhostChange) -> Result<
     let known = known.map(|known| NamespaceSpec::clone(&known.spec));
     let max = topology.limits().namespaces;
     if known.is_none() && topology.namespace_count() >= max {
+        let party = LimitedParty::named(&change.name);
+        topology
+            .limits_met()
+            .note(Limit::fixed("virtual hosts"), party);
         // RabbitMQ's text.
         return Err(ControlError::Refused(format!(
             "cannot create vhost '{}': vhost limit of {max} is reached",

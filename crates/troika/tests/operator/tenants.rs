@@ -19,7 +19,7 @@ fn port(dir: &Path, listener: &str) -> String {
 }
 
 #[test]
-fn every_protocol_names_the_key_for_a_message_that_is_too_large() {
+fn status_log_and_metrics_name_the_limit_of_a_large_message() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     fs::write(dir.join("troika.toml"), SMALL_LIMITS).unwrap();
@@ -36,7 +36,8 @@ fn every_protocol_names_the_key_for_a_message_that_is_too_large() {
         ("stream", "stream", "amqp.max_message_size", 2),
         ("openwire", "openwire", "openwire.max_frame_size", 1),
         ("stomp", "stomp", "stomp.max_frame_size", 1),
-        ("rocketmq", "remoting", "rocketmq.max_message_size", 1),
+        ("mqtt", "mqtt", "mqtt.max_packet_size", 1),
+        ("rocketmq", "nameserver", "rocketmq.max_message_size", 1),
     ] {
         let mut client = Command::new(env!("CARGO_BIN_EXE_troika"));
         client.args([
@@ -88,7 +89,7 @@ fn each_tool_sets_the_limit_of_stored_bytes() {
         r#"rabbitmqctl set_vhost_limits -p shop {"max-stored-bytes":6}"#,
     );
     assert_eq!(limit(), Some(6));
-    done(dir, "definitions export saved.json");
+    fs::write(dir.join("saved.json"), done(dir, "definitions export")).unwrap();
     done(dir, "vhost add shop --max-stored-bytes=-1");
     assert_eq!(limit(), None);
     done(dir, "definitions import saved.json");
