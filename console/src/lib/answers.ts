@@ -429,6 +429,8 @@ export interface Diagnosis {
   default_passwords: string[];
   /** The most harmful is the first. */
   findings: Finding[];
+  /** The limits that clients have met in the last hour, the latest first. They do not change the status. */
+  limits_met: MetLimitRow[];
   /** Whether one of `rocketmq.name_servers` lists this broker. Absent without them, and without a leader. */
   listing?: BrokerListing;
   /** Queues and groups that are left out. */
@@ -462,6 +464,8 @@ export interface DiskReport {
   nodes: NodeDisk[];
   /** The ten largest, as the node that was asked has stored them. */
   owners: DiskOwner[];
+  /** The ten largest, and those that have reached their limit. */
+  vhosts: VhostDisk[];
 }
 
 export type DiskState = "ok" | "nearly_full" | "alarm";
@@ -729,7 +733,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "publishers_slowed" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "publishers_slowed" | "vhost_full" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
 
 export interface FlowEdge {
   from: string;
@@ -889,8 +893,23 @@ export interface HealthCheck {
 
 export type HealthStatus = "ok" | "failed";
 
+export interface HeldMemory {
+  bytes: number;
+  name: string;
+}
+
 /** Why a queue keeps no history. */
 export type HistoryAbsence = "not_configured" | "not_durable" | "stream";
+
+export interface HoldingConnection {
+  address: string;
+  bytes: number;
+  /** As in the list of connections. */
+  id: string;
+  protocol: string;
+  user: string;
+  vhost: string | null;
+}
 
 /** A listener of the management API. */
 export interface HttpContext {
@@ -1120,6 +1139,19 @@ export interface MemoryBreakdown {
   total: MemoryTotal;
 }
 
+/** The sizes are estimates. Each list of holders has the ten largest. */
+export interface MemoryHolders {
+  connections: HoldingConnection[];
+  /** Named `connections`, `uploads`, `output`, `consumers`, `stored` and `messages`. Messages have no holder. */
+  kinds: HeldMemory[];
+  limit_bytes: number | null;
+  /** The measured size of the process. */
+  process_bytes: number | null;
+  /** The empty name has what belongs to no known user. */
+  users: HeldMemory[];
+  vhosts: HeldMemory[];
+}
+
 export type MemoryTotal = number | {
   allocated: number;
   erlang: number;
@@ -1237,6 +1269,21 @@ export interface MessageStats {
   redeliver_details?: RateDetails;
   return_unroutable?: number;
   return_unroutable_details?: RateDetails;
+}
+
+/** A limit, and who has met it last. */
+export interface MetLimitRow {
+  last_ms: number;
+  /** In English, as in the log and the metric. */
+  limit: string;
+  /** The key that raises it; null if it is fixed. */
+  raised_by: string | null;
+  /** The name of a queue, or the address of a client that has not logged in. */
+  subject: string | null;
+  /** By all clients, since the start of the server. */
+  times: number;
+  user: string | null;
+  vhost: string | null;
 }
 
 /** The wanted port or protocols that have no listener. */
@@ -2819,6 +2866,16 @@ export interface TransferOutcome {
   until_ms: number;
   /** Messages that were not deleted: they wait for their next attempt or their dead-letter target. */
   waiting?: number;
+}
+
+export interface VhostDisk {
+  /** The size of its messages. A message counts for each queue that has it. */
+  bytes: number;
+  /** It has reached the limit, so its publishers are blocked. */
+  is_full: boolean;
+  /** Its limit `max-stored-bytes`. */
+  limit_bytes: number | null;
+  name: string;
 }
 
 export interface VhostMetadata {
