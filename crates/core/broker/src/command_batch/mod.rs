@@ -164,7 +164,7 @@ impl CommandBatch {
                 count => count.next_power_of_two().min(MessageBatch::MESSAGES_MAX),
             },
             is_recorded: self.is_recorded,
-            work: self.work.take(),
+            work: self.work.clone(),
             ..CommandBatch::default()
         };
         std::mem::replace(self, next)
