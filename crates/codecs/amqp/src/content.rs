@@ -17,6 +17,8 @@ use crate::properties::PropertiesRef;
 
 /// Unused octets before a large body. A caller that keeps the buffer can put its own header there.
 const PADDING_OCTETS: usize = 16 << 10;
+/// A smaller body gets no padding.
+const PADDED_BODY_MIN: u64 = 1024 * 1024;
 
 /// Unfinished content of a channel. Channels between two methods have no entry.
 #[derive(Debug)]
@@ -72,7 +74,7 @@ impl ContentAssembly {
     fn header(&mut self, header: &ContentHeader<'_>) {
         let properties = header.properties.as_bytes();
         let reserved = header.body_size.min(BODY_RESERVE_MAX) as usize;
-        let padding = if header.body_size < BODY_RESERVE_MAX {
+        let padding = if header.body_size < PADDED_BODY_MIN {
             0
         } else {
             PADDING_OCTETS

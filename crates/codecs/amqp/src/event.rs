@@ -12,7 +12,7 @@ use crate::properties::PropertiesRef;
 pub const BODY_SIZE_MAX: u64 = 512 * 1024 * 1024;
 /// Octets reserved at most for the body size that a header declares. Beyond it, memory grows with
 /// the octets received.
-pub const BODY_RESERVE_MAX: u64 = 1024 * 1024;
+pub const BODY_RESERVE_MAX: u64 = 4096;
 
 /// Limit in octets for the unfinished content of all channels of a connection, or twice the largest
 /// message if that is more. Exceeding it closes the connection. Without it, each of 2047 channels
