@@ -188,7 +188,7 @@ impl ShardState {
                         applied.deleted += 1;
                         continue;
                     };
-                    if queue.store((index, slot), head, time) {
+                    if queue.store(id, (index, slot), head, time) {
                         self.expiring.insert(id);
                     }
                     if queue.is_stream() {

@@ -16,7 +16,7 @@ use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::MessageHead;
 use crate::counters::StoredCounters;
 use crate::event::PageSlot;
-use crate::id::{Index, Millis, Position};
+use crate::id::{Index, Millis, Position, QueueId};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::position_set::PositionSet;
 use crate::work::WorkAccount;
@@ -211,14 +211,20 @@ impl QueueState {
     }
 
     /// Stores a message. Returns whether it can expire.
-    pub(super) fn store(&mut self, at: (Index, u16), head: &MessageHead, time: Millis) -> bool {
+    pub(super) fn store(
+        &mut self,
+        id: QueueId,
+        at: (Index, u16),
+        head: &MessageHead,
+        time: Millis,
+    ) -> bool {
         let entry = self.entry_for(at, head, time);
         let band = self.band_of(head);
         let pages = self
             .pages
             .get_or_insert_with(band, || IndexPages::starting_at(band.start()));
         match entry.packed() {
-            None => _ = pages.push(entry, time),
+            None => _ = pages.push_staggered(entry, time, id.0),
             Some(first) => {
                 pages.push_all(entry.of_each_message(), time);
                 self.stored.messages += u64::from(first.messages() - 1);

@@ -140,7 +140,14 @@ impl IndexPages {
         self.live
     }
 
+    #[inline]
     pub fn push(&mut self, entry: IndexEntry, time: Millis) -> Position {
+        self.push_staggered(entry, time, 0)
+    }
+
+    /// Like [`IndexPages::push`]. The step in which the memory grows depends on `owner`, so that the queues of a wide
+    /// exchange do not all copy their tails for the same message.
+    pub fn push_staggered(&mut self, entry: IndexEntry, time: Millis, owner: u64) -> Position {
         if self.tail.len() == PAGE_ENTRIES {
             self.close_tail();
         }
@@ -151,7 +158,7 @@ impl IndexPages {
         if self.tail.len() == self.tail.capacity() {
             // Does not double the capacity: with thousands of queues, half of that memory would be
             // unused.
-            let room = (self.tail.len() / 4).max(TAIL_GROWTH_MIN);
+            let room = (self.tail.len() * (64 - owner as usize % 32) / 256).max(TAIL_GROWTH_MIN);
             self.tail
                 .reserve_exact(room.min(PAGE_ENTRIES - self.tail.len()));
         }
