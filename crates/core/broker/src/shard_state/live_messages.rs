@@ -10,7 +10,6 @@
 //! Caveat: a [`SpanWalk`] counts a message in several queues once for each.
 
 use std::ops::RangeInclusive;
-use std::vec::IntoIter;
 
 use super::pages::LiveScanResult;
 use super::seen_records::SeenRecords;
@@ -32,7 +31,6 @@ struct WalkPosition {
     /// The holder of the pages that are being examined; `None` at the end.
     owner: Option<PageOwner>,
     position: Position,
-    queues: IntoIter<(QueueId, Band)>,
     /// The next retained message, once the walk has reached them.
     retained: Option<MessageRef>,
 }
@@ -226,16 +224,14 @@ impl ShardState {
             cursor.owner = Some(PageOwner::Timer(bucket));
             return;
         }
-        if let None | Some(PageOwner::Timer(_)) = cursor.owner {
-            // A queue created later has no message that this walk must report.
-            let queues = self.queues.iter();
-            let bands =
-                queues.flat_map(|(id, queue)| queue.pages.iter().map(|(band, _)| (*id, band)));
-            let mut queues: Vec<_> = bands.collect();
-            queues.sort_unstable();
-            cursor.queues = queues.into_iter();
-        }
-        if let Some((queue, band)) = cursor.queues.next() {
+        let next = match cursor.owner {
+            None | Some(PageOwner::Timer(_)) => {
+                self.queues.next_id(None).map(|id| (id, Band::FIRST))
+            }
+            Some(PageOwner::Queue(id, band)) => self.next_band(id, band),
+            Some(PageOwner::Partition(_) | PageOwner::History(_)) => None,
+        };
+        if let Some((queue, band)) = next {
             cursor.owner = Some(PageOwner::Queue(queue, band));
             return;
         }
@@ -249,6 +245,15 @@ impl ShardState {
             Some(PageOwner::Partition(partition)) => partition_after(Some(partition)),
             Some(PageOwner::History(queue)) => history_after(Some(queue)),
         };
+    }
+
+    /// The next band of this queue, or else the first one of the next queue.
+    fn next_band(&self, id: QueueId, last: Band) -> Option<(QueueId, Band)> {
+        let bands = self.queue(id).into_iter().flat_map(|it| it.pages.lower());
+        match bands.map(|(band, _)| band).filter(|it| *it > last).min() {
+            Some(band) => Some((id, band)),
+            None => Some((self.queues.next_id(Some(id))?, Band::FIRST)),
+        }
     }
 
     pub(super) fn pages(&self, of: PageOwner) -> Option<&IndexPages> {
@@ -418,6 +423,28 @@ mod tests {
             !found.contains(&3) && !found.contains(&5),
             "settled before the walk"
         );
+    }
+
+    #[test]
+    fn a_walk_takes_the_bands_of_many_queues_in_steps_even_if_its_queue_is_deleted() {
+        let mut state = ShardState::new(ShardId::LOG);
+        for index in 3..3003 {
+            let band = Band((index % 3 * 2) as u8);
+            let bands = &mut state.queues.get_or_default(QueueId(index / 3 * 5)).pages;
+            let pages = bands.get_or_insert_with(band, || IndexPages::starting_at(band.start()));
+            pages.push(entry(index), Millis(1));
+        }
+        let (mut walk, mut left) = (SpanWalk::default(), BTreeSet::from_iter(3..3003));
+        let mut before = left.len();
+        while state.live_spans(&mut walk, &mut |first, _, _| assert!(left.remove(&first.0))) {
+            assert!(before - left.len() <= PAGES_EXAMINED_MAX as usize);
+            if let Some(PageOwner::Queue(id, _)) = walk.walk_position.owner {
+                state.queues.remove(&id);
+                left.retain(|index| index / 3 * 5 != id.0);
+            }
+            before = left.len();
+        }
+        assert_eq!(left, BTreeSet::new());
     }
 
     #[test]

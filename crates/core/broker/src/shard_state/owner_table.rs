@@ -188,6 +188,15 @@ impl<M: OwnerMap> OwnerTable<M> {
         self.groups.range(from..).next().map(|(number, _)| *number)
     }
 
+    /// The owner that follows `last`, which may have been removed; the first one if it is `None`.
+    pub fn next_id(&self, last: Option<M::Id>) -> Option<M::Id> {
+        let mut groups = self.groups.range(last.map_or(0, M::group_of)..);
+        groups.find_map(|(_, group)| {
+            let at = group.owners.partition_point(|it| Some(it.id) <= last);
+            group.owners.get(at).map(|it| it.id)
+        })
+    }
+
     fn members(
         &self,
         groups: Range<u64>,
