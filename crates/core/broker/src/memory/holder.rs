@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::{MemoryAccount, SharedSum};
+use super::{MemoryAccount, SharedSum, SummedBytes};
 use crate::id::{NamespaceId, SessionId};
 
 /// A holder may grow while its bytes and those of its user together are at most this multiple of the free memory.
@@ -77,8 +77,8 @@ pub(super) struct HolderSums {
     user: Arc<str>,
     namespace: NamespaceId,
     bytes: AtomicU64,
-    user_bytes: Arc<AtomicU64>,
-    namespace_bytes: Arc<AtomicU64>,
+    user_bytes: Arc<SummedBytes>,
+    namespace_bytes: Arc<SummedBytes>,
 }
 
 impl MemoryHolder {
@@ -124,7 +124,7 @@ impl MemoryHolder {
     /// The sum of all holders of its user.
     #[inline]
     pub fn user_bytes(&self) -> u64 {
-        self.0.user_bytes.load(Relaxed)
+        self.0.user_bytes.all.load(Relaxed)
     }
 
     /// Never fails. Ask [`MemoryHolder::admits`] first if the request can be refused.
@@ -159,7 +159,12 @@ impl MemoryHolder {
     #[inline]
     fn is_below(&self, kind: MemoryKind, factor: u64, more: u64) -> bool {
         let left = self.0.account.free_bytes(kind).saturating_sub(more);
-        let weight = (self.user_bytes() + self.bytes()).saturating_add(more);
+        let mut user_bytes = self.user_bytes();
+        if kind != MemoryKind::Uploads {
+            // Uploads and output are slowed instead. A stalled consumer must not get its user's other clients refused.
+            user_bytes = user_bytes.saturating_sub(self.0.user_bytes.passing.load(Relaxed));
+        }
+        let weight = (user_bytes + self.bytes()).saturating_add(more);
         weight < left.saturating_mul(factor)
     }
 
@@ -177,7 +182,7 @@ impl MemoryHolder {
     }
 }
 
-fn join<K: Ord>(sums: &mut BTreeMap<K, SharedSum>, key: K) -> Arc<AtomicU64> {
+fn join<K: Ord>(sums: &mut BTreeMap<K, SharedSum>, key: K) -> Arc<SummedBytes> {
     let sum = sums.entry(key).or_default();
     sum.holders += 1;
     Arc::clone(&sum.bytes)
@@ -229,7 +234,7 @@ impl MemoryCharge {
         self.bytes
     }
 
-    /// A change costs five atomic additions.
+    /// A change costs five or six atomic additions.
     #[inline]
     pub fn set(&mut self, bytes: u64) {
         if bytes != self.bytes {
@@ -241,10 +246,13 @@ impl MemoryCharge {
         // The additions wrap, so this also subtracts.
         let difference = bytes.wrapping_sub(std::mem::replace(&mut self.bytes, bytes));
         let (holder, account) = (&*self.holder.0, &*self.holder.0.account.0);
+        if matches!(self.kind, MemoryKind::Uploads | MemoryKind::Output) {
+            holder.user_bytes.passing.fetch_add(difference, Relaxed);
+        }
         for sum in [
             &holder.bytes,
-            &*holder.user_bytes,
-            &*holder.namespace_bytes,
+            &holder.user_bytes.all,
+            &holder.namespace_bytes.all,
             &account.kind_bytes[self.kind as usize],
             &account.charged_bytes,
         ] {

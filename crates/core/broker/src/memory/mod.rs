@@ -67,8 +67,15 @@ struct HolderIndex {
 
 #[derive(Default)]
 struct SharedSum {
-    bytes: Arc<AtomicU64>,
+    bytes: Arc<SummedBytes>,
     holders: usize,
+}
+
+#[derive(Debug, Default)]
+struct SummedBytes {
+    all: AtomicU64,
+    /// The part that is uploads and output. Counted only for users.
+    passing: AtomicU64,
 }
 
 impl MemoryAccount {

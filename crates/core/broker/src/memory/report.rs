@@ -65,7 +65,7 @@ impl MemoryAccount {
 fn sums<K: Clone>(all: &BTreeMap<K, SharedSum>) -> Vec<(K, u64)> {
     Vec::from_iter(
         all.iter()
-            .map(|(key, sum)| (key.clone(), sum.bytes.load(Relaxed))),
+            .map(|(key, sum)| (key.clone(), sum.bytes.all.load(Relaxed))),
     )
 }
 

@@ -1,4 +1,4 @@
-use super::MemoryKind::{Connections, Consumers, Stored, Uploads};
+use super::MemoryKind::{Connections, Consumers, Output, Stored, Uploads};
 use super::*;
 
 const MB: u64 = 1 << 20;
@@ -68,4 +68,12 @@ fn a_large_process_stops_growth_until_it_has_shrunk() {
     assert_eq!(connect(&account, 2, "bob").admits(Stored, 1_000), Ok(()));
     account.set_resident(400 * MB);
     assert_eq!(holder.admits(Connections, MB), Ok(()));
+}
+
+#[test]
+fn a_stalled_consumer_gets_no_other_connection_refused() {
+    let account = account();
+    account.set_resident(401 * MB);
+    let _unsent = connect(&account, 1, "ann").charge(Output, 300 * MB);
+    assert_eq!(connect(&account, 2, "ann").admits(Stored, 1_000), Ok(()));
 }
