@@ -68,7 +68,11 @@ impl HeldShare {
             return true;
         }
         let total = self.total.total() + more;
+        let memory = self.total.0.memory.as_ref().map(|(memory, _)| memory);
         if total > total_max {
+            if let Some(memory) = memory {
+                memory.limit_met("bytes of unanswered gRPC requests");
+            }
             return false;
         }
         if let Some(charge) = &mut self.charge {
@@ -79,6 +83,9 @@ impl HeldShare {
                 && holder.admits(MemoryKind::Uploads, more).is_err()
                 && !is_alone()
             {
+                if let Some(memory) = memory {
+                    memory.memory_limit_met();
+                }
                 return false;
             }
             charge.set(charge.bytes() + more);

@@ -162,7 +162,8 @@ impl Body for MeteredBody {
             .map_or(0, |data| metered.lengths.longest_in(data));
         // tonic refuses a longer one.
         if longest <= metered.bytes_max && !metered.held.grow_to(longest, REQUESTS_BYTES_MAX) {
-            let message = "this connection has too many bytes in unanswered requests";
+            let message =
+                "this connection has too many bytes in unanswered requests, or memory is low";
             return Poll::Ready(Some(Err(CallStatus::resource_exhausted(message))));
         }
         Poll::Ready(Some(Ok(frame)))

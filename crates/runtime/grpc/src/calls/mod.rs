@@ -152,12 +152,7 @@ impl GrpcCall {
                     format!("{what} cannot exceed the max {bytes_max}"),
                 )
             }
-            CallCode::ResourceExhausted => {
-                self.session
-                    .memory
-                    .limit_met("bytes of unanswered gRPC requests");
-                Status::new(code::TOO_MANY_REQUESTS, error.message())
-            }
+            CallCode::ResourceExhausted => Status::new(code::TOO_MANY_REQUESTS, error.message()),
             _ => Status::new(code::BAD_REQUEST, error.message()),
         };
         // It holds the request's share of the budget until the answer.

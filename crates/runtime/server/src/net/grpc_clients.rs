@@ -55,6 +55,15 @@ impl GrpcMemory {
 
     /// Counts and logs that the client has met a bound of the translation.
     pub fn limit_met(&self, name: &'static str) {
+        self.note(Limit::fixed(name));
+    }
+
+    /// Counts and logs that the account of memory has refused a request.
+    pub fn memory_limit_met(&self) {
+        self.note(Limit::MEMORY);
+    }
+
+    fn note(&self, limit: Limit) {
         let holder = self.holder();
         let party = LimitedParty {
             session: Some(self.session),
@@ -62,7 +71,7 @@ impl GrpcMemory {
             namespace: holder.map(|it| it.namespace()),
             subject: None,
         };
-        self.limits_met.note(Limit::fixed(name), party);
+        self.limits_met.note(limit, party);
     }
 }
 
