@@ -103,6 +103,9 @@ use producers::ProducerSequences;
 use queue_history::ReplayTable;
 use store_times::StoreTimes;
 
+/// Among more queues and partitions, [`ShardState::first_live_index`] would take too long for a turn.
+const SEARCHED_OWNERS_MAX: usize = 8192;
+
 pub struct ShardState {
     shard: ShardId,
     /// Boxed, because a map has up to twice as many slots, and moves them all when it grows.
@@ -410,7 +413,14 @@ impl ShardState {
     }
 
     /// Estimates the first log entry from `from` on that has a live message, for a cache. Histories do not count.
+    /// Among more than 8,192 queues and partitions it returns `from`, so that only its budget limits the cache.
     pub fn first_live_index(&self, from: Index) -> LiveIndexEstimate {
+        if self.queues.len() + self.partitions.len() > SEARCHED_OWNERS_MAX {
+            return LiveIndexEstimate {
+                index: from,
+                visited: 0,
+            };
+        }
         let prepared = self.prepared.values().filter_map(|held| {
             let older = held.partition_point(|(index, ..)| *index < from);
             held.get(older).map(|(index, ..)| *index)

@@ -451,6 +451,16 @@ mod tests {
     }
 
     #[test]
+    fn the_search_for_settled_entries_visits_a_limited_number_of_owners() {
+        let mut state = ShardState::new(ShardId::LOG);
+        (1..=4096).for_each(|number| _ = store(&mut state, number));
+        assert_eq!(state.first_live_index(Index(7)).visited, 8192);
+        store(&mut state, 4097);
+        let estimate = state.first_live_index(Index(7));
+        assert_eq!((estimate.index, estimate.visited), (Index(7), 0));
+    }
+
+    #[test]
     fn a_checkpoint_encodes_only_what_has_changed_however_many_owners_are_idle() {
         for owners in [500, 5000] {
             let mut state = ShardState::new(ShardId::LOG);
