@@ -38,6 +38,8 @@ const SETTLED_PER_COST: usize = 8;
 /// The bindings of deleted objects that one slice frees in each topology, and the cost of one.
 const SWEPT_MAX: usize = 16;
 const SWEEP_COST: usize = 4;
+/// A slice of policies that changes this many objects uses the budget of a whole millisecond.
+const CHANGED_MANY: u64 = 56;
 /// The queues that a new lead looks at in one slice; each costs 1.
 const RESUMED_MAX: usize = 1024;
 
@@ -292,7 +294,11 @@ impl Node {
     fn continue_policies(&mut self, namespace: NamespaceId, context: &mut BatchContext<'_>) {
         let passes = self.deferred_work.policy_passes.remove(&namespace);
         let passes = passes.expect("they exist as long as their job");
-        let (cost, rest) = self.apply_policies_slice(namespace, passes, context);
+        let version = self.planned.version();
+        let (mut cost, rest) = self.apply_policies_slice(namespace, passes, context);
+        if self.planned.version() - version >= CHANGED_MANY {
+            cost = cost.max(COST_PER_MS_MAX);
+        }
         self.deferred_work.spent += cost;
         if let Some(rest) = rest {
             *self.deferred_work.policy_passes(namespace) = rest;

@@ -61,6 +61,14 @@ fn with_policy(world: &TestNode) -> usize {
 }
 
 #[test]
+fn a_policy_changes_one_slice_of_queues_in_a_millisecond() {
+    let mut world = with_queues(640);
+    let took_ms = change(&mut world, [policy("all", "^q")]);
+    assert!((9..=12).contains(&took_ms), "{took_ms}");
+    assert_eq!(with_policy(&world), 640);
+}
+
+#[test]
 fn policies_that_arrive_together_share_their_passes() {
     let mut world = with_queues(1000);
     let one = change(&mut world, [policy("first", "none")]);
