@@ -137,6 +137,7 @@ fn every_listed_key_is_read() {
             "rocketmq.allowed_brokers" | "bridges.allow" | "bridges.tls.unverified" => {
                 Value::String("10.0.0.0/8".into())
             }
+            "access.password_hashing" => Value::String("sha256".into()),
             "log.level" => Value::String("warn".into()),
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
             "broker.groups" => Value::String("broker-a,broker-b".into()),
