@@ -119,6 +119,11 @@ impl Chance {
         }
     }
 
+    /// Makes the same choices as after the last call with this seed. Numbers and ids stay unique.
+    pub fn rewind(&mut self, seed: u64) {
+        self.rng = Rng(seed);
+    }
+
     pub fn below(&mut self, limit: usize) -> usize {
         self.rng.below(limit as u64) as usize
     }

@@ -126,44 +126,30 @@ impl TestedServer {
     }
 
     /// Runs a function between two turns of the event loop.
-    pub fn inspect<T: Send + 'static>(&self, look: fn(&mut LoopView<'_>) -> T) -> T {
-        let answer = self.mailbox.ask(LoopInspection(look));
-        answer.expect("the server runs")
+    pub fn inspect<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&mut LoopView<'_>) -> T + Send + 'static,
+    ) -> T {
+        inspect(&self.mailbox, look)
+    }
+
+    /// Stops the event loop during `work`, so that its next turn finds all input at once.
+    pub fn pause(&self, work: impl FnOnce()) {
+        let (step, steps) = mpsc::sync_channel(0);
+        let wait = move |_: &mut LoopView<'_>| steps.iter().for_each(|()| {});
+        self.mailbox.tell(LoopInspection(wait)).unwrap();
+        step.send(()).unwrap();
+        work();
     }
 
     /// Waits until the server has no work left. `read` reads for all clients, and says whether anything has arrived.
     pub fn settle(&self, mut read: impl FnMut() -> bool) {
         loop {
-            // The first answer may precede the turn that reads a client's last bytes.
-            while self.is_busy() || self.is_busy() {}
+            while is_busy(&self.mailbox) {}
             if !read() {
                 return;
             }
         }
-    }
-
-    fn is_busy(&self) -> bool {
-        let (is_working, is_logging) = self.inspect(|view| {
-            let (event_loop, log) = (&*view.event_loop, view.event_loop.engine.log_progress());
-            let sockets = &event_loop.connections;
-            let has_input =
-                sockets.has_ready() || sockets.has_resumed() || !event_loop.commands.is_empty();
-            // A replay may wait for the disk.
-            let mut replays = event_loop.engine.node().queue_replays();
-            let is_replaying = replays.any(|(it, wait)| it.end.is_none() && wait.is_none());
-            (
-                has_input
-                    || is_replaying
-                    || event_loop.engine.has_work()
-                    || event_loop.awaits_decisions(),
-                log.applied < log.written,
-            )
-        });
-        if is_logging && !is_working {
-            // An entry that no client waits for is synced within milliseconds.
-            self.inspect(|view| view.event_loop.engine.await_completion(SYNC_WAIT));
-        }
-        is_working || is_logging
     }
 
     /// Waits for messages with a delay of a few milliseconds.
@@ -188,9 +174,50 @@ impl Drop for TestedServer {
     }
 }
 
-struct LoopInspection<T>(fn(&mut LoopView<'_>) -> T);
+/// Whether the event loop has work that needs no further input.
+pub fn is_busy(mailbox: &ControlHandle) -> bool {
+    // The first answer may precede the turn that reads a client's last bytes.
+    has_work(mailbox) || has_work(mailbox)
+}
 
-impl<T: Send + 'static> LoopQuery for LoopInspection<T> {
+fn has_work(mailbox: &ControlHandle) -> bool {
+    let (is_working, is_logging) = inspect(mailbox, |view| {
+        let (event_loop, log) = (&*view.event_loop, view.event_loop.engine.log_progress());
+        let sockets = &event_loop.connections;
+        let has_input =
+            sockets.has_ready() || sockets.has_resumed() || !event_loop.commands.is_empty();
+        // A replay may wait for the disk.
+        let mut replays = event_loop.engine.node().queue_replays();
+        let is_replaying = replays.any(|(it, wait)| it.end.is_none() && wait.is_none());
+        (
+            has_input
+                || is_replaying
+                || event_loop.engine.has_work()
+                || event_loop.awaits_decisions(),
+            log.applied < log.written,
+        )
+    });
+    if is_logging && !is_working {
+        // An entry that no client waits for is synced within milliseconds.
+        inspect(mailbox, |view| {
+            view.event_loop.engine.await_completion(SYNC_WAIT)
+        });
+    }
+    is_working || is_logging
+}
+
+fn inspect<T: Send + 'static>(
+    mailbox: &ControlHandle,
+    look: impl FnOnce(&mut LoopView<'_>) -> T + Send + 'static,
+) -> T {
+    mailbox.ask(LoopInspection(look)).expect("the server runs")
+}
+
+struct LoopInspection<F>(F);
+
+impl<T: Send + 'static, F: FnOnce(&mut LoopView<'_>) -> T + Send + 'static> LoopQuery
+    for LoopInspection<F>
+{
     type Answer = T;
 
     fn answer(self, view: &mut LoopView<'_>) -> T {

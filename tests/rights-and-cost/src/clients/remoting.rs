@@ -161,7 +161,13 @@ impl RemotingActor {
     }
 
     pub fn heartbeat(&mut self, group: &str, topics: &[String]) -> bool {
-        let subscription = |topic| json!({"topic": topic, "subString": "*", "subVersion": 1, "expressionType": "TAG"});
+        self.select(group, topics, None)
+    }
+
+    /// Sends a heartbeat whose subscriptions have this selector.
+    pub fn select(&mut self, group: &str, topics: &[String], selector: Option<&str>) -> bool {
+        let (kind, text) = selector.map_or(("TAG", "*"), |text| ("SQL92", text));
+        let subscription = |topic| json!({"topic": topic, "subString": text, "subVersion": 1, "expressionType": kind});
         let body = json!({
             "clientID": self.id,
             "producerDataSet": [{"groupName": "producers"}],

@@ -4,15 +4,27 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
+use server::mailbox::ControlHandle;
+
+use crate::tested_server::is_busy;
+
 /// An answer that takes longer will never come.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
+/// An impatient client gives up after two such waits, if the event loop is idle after both.
+const PATIENCE: Duration = Duration::from_millis(25);
 const READ_BYTES: usize = 64 << 10;
 
 pub struct RecordedWire {
     socket: TcpStream,
     is_blocking: bool,
     buffer: Vec<u8>,
+    /// The client expects no more answers. The socket stays open if it has given up, or withholds bytes.
     pub is_closed: bool,
+    /// Set if the client is impatient.
+    server: Option<ControlHandle>,
+    /// All further bytes are withheld.
+    pub sendable_bytes: usize,
+    pub withheld: Vec<u8>,
     /// The owner of the client empties this and the following lists.
     pub sent: Vec<u8>,
     pub received: Vec<u8>,
@@ -30,6 +42,9 @@ impl RecordedWire {
             is_blocking: true,
             buffer: vec![0; READ_BYTES],
             is_closed: false,
+            server: None,
+            sendable_bytes: usize::MAX,
+            withheld: Vec::new(),
             sent: Vec::new(),
             received: Vec::new(),
             vouched: Vec::new(),
@@ -45,8 +60,52 @@ impl RecordedWire {
     pub fn send(&mut self, bytes: &[u8]) {
         self.set_blocking(true);
         self.sent.extend_from_slice(bytes);
-        // The next read finds the end of the connection.
-        let _ = self.socket.write_all(bytes);
+        let (mut rest, mut idle_waits) = (bytes, 0);
+        while let count @ 1.. = rest.len().min(self.sendable_bytes) {
+            match self
+                .socket
+                .write(&rest[..count])
+                .map_err(|error| error.kind())
+            {
+                Ok(count) => {
+                    rest = &rest[count..];
+                    self.sendable_bytes -= count;
+                }
+                Err(ErrorKind::WouldBlock) => self.note_wait(&mut idle_waits),
+                Err(ErrorKind::Interrupted) => {}
+                // The next read finds the end of the connection.
+                Err(_) => return,
+            }
+        }
+        self.is_closed |= !rest.is_empty();
+        self.withheld.extend_from_slice(rest);
+    }
+
+    /// From now on, the client gives up a request that the server leaves waiting.
+    pub fn lose_patience(&mut self, server: &ControlHandle) {
+        self.server = Some(server.clone());
+        self.socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        self.socket.set_write_timeout(Some(PATIENCE)).unwrap();
+    }
+
+    fn note_wait(&mut self, idle_waits: &mut usize) {
+        let last = &self.sent[self.sent.len().saturating_sub(600)..];
+        let Some(server) = &self.server else {
+            panic!("no answer to {}", last.escape_ascii());
+        };
+        *idle_waits = if is_busy(server) { 0 } else { *idle_waits + 1 };
+        if *idle_waits == 2 {
+            (self.is_closed, self.sendable_bytes) = (true, 0);
+        }
+    }
+
+    /// Sends as many withheld bytes as the socket takes, and discards all that has arrived.
+    pub fn release(&mut self) {
+        self.set_blocking(false);
+        if let Ok(count) = self.socket.write(&self.withheld) {
+            self.withheld.drain(..count);
+        }
+        while let Ok(1..) = self.socket.read(&mut self.buffer) {}
     }
 
     pub fn vouch(&mut self, body: &[u8], user: &[u8]) {
@@ -74,6 +133,7 @@ impl RecordedWire {
     }
 
     fn receive(&mut self, bytes_max: usize) -> usize {
+        let mut idle_waits = 0;
         while !self.is_closed {
             match self.socket.read(&mut self.buffer[..bytes_max]) {
                 Ok(count @ 1..) => {
@@ -82,9 +142,10 @@ impl RecordedWire {
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    let last = &self.sent[self.sent.len().saturating_sub(600)..];
-                    assert!(!self.is_blocking, "no answer to {}", last.escape_ascii());
-                    break;
+                    if !self.is_blocking {
+                        break;
+                    }
+                    self.note_wait(&mut idle_waits);
                 }
                 Ok(0) | Err(_) => self.is_closed = true,
             }

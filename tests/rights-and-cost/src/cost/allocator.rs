@@ -20,6 +20,7 @@ static ALLOCATIONS: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static IS_CLIENT: Cell<bool> = const { Cell::new(false) };
+    static OF_THREAD: Cell<(usize, usize)> = const { Cell::new((0, 0)) };
 }
 
 /// What the server has used.
@@ -53,6 +54,16 @@ pub fn so_far() -> CountedCost {
     }
 }
 
+/// Above the memory at the start.
+pub fn live_bytes() -> usize {
+    LIVE_BYTES.load(Relaxed).max(0).unsigned_abs()
+}
+
+/// The allocations of this thread since the last call, and their bytes.
+pub fn take_of_thread() -> (usize, usize) {
+    OF_THREAD.take()
+}
+
 struct CountingAllocator;
 
 fn note(old_bytes: usize, new_bytes: usize) {
@@ -64,6 +75,8 @@ fn note(old_bytes: usize, new_bytes: usize) {
     if growth > 0 {
         ALLOCATED_BYTES.fetch_add(growth.unsigned_abs(), Relaxed);
         ALLOCATIONS.fetch_add(1, Relaxed);
+        let (count, bytes) = OF_THREAD.get();
+        OF_THREAD.set((count + 1, bytes + growth.unsigned_abs()));
     }
 }
 

@@ -5,6 +5,7 @@
 //! - `products`: requests that multiply two limits, at n and at 10 n, against the bound.
 //! - `streams`: the same for the stream protocol, and its limits of memory.
 //! - `crowds`: the random requests of all clients cost the same among n and among 10 n objects that they do not name.
+//! - `greed`: the sum of all requests of one user stays within the limit of memory and the budget of a turn.
 //!
 //! The server also works unasked: it takes statistics and writes checkpoints. So a cost counts only if it repeats.
 //!
@@ -12,6 +13,7 @@
 
 mod allocator;
 mod crowds;
+mod greed;
 mod products;
 mod streams;
 

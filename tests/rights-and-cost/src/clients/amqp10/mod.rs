@@ -93,7 +93,7 @@ impl Amqp10Actor {
     }
 
     /// Waits until the server has handled all frames so far. `false`: the connection has ended.
-    fn probe(&mut self) -> bool {
+    pub fn probe(&mut self) -> bool {
         self.probe = self.write(|client, out| {
             let session = client.begin(out)?;
             client.end(session, out).map(|()| session)
@@ -128,7 +128,7 @@ impl Amqp10Actor {
     }
 
     /// Waits for credit, sends, and waits for the outcome.
-    fn transfer(
+    pub fn transfer(
         &mut self,
         link: Amqp10LinkId,
         payload: &[u8],

@@ -28,10 +28,25 @@ fn receiver<'a>(name: &'a str, source: Option<Source<'a>>) -> Attach<'a> {
 
 impl Amqp10Actor {
     pub fn receive(&mut self, from: &LinkAddress) -> bool {
+        self.select(from, None)
+    }
+
+    pub fn select(&mut self, from: &LinkAddress, selector: Option<&str>) -> bool {
+        let (code, selector) = (
+            Descriptor::Code(descriptor::SELECTOR_FILTER),
+            selector.map(Value::String),
+        );
+        let filter = selector.as_ref().map(|it| {
+            (
+                Value::Symbol("f"),
+                Value::Described(Described::new(code, it)),
+            )
+        });
         let (name, source) = (
             self.new_name(),
             Source {
                 address: Some(&from.text),
+                filter: Map::of(filter.as_slice()),
                 ..Source::default()
             },
         );

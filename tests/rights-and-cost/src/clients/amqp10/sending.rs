@@ -70,7 +70,7 @@ impl Amqp10Actor {
     }
 
     /// The link has no address if the text is empty.
-    fn attach_to(&mut self, to: &LinkAddress) -> Option<Amqp10LinkId> {
+    pub fn attach_to(&mut self, to: &LinkAddress) -> Option<Amqp10LinkId> {
         let target = Target {
             address: Some(&*to.text).filter(|text| !text.is_empty()),
             capabilities: Symbols::of(to.capabilities),
@@ -112,6 +112,12 @@ impl Amqp10Actor {
             });
         self.close_link(link);
         is_committed
+    }
+
+    /// Declares a transaction that stays open, and returns its id.
+    pub fn begin(&mut self) -> Option<Vec<u8>> {
+        let link = self.attach_sender(TargetOrCoordinator::Coordinator(Coordinator::default()))?;
+        self.coordinate(link, CoordinatorRequest::Declare(Declare::default()))
     }
 
     fn coordinate(

@@ -1,0 +1,261 @@
+//! What the connections of the greedy user do.
+
+use broker::id::NamespaceId;
+use gateway::event_loop::Engine;
+
+use super::client::TopicClient;
+use super::stage::{Stage, TOPIC};
+use super::turns::WATCHED_QUEUE;
+use super::{GREEDY, LIMIT_BYTES, MB, Omission};
+use crate::attempt::{Nature, TOPICS};
+use crate::chance::Chance;
+use crate::clients::management::ManagementActor;
+use crate::cost::{allocator, declare_queues, take_traffic};
+use crate::interface::Interface;
+use crate::tested_server::OPERATOR;
+
+/// A message of this size fits a frame of the stream protocol, and the window of gRPC.
+const LARGE_BYTES: usize = 900_000;
+/// A scene asks for this much memory.
+const DEMAND_BYTES: usize = LIMIT_BYTES * 5 / 4;
+const CONNECTIONS_MAX: usize = 200;
+const BURST_QUEUES: usize = 1_000;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Scene {
+    /// Repeats random requests, and leaves the last of each connection unfinished.
+    Repeats,
+    /// Sends large messages without their ends.
+    Uploads,
+    /// Subscribes with long selectors, filters or arguments until it is refused.
+    Subscriptions,
+    /// Sends in open transactions until it is refused.
+    Transactions,
+    /// Subscribes to large messages, and does not read.
+    Output,
+    /// Sends small messages to many queues, all at once.
+    Burst,
+}
+
+impl Scene {
+    pub fn of(interface: Interface) -> &'static [Scene] {
+        use Scene::{Burst, Output, Repeats, Subscriptions, Transactions, Uploads};
+        match interface {
+            Interface::Amqp | Interface::Amqp10 | Interface::Openwire | Interface::Stomp => {
+                &[Repeats, Uploads, Subscriptions, Transactions, Output, Burst]
+            }
+            Interface::WebStomp => &[Repeats, Uploads, Transactions, Output, Burst],
+            Interface::Mqtt => &[Repeats, Uploads, Subscriptions, Output, Burst],
+            Interface::Stream => &[Repeats, Uploads, Subscriptions, Output],
+            Interface::Remoting => &[Repeats, Uploads, Subscriptions, Burst],
+            Interface::Management => &[Repeats, Uploads, Subscriptions],
+            Interface::Grpc | Interface::ActivemqApi => &[Repeats, Uploads],
+        }
+    }
+
+    pub fn play(
+        self,
+        interface: Interface,
+        seed: u64,
+        omission: Option<Omission>,
+    ) -> Result<(), String> {
+        let (stage, chance) = (&mut Stage::new(interface), &mut Chance::new(seed));
+        if self == Scene::Burst {
+            bind_queues(stage);
+        }
+        stage.observe(omission);
+        match self {
+            Scene::Repeats => repeat(stage, chance)?,
+            Scene::Uploads => upload(stage, chance),
+            Scene::Subscriptions => {
+                stage.narrow();
+                let detail = long_detail(interface, chance);
+                fill(stage, chance, |_| true, |it| it.subscribe(Some(&detail)))?;
+            }
+            Scene::Transactions => {
+                let body = "x".repeat(40_000 + chance.below(80_000));
+                fill(stage, chance, TopicClient::begin, |it| it.send(&body))?;
+            }
+            Scene::Output => leave_unread(stage)?,
+            Scene::Burst => burst(stage, chance)?,
+        }
+        stage.check_bounds()?;
+        stage.serve_bystander()?;
+        stage.check_return()
+    }
+}
+
+/// Small requests would take minutes to reach the limit. So their charges must keep up with the allocator's count.
+fn repeat(stage: &mut Stage, chance: &mut Chance) -> Result<(), String> {
+    let before = (allocator::live_bytes(), stage.charged_bytes());
+    for _ in 0..12 {
+        let request = chance.below(usize::MAX) as u64;
+        for _ in 0..3 {
+            let client = stage.connect().ok_or("a login is refused")?.actor();
+            for _ in 0..10 {
+                if client.wire().is_closed {
+                    break;
+                }
+                chance.rewind(request);
+                // A consumer of all queues has the right to take the second user's message.
+                if client.act(chance).has(&Nature::Surveys) {
+                    client.wire().close();
+                }
+            }
+        }
+    }
+    for client in stage.crowd.iter_mut().map(TopicClient::actor) {
+        if !client.wire().is_closed {
+            client.wire().sendable_bytes = 0;
+            client.act(chance);
+            let request = &mut client.wire().withheld;
+            request.truncate(chance.below(request.len().max(1)));
+            client.wire().release();
+        }
+    }
+    let uncharged = |stage: &Stage| {
+        let allowed = stage.charged_bytes().saturating_sub(before.1) * 4 / 3;
+        allocator::live_bytes().saturating_sub(before.0 + allowed)
+    };
+    let keeps_up = stage.until(|stage| uncharged(stage) <= 4 * MB);
+    keeps_up
+        .then_some(())
+        .ok_or_else(|| format!("{} bytes are not charged", uncharged(stage)))
+}
+
+fn upload(stage: &mut Stage, chance: &mut Chance) {
+    let body = "x".repeat(LARGE_BYTES - chance.below(LARGE_BYTES / 3));
+    let (is_http, mut request) = (stage.interface.is_http(), Vec::new());
+    for _ in 0..DEMAND_BYTES / body.len() {
+        if let Some(client) = stage.connect() {
+            // All requests of HTTP are equal, and slow to encode.
+            if request.is_empty() || !is_http {
+                client.wire().sendable_bytes = 0;
+                client.send(&body);
+                take_traffic(client.actor());
+                request = std::mem::take(&mut client.wire().withheld);
+                request.truncate(body.len() - 1);
+            }
+            client.wire().withheld.clone_from(&request);
+        }
+    }
+    let mut withheld = usize::MAX;
+    stage.until(|stage| {
+        let left = release(&mut stage.crowd);
+        std::mem::replace(&mut withheld, left) == left
+    });
+}
+
+/// Returns the number of bytes that the sockets have not taken.
+fn release(crowd: &mut [TopicClient]) -> usize {
+    crowd.iter_mut().for_each(|it| it.wire().release());
+    crowd.iter_mut().map(|it| it.wire().withheld.len()).sum()
+}
+
+fn long_detail(interface: Interface, chance: &mut Chance) -> String {
+    match interface {
+        Interface::Mqtt => vec!["x".repeat(19); 190 + chance.below(9)].join("/"),
+        Interface::Amqp | Interface::Management | Interface::Stream => {
+            "x".repeat(50_000 + chance.below(10_000))
+        }
+        _ => {
+            let values = (0..1_200 + chance.below(400)).map(|it| format!("'{it:x}'"));
+            format!("a IN ({})", Vec::from_iter(values).join(","))
+        }
+    }
+}
+
+/// Repeats a request on ever more connections, until several of them were refused or left waiting.
+fn fill(
+    stage: &mut Stage,
+    chance: &mut Chance,
+    begin: fn(&mut TopicClient) -> bool,
+    request: impl Fn(&mut TopicClient) -> bool,
+) -> Result<(), String> {
+    let (mailbox, times) = (stage.server.mailbox.clone(), 20 + chance.below(40));
+    let (limit, mut stopped) = (stage.limit_bytes, 0);
+    while stopped < 8 && allocator::so_far().peak_bytes <= limit {
+        if stage.crowd.len() > CONNECTIONS_MAX {
+            return Err("the scene does not reach the limit".into());
+        }
+        let is_accepted = stage.connect().is_some_and(|client| {
+            begin(client)
+                && (0..times).all(|_| {
+                    // Below this, no request may be left waiting.
+                    if allocator::live_bytes() > limit / 4 {
+                        client.wire().lose_patience(&mailbox);
+                    }
+                    take_traffic(client.actor());
+                    request(client)
+                })
+        });
+        stopped = if is_accepted { 0 } else { stopped + 1 };
+    }
+    let peak = allocator::so_far().peak_bytes;
+    // RocketMQ charges the worst case for a filter, which is three times the size of these.
+    if peak < limit / 6 {
+        let answer = stage
+            .crowd
+            .last_mut()
+            .map(|it| it.wire().received.escape_ascii().to_string());
+        return Err(format!(
+            "{GREEDY} is alone, and is refused at {peak} bytes: {:.400}",
+            answer.unwrap_or_default()
+        ));
+    }
+    Ok(())
+}
+
+fn leave_unread(stage: &mut Stage) -> Result<(), String> {
+    // The kernel takes about 4 MB for each connection.
+    let (body, messages) = ("x".repeat(LARGE_BYTES), 7);
+    let is_subscribed =
+        (0..DEMAND_BYTES / (2 * MB)).all(|_| stage.connect().is_some_and(|it| it.subscribe(None)));
+    let is_sent = stage
+        .connect()
+        .is_some_and(|it| (0..messages).all(|_| it.send(&body)));
+    (is_subscribed && is_sent)
+        .then_some(())
+        .ok_or("a request is refused".into())
+}
+
+/// The topics of RocketMQ and JMS both lead to all queues.
+fn bind_queues(stage: &Stage) {
+    let names = Vec::from_iter((0..BURST_QUEUES).map(|number| format!("q{number}")));
+    declare_queues(&stage.server, &names, &["amq.fanout"]);
+    let mut operator = ManagementActor::open(&stage.server, OPERATOR);
+    for (source, key) in [(TOPICS, TOPIC), (TOPIC, "#")] {
+        let path = format!("/bindings/%2F/e/{source}/e/amq.fanout");
+        operator.must("POST", &path, &serde_json::json!({"routing_key": key}));
+    }
+}
+
+fn burst(stage: &mut Stage, chance: &mut Chance) -> Result<(), String> {
+    let connections = 4 + chance.below(8);
+    let each = 300 / connections;
+    for _ in 0..connections {
+        let client = stage.connect().ok_or("a login is refused")?;
+        client.wire().sendable_bytes = 0;
+        for _ in 0..each {
+            client.send("x");
+        }
+    }
+    stage.server.pause(|| {
+        release(&mut stage.crowd);
+    });
+    let is_stored = stage.until(|stage| {
+        release(&mut stage.crowd);
+        let stored = stage.server.inspect(|view| {
+            let engine = &view.event_loop.engine;
+            let queue = engine
+                .topology()
+                .scope(NamespaceId::DEFAULT)
+                .queue(WATCHED_QUEUE)?;
+            Some(engine.queue_report(queue.id)?.status.messages() as usize)
+        });
+        stored == Some(connections * each)
+    });
+    is_stored
+        .then_some(())
+        .ok_or("not all messages are stored".into())
+}
