@@ -60,6 +60,11 @@ impl PreparedRecord {
         self.encoded.len() + self.large.as_ref().map_or(0, |large| large.body.len())
     }
 
+    /// For a record that is kept. Only its length is charged, and its buffer can be twice as large.
+    pub fn shrink(&mut self) {
+        self.encoded.shrink_to_fit();
+    }
+
     /// A record with all fields and properties, which may lack the content.
     #[inline]
     pub fn for_routing(&self) -> &[u8] {

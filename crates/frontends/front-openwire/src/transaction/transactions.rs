@@ -210,6 +210,7 @@ impl OpenwireTransactions {
                     transaction.last_sequence = sequence;
                 }
             }
+            message.record.shrink();
             transaction.sends.push(message);
         }
         transaction.sent = transaction.sent.plus(size);
