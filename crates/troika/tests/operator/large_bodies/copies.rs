@@ -76,8 +76,10 @@ fn check(sender: BodyClient, receivers: [BodyClient; 2], settings: &str) {
     let (dir, body) = (tempfile::tempdir().unwrap(), body(BODY_BYTES));
     let at = |client: BodyClient| listener(dir.path(), client.listener());
     let receive = |server: &OperatorServer, client: BodyClient| {
+        // The status, which has the address, reads the first message of each queue.
+        let address = at(client);
         with_copies(0, server, client, || {
-            assert!(client.receive(at(client)).ends_with(&body), "{client:?}")
+            assert!(client.receive(address).ends_with(&body), "{client:?}")
         });
     };
     let mut server = start(dir.path(), settings);
