@@ -138,7 +138,7 @@ fn frontend_of<'a>(
 ) -> Option<&'a mut dyn Frontend> {
     let frontends = &mut view.event_loop.frontends;
     let is_there = frontends.namespace(protocol) == namespace;
-    Some(frontends.at(protocol).filter(|_| is_there)?)
+    frontends.at(protocol).filter(|_| is_there)
 }
 
 /// The namespace in which the front end of a protocol works.

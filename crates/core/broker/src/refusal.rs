@@ -156,7 +156,8 @@ impl ResourceWords {
 }
 
 impl Refusal {
-    /// The limit that has caused it. The server knows the keys of the [configured](crate::topology::TopologyLimits) ones.
+    /// The limit that has caused it. The server knows the keys of the [configured](crate::topology::TopologyLimits)
+    /// ones.
     pub fn limit(&self) -> Option<Limit> {
         match self {
             Refusal::LimitReached { limit, .. } => Some(Limit::fixed(limit)),

@@ -20,12 +20,13 @@ pub struct NamespaceWalk {
     place: WalkPlace,
 }
 
+/// The walk goes on after the object that is named.
 #[derive(Debug)]
 enum WalkPlace {
-    QueueAfter(Option<Arc<str>>),
-    AddressAfter(Option<Arc<str>>),
+    Queues(Option<Arc<str>>),
+    Addresses(Option<Arc<str>>),
     /// Among the partitions of the address with this name and id.
-    PartitionAfter(Arc<str>, AddressId, Option<PartitionId>),
+    Partitions(Arc<str>, AddressId, Option<PartitionId>),
 }
 
 impl NamespaceWalk {
@@ -33,7 +34,7 @@ impl NamespaceWalk {
         NamespaceWalk {
             namespace,
             bytes: 0,
-            place: WalkPlace::QueueAfter(None),
+            place: WalkPlace::Queues(None),
         }
     }
 }
@@ -57,17 +58,17 @@ impl Node {
         let (log, work) = (&self.shards[ShardId::LOG].state, self.visible.work());
         let retained = log.retained().shares();
         Some(match &walk.place {
-            WalkPlace::QueueAfter(last) => {
+            WalkPlace::Queues(last) => {
                 let Some((name, id)) = namespace.queue_after(last.as_deref()) else {
                     walk.bytes += retained.stored_bytes(RetainedSet::Wills(namespace.id));
-                    return Some(WalkPlace::AddressAfter(None));
+                    return Some(WalkPlace::Addresses(None));
                 };
                 let queue = self.shards[id.shard()].state.queue(*id);
                 walk.bytes += queue.map_or(0, |it| it.stored_bytes(work));
                 walk.bytes += log.history(*id).map_or(0, |it| it.bytes());
-                WalkPlace::QueueAfter(Some(Arc::clone(name)))
+                WalkPlace::Queues(Some(Arc::clone(name)))
             }
-            WalkPlace::AddressAfter(last) => {
+            WalkPlace::Addresses(last) => {
                 let (name, id) = namespace.address_after(last.as_deref())?;
                 walk.bytes += retained.stored_bytes(RetainedSet::Address(*id));
                 let before = id.0.checked_sub(1).map(AddressId);
@@ -75,15 +76,15 @@ impl Node {
                     address,
                     number: u32::MAX,
                 });
-                WalkPlace::PartitionAfter(Arc::clone(name), *id, before)
+                WalkPlace::Partitions(Arc::clone(name), *id, before)
             }
-            WalkPlace::PartitionAfter(name, address, last) => {
+            WalkPlace::Partitions(name, address, last) => {
                 match log.partitions_after(*last).next() {
                     Some((id, pages)) if id.address == *address => {
                         walk.bytes += pages.stored_bytes(work);
-                        WalkPlace::PartitionAfter(Arc::clone(name), *address, Some(id))
+                        WalkPlace::Partitions(Arc::clone(name), *address, Some(id))
                     }
-                    Some(_) | None => WalkPlace::AddressAfter(Some(Arc::clone(name))),
+                    Some(_) | None => WalkPlace::Addresses(Some(Arc::clone(name))),
                 }
             }
         })

@@ -106,7 +106,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Pays for what a connection adds to the state that the connections of its front end share. `None` before the login.
+    /// Pays for what a connection adds to the state that the connections of its front end share. `None` before the
+    /// login.
     pub fn memory_holder(&self, session: SessionId) -> Option<&MemoryHolder> {
         self.memory.holder(session)
     }

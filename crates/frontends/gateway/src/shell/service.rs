@@ -43,8 +43,9 @@ pub trait Connection {
     /// The messages and requests that it has in memory. Asked after each read.
     fn buffered_bytes(&self) -> BufferedBytes;
 
-    /// An estimate of all else that its client can make it allocate: channels, links, producers, names and caches. It may
-    /// walk them, because it is [asked rarely](crate::client_memory). The broker charges filters and deliveries.
+    /// An estimate of all else that its client can make it allocate: channels, links, producers, names and caches.
+    /// It may walk them, because it is [asked rarely](crate::client_memory). The broker charges filters and
+    /// deliveries.
     fn state_bytes(&self) -> usize;
 
     /// Its consumers, in the same order in every call.

@@ -146,7 +146,7 @@ impl IndexPages {
     }
 
     /// Like [`IndexPages::push`]. The step in which the memory grows depends on `owner`, so that the queues of a wide
-    /// exchange do not all copy their tails for the same message.
+    /// address do not all copy their tails for the same message.
     pub fn push_staggered(&mut self, entry: IndexEntry, time: Millis, owner: u64) -> Position {
         if self.tail.len() == PAGE_ENTRIES {
             self.close_tail();
