@@ -35,13 +35,18 @@ pub(super) fn recent(topology: &Topology, others: Vec<MetLimitRow>) -> Vec<MetLi
 pub(super) fn full_vhosts(topology: &Topology) -> impl Iterator<Item = RankedFinding> {
     let full = topology.full_namespaces().iter().take(FINDINGS_MAX);
     full.filter_map(|id| {
-let spec = &topology.namespace_by_id(*id)?.spec;
-let (name, max) = (&spec.name, spec.stored_bytes_max?);
-let text = format!(
-"the publishers of virtual host {name} are blocked: it has reached max-stored-bytes ({max})"
-);
-let row = Finding { vhost: Some(name.to_string()), limit_bytes: Some(Some(max)), ..Finding::new(FindingCode::VhostFull, text) };
-let harm = Harm::ClientsRefused;
-Some(RankedFinding { harm, row })
-})
+        let spec = &topology.namespace_by_id(*id)?.spec;
+        let (name, max) = (&spec.name, spec.stored_bytes_max?);
+        let text = format!(
+            "the publishers of virtual host {name} are blocked: \
+             it has reached max-stored-bytes ({max})"
+        );
+        let row = Finding {
+            vhost: Some(name.to_string()),
+            limit_bytes: Some(Some(max)),
+            ..Finding::new(FindingCode::VhostFull, text)
+        };
+        let harm = Harm::ClientsRefused;
+        Some(RankedFinding { harm, row })
+    })
 }
