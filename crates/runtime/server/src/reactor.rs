@@ -44,6 +44,7 @@ mod member;
 mod memory;
 mod openings;
 mod operated;
+mod pauses;
 mod ports;
 mod proxied;
 mod relayed;
@@ -192,6 +193,7 @@ pub(crate) struct Reactor {
     lingering: LingeringSockets,
     /// The sockets that this turn has closed because their peers have.
     hang_ups: usize,
+    pauses: pauses::PauseDetector,
     /// Queries and commands of other threads.
     mailbox: ControlMailbox,
     requests: Arc<ReactorRequests>,
@@ -280,6 +282,7 @@ impl Reactor {
             scratch: vec![0; 2 * READ_BYTES],
             lingering: LingeringSockets::default(),
             hang_ups: 0,
+            pauses: pauses::PauseDetector::default(),
             lead,
             mailbox,
             requests,
@@ -369,7 +372,7 @@ impl Reactor {
         let timeout = self.timeout();
         self.poll(timeout)?;
         let start = Instant::now();
-        self.update_now();
+        self.update_now(timeout);
         self.hang_ups = 0;
         self.note_readiness();
         self.receive_from_peers()?;
@@ -444,8 +447,8 @@ impl Reactor {
         self.cluster.is_some() && matches!(self.phase, LeadPhase::Absent)
     }
 
-    /// Must be called at the start of a turn. The time is constant within it.
-    fn update_now(&mut self) {
+    /// Must be called at the start of a turn. The time is constant within it. `timeout` is that of the poll.
+    fn update_now(&mut self, timeout: Option<Duration>) {
         if self.cluster.is_some() {
             let engine = &self.event_loop.engine;
             engine.adjust_clock(&mut self.clock, since_boot());
@@ -455,6 +458,7 @@ impl Reactor {
         self.event_loop.ahead_ms = self.clock.ahead_ms();
         self.event_loop.connections.now = now;
         let skipped_ms = self.clock.take_skipped_ms();
+        let skipped_ms = skipped_ms + self.pauses.begin_turn(now, skipped_ms, timeout);
         if skipped_ms > 0 {
             self.event_loop.time_skipped(skipped_ms);
         }

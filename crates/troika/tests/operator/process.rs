@@ -1,11 +1,15 @@
-//! Tests the memory of an idle server process, and its error messages if it cannot start.
+//! Tests the memory of an idle server process, a pause of it, and its error messages if it cannot start.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
-use crate::ports;
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::{ports, waiting};
 
 /// The limit for the private memory of an idle server, with any build. The program itself is left out,
 /// also its relocated constants, because unoptimized code is several times larger.
@@ -116,4 +120,32 @@ fn a_damaged_log_is_refused_with_file_offset_and_remedy() {
     // The failed start has changed nothing: without the damage, the server starts.
     fs::write(&segment, sound).unwrap();
     IdleTestServer::start(&data_dir);
+}
+
+#[test]
+fn a_pause_of_the_server_is_no_silence_of_its_clients() {
+    const CONNECT_WITH_KEEP_ALIVE_4: &[u8] = b"\x10\x0d\0\x04MQTT\x04\x02\0\x04\0\x01a";
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = troika(&dir.path().join("data"));
+    command.args(["--mqtt-port", "0"]).stderr(Stdio::null());
+    let mut running = IdleTestServer(command.stdout(Stdio::piped()).spawn().unwrap());
+    let mut line = String::new();
+    let stdout = running.0.stdout.as_mut().unwrap();
+    BufReader::new(stdout).read_line(&mut line).unwrap();
+    let mut words = line.split_whitespace();
+    let address = words.find_map(|it| it.strip_prefix("mqtt=")).expect(&line);
+    let mut client = waiting::dial(address.parse::<SocketAddr>().unwrap());
+    let (mut connack, mut pong) = ([0; 4], [0; 2]);
+    client.write_all(CONNECT_WITH_KEEP_ALIVE_4).unwrap();
+    client.read_exact(&mut connack).unwrap();
+    assert_eq!(connack, [0x20, 2, 0, 0]);
+
+    let process = Pid::from_child(&running.0);
+    kill_process(process, Signal::STOP).unwrap();
+    let end = Instant::now() + Duration::from_secs(10);
+    waiting::until("the end of the pause", || Instant::now() >= end);
+    client.write_all(&[0xc0, 0]).unwrap();
+    kill_process(process, Signal::CONT).unwrap();
+    client.read_exact(&mut pong).unwrap();
+    assert_eq!(pong, [0xd0, 0]);
 }

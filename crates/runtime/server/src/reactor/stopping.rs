@@ -67,7 +67,7 @@ impl Reactor {
         self.close_ended(usize::MAX);
         self.await_internal_connections()?;
         self.linger_before_stop()?;
-        self.update_now();
+        self.update_now(None);
         self.finish_commands()?;
         self.finish_dead_letters()
     }
@@ -150,7 +150,7 @@ impl Reactor {
         let limit = Instant::now() + DEAD_LETTERS_WAIT;
         while self.event_loop.engine.is_dead_lettering() && Instant::now() < limit {
             self.poll(Some(DEAD_LETTERS_POLL))?;
-            self.update_now();
+            self.update_now(None);
             self.event_loop.complete()?;
             self.event_loop.must_advance = true;
             self.finish_commands()?;
