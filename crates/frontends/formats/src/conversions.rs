@@ -120,8 +120,8 @@ impl<'a> Conversion<'a> {
 
 #[cfg(test)]
 mod tests {
-    use broker::event::InMessageGroup;
     use broker::id::{ConsumerId, Index, MessageRef, Position, QueueId, SessionId, ShardId};
+    use broker::message_group::InMessageGroup;
 
     use super::*;
     use crate::amqp::rendering::{AddedHeaders, with_shared, with_shared_readable};
