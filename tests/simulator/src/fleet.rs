@@ -111,6 +111,10 @@ impl SimFleet {
 
     /// Returns the resident bytes that each of these clients has added.
     fn grow(&mut self, numbers: Range<u64>) -> u64 {
+        // The fake sockets are no part of the server.
+        for session in numbers.clone().map(|it| Protocol::Mqtt.session(it + 1)) {
+            self.0.connections.open(session);
+        }
         let (before, count) = (resident_bytes(), numbers.end - numbers.start);
         let filter = [(TOPIC, MqttSubscriptionOptions::new(Qos::AtLeastOnce))];
         for wave in Vec::from_iter(numbers).chunks(WAVE) {

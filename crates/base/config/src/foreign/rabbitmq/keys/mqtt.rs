@@ -298,7 +298,7 @@ mod tests {
         assert!(implied.dots_separate && !implied.ssl_cert_login);
         assert_eq!(implied.max_session_expiry, Some(86_400));
         let endless = conf("mqtt.max_session_expiry_interval_seconds = infinity").mqtt;
-        assert_eq!(endless.max_session_expiry, Some(u32::MAX.into()));
+        assert_eq!(endless.max_session_expiry, Some(u32::MAX));
     }
 
     #[test]
