@@ -3,13 +3,13 @@
 //! slow, loses data, tears writes, fills up and fails. Some messages fit into no cache, and in some
 //! scenarios each read takes up to a second.
 //!
-//! [`frontends`] adds the protocols. [`cluster`] runs both kinds of scenarios on three members. [`jobs`],
-//! [`leases`] and [`retained`] have scenarios of their own. [`bridges`] has two brokers.
-//! [`fleet`] has many idle connections. [`fixture`] serves the data directories of earlier versions.
+//! `frontends` adds the protocols. `cluster` runs both kinds of scenarios on three members. `jobs`,
+//! `leases` and `retained` have scenarios of their own. `bridges` has two brokers.
+//! `fleet` has many idle connections. `fixture` serves the data directories of earlier versions.
 //!
 //! The crate has only tests. It controls the engine through `engine::simulation`.
 //!
-//! Both simulations report to the same [`judge`], which knows nothing of protocols, pages, log
+//! Both simulations report to the same `judge`, which knows nothing of protocols, pages, log
 //! entries and checkpoints. This simulation sees more than clients do: the positions of messages,
 //! and the exact contents of all queues after a crash. `checks` and `deliveries` report while the
 //! node runs, `recovery` after a crash. They also check what the judge does not know: credit,
@@ -23,13 +23,13 @@
 //! - Only messages that may have been delivered are marked as redelivered.
 //! - Partitions and streams have no gaps, and every consumer of a stream reads all of it.
 //! - Volatile messages do not survive the process.
-//! - A node that replays the log has the same digest after every turn ([`follower`]).
+//! - A node that replays the log has the same digest after every turn (`follower`).
 //!
 //! A seed defines a scenario, which is the same on every machine. A failure prints how to repeat
 //! it: `TROIKA_SIMULATION=17..18 cargo test -p simulator`. `cargo xtask test --long` runs
 //! thousands of scenarios.
 //!
-//! Caveats: there is one queue of each kind ([`queues::SimQueue`]). The sessions use
+//! Caveats: there is one queue of each kind (`queues::SimQueue`). The sessions use
 //! the node directly, without front ends. Failing reads of the log are not simulated, because they
 //! stop the process. After damage to spilled volatile messages, any of them may be missing until the
 //! next start.

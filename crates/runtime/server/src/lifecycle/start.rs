@@ -395,7 +395,7 @@ impl Server {
     }
 
     /// Serves the clients of a single node until it is stopped or the disk fails. A node of a cluster needs
-    /// [`serve`](crate::lifecycle::serve()).
+    /// [`serve`](crate::serve()).
     pub fn run(mut self) -> Result<(), ServerError> {
         self.reactor.run()?;
         self.reactor.shut_down()
