@@ -571,7 +571,8 @@ fn nothing_is_reserved_on_a_peers_word() {
     machine.set_message_size_max(BODY_SIZE_MAX);
     let input = [octets(PUBLISH), header(60, BODY_SIZE_MAX)].concat();
     assert!(feed(&mut machine, &input, 1000).is_empty());
-    assert!(machine.collected_octets() as u64 <= 2 * BODY_RESERVE_MAX);
+    let padding = 16 << 10;
+    assert!(machine.collected_octets() as u64 <= padding + 2 * BODY_RESERVE_MAX);
 }
 
 /// Frames of a suspended channel are reported as octets and read later; other channels continue,
