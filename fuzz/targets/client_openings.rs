@@ -10,6 +10,7 @@ const BINDING: WebSocketBinding = WebSocketBinding {
     subprotocols: &["v12.stomp", "stomp"],
     has_text: true,
     frame_length: |_| None,
+    frame_end_bytes: 0,
 };
 
 pub fn run(data: &[u8]) {

@@ -83,18 +83,21 @@ static WEBSOCKET_BINDINGS: [WebSocketBinding; 3] = [
         subprotocols: &["v12.stomp", "v11.stomp", "v10.stomp", "stomp"],
         has_text: true,
         frame_length: stomp::frame_length,
+        frame_end_bytes: stomp::FRAME_END.len(),
     },
     WebSocketBinding {
         protocol: Protocol::Amqp10,
         subprotocols: &["amqp"],
         has_text: false,
         frame_length: amqp10_frame_length,
+        frame_end_bytes: 0,
     },
     WebSocketBinding {
         protocol: Protocol::Mqtt,
         subprotocols: &["mqtt", "mqttv3.1"],
         has_text: false,
         frame_length: mqtt_frame_length,
+        frame_end_bytes: 0,
     },
 ];
 

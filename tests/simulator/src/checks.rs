@@ -16,7 +16,7 @@ use super::streams::STREAM;
 
 impl SimScenario {
     pub fn check_event(&mut self, seen: InternalEvent) -> SimResult {
-        let InternalEvent { event, records } = seen;
+        let InternalEvent { event, records, .. } = seen;
         match event {
             Event::Stored { token, at, .. } => {
                 let at = at.map(|(partition, position)| (partition.number, position.0));

@@ -380,7 +380,7 @@ impl RetainedScenario {
     }
 
     fn check_events(&mut self) -> SimResult {
-        for InternalEvent { event, records } in std::mem::take(&mut self.node.events) {
+        for InternalEvent { event, records, .. } in std::mem::take(&mut self.node.events) {
             let (token, is_executed) = match event {
                 Event::Stored { token, .. } => (token, true),
                 Event::Done {
@@ -483,7 +483,7 @@ impl RetainedScenario {
         for _ in 0..1000 {
             self.node.run_until_idle()?;
             let first = std::mem::take(&mut self.node.events).into_iter().next();
-            if let Some(InternalEvent { event, records }) = first {
+            if let Some(InternalEvent { event, records, .. }) = first {
                 match event {
                     Event::Done {
                         token,

@@ -884,7 +884,8 @@ impl Engine for HarnessEngine {
 
 impl HarnessLog {
     /// Stores the records of a log entry, and the entry itself unless it is volatile.
-    fn append(&mut self, frame: ShardEntry) -> Option<Index> {
+    fn append(&mut self, mut frame: ShardEntry) -> Option<Index> {
+        frame.fill_bodies();
         for (slot, range) in record_ranges(&frame.heads).enumerate() {
             let message = MessageRef::new(frame.shard, frame.index, slot as u16);
             self.records.insert(message, frame.records[range].to_vec());

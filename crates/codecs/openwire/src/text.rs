@@ -194,6 +194,7 @@ impl fmt::Debug for JavaString {
 
 /// `text` in modified UTF-8; borrowed if the bytes are the same.
 pub fn to_modified(text: &str) -> Cow<'_, [u8]> {
+    const CHUNK_BYTES: usize = 4096;
     // Without an early exit, a chunk is checked with vector instructions.
     let differs = |chunk: &[u8]| {
         chunk
@@ -202,10 +203,23 @@ pub fn to_modified(text: &str) -> Cow<'_, [u8]> {
             .fold(0, u8::max)
             >= 0xEF
     };
-    if !text.as_bytes().chunks(4096).any(differs) {
+    if !text.as_bytes().chunks(CHUNK_BYTES).any(differs) {
         return Cow::Borrowed(text.as_bytes());
     }
-    let mut bytes = Vec::with_capacity(text.len() + 8);
+    let (mut bytes, mut rest) = (Vec::with_capacity(text.len() + 8), text);
+    while !rest.is_empty() {
+        let (chunk, later) = rest.split_at(rest.floor_char_boundary(CHUNK_BYTES));
+        if differs(chunk.as_bytes()) {
+            append_modified(chunk, &mut bytes);
+        } else {
+            bytes.extend_from_slice(chunk.as_bytes());
+        }
+        rest = later;
+    }
+    Cow::Owned(bytes)
+}
+
+fn append_modified(text: &str, bytes: &mut Vec<u8>) {
     for unit in text.encode_utf16() {
         match unit {
             0x0001..=0x007F => bytes.push(unit as u8),
@@ -219,7 +233,6 @@ pub fn to_modified(text: &str) -> Cow<'_, [u8]> {
             ]),
         }
     }
-    Cow::Owned(bytes)
 }
 
 /// The rules of Java's `DataInput.readUTF`: one to three bytes per unit, no four-byte form.
@@ -261,7 +274,8 @@ mod tests {
 
     #[test]
     fn java_forms_survive_both_ways() {
-        for text in ["", "hello", "a\0b", "é", "\u{20AC}", "x😀y"] {
+        let long = "€".repeat(3000) + "😀" + &"é".repeat(3000);
+        for text in [&*long, "", "hello", "a\0b", "é", "\u{20AC}", "x😀y"] {
             let java = JavaString::from(text);
             assert_eq!(java.to_str(), text);
             assert_eq!(java, text);

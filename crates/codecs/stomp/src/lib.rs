@@ -33,4 +33,4 @@ mod writer;
 pub use decoder::{StompDecoder, StompInput, StompLimits, StompMalformed, frame_length};
 pub use frame::{StompCommand, StompFrame};
 pub use negotiate::{StompHeartBeats, StompVersion};
-pub use writer::{HEART_BEAT, StompWriter};
+pub use writer::{FRAME_END, HEART_BEAT, StompWriter};

@@ -9,7 +9,8 @@ use crate::{StompCommand, StompVersion};
 /// Sent between frames.
 pub const HEART_BEAT: &[u8] = b"\n";
 
-const FRAME_END: &[u8] = b"\0\n";
+/// Follows the body of each written frame.
+pub const FRAME_END: &[u8] = b"\0\n";
 
 /// Appends one frame to a buffer. The frame is complete when it has its body.
 #[must_use = "the frame needs a body"]

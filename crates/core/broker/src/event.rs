@@ -10,6 +10,7 @@ use crate::id::{
     QueueId, SessionId, ShardId, Token,
 };
 use crate::index_entry::IndexEntry;
+use crate::late_bodies::LateBodies;
 use crate::message_group::InMessageGroup;
 use crate::padded_bytes::PaddedBytes;
 use crate::properties::Properties;
@@ -337,6 +338,8 @@ pub struct ShardEntry {
     pub time: Millis,
     /// The records back to back; `heads` has their sizes.
     pub records: PaddedBytes,
+    /// What is still missing in `records`. An entry of the log is applied only when it is synced, then.
+    pub late: LateBodies,
     pub heads: Arc<[MessageHead]>,
     /// Encoded facts.
     pub facts: Vec<u8>,
@@ -344,6 +347,13 @@ pub struct ShardEntry {
     pub must_sync: bool,
     /// The entry frees space, so it is written even when the disk is full.
     pub essential: bool,
+}
+
+impl ShardEntry {
+    /// Copies the late bodies at once.
+    pub fn fill_bodies(&mut self) {
+        self.late.fill(&mut self.records);
+    }
 }
 
 /// Names a page of index entries in the page file, or in the spill file of the volatile shard.
@@ -461,6 +471,9 @@ impl dyn Records + '_ {
     }
 }
 
+/// A smaller record is converted when it is delivered. A compressed one can become a thousand times as large.
+pub const CONVERTED_AHEAD_BYTES_MIN: usize = 16 << 10;
+
 /// Access to the records that are in memory.
 pub trait Records {
     /// A stored record, if it is in memory.
@@ -468,6 +481,18 @@ pub trait Records {
 
     /// A part of that record, for a socket. `None`: it must be copied.
     fn share(&self, _message: MessageRef, _part: &[u8]) -> Option<SharedBytes> {
+        None
+    }
+
+    /// Whether a delivery must wait, because its message is converted for this receiver on another thread.
+    /// [`Node::conversion_ended`](crate::node::Node::conversion_ended) follows. It is asked from
+    /// [`CONVERTED_AHEAD_BYTES_MIN`] on.
+    fn awaits_conversion(&self, _message: MessageRef, _receiver: SessionId) -> bool {
+        false
+    }
+
+    /// The result of that conversion. `None`: the front end converts the message itself.
+    fn converted(&self, _message: MessageRef, _receiver: SessionId) -> Option<&dyn std::any::Any> {
         None
     }
 
@@ -511,7 +536,8 @@ pub trait Records {
     }
 
     /// A replayed message as its receivers get it: it names the replay, and has no time to live. `None` if the stored
-    /// one cannot be changed.
+    /// one cannot be changed. A [large](SharedBytes::LARGE_BYTES) body may be zeros behind its
+    /// [start](LateBodies::EARLY_BYTES).
     fn replayed_copy(&self, _record: &Record<'_>, _copy: ReplayedCopy) -> Option<RewrittenMessage> {
         None
     }

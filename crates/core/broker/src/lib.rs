@@ -45,6 +45,7 @@ pub mod exhaustion;
 pub mod filter;
 pub mod id;
 pub mod index_entry;
+pub mod late_bodies;
 pub mod limits_met;
 pub mod map;
 pub mod memory;

@@ -11,7 +11,7 @@ pub struct PaddedBytes {
 }
 
 impl PaddedBytes {
-    /// Nearly every envelope is smaller. A larger one moves the body within its buffer.
+    /// Nearly every envelope is smaller. A larger one needs a copy of the body.
     const PADDING_BYTES: usize = 16 << 10;
 
     /// The bytes of `buffer` from `start` on.
@@ -32,7 +32,7 @@ impl PaddedBytes {
         self.buffer
     }
 
-    /// Keeps `body` of the buffer, and replaces the bytes around it.
+    /// Keeps `body` of the buffer, and replaces the bytes around it. The head must fit in front of it.
     pub(crate) fn around(
         mut buffer: Vec<u8>,
         body: Range<usize>,
@@ -40,9 +40,9 @@ impl PaddedBytes {
         tail: &[u8],
     ) -> PaddedBytes {
         buffer.truncate(body.end);
-        buffer.reserve_exact(head.len().saturating_sub(body.start) + tail.len());
-        let start = body.start.saturating_sub(head.len());
-        buffer.splice(start..body.start, head.iter().copied());
+        buffer.reserve_exact(tail.len());
+        let start = body.start - head.len();
+        buffer[start..body.start].copy_from_slice(head);
         buffer.extend_from_slice(tail);
         buffer.shrink_to_fit();
         PaddedBytes { buffer, start }

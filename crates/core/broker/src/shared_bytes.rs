@@ -1,5 +1,6 @@
 //! Bytes of a stored record that reach a socket without a copy.
 
+use std::fmt;
 use std::ops::{Deref, Range};
 use std::sync::Arc;
 
@@ -19,6 +20,8 @@ impl SharedBytes {
     pub const WORTHWHILE_BYTES: usize = 8 << 10;
     /// A body of this size is not copied in one turn.
     pub const LARGE_BYTES: usize = 1 << 20;
+    /// A body of this size is shared even if its log entry has larger ones, as that of a transaction can.
+    const ALWAYS_LARGE_BYTES: usize = 16 << 20;
 
     /// Whether a body is large, and fills enough of its buffer to keep all of it in memory.
     pub(crate) fn is_large_in(body_bytes: usize, buffer_bytes: usize) -> bool {
@@ -30,7 +33,8 @@ impl SharedBytes {
         let whole: &[u8] = (*buffer).as_ref();
         let start = part.as_ptr().addr().checked_sub(whole.as_ptr().addr())?;
         let range = start..start + part.len();
-        let is_large = Self::is_large_in(range.len(), whole.len());
+        let is_large =
+            Self::is_large_in(range.len(), whole.len()) || range.len() >= Self::ALWAYS_LARGE_BYTES;
         (range.end <= whole.len()).then_some(SharedBytes {
             buffer,
             range,
@@ -67,6 +71,21 @@ impl SharedBytes {
         front
     }
 
+    /// # Panics
+    /// If the range exceeds these bytes.
+    pub fn slice(&self, range: Range<usize>) -> SharedBytes {
+        assert!(range.start <= range.end && range.end <= self.range.len());
+        SharedBytes {
+            range: self.range.start + range.start..self.range.start + range.end,
+            ..self.clone()
+        }
+    }
+
+    /// These bytes, cut to `part`. `None` unless it lies in the same buffer.
+    pub fn share(&self, part: &[u8]) -> Option<SharedBytes> {
+        SharedBytes::within(Arc::clone(&self.buffer), part)
+    }
+
     /// Like [`slice::chunks`].
     pub fn pieces(&self, bytes_max: usize) -> impl Iterator<Item = SharedBytes> {
         let piece = move |start: usize| SharedBytes {
@@ -85,6 +104,20 @@ impl Deref for SharedBytes {
         &(*self.buffer).as_ref()[self.range.clone()]
     }
 }
+
+impl fmt::Debug for SharedBytes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} shared bytes", self.range.len())
+    }
+}
+
+impl PartialEq for SharedBytes {
+    fn eq(&self, other: &SharedBytes) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for SharedBytes {}
 
 #[cfg(test)]
 mod tests {

@@ -9,6 +9,7 @@ use crate::format::{
     HEAD_BYTES, LOG_ENTRY_HEADER_BYTES, LogEntryHeader, LogEntryKind, crc, log_entry_bytes, u32_at,
 };
 use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, RecordSlot, SegmentKey, Term};
+use crate::late_records::{LateRecords, RecordFiller};
 use crate::loaded_record::RecordBuffer;
 
 /// A slot has 12 bits.
@@ -68,6 +69,7 @@ pub struct LogEntryBuilder {
     facts: Vec<u8>,
     fact_count: u32,
     has_keys: bool,
+    filler: Option<RecordFiller>,
 }
 
 impl LogEntryBuilder {
@@ -139,6 +141,11 @@ impl LogEntryBuilder {
         let fits = builder.drafts.len() <= LOG_ENTRY_MESSAGES_MAX
             && builder.bytes() <= LOG_ENTRY_BYTES_MAX;
         if fits { Ok(builder) } else { Err(LogEntryFull) }
+    }
+
+    /// The records are incomplete. Their first reader calls `fill` with them, which should be the log thread.
+    pub fn fill_late(&mut self, fill: impl FnOnce(&mut [u8]) + Send + 'static) {
+        self.filler = Some(Box::new(fill));
     }
 
     /// Removes the last record, for instance because no queue wants it.
@@ -240,6 +247,14 @@ impl LogEntryBuilder {
         if records.capacity() > records.len() * 2 {
             records.shrink_to_fit();
         }
+        let records_bytes = records.len() - self.padding;
+        let late = (self.filler).map(|fill| {
+            Box::new(LateRecords::new(
+                std::mem::take(&mut records),
+                self.padding,
+                fill,
+            ))
+        });
         LogEntry(Arc::new(LogEntryInner {
             kind,
             shard,
@@ -255,6 +270,8 @@ impl LogEntryBuilder {
             heads: OnceLock::new(),
             facts: self.facts,
             records,
+            late,
+            records_bytes,
             padding: self.padding,
             spans,
         }))
@@ -281,7 +298,11 @@ struct LogEntryInner {
     /// Whoever needs them first computes the checksums. Mostly that is the log thread, not the owner of the store.
     heads: OnceLock<CheckedHeads>,
     facts: Vec<u8>,
+    /// Empty if `late` has them.
     records: Vec<u8>,
+    late: Option<Box<LateRecords>>,
+    /// Without the padding.
+    records_bytes: usize,
     /// Unused bytes at the start of `records`.
     padding: usize,
     /// By slot; slots that compaction removed have [`RecordSpan::ABSENT`].
@@ -295,17 +316,26 @@ struct CheckedHeads {
 }
 
 impl LogEntryInner {
+    /// The padding and the records.
+    #[inline]
+    fn buffer(&self) -> &[u8] {
+        match &self.late {
+            None => &self.records,
+            Some(late) => late.filled(),
+        }
+    }
+
     fn records(&self) -> &[u8] {
-        &self.records[self.padding..]
+        &self.buffer()[self.padding..]
     }
 
     fn heads(&self) -> &CheckedHeads {
         self.heads.get_or_init(|| {
             let unchecked = self.unchecked_heads.lock();
             let mut bytes = std::mem::take(&mut *unchecked.expect("it is locked once"));
-            let mut at = 0;
+            let (mut at, buffer) = (0, self.buffer());
             for span in &self.spans {
-                let record = &self.records[span.start as usize..][..span.length as usize];
+                let record = &buffer[span.start as usize..][..span.length as usize];
                 bytes[at + 8..at + 12].copy_from_slice(&crc(record).to_le_bytes());
                 at += HEAD_BYTES + u32_at(&bytes, at + 12) as usize;
             }
@@ -318,7 +348,7 @@ impl LogEntryInner {
 /// The records.
 impl AsRef<[u8]> for LogEntryInner {
     fn as_ref(&self) -> &[u8] {
-        &self.records
+        self.buffer()
     }
 }
 
@@ -413,9 +443,19 @@ impl LogEntry {
     pub fn record(&self, slot: RecordSlot) -> Option<&[u8]> {
         let span = self.0.spans.get(slot.number() as usize)?;
         self.0
-            .records
+            .buffer()
             .get(span.start as usize..)?
             .get(..span.length as usize)
+    }
+
+    /// Whether reading its sections would copy large bodies, or wait for the log thread to do that.
+    pub fn is_being_filled(&self) -> bool {
+        self.0.late.is_some() && self.0.heads.get().is_none()
+    }
+
+    /// The sum of the lengths of [`LogEntry::sections`].
+    pub(crate) fn sections_bytes(&self) -> usize {
+        self.0.heads_bytes + self.0.facts.len() + self.0.records_bytes
     }
 
     pub(crate) fn record_buffer(&self) -> RecordBuffer {
@@ -429,6 +469,7 @@ impl LogEntry {
             + inner.heads_bytes
             + inner.facts.capacity()
             + inner.records.capacity()
+            + inner.late.as_ref().map_or(0, |_| inner.records_bytes)
             + inner.spans.capacity() * size_of::<RecordSpan>()
     }
 
@@ -438,7 +479,7 @@ impl LogEntry {
         log_entry_bytes(
             inner.heads_bytes as u64,
             inner.facts.len() as u64,
-            inner.records().len() as u64,
+            inner.records_bytes as u64,
         )
     }
 
@@ -477,7 +518,7 @@ impl LogEntry {
             facts_bytes: inner.facts.len() as u32,
             facts_crc: inner.facts_crc,
             facts: inner.fact_count,
-            records_bytes: inner.records().len() as u32,
+            records_bytes: inner.records_bytes as u32,
             ..LogEntryHeader::default()
         }
     }
@@ -536,6 +577,8 @@ impl LogEntry {
                 crc: header.heads_crc,
             }),
             facts: facts.to_vec(),
+            late: None,
+            records_bytes: records.len(),
             records: match buffer {
                 Cow::Borrowed(_) => records.to_vec(),
                 Cow::Owned(mut buffer) => {
@@ -671,6 +714,19 @@ mod tests {
             .map(|h| (h.slot, h.flags, h.meta, h.record_bytes))
             .collect();
         assert_eq!(heads, [(a, 3, &b""[..], 5), (b, 0, &b"queue 7"[..], 5)]);
+    }
+
+    #[test]
+    fn only_a_reader_of_the_records_fills_them() {
+        let mut builder = LogEntryBuilder::new();
+        let slot = builder.push_record(&[b"h\0\0\0o"]).unwrap();
+        builder.fill_late(|records| records[1..4].copy_from_slice(b"ell"));
+        let entry = builder.finish(LogIndex::new(9), LogShard::new(1), Term(2), LogTime(3));
+        assert!(entry.disk_bytes() > 5 && entry.memory_bytes() > 5 && entry.wire_bytes() > 5);
+        assert!(entry.is_being_filled());
+        assert_eq!(entry.heads().next().unwrap().record_crc, crc(b"hello"));
+        assert!(!entry.is_being_filled());
+        assert_eq!(entry.record(slot), Some(&b"hello"[..]));
     }
 
     #[test]

@@ -62,8 +62,7 @@ impl LogEntry {
 
     /// The bytes of header and sections.
     pub fn wire_bytes(&self) -> usize {
-        let [heads, facts, records] = self.sections();
-        WIRE_HEADER_BYTES + heads.len() + facts.len() + records.len()
+        WIRE_HEADER_BYTES + self.sections_bytes()
     }
 
     /// Decodes exactly one entry. Every limit and checksum is verified before anything is allocated.

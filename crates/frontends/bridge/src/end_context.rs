@@ -46,6 +46,8 @@ pub(crate) struct SharedState {
     pub routes: RouteCache,
     pub chooser: PartitionChooser,
     pub log_lines: Vec<String>,
+    /// The last message of a local source. A large body is copied from its record in slices.
+    pub delivered: Option<broker::id::MessageRef>,
     /// These are kept to reuse their memory.
     pub edited: Vec<u8>,
     pub numbers: Vec<u64>,
@@ -298,9 +300,17 @@ impl EndContext<'_, '_> {
     }
 
     fn push(&mut self, receipt: SourceReceipt, envelope: &Envelope<'_>, native: &[&[u8]]) {
+        let large = native.last().and_then(|last| {
+            let delivered = || self.cx.records.large_body(self.shared.delivered?, last);
+            self.cx
+                .commands
+                .uploaded(last)
+                .map(|it| it.share())
+                .or_else(delivered)
+        });
         let window = &mut self.link.window;
         let before = window.bytes();
-        window.push(receipt, envelope, native, self.cx.now);
+        window.push(receipt, envelope, (native, large), self.cx.now);
         self.shared.window_bytes += window.bytes() - before;
     }
 }

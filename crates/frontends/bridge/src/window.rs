@@ -2,16 +2,20 @@
 //!
 //! The window keeps a copy of each record, so that a refused message is sent again without a return at
 //! the source, which could count towards a delivery limit. Records lie back to back in chunks: a message
-//! costs one copy and no allocation, and an empty window has no chunks.
+//! costs one copy and no allocation, and an empty window has no chunks. A large body has a chunk of its own, and is
+//! copied in slices before it is sent.
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use broker::id::Millis;
+use broker::late_bodies::{BodyGap, LateBodies};
 use broker::record::{Envelope, Record};
+use broker::shared_bytes::SharedBytes;
 
 use crate::end::{MessageNumber, SourceReceipt};
 
@@ -56,30 +60,85 @@ pub(crate) struct RefusedSlot {
 #[derive(Default)]
 pub(crate) struct Chunks {
     first: u64,
-    chunks: VecDeque<Vec<u8>>,
+    chunks: VecDeque<Chunk>,
+}
+
+enum Chunk {
+    Small(Vec<u8>),
+    /// One record, and what is still missing of its body.
+    Large(Arc<Vec<u8>>, LateBodies),
 }
 
 impl Chunks {
+    /// Its body is complete only if it [is filled](Chunks::is_filled).
     pub fn record(&self, slot: &Slot) -> Record<'_> {
-        let chunk = &self.chunks[(slot.chunk - self.first) as usize];
+        let chunk: &[u8] = match self.of(slot) {
+            Chunk::Small(bytes) => bytes,
+            Chunk::Large(bytes, _) => bytes,
+        };
         let bytes = &chunk[slot.range.start as usize..slot.range.end as usize];
         Record::decode(bytes).expect("encoded by the window")
+    }
+
+    fn of(&self, slot: &Slot) -> &Chunk {
+        &self.chunks[(slot.chunk - self.first) as usize]
+    }
+
+    pub fn is_filled(&self, slot: &Slot) -> bool {
+        !matches!(self.of(slot), Chunk::Large(_, late) if !late.is_empty())
+    }
+
+    /// The buffer of a large record.
+    pub fn large_buffer(&self, slot: &Slot) -> Option<&Arc<Vec<u8>>> {
+        match self.of(slot) {
+            Chunk::Small(_) => None,
+            Chunk::Large(bytes, _) => Some(bytes),
+        }
     }
 
     fn push(&mut self, envelope: &Envelope<'_>, native: &[&[u8]]) -> (u64, Range<u32>) {
         // Room for a usual envelope. A larger one grows the chunk.
         let bytes = 600 + native.iter().map(|part| part.len()).sum::<usize>();
-        let last = self.chunks.back();
-        if last.is_none_or(|last| last.len() + bytes > CHUNK_BYTES) {
+        if !matches!(self.chunks.back(), Some(Chunk::Small(last)) if last.len() + bytes <= CHUNK_BYTES)
+        {
             let chunk = Vec::with_capacity(bytes.max(CHUNK_BYTES));
-            self.chunks.push_back(chunk);
+            self.chunks.push_back(Chunk::Small(chunk));
         }
         let number = self.first + self.chunks.len() as u64 - 1;
-        let chunk = self.chunks.back_mut().expect("just ensured");
+        let Some(Chunk::Small(chunk)) = self.chunks.back_mut() else {
+            unreachable!("just ensured");
+        };
         let start = chunk.len() as u32;
         envelope.encode(chunk);
         native.iter().for_each(|part| chunk.extend_from_slice(part));
         (number, start..chunk.len() as u32)
+    }
+
+    /// `last` follows the parts, and has the body.
+    #[cold]
+    fn push_large(
+        &mut self,
+        envelope: &Envelope<'_>,
+        parts: &[&[u8]],
+        last: SharedBytes,
+    ) -> (u64, Range<u32>) {
+        let mut head = Vec::new();
+        envelope.encode(&mut head);
+        parts.iter().for_each(|part| head.extend_from_slice(part));
+        let start: usize = parts.iter().map(|part| part.len()).sum();
+        let within = |at: u32| (at as usize).saturating_sub(start).min(last.len());
+        let gap = BodyGap {
+            offset: head.len(),
+            body: within(envelope.body.start)..within(envelope.body.end),
+            bytes: last,
+        };
+        let (record, late) = LateBodies::insert(&head, vec![gap]);
+        let place = (
+            self.first + self.chunks.len() as u64,
+            0..record.len() as u32,
+        );
+        self.chunks.push_back(Chunk::Large(Arc::new(record), late));
+        place
     }
 
     /// Frees the chunks before `kept`, or all.
@@ -149,14 +208,30 @@ impl Window {
         self.slots.get_mut(number.checked_sub(self.first)? as usize)
     }
 
+    /// Copies a slice of a message's body, and returns its size. `None` if nothing is missing.
+    pub fn fill_slice(&mut self, number: u64) -> Option<usize> {
+        let at = self.slot(number)?.chunk - self.chunks.first;
+        match &mut self.chunks.chunks[at as usize] {
+            Chunk::Large(record, late) if !late.is_empty() => {
+                let record = Arc::get_mut(record).expect("an unfilled record is not lent");
+                Some(late.fill_slice(record))
+            }
+            Chunk::Small(_) | Chunk::Large(..) => None,
+        }
+    }
+
+    /// `large` is the last part of `native`, if that can be copied later.
     pub fn push(
         &mut self,
         receipt: SourceReceipt,
         envelope: &Envelope<'_>,
-        native: &[&[u8]],
+        (native, large): (&[&[u8]], Option<SharedBytes>),
         now: Millis,
     ) {
-        let (chunk, range) = self.chunks.push(envelope, native);
+        let (chunk, range) = match large {
+            None => self.chunks.push(envelope, native),
+            Some(last) => (self.chunks).push_large(envelope, &native[..native.len() - 1], last),
+        };
         self.bytes += range.len();
         self.open += 1;
         self.slots.push_back(Slot {

@@ -17,6 +17,7 @@ pub mod convert;
 pub mod identity;
 pub mod keys;
 pub mod language;
+pub mod large_conversion;
 pub mod mqtt;
 pub mod openwire;
 pub mod partition;

@@ -14,9 +14,11 @@ use std::ops::Range;
 
 use amqp::{AmqpValueRef, BasicProperties, BorrowedTable, PropertiesRef};
 use amqp10::{Amqp10Encoder, Value, descriptor};
+use broker::late_bodies::LateBodies;
 use broker::queue_history::ReplayedCopy;
 use broker::record::Record;
 use broker::schedule::RewrittenMessage;
+use broker::shared_bytes::SharedBytes;
 use mqtt::MqttProperty;
 use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{MessageId, decode_canonical, encode_canonical};
@@ -35,7 +37,8 @@ const MARK_BYTES: usize = 128;
 
 /// For [`Records::replayed_copy`](broker::event::Records::replayed_copy).
 pub fn replayed_copy(record: &Record<'_>, copy: ReplayedCopy) -> Option<RewrittenMessage> {
-    let mut native = Vec::with_capacity(record.native.len() + MARK_BYTES);
+    let mut native =
+        Vec::with_capacity(record.native.len().min(SharedBytes::LARGE_BYTES) + MARK_BYTES);
     let out = &mut native;
     let body = match StoredLanguage::of(record) {
         StoredLanguage::Amqp => write_amqp(record, copy.replay, out)?,
@@ -49,9 +52,21 @@ pub fn replayed_copy(record: &Record<'_>, copy: ReplayedCopy) -> Option<Rewritte
 }
 
 fn append_body(record: &Record<'_>, out: &mut Vec<u8>) -> Range<u32> {
-    let start = out.len() as u32;
-    out.extend_from_slice(record.body());
-    start..out.len() as u32
+    insert_body(record.body(), out.len(), out)
+}
+
+/// A large body becomes zeros behind its start, which costs no copy: the broker takes it from the original.
+fn insert_body(body: &[u8], at: usize, out: &mut Vec<u8>) -> Range<u32> {
+    if body.len() < SharedBytes::LARGE_BYTES {
+        out.splice(at..at, body.iter().copied());
+    } else {
+        let mut whole = vec![0; out.len() + body.len()];
+        whole[..at].copy_from_slice(&out[..at]);
+        whole[at..][..LateBodies::EARLY_BYTES].copy_from_slice(&body[..LateBodies::EARLY_BYTES]);
+        whole[at + body.len()..].copy_from_slice(&out[at..]);
+        *out = whole;
+    }
+    at as u32..(at + body.len()) as u32
 }
 
 fn write_amqp(record: &Record<'_>, replay: u64, out: &mut Vec<u8>) -> Option<Range<u32>> {
@@ -92,10 +107,15 @@ fn write_amqp10(record: &Record<'_>, replay: u64, out: &mut Vec<u8>) -> Option<R
             let number = Value::Long(replay.cast_signed());
             map.entry(Value::String(REPLAY_PROPERTY), number);
         });
-    let (old_start, new_start) = (bounds.body.start, out.len());
-    out.extend_from_slice(&record.native[old_start..]);
-    let moved = |offset: usize| (offset - old_start + new_start) as u32;
-    Some(moved(content.start)..moved(content.end))
+    out.extend_from_slice(&record.native[bounds.body.start..content.start]);
+    let at = out.len();
+    out.extend_from_slice(&record.native[content.end..]);
+    // Several sections have their sizes between their contents.
+    if message.body.section_count > 1 || content.len() != record.body().len() {
+        out.splice(at..at, record.native[content.clone()].iter().copied());
+        return Some(at as u32..(at + content.len()) as u32);
+    }
+    Some(insert_body(record.body(), at, out))
 }
 
 fn write_openwire(
@@ -124,8 +144,20 @@ fn write_openwire(
         text_view: message.message_id.take().map(text),
         ..numbered_id(&series, copy.sequence)
     });
+    let is_large = |it: &Cow<'_, [u8]>| {
+        it.len() >= SharedBytes::LARGE_BYTES && it.len() == record.body().len()
+    };
+    let is_left_out = message.content.as_ref().is_some_and(is_large);
+    if is_left_out {
+        message.content = Some(Cow::Borrowed(&[]));
+    }
     let body = encode_canonical(&message, out).ok()?;
-    Some(body.start as u32..body.end as u32)
+    if !is_left_out {
+        return Some(body.start as u32..body.end as u32);
+    }
+    let length = (record.body().len() as u32).to_be_bytes();
+    out[body.start - length.len()..body.start].copy_from_slice(&length);
+    Some(insert_body(record.body(), body.start, out))
 }
 
 fn write_mqtt(record: &Record<'_>, replay: u64, out: &mut Vec<u8>) -> Option<Range<u32>> {

@@ -49,8 +49,8 @@ impl AmqpConnection {
         }
     }
 
-    /// Appends the frames of a body that stays in its record.
-    fn send_shared(
+    /// Appends the frames of a body that stays in its record, or in its upload.
+    pub fn send_shared(
         &self,
         channel: ChannelNumber,
         body: &SharedBytes,
@@ -166,7 +166,8 @@ impl AmqpConnection {
         let frame_max = self.tuning.frame_max;
         let added = AddedHeaders::of_returns(delivery, scope.cx.topology);
         let channel = ChannelNumber(number);
-        rendering::with_added(&record, added, |properties, body| {
+        let conversion = scope.cx.conversion(delivery);
+        rendering::with_shared(&record, added, conversion, |properties, body| {
             encode::content_head(self.out(scope), channel, &get_ok, properties, body.len());
             match scope.cx.records.large_body(delivery.message, body) {
                 Some(body) => self.send_shared(channel, &body, scope),

@@ -36,6 +36,8 @@ pub(crate) struct RoutedMessage<'a> {
     /// Encoded as in its content header.
     pub properties: &'a [u8],
     pub body: &'a [u8],
+    /// Follows the body: see [`body_mark`](formats::convert::from_amqp::body_mark).
+    pub mark: Option<u8>,
     pub tag_hash: u32,
     pub mandatory: bool,
     pub others: &'a OtherTargets,
@@ -182,6 +184,7 @@ impl AmqpConnection {
             permit,
             properties: &raw,
             body: content.body,
+            mark: None,
             tag_hash: hash,
             mandatory,
             others: &others,
@@ -257,12 +260,13 @@ impl AmqpConnection {
             producer: None,
             if_deleted: IfDeleted::Notify,
         };
+        let native = [message.properties, message.body, message.mark.as_slice()];
         scope.cx.commands.publish_and_hold(
             self.session,
             message.permit,
             publish,
             holds,
-            &[message.properties, message.body],
+            &native[..2 + usize::from(message.mark.is_some())],
         );
     }
 
@@ -356,8 +360,11 @@ impl AmqpConnection {
             routing_key,
         };
         let frame_max = self.tuning.frame_max;
-        let out = self.out(scope);
-        encode::content(out, channel, &returned, properties, body, frame_max);
+        encode::content_head(self.out(scope), channel, &returned, properties, body.len());
+        match scope.cx.commands.uploaded(body) {
+            Some(large) => self.send_shared(channel, &large.share(), scope),
+            None => encode::body_frames(self.out(scope), channel, body, frame_max),
+        }
     }
 
     /// The queues of a message were deleted after it was routed: handle it as unroutable.

@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use amqp::Method;
-use broker::command_batch::{Destination, MessageCopies, Positions};
+use broker::command_batch::{Destination, MessageCopies, Positions, UploadedBody};
 use broker::event::CommandAnswer;
 use broker::id::{Position, QueueId};
 use broker::limits_met::Limit;
@@ -41,8 +41,9 @@ pub(crate) struct AmqpTransaction {
 
 /// A message that was published in a transaction.
 struct UncommittedMessage {
-    /// As the log stores it.
+    /// As the log stores it. Its body is empty if `large` is set.
     record: Box<[u8]>,
+    large: Option<Box<UploadedBody>>,
     permit: SendPermit,
     /// With its further destinations, and the copies that the commit makes.
     counted_bytes: usize,
@@ -92,15 +93,33 @@ impl AmqpTransaction {
 }
 
 impl UncommittedMessage {
-    fn new(message: &RoutedMessage<'_>, destinations: &[Destination]) -> UncommittedMessage {
-        let mut record = Vec::new();
-        message.envelope.encode(&mut record);
-        record.extend_from_slice(message.properties);
-        record.extend_from_slice(message.body);
+    /// `large` is the body, if that can stay in its upload.
+    fn new(
+        message: &RoutedMessage<'_>,
+        large: Option<UploadedBody>,
+        destinations: &[Destination],
+    ) -> UncommittedMessage {
+        let (mut record, start) = (Vec::new(), message.envelope.body.start);
+        if large.is_some() {
+            let body = start..start;
+            Envelope {
+                body,
+                ..message.envelope.clone()
+            }
+            .encode(&mut record);
+            record.extend_from_slice(message.properties);
+        } else {
+            message.envelope.encode(&mut record);
+            record.extend_from_slice(message.properties);
+            record.extend_from_slice(message.body);
+        }
+        record.extend_from_slice(message.mark.as_slice());
+        let bytes = record.len() + large.as_ref().map_or(0, |body| body.len());
         let further = destinations.len().saturating_sub(1) * MessageCopies::DESTINATION_BYTES;
         UncommittedMessage {
-            counted_bytes: record.len() + further + message.copied_bytes(destinations),
+            counted_bytes: bytes + further + message.copied_bytes(destinations),
             record: record.into(),
+            large: large.map(Box::new),
             permit: message.permit,
             destinations: destinations.into(),
             tag_hash: message.tag_hash,
@@ -161,7 +180,8 @@ impl AmqpConnection {
         scope: &AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
         let messages_max = scope.shared.settings.amqp.channel_tx_message_max;
-        let held = UncommittedMessage::new(message, &scope.shared.routing.destinations);
+        let large = scope.cx.commands.uploaded(message.body);
+        let held = UncommittedMessage::new(message, large, &scope.shared.routing.destinations);
         let bytes = self.channels.transaction_bytes + held.counted_bytes;
         if bytes > TRANSACTION_BYTES_MAX {
             return Err(AmqpError::precondition(format!(
@@ -270,7 +290,13 @@ impl AmqpConnection {
             expires: envelope.expires.map(|at| now.plus(at.since(published))),
             ..envelope
         };
-        let (properties, body) = native.split_at(envelope.body.start as usize);
+        let (properties, mut body) = native.split_at(envelope.body.start as usize);
+        let mut mark = None;
+        if let Some(large) = held.large.as_deref() {
+            scope.cx.commands.lend_upload(large.upload());
+            envelope.body.end += large.len() as u32;
+            (mark, body) = (body.first().copied(), &large[..]);
+        }
         let (topology, destinations) = (scope.cx.topology, &mut scope.shared.routing.destinations);
         destinations.clear();
         let remaining = held.destinations.iter().filter(|to| exists(**to, topology));
@@ -284,6 +310,7 @@ impl AmqpConnection {
             permit: held.permit,
             properties,
             body,
+            mark,
             tag_hash: held.tag_hash,
             mandatory: held.mandatory,
             others: &held.others,

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use broker::event::Records;
 use broker::id::{ConsumerId, Millis, Position, QueueId};
+use broker::record::Record;
 use broker::shared_bytes::SharedBytes;
 use broker::streams::ChunkDelivery;
 use formats::amqp10::chunks::{shared_entries, write_entries};
+use formats::amqp10::delivery::{Amqp10Delivery, write};
 use stream::{StreamChunkWriter, put_deliver_head};
 
 use crate::connection::StreamConnection;
@@ -63,13 +65,11 @@ impl StreamConnection {
             .wants_committed_chunk
             .then_some(chunk.last_chunk.0);
         let (out, source) = (cx.connections.out(self.session), (cx.records, cx.ahead_ms));
-        if shared
-            .streams
-            .get(&chunk.stream)
-            .is_none_or(|it| it.subscriptions == 1)
-        {
+        let large = large_entry(chunk, cx.records);
+        let readers = shared.streams.get(&chunk.stream);
+        if large.is_some() || readers.is_none_or(|it| it.subscriptions == 1) {
             let mut writer = StreamChunkWriter::deliver(out, id, committed, chunk.first.0);
-            let Some((entries, time)) = shared_entries(chunk, cx.records) else {
+            let Some((entries, time)) = large.or_else(|| shared_entries(chunk, cx.records)) else {
                 return fill(writer, chunk, source, out);
             };
             writer.count_appended(chunk.messages.into());
@@ -97,6 +97,24 @@ impl StreamConnection {
         let bytes = SharedBytes::whole(built.bytes.clone());
         cx.connections.append_shared(self.session, bytes);
     }
+}
+
+/// Like [`shared_entries`], for a chunk of one large message of another protocol. `None` if its body changes.
+fn large_entry(chunk: &ChunkDelivery, records: &dyn Records) -> Option<(Vec<SharedBytes>, Millis)> {
+    let [part] = &chunk.parts[..] else {
+        return None;
+    };
+    let bytes = records.record(part.message);
+    let bytes = bytes.filter(|it| it.len() >= SharedBytes::LARGE_BYTES)?;
+    let record = Record::decode_in(bytes, chunk.stream).ok();
+    let record = record.filter(|it| !it.envelope.is_packed)?;
+    let mut head = vec![0; size_of::<u32>()];
+    let rest = write(&record, &Amqp10Delivery::default(), &mut head);
+    let rest = records.large_body(part.message, &rest)?;
+    let length = (head.len() - size_of::<u32>() + rest.len()) as u32;
+    head[..size_of::<u32>()].copy_from_slice(&length.to_be_bytes());
+    let entry = vec![SharedBytes::whole(Arc::new(head)), rest];
+    Some((entry, record.envelope.received))
 }
 
 /// In the time of the system's clock, like those that clients name.

@@ -623,6 +623,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 }
                 match frontends.enter(session, cx) {
                     Some(frontend) => frontend.event(event, cx),
+                    None if readers == RecordReaders::All => {
+                        internal.push(InternalEvent::new(event, cx.records).completed());
+                    }
                     None if readers.contains(session) => {
                         internal.push(InternalEvent::new(event, cx.records));
                     }

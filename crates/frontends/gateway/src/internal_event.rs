@@ -5,17 +5,21 @@ use std::collections::BTreeSet;
 use broker::event::{CommandAnswer, Event, Records};
 use broker::id::{MessageRef, QueueId, SessionId};
 use broker::record::Record;
+use broker::shared_bytes::SharedBytes;
 
 /// An event with the records of its messages: they are readable only while events are delivered.
 pub struct InternalEvent {
     pub event: Event,
     /// A record that cannot be read is empty. Absent if the owner of the session needs none.
     pub records: Vec<Vec<u8>>,
+    /// The native bytes of large records, by their place in `records`, until [`InternalEvent::completed`].
+    large: Vec<(usize, SharedBytes)>,
 }
 
 /// The sessions whose events contain records. Most sessions need none, and a copy costs time.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum RecordReaders {
+    /// For tests, whose sessions run on the thread of the event loop. Their events are complete.
     #[default]
     All,
     Only(BTreeSet<SessionId>),
@@ -43,18 +47,57 @@ impl RecordReaders {
 }
 
 impl InternalEvent {
+    /// A large record has only its envelope yet.
     pub fn new(event: Event, stored: &dyn Records) -> InternalEvent {
-        let record = |(message, queue, at)| {
+        let mut large = Vec::new();
+        let record = |(place, (message, queue, at))| {
             let bytes = stored.record(message).unwrap_or_default();
+            if let Some((envelope, native)) = split_large(bytes, (message, queue), stored) {
+                large.push((place, native));
+                return envelope;
+            }
             Record::bytes_at(bytes, (queue, at), stored).into_owned()
         };
-        let records = messages_of(&event).into_iter().map(record).collect();
-        InternalEvent { event, records }
+        let records = messages_of(&event)
+            .into_iter()
+            .enumerate()
+            .map(record)
+            .collect();
+        InternalEvent {
+            event,
+            records,
+            large,
+        }
+    }
+
+    /// Copies the large records. The thread that reads them calls it.
+    pub fn completed(mut self) -> InternalEvent {
+        for (place, native) in self.large.drain(..) {
+            self.records[place].extend_from_slice(&native);
+        }
+        self
     }
 
     pub fn record_bytes(&self) -> usize {
-        self.records.iter().map(Vec::len).sum()
+        let large = self.large.iter().map(|(_, native)| native.len());
+        self.records.iter().map(Vec::len).chain(large).sum()
     }
+}
+
+/// The encoded envelope and the native bytes of a record, if it is large.
+fn split_large(
+    bytes: &[u8],
+    (message, queue): (MessageRef, Option<QueueId>),
+    stored: &dyn Records,
+) -> Option<(Vec<u8>, SharedBytes)> {
+    if bytes.len() < SharedBytes::LARGE_BYTES {
+        return None;
+    }
+    let record = queue.map_or_else(|| Record::decode(bytes), |it| Record::decode_in(bytes, it));
+    let record = record.ok().filter(|it| !it.envelope.is_packed)?;
+    let (mut envelope, native) = (Vec::new(), stored.large_body(message, record.native)?);
+    record.envelope.encode(&mut envelope);
+    Some((envelope, native))
 }
 
 impl From<Event> for InternalEvent {
@@ -62,6 +105,7 @@ impl From<Event> for InternalEvent {
         InternalEvent {
             event,
             records: Vec::new(),
+            large: Vec::new(),
         }
     }
 }

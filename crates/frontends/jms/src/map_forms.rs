@@ -17,7 +17,12 @@ use openwire::primitive::{OpenwireValue, PrimitiveLimits};
 use serde_json::Value;
 
 /// A longer text is not transformed: its tree would need many times as much memory.
-const TEXT_BYTES_MAX: usize = 1 << 20;
+pub const TEXT_BYTES_MAX: usize = 1 << 20;
+
+/// Why a text beyond [`TEXT_BYTES_MAX`] is not transformed.
+pub fn too_long() -> String {
+    format!("The body has more than {TEXT_BYTES_MAX} bytes")
+}
 
 pub type StompMapEntry = (JavaString, OpenwireValue);
 
@@ -179,7 +184,7 @@ const ENTITIES: [(&str, char); 5] = [
 /// The error is the text of the header `transformation-error`.
 pub fn read(text: &str, form: StompForm) -> Result<Vec<StompMapEntry>, String> {
     if text.len() > TEXT_BYTES_MAX {
-        return Err(format!("The body has more than {TEXT_BYTES_MAX} bytes"));
+        return Err(too_long());
     }
     let entries = match form {
         StompForm::Json => read_json(text),

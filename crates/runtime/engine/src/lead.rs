@@ -27,6 +27,7 @@ impl BrokerEngine {
         self.searches.clear();
         self.records.loaded.clear();
         self.records.volatile.clear();
+        self.records.conversions.clear();
         let is_large = self.topology().queue_count() > FREED_INLINE_QUEUES_MAX;
         let remains = self.node.cease_lead();
         if is_large {

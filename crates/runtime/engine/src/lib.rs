@@ -25,6 +25,7 @@ mod checkpoint_state;
 mod checkpoints;
 mod cleaning;
 pub mod clock;
+mod conversions;
 mod damage;
 mod disk_shortage;
 mod error;
@@ -65,6 +66,7 @@ use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
 use broker::shared_bytes::SharedBytes;
 use broker::timeline::{MessageIdentity, TimelineRecorder};
 use broker::topology::Topology;
+use broker::work::cost;
 use gateway::event_loop::Engine;
 use store::{
     AppendDurability, Completion, EntryClass, LoadedRecord, LogEntryBuilder, LogShard, RecordId,
@@ -80,6 +82,7 @@ pub use settings::{EngineSettings, node_config};
 pub use units::megabytes;
 pub use upgrade::UpgradeError;
 
+use crate::conversions::LargeConversions;
 use crate::volatile::VolatileRecords;
 use backup::RunningBackup;
 use cleaning::{CompactionEnd, LogCleaner};
@@ -139,10 +142,12 @@ pub(crate) struct StoredRecords {
     /// Records that were read back. They stay for one step, and while the node awaits them, whatever the
     /// budgets of the caches.
     loaded: HashMap<MessageRef, LoadedRecord>,
+    conversions: LargeConversions,
 }
 
-impl Records for StoredRecords {
-    fn record(&self, message: MessageRef) -> Option<&[u8]> {
+impl StoredRecords {
+    #[inline(always)]
+    fn cached_record(&self, message: MessageRef) -> Option<&[u8]> {
         if message.shard() == ShardId::VOLATILE {
             return self.volatile.record(message);
         }
@@ -152,14 +157,39 @@ impl Records for StoredRecords {
             .or_else(|| self.loaded.get(&message).map(|record| &**record))
     }
 
-    fn share(&self, message: MessageRef, part: &[u8]) -> Option<SharedBytes> {
+    fn share_cached(&self, message: MessageRef, part: &[u8]) -> Option<SharedBytes> {
         if message.shard() == ShardId::VOLATILE {
-            return SharedBytes::within(self.volatile.record_buffer(message)?, part)
-                .filter(SharedBytes::is_large);
+            return SharedBytes::within(self.volatile.record_buffer(message)?, part);
         }
         let id = RecordId::from_number(message.as_u64())?;
         let loaded = || self.loaded.get(&message).map(LoadedRecord::buffer);
         SharedBytes::within(self.store.record_buffer(id).or_else(loaded)?, part)
+    }
+}
+
+impl Records for StoredRecords {
+    fn record(&self, message: MessageRef) -> Option<&[u8]> {
+        (self.cached_record(message)).or_else(|| self.conversions.record(message))
+    }
+
+    fn share(&self, message: MessageRef, part: &[u8]) -> Option<SharedBytes> {
+        let shared = self.share_cached(message, part);
+        let shared = shared.or_else(|| self.conversions.share(message, part));
+        shared.filter(|it| it.is_large() || message.shard() != ShardId::VOLATILE)
+    }
+
+    fn awaits_conversion(&self, message: MessageRef, receiver: SessionId) -> bool {
+        self.record(message).is_some_and(|record| {
+            let share = || {
+                let cached = self.share_cached(message, record);
+                cached.or_else(|| self.conversions.share(message, record))
+            };
+            self.conversions.awaits((message, receiver), record, share)
+        })
+    }
+
+    fn converted(&self, message: MessageRef, receiver: SessionId) -> Option<&dyn std::any::Any> {
+        Some(self.conversions.take(message, receiver)?)
     }
 
     fn with_properties(&self, record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
@@ -234,6 +264,9 @@ impl BrokerEngine {
             volatile.pages_kept();
         }
         volatile.work(now);
+        if let bytes @ 1.. = volatile.fill_slice() {
+            self.node.topology().work().charge(cost::bytes(bytes));
+        }
     }
 
     fn append(&mut self, entry: ShardEntry) -> Result<(), EngineError> {
@@ -246,6 +279,10 @@ impl BrokerEngine {
         let sizes = entry.heads.iter().map(|head| head.size);
         let mut builder = LogEntryBuilder::with_padded_records(entry.records.into_parts(), sizes)
             .map_err(too_large)?;
+        if !entry.late.is_empty() {
+            let mut late = entry.late;
+            builder.fill_late(move |records| late.fill(records));
+        }
         if entry.heads.iter().any(lookup::has_keys) {
             builder.mark_keys();
         }
@@ -465,6 +502,10 @@ impl Engine for BrokerEngine {
 
     fn complete(&mut self) -> Result<bool, EngineError> {
         let mut must_advance = self.take_spilled()?;
+        if self.records.conversions.collect() {
+            self.node.conversion_ended();
+            must_advance = true;
+        }
         for completion in self.records.store.poll_keeping_synced() {
             let completion = match &mut self.member {
                 Some(member) => member.replica.completed(completion),
@@ -563,12 +604,13 @@ impl Engine for BrokerEngine {
             Some(member) => member.has_work || self.node.has_work() && member.may_decide(),
             None => self.node.has_work(),
         };
-        has_node_work || self.records.volatile.has_answers()
+        has_node_work || self.records.volatile.has_work()
     }
 
     fn deadline(&self) -> Option<Millis> {
         let spill = self.records.volatile.deadline();
-        self.node_deadline().into_iter().chain(spill).min()
+        let own = spill.into_iter().chain(self.records.conversions.deadline());
+        self.node_deadline().into_iter().chain(own).min()
     }
 
     fn publisher_pace(&self, session: SessionId, now: Millis) -> PublisherPace {
@@ -609,9 +651,9 @@ impl Engine for BrokerEngine {
         }
         let mut messages = 0;
         self.taps.advance(now);
-        for entry in std::mem::take(&mut self.effects.entries) {
+        for mut entry in std::mem::take(&mut self.effects.entries) {
             messages += entry.heads.len();
-            self.taps.stored(&entry);
+            self.taps.stored(&mut entry);
             self.append(entry)?;
         }
         self.node.advance(now, &self.records, &mut self.effects);
@@ -628,6 +670,7 @@ impl Engine for BrokerEngine {
         for load in std::mem::take(&mut self.effects.loads) {
             self.load(load);
         }
+        self.records.conversions.advance(now);
         self.spill(now);
         Ok(messages)
     }
@@ -652,6 +695,7 @@ impl Engine for BrokerEngine {
         self.records
             .volatile
             .trim(|message| awaited.contains(&message));
+        self.records.conversions.trim();
         self.evict_settled();
     }
 

@@ -12,6 +12,7 @@ use store::{CheckedStore, Disk, LockedDisk, LogIndex, NodeId, StoreOptions};
 
 use crate::cleaning::LogCleaner;
 use crate::clock::{Clock, since_boot};
+use crate::conversions::LargeConversions;
 use crate::damage::EMPTY_SEGMENT_BYTES;
 use crate::disk_shortage::ShedWarning;
 use crate::member::EngineMember;
@@ -97,6 +98,7 @@ impl BrokerEngine {
         }
         let sizes = VolatileLimits::new(settings.volatile_bytes);
         let owner = getrandom::u64()?;
+        engine.records.conversions = LargeConversions::new(Arc::clone(&wake));
         engine.records.volatile = VolatileRecords::new(disk, owner, sizes, Some(wake));
         Ok(engine)
     }
@@ -166,6 +168,7 @@ impl BrokerEngine {
             store,
             volatile: VolatileRecords::in_memory(),
             loaded: HashMap::new(),
+            conversions: LargeConversions::default(),
         };
         let disk_bytes = sizes::disk_bytes(&settings.data_dir);
         let garbage_bytes = sizes::garbage_bytes(settings.garbage_bytes_min, disk_bytes);

@@ -139,13 +139,15 @@ impl MessageTaps {
     }
 
     /// The messages of a log entry are being stored.
-    pub fn stored(&mut self, entry: &ShardEntry) {
+    pub fn stored(&mut self, entry: &mut ShardEntry) {
         if let Some(entries) = &self.entries {
+            entry.fill_bodies();
             entries.send(entry.clone()).expect("the follower lives");
         }
         if self.taps.is_empty() {
             return;
         }
+        entry.fill_bodies();
         for (head, range) in entry.heads.iter().zip(record_ranges(&entry.heads)) {
             let destinations = Cow::Borrowed(head.destinations.as_slice());
             let (record, passage) = (&entry.records[range], Passage::Stored(destinations));

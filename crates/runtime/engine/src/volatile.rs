@@ -11,6 +11,8 @@
 //! messages stay in memory: they are read next. Spilled records are read back one by one
 //! ([`store::Spill`]). The files are worthless after the process has ended.
 //!
+//! An entry with [late bodies](broker::late_bodies) is filled in slices. Until then, its records count as spilled.
+//!
 //! Index pages are spilled the same way (`keep_page`), in separate blocks.
 //!
 //! Invariants:
@@ -109,6 +111,10 @@ pub(crate) struct VolatileRecords {
     spilling_bytes: usize,
     /// The last large record that was spilled.
     last_large: Option<MessageRef>,
+    /// The entries with late bodies, oldest first.
+    unfilled: VecDeque<Index>,
+    /// The requested records of these entries.
+    awaited_unfilled: Vec<MessageRef>,
     /// Of all entries.
     bytes: usize,
     spill: Spill,
@@ -161,6 +167,8 @@ impl VolatileRecords {
             spilling: Vec::new(),
             spilling_bytes: 0,
             last_large: None,
+            unfilled: VecDeque::new(),
+            awaited_unfilled: Vec::new(),
             bytes: 0,
             spill: Spill::new(options),
             next_page: 0,
@@ -181,18 +189,43 @@ impl VolatileRecords {
         let index = shard_entry.index;
         let entry = VolatileEntry::new(shard_entry);
         let bytes = entry.memory_bytes();
+        if !entry.is_filled() {
+            self.unfilled.push_back(index);
+        }
         self.entries.insert(index, entry);
         self.bytes += bytes;
         self.recent_bytes += bytes;
         self.recent.push_back((index, bytes));
+        self.limit_recent();
+    }
+
+    fn limit_recent(&mut self) {
         // The newest entry stays, whatever its size.
         while self.recent_bytes > self.sizes.recent_bytes_max()
             && self.recent.len() > 1
-            && let Some((index, bytes)) = self.recent.pop_front()
+            && let Some((index, bytes)) =
+                (self.recent).pop_front_if(|(index, _)| self.unfilled.front() != Some(&*index))
         {
             self.recent_bytes -= bytes;
             self.leave_recent(index);
         }
+    }
+
+    /// Copies a slice of the oldest late body, and returns its size. Must be called in each step.
+    #[inline]
+    pub fn fill_slice(&mut self) -> usize {
+        let Some(index) = self.unfilled.front() else {
+            return 0;
+        };
+        let mut entry = self.entries.get_mut(index);
+        let bytes = entry.as_mut().map_or(0, |entry| entry.fill_slice());
+        if entry.is_none_or(|entry| entry.is_filled()) {
+            self.unfilled.pop_front();
+            let awaited = std::mem::take(&mut self.awaited_unfilled);
+            self.limit_recent();
+            self.request(&awaited);
+        }
+        bytes
     }
 
     fn leave_recent(&mut self, index: Index) {
@@ -207,8 +240,10 @@ impl VolatileRecords {
             self.kept_bytes += kept_bytes;
             return;
         }
-        if entry.is_one_large() {
-            let (message, record) = (MessageRef::new(ShardId::VOLATILE, index, 0), entry.buffer());
+        if entry.is_one_large()
+            && let Some(record) = entry.buffer()
+        {
+            let message = MessageRef::new(ShardId::VOLATILE, index, 0);
             self.entries.remove(&index);
             self.bytes -= bytes;
             // The ranges of blocks must not overlap.
@@ -258,7 +293,7 @@ impl VolatileRecords {
     /// The memory in which [`VolatileRecords::record`] finds a record.
     pub fn record_buffer(&self, message: MessageRef) -> Option<SharedBuffer> {
         match self.entries.get(&message.index()) {
-            Some(entry) => Some(entry.buffer()),
+            Some(entry) => entry.buffer(),
             None => self.spill.item_buffer(message.as_u64()),
         }
     }
@@ -315,6 +350,7 @@ impl VolatileRecords {
         for message in messages {
             let key = message.as_u64();
             match self.entries.get(&message.index()) {
+                Some(entry) if !entry.is_filled() => self.awaited_unfilled.push(*message),
                 Some(_) => self.spill.request_again(key),
                 None => unread.push(key),
             }
@@ -361,9 +397,9 @@ impl VolatileRecords {
         self.spill.step();
     }
 
-    /// Whether [`VolatileRecords::poll`] has answers for which `wake` is not called.
-    pub fn has_answers(&self) -> bool {
-        self.spill.has_answers()
+    /// Whether a body must be copied, or [`VolatileRecords::poll`] has answers for which `wake` is not called.
+    pub fn has_work(&self) -> bool {
+        self.spill.has_answers() || !self.unfilled.is_empty()
     }
 
     /// Starts pending writes. Must be called in each step.

@@ -2,6 +2,8 @@
 
 mod clients;
 mod copies;
+mod second_records;
+mod websocket;
 
 use std::io::{Read, Write};
 

@@ -213,7 +213,7 @@ impl SimFlow {
         rng: &mut Rng,
     ) -> SimResult {
         let target = (at == self.brokers[1]).then(|| self.queue(1, node));
-        for InternalEvent { event, records } in events {
+        for InternalEvent { event, records, .. } in events {
             if let Event::Stored { token, .. } = event
                 && at == self.brokers[0]
                 && self.published.contains(&token.0)

@@ -152,7 +152,9 @@ impl QueueBrowser {
         if self.missing == 0 {
             self.ask_for_more()?;
         }
-        let InternalEvent { event, mut records } = self.session.next_event()?;
+        let InternalEvent {
+            event, mut records, ..
+        } = self.session.next_event()?;
         if let Event::Annotated { .. } = event {
             // Its delivery follows.
             return self.next();
@@ -234,7 +236,7 @@ impl PartitionBrowser {
         };
         let token = Token(0);
         self.session.submit(vec![Command::Read { token, read }])?;
-        let InternalEvent { event, records } = self.session.next_event()?;
+        let InternalEvent { event, records, .. } = self.session.next_event()?;
         let Event::Read { result, .. } = event else {
             unreachable!("{event:?} answers no read");
         };
@@ -274,7 +276,9 @@ pub(super) fn read_first_messages(
         })?;
         let mut waiting: BTreeSet<ConsumerId> = consumers.iter().copied().collect();
         while !waiting.is_empty() {
-            let InternalEvent { event, mut records } = session.next_event()?;
+            let InternalEvent {
+                event, mut records, ..
+            } = session.next_event()?;
             match event {
                 Event::Deliver(delivery) => {
                     waiting.remove(&delivery.consumer);

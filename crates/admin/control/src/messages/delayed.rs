@@ -150,7 +150,9 @@ impl DelayedBrowser {
             .submit((0..).zip(&wanted).map(find).collect())?;
         let mut read = Vec::new();
         for _ in &wanted {
-            let InternalEvent { event, mut records } = self.session.next_event()?;
+            let InternalEvent {
+                event, mut records, ..
+            } = self.session.next_event()?;
             if let Event::Done {
                 token,
                 result: Ok(CommandAnswer::Message(_)),

@@ -320,7 +320,7 @@ impl HistoryBrowser {
     fn ask(&self) -> Result<(Box<HistoryPage>, Vec<Vec<u8>>), ControlError> {
         let read = QueueHistoryCommand::Read(self.read.clone());
         self.session.submit(vec![read.with_token(Token(0))])?;
-        let InternalEvent { event, records } = self.session.next_event()?;
+        let InternalEvent { event, records, .. } = self.session.next_event()?;
         let Event::Done { result, .. } = event else {
             unreachable!("{event:?} answers no read of a history");
         };

@@ -5,6 +5,7 @@ use std::ops::Range;
 use crate::deduplication_key::KeyInQueue;
 use crate::id::{Millis, PartitionId, QueueId, ShardId};
 use crate::index_entry::EntryFlags;
+use crate::late_bodies::{BodyGap, LateBodies};
 use crate::padded_bytes::PaddedBytes;
 use crate::record::Envelope;
 use crate::shard_state::{Bucket, HolderKey};
@@ -241,8 +242,10 @@ pub struct MessageBatch {
     pub heads: Vec<MessageHead>,
     /// The number of destinations of the messages that have several.
     destinations: usize,
-    /// The size of the bodies that are still in their uploads.
-    pub(super) gap_bytes: usize,
+    /// The size of the bodies that have no place in `records` yet.
+    pub(crate) gap_bytes: usize,
+    /// The bodies that have their place, and are not copied to it yet.
+    pub(crate) late: LateBodies,
 }
 
 impl MessageBatch {
@@ -262,6 +265,7 @@ impl MessageBatch {
             heads: Vec::with_capacity(size.messages),
             destinations: 0,
             gap_bytes: 0,
+            late: LateBodies::default(),
         }
     }
 
@@ -300,6 +304,35 @@ impl MessageBatch {
             destinations,
         });
         (self.heads.len() - 1) as u16
+    }
+
+    /// Like [`MessageBatch::push`], with a gap of `gap_bytes` between two lists of parts. Also returns the offset of the
+    /// gap. No record may be read until the gaps are closed.
+    pub(crate) fn push_with_gap(
+        &mut self,
+        envelope: &Envelope<'_>,
+        (before, gap_bytes, behind): (&[&[u8]], usize, &[&[u8]]),
+        summary: IndexSummary,
+        destinations: Destinations,
+    ) -> (u16, usize) {
+        let slot = self.push(envelope, &[before, behind].concat(), summary, destinations);
+        let size = &mut self.heads[usize::from(slot)].size;
+        *size = u32::try_from(*size as usize + gap_bytes).expect("a record fits 4 GB");
+        self.gap_bytes += gap_bytes;
+        let behind_bytes: usize = behind.iter().map(|part| part.len()).sum();
+        (slot, self.records.len() - behind_bytes)
+    }
+
+    /// Closes all gaps with [`LateBodies`].
+    #[cold]
+    pub(crate) fn close_gaps_late(&mut self, gaps: Vec<BodyGap>) {
+        let (records, late) = LateBodies::insert(&self.records, gaps);
+        (self.records, self.late, self.gap_bytes) = (records.into(), late, 0);
+    }
+
+    /// Must precede the reading of a body.
+    pub(crate) fn fill_bodies(&mut self) {
+        self.late.fill(&mut self.records);
     }
 }
 

@@ -9,13 +9,15 @@
 //! gap for the body. When the batch is executed, the owner has dropped the upload, and the rest of the record is
 //! written around the body.
 //!
-//! Caveat: a body is copied if its upload is still shared then. That happens for all but one record of a message.
+//! A body is [copied later](crate::late_bodies) if its upload is still shared then, or if its log entry has another
+//! large body, or too much in front of it.
 
 use std::ops::{Deref, Range};
 use std::sync::{Arc, Weak};
 
 use super::{BatchSlot, CommandBatch, Destinations, IndexSummary, MessageBatch};
 use crate::id::ShardId;
+use crate::late_bodies::BodyGap;
 use crate::padded_bytes::PaddedBytes;
 use crate::record::Envelope;
 use crate::shared_bytes::SharedBytes;
@@ -31,6 +33,10 @@ impl UploadedBody {
     pub fn upload(&self) -> &Arc<Vec<u8>> {
         &self.upload
     }
+
+    pub fn share(&self) -> SharedBytes {
+        SharedBytes::within(self.upload.clone(), self).expect("it is a part of its upload")
+    }
 }
 
 impl Deref for UploadedBody {
@@ -44,16 +50,18 @@ impl Deref for UploadedBody {
 #[derive(Debug, Default)]
 pub(super) struct BatchUploads {
     lent: Weak<Vec<u8>>,
-    gaps: Vec<BodyGap>,
+    gaps: Vec<UploadGap>,
 }
 
 /// A body that belongs at this offset in the records of a message batch.
 #[derive(Debug)]
-struct BodyGap {
+struct UploadGap {
     shard: ShardId,
     batch: usize,
     offset: usize,
     body: UploadedBody,
+    /// The part of `body` that has no properties.
+    content: Range<usize>,
 }
 
 impl CommandBatch {
@@ -73,6 +81,20 @@ impl CommandBatch {
         let is_kept =
             range.end <= upload.len() && SharedBytes::is_large_in(body.len(), upload.len());
         is_kept.then_some(UploadedBody { upload, range })
+    }
+
+    /// Like [`CommandBatch::uploaded`], for parts that follow each other in the upload.
+    pub fn uploaded_together(&self, parts: &[&[u8]]) -> Option<UploadedBody> {
+        let (last, earlier) = parts.split_last()?;
+        let mut all = self.uploaded(last)?;
+        for part in earlier.iter().rev().filter(|part| !part.is_empty()) {
+            let start = all.range.start.checked_sub(part.len())?;
+            if all.upload[start..].as_ptr() != part.as_ptr() {
+                return None;
+            }
+            all.range.start = start;
+        }
+        Some(all)
     }
 
     /// The uploaded body among the parts of a message, and its place.
@@ -98,15 +120,19 @@ impl CommandBatch {
         let number = self.open_batch(shard);
         let batch = &mut self.batches[shard][number];
         let (before, behind) = (&native[..place], &native[place + 1..]);
-        let slot = batch.push(envelope, &[before, behind].concat(), summary, destinations);
-        let size = &mut batch.heads[usize::from(slot)].size;
-        *size = u32::try_from(*size as usize + body.len()).expect("a record fits 4 GB");
-        batch.gap_bytes += body.len();
-        let offset = batch.records.len() - behind.iter().map(|part| part.len()).sum::<usize>();
-        let gap = BodyGap {
+        let (slot, offset) = batch.push_with_gap(
+            envelope,
+            (before, body.len(), behind),
+            summary,
+            destinations,
+        );
+        let start: usize = before.iter().map(|part| part.len()).sum();
+        let within = |at: u32| (at as usize).saturating_sub(start).min(body.len());
+        let gap = UploadGap {
             shard,
             batch: number,
             offset,
+            content: within(envelope.body.start)..within(envelope.body.end),
             body,
         };
         self.uploads.get_or_insert_default().gaps.push(gap);
@@ -128,31 +154,53 @@ impl CommandBatch {
     }
 
     #[cold]
-    fn close_gaps(&mut self, mut gaps: Vec<BodyGap>) {
+    fn close_gaps(&mut self, mut gaps: Vec<UploadGap>) {
         gaps.sort_by_key(|gap| (gap.shard, gap.batch));
         let mut gaps = gaps.into_iter().peekable();
         while let Some(first) = gaps.next() {
+            let place = (first.shard, first.batch);
             let batch = &mut self.batches[first.shard][first.batch];
-            let (head, mut rest) = batch.records.split_at(first.offset);
             // A transaction can have further bodies in the same log entry.
-            let mut tail = Vec::new();
-            while let Some(gap) =
-                gaps.next_if(|it| (it.shard, it.batch) == (first.shard, first.batch))
-            {
-                tail.extend_from_slice(
-                    &batch.records[batch.records.len() - rest.len()..gap.offset],
-                );
-                tail.extend_from_slice(&gap.body);
-                rest = &batch.records[gap.offset..];
-            }
-            tail.extend_from_slice(rest);
-            let UploadedBody { upload, range } = first.body;
-            let records = match Arc::try_unwrap(upload) {
-                Ok(buffer) => PaddedBytes::around(buffer, range, head, &tail),
-                Err(shared) => [head, &shared[range], &tail].concat().into(),
+            let further = std::iter::from_fn(|| gaps.next_if(|it| (it.shard, it.batch) == place));
+            let further = Vec::from_iter(further);
+            let first = if further.is_empty() {
+                first.adopt(batch)
+            } else {
+                Some(first)
             };
-            batch.gap_bytes -= records.len() - batch.records.len();
-            batch.records = records;
+            if let Some(first) = first {
+                let all = std::iter::once(first).chain(further);
+                batch.close_gaps_late(all.map(UploadGap::into_late).collect());
+            }
+        }
+    }
+}
+
+impl UploadGap {
+    /// Makes the upload the buffer of the batch. Returns the gap if that would copy or move the body.
+    fn adopt(mut self, batch: &mut MessageBatch) -> Option<UploadGap> {
+        let (head, tail) = batch.records.split_at(self.offset);
+        if head.len() > self.body.range.start {
+            return Some(self);
+        }
+        match Arc::try_unwrap(self.body.upload) {
+            Ok(buffer) => {
+                batch.records = PaddedBytes::around(buffer, self.body.range, head, tail);
+                batch.gap_bytes = 0;
+                None
+            }
+            Err(shared) => {
+                self.body.upload = shared;
+                Some(self)
+            }
+        }
+    }
+
+    fn into_late(self) -> BodyGap {
+        BodyGap {
+            offset: self.offset,
+            bytes: self.body.share(),
+            body: self.content,
         }
     }
 }
@@ -197,9 +245,25 @@ mod tests {
             &[b"last"],
         ];
         for native in messages {
+            let envelope = &Envelope {
+                body: 0..native.concat().len() as u32,
+                ..command.envelope.clone()
+            };
+            let command = PublishCommand {
+                envelope,
+                ..command
+            };
             batch.publish(SessionId::default(), command, native);
         }
         messages.map(|native| native.concat()).into()
+    }
+
+    fn filled(batch: &mut CommandBatch) -> CommandBatch {
+        let mut batch = batch.take();
+        for shard in ShardId::ALL {
+            (batch.batches[shard].iter_mut()).for_each(MessageBatch::fill_bodies);
+        }
+        batch
     }
 
     fn stored(batch: &CommandBatch, shard: ShardId) -> Vec<&[u8]> {
@@ -216,7 +280,7 @@ mod tests {
         for head_bytes in [0, 50, BODY_START, 5000] {
             let mut batch = CommandBatch::default();
             let sent = publish(&mut batch, upload(0), &vec![9; head_bytes], &ShardId::ALL);
-            let batch = batch.take();
+            let batch = filled(&mut batch);
             assert!(
                 ShardId::ALL
                     .iter()
@@ -233,7 +297,7 @@ mod tests {
         let sent =
             [7, 8, 9].map(|seed| publish(&mut batch, upload(seed), b"head", &[ShardId::LOG]));
         batch.commit(SessionId::default(), Token(1));
-        let batch = batch.take();
+        let batch = filled(&mut batch);
         assert_eq!(batch.batches[ShardId::LOG].len(), 1);
         assert!(stored(&batch, ShardId::LOG) == sent.concat());
     }

@@ -272,6 +272,7 @@ impl DeliveryStep<'_> {
                 }
             }
             StallReason::Record(_) => self.read_ahead(position),
+            StallReason::Conversion => {}
             StallReason::Turn => unreachable!("only set here"),
         }
     }

@@ -327,6 +327,10 @@ impl Dispatch {
         self.pending_loads.record_loaded(message);
     }
 
+    pub fn conversion_ended(&mut self) {
+        self.pending_loads.wake();
+    }
+
     /// A requested record is no longer in the log.
     pub fn record_gone(&mut self, message: MessageRef) {
         self.pending_loads.record_loaded(message);
@@ -507,6 +511,7 @@ impl Dispatch {
                         && records.record(message).is_none()
                 }
                 StallReason::Page(slot) => self.pending_loads.is_page_pending(slot),
+                StallReason::Conversion => false,
                 StallReason::Turn => true,
             };
             let can_continue = match state.stall {

@@ -144,6 +144,11 @@ impl PendingLoads {
         }
     }
 
+    /// Lets the stalled queues look whether they can continue.
+    pub fn wake(&mut self) {
+        self.has_ended = true;
+    }
+
     /// Whether a load has ended since the last call.
     pub fn take_ended(&mut self) -> bool {
         std::mem::take(&mut self.has_ended)

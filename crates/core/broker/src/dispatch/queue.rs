@@ -161,6 +161,8 @@ pub(super) enum Settleable {
 pub(super) enum StallReason {
     Record(MessageRef),
     Page(PageSlot),
+    /// See [`Records::awaits_conversion`](crate::event::Records::awaits_conversion).
+    Conversion,
     /// Other queues load too much at the moment.
     Turn,
 }

@@ -8,6 +8,8 @@ use super::{OutstandingState, QueueDispatch, RemovalReason, StallReason};
 use crate::band::{Band, Frontier};
 use crate::command_batch::AckMode;
 use crate::drops::DropReason;
+use crate::event::CONVERTED_AHEAD_BYTES_MIN;
+use crate::id::SessionId;
 use crate::id::{ConsumerId, Position};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::message_group::MessageGroup;
@@ -230,6 +232,24 @@ impl<'a> DeliveryStep<'a> {
             }
             EntryLookup::Absent => unreachable!("a free position is live"),
         }
+    }
+
+    /// Stalls the queue while a large message is converted for its receiver.
+    #[inline(always)]
+    pub fn once_converted(
+        &mut self,
+        queue: &mut QueueDispatch,
+        next: NextMessage,
+        receiver: SessionId,
+    ) -> NextMessage {
+        if let NextMessage::Found(found) = &next
+            && found.entry.size() as usize >= CONVERTED_AHEAD_BYTES_MIN
+            && (self.records).awaits_conversion(self.shard_state.message(found.entry), receiver)
+        {
+            self.stall(queue, StallReason::Conversion, found.position);
+            return NextMessage::Stalled;
+        }
+        next
     }
 
     fn is_lost(&self, entry: IndexEntry) -> bool {

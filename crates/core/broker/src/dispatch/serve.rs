@@ -53,7 +53,7 @@ impl DeliveryStep<'_> {
                 true => self.next_unfiltered(queue, MessageRequester::Detached, &mut get.scan, 1),
                 false => NextMessage::Nothing,
             };
-            let delivery = match next {
+            let delivery = match self.once_converted(queue, next, get.session) {
                 NextMessage::Stalled => {
                     // The next step continues from here.
                     queue.pending_gets.push_front(get);
@@ -125,7 +125,8 @@ impl DeliveryStep<'_> {
             }
             // Consumers before this one cannot receive anything in this step.
             at = consumer.rank;
-            match self.next_for(queue, id, consumer) {
+            let next = self.next_for(queue, id, consumer);
+            match self.once_converted(queue, next, consumer.session) {
                 NextMessage::Found(found)
                     if !(self.rations).take(consumer.session, found.entry.size().into()) =>
                 {

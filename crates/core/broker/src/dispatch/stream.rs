@@ -18,7 +18,7 @@ use super::stream_takeover::UnfinishedReads;
 use super::{QueueDispatch, StallReason};
 use crate::band::Band;
 use crate::command_batch::{AckMode, Destination, StreamStart};
-use crate::event::{Delivery, Event, Load};
+use crate::event::{CONVERTED_AHEAD_BYTES_MIN, Delivery, Event, Load};
 use crate::id::{ConsumerId, MessageRef, Millis, Position, SessionId};
 use crate::map::IdMap;
 use crate::message_group::InMessageGroup;
@@ -256,6 +256,19 @@ impl DeliveryStep<'_> {
         let examined = u32::try_from(examined).unwrap_or(u32::MAX);
         self.entries_left = self.entries_left.saturating_sub(examined);
         self.count_filter_steps(start);
+        let is_awaited = |message| records.awaits_conversion(message, consumer.session);
+        if let Ok(found) = &scanned
+            && found.bytes >= CONVERTED_AHEAD_BYTES_MIN as u64
+            && found
+                .messages
+                .iter()
+                .any(|(_, message)| is_awaited(*message))
+        {
+            if queue.begin_loading(id, consumer) {
+                queue.await_load(id, StallReason::Conversion);
+            }
+            return 0;
+        }
         if let Ok(found) = &scanned
             && !self.rations.take(consumer.session, found.bytes)
         {

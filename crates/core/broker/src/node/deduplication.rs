@@ -10,6 +10,7 @@
 
 use super::Node;
 use super::batch_context::BatchContext;
+use super::republisher::RepublishedNative;
 use super::routing::RepublishTargets;
 use crate::command_batch::{BatchSlot, Destination, Destinations, MessageHead};
 use crate::deduplication_key::KeyInQueue;
@@ -150,6 +151,8 @@ impl Node {
     ) {
         let (records, now) = (context.records, context.now);
         let expires = context.writes[shard].head(copy).summary.expires;
+        // The properties of AMQP 1.0 are found only if all sections of the body can be skipped.
+        context.writes[shard].batch(copy.batch).fill_bodies();
         let record = Record::decode(context.writes[shard].record(copy));
         records.with_properties(&record.expect("laid out by us"), &mut |properties| {
             for queue in queues {
@@ -251,10 +254,28 @@ impl Node {
         source: ShardId,
         envelope: &Envelope<'_>,
         native: &[u8],
+        targets: RepublishTargets,
+        stored: Option<(SessionId, Token)>,
+        records: &dyn Records,
+    ) {
+        let body = native.get(envelope.body.start as usize..envelope.body.end as usize);
+        let original = self.republisher.original.zip(body);
+        let large = original.and_then(|(message, body)| records.large_body(message, body));
+        let native = RepublishedNative { native, large };
+        self.store_republished_native(source, envelope, &native, targets, stored, records);
+    }
+
+    /// The same, if the caller knows where a large body is.
+    pub(super) fn store_republished_native(
+        &mut self,
+        source: ShardId,
+        envelope: &Envelope<'_>,
+        bytes: &RepublishedNative<'_>,
         mut targets: RepublishTargets,
         stored: Option<(SessionId, Token)>,
         records: &dyn Records,
     ) {
+        let native = bytes.native;
         let RepublishTargets {
             destinations,
             found,
@@ -272,7 +293,7 @@ impl Node {
         let tag_hash = (self.tag_hash)(envelope.key);
         let first = PerShard::new(|shard| self.republisher.batch(shard).heads.len());
         self.republisher
-            .store(source, envelope, native, tag_hash, &targets, stored);
+            .store(source, envelope, bytes, tag_hash, &targets, stored);
         if self.recorder.is_on() {
             let envelope = envelope.clone();
             self.record_republished(&Record { envelope, native }, first, records);

@@ -126,6 +126,7 @@ impl Node {
             let mut shared = None;
             for queue in full.iter().filter(|queue| queue.shard() == shard) {
                 let kept = self.keep_refused(*queue, DropReason::Refused, &mut shared, || {
+                    batch.fill_bodies();
                     let record = record_ranges(&batch.heads).nth(usize::from(copy.slot));
                     batch.records[record.expect("it is in this batch")].into()
                 });

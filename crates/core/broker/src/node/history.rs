@@ -115,6 +115,7 @@ impl Node {
                             self.load_history(copy.history, position, now, records, effects);
                             return false;
                         };
+                        self.republisher.original = Some(message);
                         if let Ok(record) = Record::decode(bytes) {
                             self.copy_to(target, copy.history, &record, now, records);
                         }

@@ -37,6 +37,13 @@ impl Node {
         }
     }
 
+    /// The deliveries that [wait for a conversion](crate::event::Records::awaits_conversion) ask again in the next step.
+    pub fn conversion_ended(&mut self) {
+        for shard in self.shards.values_mut() {
+            shard.dispatch.conversion_ended();
+        }
+    }
+
     /// The records that the node has asked for and could not use yet. Those that are loaded must stay
     /// in memory, whatever the budgets of the caches. They take at most 32 MB for each shard, or are
     /// single ones.

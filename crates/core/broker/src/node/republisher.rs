@@ -17,11 +17,13 @@ use crate::command_batch::{
 use crate::dispatch::{Removal, RemovalReason};
 use crate::drops::DropReason;
 use crate::event::{CommandAnswer, Effects, Event, Records, RemovedMessage};
-use crate::id::{Durability, Millis, QueueId, SessionId, ShardId, Token};
+use crate::id::{Durability, MessageRef, Millis, QueueId, SessionId, ShardId, Token};
+use crate::late_bodies::BodyGap;
 use crate::per_shard::PerShard;
 use crate::record::{CopyKeys, DeathReason, Envelope, Record};
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::{Fact, SettleReason};
+use crate::shared_bytes::SharedBytes;
 use crate::topology::DeadLetter;
 
 /// One step publishes at most this many messages.
@@ -35,12 +37,24 @@ const DECISIONS_MAX: usize = 4096;
 
 /// Messages and facts for the next log entries.
 #[derive(Debug, Default)]
-pub struct Republisher(PerShard<RepublishedEntry>);
+pub struct Republisher {
+    entries: PerShard<RepublishedEntry>,
+    /// The message that was read last for a new record. Its body is [copied later](crate::late_bodies) if it is large.
+    pub(super) original: Option<MessageRef>,
+}
+
+/// The native bytes of a new record.
+pub(super) struct RepublishedNative<'a> {
+    pub native: &'a [u8],
+    /// If set, it is stored in place of the body in `native`.
+    pub large: Option<SharedBytes>,
+}
 
 /// Messages and facts for the next log entry of one shard.
 #[derive(Debug, Default)]
 struct RepublishedEntry {
     batch: MessageBatch,
+    gaps: Vec<BodyGap>,
     /// The source shard of each message in the batch.
     sources: Vec<ShardId>,
     facts: Vec<Fact>,
@@ -50,9 +64,31 @@ struct RepublishedEntry {
     awaits_sync: bool,
 }
 
+impl RepublishedEntry {
+    fn push(
+        &mut self,
+        envelope: &Envelope<'_>,
+        bytes: &RepublishedNative<'_>,
+        summary: IndexSummary,
+        destinations: Destinations,
+    ) -> u16 {
+        let Some(body) = &bytes.large else {
+            return self
+                .batch
+                .push(envelope, &[bytes.native], summary, destinations);
+        };
+        let before = [&bytes.native[..envelope.body.start as usize]];
+        let behind = [&bytes.native[envelope.body.end as usize..]];
+        let parts = (&before[..], body.len(), &behind[..]);
+        let (slot, offset) = (self.batch).push_with_gap(envelope, parts, summary, destinations);
+        self.gaps.push(BodyGap::of_body(offset, body.clone()));
+        slot
+    }
+}
+
 impl Republisher {
     pub fn is_empty(&self) -> bool {
-        let mut entries = self.0.values();
+        let mut entries = self.entries.values();
         entries.all(|entry| {
             entry.batch.heads.is_empty() && entry.facts.is_empty() && entry.done.is_empty()
         })
@@ -60,13 +96,13 @@ impl Republisher {
 
     /// Answers a command when everything before is applied.
     pub(super) fn answer(&mut self, session: SessionId, token: Token, answer: CommandAnswer) {
-        let entry = &mut self.0[ShardId::LOG];
+        let entry = &mut self.entries[ShardId::LOG];
         entry.done.push((session, token, Ok(answer)));
     }
 
     /// Refuses a command when everything before is applied.
     pub(super) fn refuse(&mut self, session: SessionId, token: Token, refusal: Refusal) {
-        let entry = &mut self.0[ShardId::LOG];
+        let entry = &mut self.entries[ShardId::LOG];
         entry.done.push((session, token, Err(refusal)));
     }
 
@@ -78,42 +114,43 @@ impl Republisher {
         answer: CommandAnswer,
     ) {
         self.answer(session, token, answer);
-        self.0[ShardId::LOG].awaits_sync = true;
+        self.entries[ShardId::LOG].awaits_sync = true;
     }
 
     /// Like [`Republisher::fact`], but merges the fact with the last one if it continues its range.
     pub(super) fn joined_fact(&mut self, fact: Fact) {
-        fact.join(&mut self.0[ShardId::LOG].facts);
+        fact.join(&mut self.entries[ShardId::LOG].facts);
     }
 
     /// Adds a fact to the next entry of the log.
     pub fn fact(&mut self, fact: Fact) {
-        self.0[ShardId::LOG].facts.push(fact);
+        self.entries[ShardId::LOG].facts.push(fact);
     }
 
     /// Like [`Republisher::fact`], but the entry is applied only when it is synced.
     pub(super) fn synced_fact(&mut self, fact: Fact) {
         self.fact(fact);
-        self.0[ShardId::LOG].awaits_sync = true;
+        self.entries[ShardId::LOG].awaits_sync = true;
     }
 
     /// Whether the next entry has a message for this queue.
     pub(super) fn has_message_for(&self, queue: QueueId) -> bool {
-        let heads = &self.0[queue.shard()].batch.heads;
+        let heads = &self.entries[queue.shard()].batch.heads;
         heads.iter().any(|head| head.goes_to(queue))
     }
 
     pub(super) fn batch(&self, shard: ShardId) -> &MessageBatch {
-        &self.0[shard].batch
+        &self.entries[shard].batch
     }
 
     /// The size of the records for the next entry of the log.
     pub(super) fn log_bytes(&self) -> usize {
-        self.0[ShardId::LOG].batch.records.len()
+        let batch = &self.entries[ShardId::LOG].batch;
+        batch.records.len() + batch.gap_bytes
     }
 
     pub(super) fn is_full(&self) -> bool {
-        let mut batches = self.0.values().map(|entry| &entry.batch);
+        let mut batches = self.entries.values().map(|entry| &entry.batch);
         batches.any(|batch| {
             batch.heads.len() >= REPUBLISHED_MAX
                 || batch.bytes() >= MessageBatch::BYTES_MAX
@@ -123,7 +160,7 @@ impl Republisher {
 
     /// Whether the entries have room for a message that must be stored together with an earlier one.
     pub(super) fn has_reserve(&self) -> bool {
-        let mut batches = self.0.values().map(|entry| &entry.batch);
+        let mut batches = self.entries.values().map(|entry| &entry.batch);
         batches.all(|batch| {
             batch.heads.len() < RESERVE_MESSAGES_MAX
                 && batch.bytes() < MessageBatch::TRANSACTION_BYTES_MAX
@@ -137,7 +174,7 @@ impl Republisher {
             range,
             reason,
         };
-        fact.join(&mut self.0[removal.queue.shard()].facts);
+        fact.join(&mut self.entries[removal.queue.shard()].facts);
     }
 
     /// Stores a message in all its targets. The sender is answered for the last copy.
@@ -145,7 +182,7 @@ impl Republisher {
         &mut self,
         source: ShardId,
         envelope: &Envelope<'_>,
-        native: &[u8],
+        native: &RepublishedNative<'_>,
         tag_hash: u32,
         targets: &RepublishTargets,
         mut stored: Option<(SessionId, Token)>,
@@ -177,7 +214,7 @@ impl Republisher {
         &mut self,
         source: ShardId,
         envelope: &Envelope<'_>,
-        native: &[u8],
+        native: &RepublishedNative<'_>,
         summary: IndexSummary,
         destinations: &[Destination],
         keys: &MessageKeys,
@@ -190,9 +227,9 @@ impl Republisher {
                 None if keys.is_empty() => continue,
                 None => Destinations::none(),
             };
-            let entry = &mut self.0[shard];
+            let entry = &mut self.entries[shard];
             let destinations = destinations.with_keys(keys);
-            let slot = entry.batch.push(envelope, &[native], summary, destinations);
+            let slot = entry.push(envelope, native, summary, destinations);
             entry.sources.push(source);
             // The sender gets the id of the durable copy, if there is one.
             if let Some((session, token)) = stored.take() {
@@ -211,16 +248,20 @@ impl Node {
         if self.recorder.is_on() {
             self.record_flush();
         }
-        let Republisher(mut entries) = std::mem::take(&mut self.republisher);
+        let mut entries = std::mem::take(&mut self.republisher).entries;
         for shard in self.shards.values_mut() {
             let RepublishedEntry {
-                batch,
+                mut batch,
+                gaps,
                 sources,
                 facts,
                 stored,
                 done,
                 awaits_sync,
             } = std::mem::take(&mut entries[shard.id]);
+            if !gaps.is_empty() {
+                batch.close_gaps_late(gaps);
+            }
             let changes = facts
                 .iter()
                 .filter_map(Fact::topology)
@@ -282,6 +323,7 @@ impl Node {
                 break;
             };
             needs_records = true;
+            self.republisher.original = Some(removal.message);
             let sent = Record::decode_in(bytes, removal.queue)
                 .map(|record| self.republish(&removal, record, now, records, effects));
             if let Err(Undecodable(_)) = sent {

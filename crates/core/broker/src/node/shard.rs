@@ -279,6 +279,13 @@ impl Shard {
         if self.awaits_commits {
             self.hurry(&mut draft);
         }
+        if !draft.batch.late.is_empty() {
+            draft.must_sync = true;
+            // Such a message is returned as soon as its entry is applied.
+            if !self.has_log() && !draft.unroutable.is_empty() {
+                draft.batch.fill_bodies();
+            }
+        }
         let EntryDraft {
             batch,
             origin,
@@ -318,6 +325,7 @@ impl Shard {
                     index,
                     time: self.time,
                     records: batch.records,
+                    late: batch.late,
                     essential: heads.is_empty(),
                     heads: heads.clone(),
                     facts: encoded,

@@ -318,6 +318,7 @@ impl Node {
             let Some(bytes) = records.record(due.message()) else {
                 return self.load_due_records(before, now, records, effects);
             };
+            self.republisher.original = Some(due.message());
             self.timer_progress.ready.remove(&due);
             let record = Record::decode(bytes).ok();
             let schedule = record.as_ref().and_then(|one| Schedule::of(&one.envelope));

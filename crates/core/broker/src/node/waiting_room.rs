@@ -236,6 +236,7 @@ impl Node {
                 self.load_line(line, now, records, effects);
                 return unfinished;
             };
+            self.republisher.original = Some(message);
             self.leave_line(queue, first..first.next());
             if self.recorder.is_on() {
                 self.record_about(message, None, None);

@@ -36,6 +36,7 @@ fn skip(test: &mut TestNode) -> Index {
 fn skip_at(test: &mut TestNode, time: Millis) -> Index {
     let index = test.entries.last().unwrap().index.next();
     test.entries.push(ShardEntry {
+        late: Default::default(),
         shard: ShardId::LOG,
         index,
         time,

@@ -314,7 +314,8 @@ impl TestNode {
             let mut effects = Effects::default();
             self.node
                 .handle(batch, self.now, &self.records, &mut effects);
-            for log_entry in std::mem::take(&mut effects.entries) {
+            for mut log_entry in std::mem::take(&mut effects.entries) {
+                log_entry.fill_bodies();
                 self.append(log_entry);
             }
             if self.durability == SyncMode::Immediate {

@@ -57,6 +57,11 @@ impl Link {
         if first >= end {
             return;
         }
+        if let Some(bytes) = self.core.window.fill_slice(first) {
+            (scope.cx.topology.work()).charge(broker::work::cost::bytes(bytes));
+            self.core.is_interrupted = true;
+            return;
+        }
         let chunks = std::mem::take(&mut self.core.window.chunks);
         let sent = self.target.call(&mut self.core, scope, |target, cx| {
             cx.shared.receipts.clear();
@@ -182,7 +187,14 @@ fn send_until(
 ) -> EndResult {
     while let Some(number) = cx.link.window.sendable().filter(|number| *number < end) {
         let slot = cx.link.window.slot(number).expect("it is sendable");
+        if !chunks.is_filled(slot) {
+            cx.link.is_interrupted = true;
+            break;
+        }
         let (record, receipt) = (chunks.record(slot), slot.receipt);
+        if let Some(buffer) = chunks.large_buffer(slot) {
+            cx.cx.commands.lend_upload(buffer);
+        }
         if !target.has_room(&record, cx) {
             break;
         }

@@ -77,6 +77,7 @@ impl LocalSource {
         let (Some(record), Some((_, queue_type))) = (record, self.queue) else {
             return Err(LinkFault::new("a stored message cannot be read"));
         };
+        cx.shared.delivered = Some(delivery.message);
         let (lane, number) = (0, delivery.position.0);
         let receipt = SourceReceipt { lane, number };
         if let Some(stream) = &mut self.stream {

@@ -75,6 +75,9 @@ impl MessageChannel for Consuming {
                     return Err(LinkFault::new("the peer's delivery tags do not ascend"));
                 }
                 self.has_left_delivery |= cx.is_exhausted();
+                if let Some(upload) = content.buffer {
+                    cx.cx.commands.lend_upload(upload);
+                }
                 let message = SourceMessage {
                     exchange,
                     key,

@@ -218,7 +218,22 @@ impl Target for AmqpTarget {
                 );
             } else {
                 let out = cx.cx.connections.out(session);
-                encode::content(out, MESSAGES, &publish, properties, body, frame_max);
+                encode::content_head(out, MESSAGES, &publish, properties, body.len());
+                match cx.cx.commands.uploaded(body) {
+                    None => encode::body_frames(out, MESSAGES, body, frame_max),
+                    Some(large) => {
+                        let connections = &mut *cx.cx.connections;
+                        for piece in large.share().pieces(frame_max.payload_max() as usize) {
+                            encode::begin_body_frame(
+                                connections.out(session),
+                                MESSAGES,
+                                piece.len(),
+                            );
+                            connections.append_shared(session, piece);
+                            encode::end_body_frame(connections.out(session));
+                        }
+                    }
+                }
                 self.channel.unconfirmed.push_back(Some(number));
             }
         });

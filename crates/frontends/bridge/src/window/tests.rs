@@ -46,7 +46,7 @@ impl WindowModel {
             body: 0..body.len() as u32,
             ..Envelope::new(formats::language::StoredLanguage::Amqp.id(), "", "key", now)
         };
-        self.window.push(receipt, &envelope, &[&body], now);
+        self.window.push(receipt, &envelope, (&[&body], None), now);
         self.fates.push(ModelFate::Open);
     }
 

@@ -140,6 +140,13 @@ fn with_foreign(
     (form, conversion): (ConvertedForm, Conversion<'_>),
     look: impl FnOnce(&[u8], &[u8]),
 ) {
+    if let Some(large) = conversion.large(record) {
+        let written = AmqpMessage {
+            properties: large.amqp_properties.clone(),
+            body: large.body(record).into(),
+        };
+        return with_converted(&written, &record.envelope, added, look);
+    }
     let shared = conversion.shared(form, record, || {
         let (mut properties, mut body) = (Vec::new(), Vec::new());
         convert_to(form, record, |it| {
@@ -155,7 +162,11 @@ fn with_foreign(
     }
 }
 
-fn convert_to(form: ConvertedForm, record: &Record<'_>, look: impl FnOnce(&AmqpMessage<'_>)) {
+pub(crate) fn convert_to(
+    form: ConvertedForm,
+    record: &Record<'_>,
+    look: impl FnOnce(&AmqpMessage<'_>),
+) {
     let (language, is_direct) = (StoredLanguage::of(record), form == ConvertedForm::Amqp);
     if is_direct && language == StoredLanguage::Mqtt {
         return from_mqtt::with_amqp(record, look);

@@ -15,8 +15,9 @@ use super::annotations::{DeliveryHead, annotations_in};
 use super::chunks::added_filter_value;
 use super::received::InvalidAmqp10Message;
 use crate::conversions::{Conversion, ConvertedForm};
-use crate::convert::{self, ReplyDestination, amqp_to_amqp10, to_amqp10};
+use crate::convert::{self, PortableBody, ReplyDestination, amqp_to_amqp10, to_amqp10};
 use crate::language::StoredLanguage;
+use crate::large_conversion::LargeConversion;
 
 /// What the queue and the link add to a message.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,9 +48,16 @@ pub fn write<'r>(
     delivery: &Amqp10Delivery<'_>,
     head: &mut Vec<u8>,
 ) -> Cow<'r, [u8]> {
+    let body = write_before_body(record, delivery, head);
+    begin_body(body, head)
+}
+
+/// Appends the start of the body's section to `head`, and returns the rest.
+#[inline]
+fn begin_body<'r>(body: ConvertedBody<'r>, head: &mut Vec<u8>) -> Cow<'r, [u8]> {
     const BINARY32: u8 = 0xb0;
     const STRING32: u8 = 0xb1;
-    let (section, code, content) = match write_before_body(record, delivery, head) {
+    let (section, code, content) = match body {
         ConvertedBody::Encoded(sections) => return sections,
         ConvertedBody::Data(bytes) => (descriptor::DATA, BINARY32, bytes),
         ConvertedBody::Text(text) => (descriptor::AMQP_VALUE, STRING32, text),
@@ -76,13 +84,38 @@ pub fn write_shared<'r>(
     conversion: Conversion<'r>,
     head: &mut Vec<u8>,
 ) -> Cow<'r, [u8]> {
-    if StoredLanguage::of(record) != StoredLanguage::Amqp10
-        && let Some(shared) = shared(record, delivery, conversion)
-    {
-        head.extend_from_slice(&shared.head);
-        return Cow::Borrowed(&shared.rest);
+    if StoredLanguage::of(record) != StoredLanguage::Amqp10 {
+        if let Some(large) = conversion.large(record) {
+            return write_large(record, delivery, large, head);
+        }
+        if let Some(shared) = shared(record, delivery, conversion) {
+            head.extend_from_slice(&shared.head);
+            return Cow::Borrowed(&shared.rest);
+        }
     }
     write(record, delivery, head)
+}
+
+#[cold]
+fn write_large<'r>(
+    record: &Record<'r>,
+    delivery: &Amqp10Delivery<'_>,
+    large: &'r LargeConversion,
+    out: &mut Vec<u8>,
+) -> Cow<'r, [u8]> {
+    let head = DeliveryHead::new(&record.envelope, delivery);
+    let body = if StoredLanguage::of(record) == StoredLanguage::Amqp {
+        let is_text = matches!(large.heading.body, PortableBody::Text(_));
+        amqp_to_amqp10::write(record, Some(is_text), &head, out)
+    } else {
+        let bytes = Cow::Borrowed(large.body(record));
+        match to_amqp10::write(large.heading.clone(), &head, out) {
+            ConvertedBody::Data(_) => ConvertedBody::Data(bytes),
+            ConvertedBody::Text(_) => ConvertedBody::Text(bytes),
+            ConvertedBody::Encoded(_) => ConvertedBody::Encoded(bytes),
+        }
+    };
+    begin_body(body, out)
 }
 
 fn shared<'r>(
@@ -132,7 +165,7 @@ pub(super) fn write_before_body<'r>(
     let message = match StoredLanguage::of(record) {
         StoredLanguage::Amqp10 if is_raw(record) => None,
         StoredLanguage::Amqp10 => Amqp10MessageHead::scan(record.native).ok(),
-        StoredLanguage::Amqp => return amqp_to_amqp10::write(record, &head, out),
+        StoredLanguage::Amqp => return amqp_to_amqp10::write(record, None, &head, out),
         StoredLanguage::Openwire
         | StoredLanguage::Rocketmq
         | StoredLanguage::Mqtt

@@ -35,9 +35,10 @@ enum HeaderPlace<'a> {
     Dropped,
 }
 
-/// Appends the sections before the body.
+/// Appends the sections before the body. `is_text` is set if the body has been checked already.
 pub(crate) fn write<'r>(
     record: &Record<'r>,
+    is_text: Option<bool>,
     head: &DeliveryHead<'_>,
     out: &mut Vec<u8>,
 ) -> ConvertedBody<'r> {
@@ -48,7 +49,8 @@ pub(crate) fn write<'r>(
     let is_jms = to.is_some();
     let reply = basic.reply_to.filter(|it| !it.is_empty());
     let reply = reply.map(|it| head.reply_address(&from_amqp::reply(it)));
-    let jms_type = (is_jms && !is_encoded).then(|| Value::Byte(jms_type_of(record, &basic)));
+    let jms_type =
+        (is_jms && !is_encoded).then(|| Value::Byte(jms_type_of(record, is_text, &basic)));
     let added = [
         (BASIC_TYPE, text(basic.kind).map(Value::String)),
         (JMS_TYPE, jms_type),
@@ -197,11 +199,14 @@ fn is_body(bytes: &[u8]) -> bool {
     Message::scan(bytes).is_ok_and(|it| it.bounds.body.start == 0 && !it.bounds.body.is_empty())
 }
 
-fn jms_type_of(record: &Record<'_>, basic: &BasicProperties<'_>) -> i8 {
-    match from_amqp::marked_body(record, basic) {
-        PortableBody::Text(_) => jms_type::TEXT,
-        _ if basic.content_type == Some(SERIALIZED.as_bytes()) => jms_type::OBJECT,
-        _ => jms_type::BYTES,
+fn jms_type_of(record: &Record<'_>, is_text: Option<bool>, basic: &BasicProperties<'_>) -> i8 {
+    let check = || matches!(from_amqp::marked_body(record, basic), PortableBody::Text(_));
+    if is_text.unwrap_or_else(check) {
+        jms_type::TEXT
+    } else if basic.content_type == Some(SERIALIZED.as_bytes()) {
+        jms_type::OBJECT
+    } else {
+        jms_type::BYTES
     }
 }
 

@@ -43,12 +43,26 @@ const BYTES_MARK: u8 = b'B';
 
 /// A STOMP client says whether a body is text. If the properties say otherwise, this byte must follow the body in
 /// the record. AMQP clients and earlier releases do not see it.
-pub fn body_mark(properties: PropertiesRef<'_>, octets: &[u8], is_text: bool) -> Option<u8> {
-    match (body(octets, &properties.to_properties()), is_text) {
-        (PortableBody::Text(_), false) => Some(BYTES_MARK),
-        (PortableBody::Bytes(_), true) => Some(TEXT_MARK),
-        _ => None,
+pub fn body_mark(properties: PropertiesRef<'_>, is_text: bool) -> Option<u8> {
+    match (says_text(&properties.to_properties()), is_text) {
+        (true, false) => Some(BYTES_MARK),
+        (false, true) => Some(TEXT_MARK),
+        (true, true) | (false, false) => None,
     }
+}
+
+/// Whether a stored body is a text if it is UTF-8.
+pub(crate) fn may_be_text(record: &Record<'_>) -> bool {
+    let raw = record.native.get(..record.envelope.body.start as usize);
+    match record.native.get(record.envelope.body.end as usize..) {
+        Some([TEXT_MARK]) => true,
+        Some([BYTES_MARK]) => false,
+        _ => says_text(&PropertiesRef::trusted(raw.unwrap_or_default()).to_properties()),
+    }
+}
+
+fn says_text(properties: &BasicProperties<'_>) -> bool {
+    is_plain_text(properties.content_type, properties.content_encoding)
 }
 
 pub(super) fn text_or_bytes(octets: Cow<'_, [u8]>) -> PortableBody<'_> {
@@ -158,16 +172,21 @@ pub(super) fn plain_body<'a>(
     content_type: Option<&[u8]>,
     encoding: Option<&[u8]>,
 ) -> PortableBody<'a> {
+    match is_plain_text(content_type, encoding) {
+        true => text_or_bytes(octets),
+        false => PortableBody::Bytes(octets),
+    }
+}
+
+#[inline]
+fn is_plain_text(content_type: Option<&[u8]>, encoding: Option<&[u8]>) -> bool {
     let plain = match encoding {
         None => true,
         Some(encoding) => [&b""[..], b"utf-8", b"utf8", b"identity"]
             .iter()
             .any(|known| encoding.eq_ignore_ascii_case(known)),
     };
-    match plain && is_text(content_type.unwrap_or_default()) {
-        true => text_or_bytes(octets),
-        false => PortableBody::Bytes(octets),
-    }
+    plain && is_text(content_type.unwrap_or_default())
 }
 
 fn is_text(content_type: &[u8]) -> bool {

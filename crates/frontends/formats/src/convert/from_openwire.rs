@@ -30,7 +30,9 @@ use openwire::{
 };
 
 use super::from_amqp::APPLICATION;
+use super::owned::owned_body;
 use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination};
+use crate::language::StoredLanguage;
 use crate::openwire::temporary::stored_name;
 
 /// Maximum inflated size of a compressed body.
@@ -155,6 +157,13 @@ pub(super) fn may_inflate(record: &Record<'_>) -> bool {
     CanonicalMessageRef::parse(record.native).is_ok_and(|message| message.compressed)
 }
 
+/// Whether the common form has a compressed body as it is stored.
+pub(crate) fn stays_compressed(record: &Record<'_>, body: &PortableBody<'_>) -> bool {
+    StoredLanguage::of(record) == StoredLanguage::Openwire
+        && matches!(body, PortableBody::Bytes(Cow::Borrowed(_)))
+        && may_inflate(record)
+}
+
 fn body<'a>(message: &CanonicalMessageRef<'a>, properties: &mut Members<'a>) -> PortableBody<'a> {
     let plain = match message.plain_content(INFLATED_BYTES_MAX) {
         Ok(None) => return PortableBody::None,
@@ -218,43 +227,6 @@ pub fn scalar(value: OpenwireValueRef<'_>) -> PortableValue<'_> {
         OpenwireValueRef::List(items) => {
             PortableValue::List(items.map_while(Result::ok).map(scalar).collect())
         }
-    }
-}
-
-fn owned_body<'a>(body: PortableBody<'_>) -> PortableBody<'a> {
-    match body {
-        PortableBody::None => PortableBody::None,
-        PortableBody::Text(text) => PortableBody::Text(Cow::Owned(text.into_owned())),
-        PortableBody::Bytes(bytes) => PortableBody::Bytes(Cow::Owned(bytes.into_owned())),
-        PortableBody::Object(bytes) => PortableBody::Object(Cow::Owned(bytes.into_owned())),
-        PortableBody::Map(members) => PortableBody::Map(owned_members(members)),
-        PortableBody::List(items) => PortableBody::List(items.into_iter().map(owned).collect()),
-    }
-}
-
-fn owned_members<'a>(members: Members<'_>) -> Members<'a> {
-    members
-        .into_iter()
-        .map(|(key, value)| (Cow::Owned(key.into_owned()), owned(value)))
-        .collect()
-}
-
-fn owned<'a>(scalar: PortableValue<'_>) -> PortableValue<'a> {
-    match scalar {
-        PortableValue::Null => PortableValue::Null,
-        PortableValue::Bool(value) => PortableValue::Bool(value),
-        PortableValue::Byte(value) => PortableValue::Byte(value),
-        PortableValue::Short(value) => PortableValue::Short(value),
-        PortableValue::Int(value) => PortableValue::Int(value),
-        PortableValue::Long(value) => PortableValue::Long(value),
-        PortableValue::Float(value) => PortableValue::Float(value),
-        PortableValue::Double(value) => PortableValue::Double(value),
-        PortableValue::Char(value) => PortableValue::Char(value),
-        PortableValue::Text(text) => PortableValue::Text(Cow::Owned(text.into_owned())),
-        PortableValue::Bytes(bytes) => PortableValue::Bytes(Cow::Owned(bytes.into_owned())),
-        PortableValue::Map(members) => PortableValue::Map(owned_members(members)),
-        PortableValue::List(items) => PortableValue::List(items.into_iter().map(owned).collect()),
-        PortableValue::Timestamp(at) => PortableValue::Timestamp(at),
     }
 }
 

@@ -14,6 +14,7 @@ pub mod from_mqtt;
 pub mod from_openwire;
 pub mod from_rocketmq;
 pub mod json;
+mod owned;
 pub mod to_amqp;
 pub(crate) mod to_amqp10;
 pub(crate) mod to_mqtt;

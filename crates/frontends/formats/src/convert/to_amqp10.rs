@@ -116,7 +116,7 @@ fn is_nested(value: &PortableValue<'_>) -> bool {
     matches!(value, PortableValue::Map(_) | PortableValue::List(_))
 }
 
-fn body(body: PortableBody<'_>) -> (i8, ConvertedBody<'_>) {
+pub(crate) fn body(body: PortableBody<'_>) -> (i8, ConvertedBody<'_>) {
     let (kind, section, value) = match body {
         PortableBody::Bytes(bytes) => return (jms_type::BYTES, ConvertedBody::Data(bytes)),
         PortableBody::Object(bytes) => return (jms_type::OBJECT, ConvertedBody::Data(bytes)),

@@ -42,7 +42,17 @@ pub(crate) fn delivery<'r>(
     mapping: TopicMapping,
     exchange: &str,
 ) -> MqttDelivery<'r> {
-    let mut portable = super::portable(record);
+    of_portable(super::portable(record), record, mapping, exchange)
+}
+
+/// The same, if the caller has the common form of the record.
+#[inline]
+pub(crate) fn of_portable<'r>(
+    mut portable: PortableMessage<'r>,
+    record: &Record<'r>,
+    mapping: TopicMapping,
+    exchange: &str,
+) -> MqttDelivery<'r> {
     let mut writer = MqttPropertiesWriter::default();
     let payload = writer.payload(
         std::mem::take(&mut portable.body),

@@ -217,7 +217,8 @@ impl PropertiesBuilder {
     }
 }
 
-fn content<'a>(body: &PortableBody<'a>) -> (MessageKind, Option<Cow<'a, [u8]>>) {
+/// The kind and the content of a message with this body.
+pub fn content<'a>(body: &PortableBody<'a>) -> (MessageKind, Option<Cow<'a, [u8]>>) {
     match body {
         PortableBody::None => (MessageKind::Plain, None),
         PortableBody::Text(text) => (

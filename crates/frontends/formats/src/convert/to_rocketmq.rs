@@ -25,8 +25,8 @@ use std::net::SocketAddr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use broker::id::MessageRef;
-use broker::record::Envelope;
+use broker::id::{MessageRef, Millis};
+use broker::record::{Envelope, Record};
 use remoting::message::properties::{self, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, RemotingRecord as Stored, UniqueKey, body_crc};
 
@@ -34,6 +34,7 @@ use super::vouched::{ROCKETMQ_USER, VouchedName};
 use super::{
     PortableBody, PortableMessage, PortableValue, ReplyDestination, character, from_rocketmq, json,
 };
+use crate::conversions::{Conversion, ConvertedForm};
 use crate::language::StoredLanguage;
 
 /// Maximum body size, so that a frame has space for headers and properties.
@@ -64,12 +65,60 @@ pub struct RocketmqLocation<'a> {
     pub own_host: SocketAddr,
 }
 
+/// What is the same for all readers of a message.
+struct ConvertedFields<'a> {
+    body: Cow<'a, [u8]>,
+    body_crc: i32,
+    born: Millis,
+    properties: String,
+}
+
 pub fn write(
     portable: &PortableMessage<'_>,
     envelope: &Envelope<'_>,
     location: &RocketmqLocation<'_>,
     out: &mut Vec<u8>,
 ) {
+    encode(
+        &convert(portable, envelope, location),
+        envelope,
+        location,
+        out,
+    );
+}
+
+/// Converts a record like [`write()`], for a message that other groups may read, too.
+pub fn write_shared(
+    record: &Record<'_>,
+    location: &RocketmqLocation<'_>,
+    conversion: Conversion<'_>,
+    out: &mut Vec<u8>,
+) {
+    let envelope = &record.envelope;
+    let shared = conversion.shared(ConvertedForm::Rocketmq, record, || {
+        let portable = super::portable(record);
+        let fields = convert(&portable, envelope, location);
+        let bytes = fields.body.len() + fields.properties.len();
+        let owned = ConvertedFields {
+            body: Cow::Owned(fields.body.into_owned()),
+            body_crc: fields.body_crc,
+            born: fields.born,
+            properties: fields.properties,
+        };
+        ((location.own_host, owned), bytes)
+    });
+    match shared.filter(|(own_host, _)| *own_host == location.own_host) {
+        Some((_, fields)) => encode(fields, envelope, location, out),
+        None => write(&super::portable(record), envelope, location, out),
+    }
+}
+
+#[inline]
+fn convert<'p>(
+    portable: &'p PortableMessage<'_>,
+    envelope: &Envelope<'_>,
+    location: &RocketmqLocation<'_>,
+) -> ConvertedFields<'p> {
     let mut text = PropertiesText::default();
     let unique = unique_key(location.message, location.own_host).to_string();
     text.add(name::UNIQ_KEY, &unique);
@@ -94,22 +143,36 @@ pub fn write(
             text.add(key, &value);
         }
     }
-    let stored = Stored {
+    ConvertedFields {
         body_crc: body_crc(&body),
+        body,
+        born: portable.timestamp.unwrap_or(envelope.received),
+        properties: text.finish(),
+    }
+}
+
+fn encode(
+    fields: &ConvertedFields<'_>,
+    envelope: &Envelope<'_>,
+    location: &RocketmqLocation<'_>,
+    out: &mut Vec<u8>,
+) {
+    let stored = Stored {
+        body_crc: fields.body_crc,
         queue_id: location.queue_id,
         flag: 0,
         queue_offset: location.queue_offset,
         physical_offset: location.message.as_u64() as i64,
         sys_flag: 0,
-        born_timestamp: portable.timestamp.unwrap_or(envelope.received).0 as i64,
+        born_timestamp: fields.born.0 as i64,
         born_host: location.host,
         store_timestamp: envelope.received.0 as i64,
         store_host: location.host,
         reconsume_times: i32::try_from(envelope.attempts).unwrap_or(i32::MAX),
         prepared_transaction_offset: 0,
-        body: &body,
+        body: &fields.body,
         topic: location.topic,
-        properties: &text.finish(),
+        properties: &fields.properties,
     };
     // All lengths were checked above; a topic name has at most 255 bytes.
     let written = stored.encode(out);
@@ -194,7 +257,7 @@ impl PropertiesText {
     }
 }
 
-fn body_bytes<'b>(body: &'b PortableBody<'_>) -> Cow<'b, [u8]> {
+pub(crate) fn body_bytes<'b>(body: &'b PortableBody<'_>) -> Cow<'b, [u8]> {
     match body {
         PortableBody::None => Cow::Borrowed(&[]),
         PortableBody::Text(text) => Cow::Borrowed(text.as_bytes()),

@@ -86,9 +86,14 @@ impl<'r> MqttDelivery<'r> {
             };
             (owned, bytes)
         };
-        if StoredLanguage::of(record) != StoredLanguage::Mqtt
-            && let Some(it) = conversion.shared(ConvertedForm::Mqtt, record, convert)
-        {
+        let is_foreign = StoredLanguage::of(record) != StoredLanguage::Mqtt;
+        if is_foreign && let Some(large) = conversion.large(record) {
+            return MqttDelivery {
+                payload: large.body(record).into(),
+                ..to_mqtt::of_portable(large.heading.clone(), record, mapping, exchange)
+            };
+        }
+        if is_foreign && let Some(it) = conversion.shared(ConvertedForm::Mqtt, record, convert) {
             return MqttDelivery {
                 topic: Cow::Borrowed(&it.topic),
                 properties: Cow::Borrowed(&it.properties),

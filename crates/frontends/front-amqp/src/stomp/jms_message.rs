@@ -288,6 +288,7 @@ impl StoredJmsMessage {
             envelope: &envelope,
             properties,
             body,
+            mark: None,
             ..*routed
         };
         if let Some(due) = due {

@@ -12,8 +12,11 @@ use formats::amqp::rendering::{self, AddedHeaders};
 use formats::conversions::{Conversion, ConvertedForm};
 use formats::convert::from_openwire::STOMP_CONNECTION;
 use formats::convert::vouched::VouchedName;
-use formats::convert::{self, PortableBody, PortableValue, ReplyDestination, from_amqp};
+use formats::convert::{
+    self, PortableBody, PortableMessage, PortableValue, ReplyDestination, from_amqp,
+};
 use formats::language::StoredLanguage;
+use formats::large_conversion::LargeConversion;
 use jms::map_forms::{self, StompForm};
 use stomp::{StompCommand, StompVersion, StompWriter};
 
@@ -55,7 +58,15 @@ struct ForeignParts {
 
 impl ForeignParts {
     fn of(record: &Record<'_>, form: Option<StompForm>) -> ForeignParts {
-        let message = convert::portable(record);
+        ForeignParts::of_portable(&convert::portable(record), form)
+    }
+
+    /// `None` for a map that has a form: the heading lacks its entries.
+    fn of_large(large: &LargeConversion, form: Option<StompForm>) -> Option<ForeignParts> {
+        Some(ForeignParts::of_portable(&large.heading, form)).filter(|it| it.map.is_none())
+    }
+
+    fn of_portable(message: &PortableMessage<'_>, form: Option<StompForm>) -> ForeignParts {
         let own_form = || {
             let mut properties = message.properties.iter();
             match properties.find(|(name, _)| name == "transformation")? {
@@ -177,12 +188,16 @@ fn write_content(
         let bytes = parts.map.as_ref().map_or(0, |(text, _)| text.len());
         ((form, parts), bytes)
     };
-    let foreign = match is_foreign.then(|| conversion.shared(ConvertedForm::Stomp, record, convert))
-    {
-        None => &ForeignParts::default(),
-        Some(Some((asked, parts))) if *asked == form => parts,
-        Some(_) => &ForeignParts::of(record, form),
-    };
+    let large = conversion
+        .large(record)
+        .and_then(|it| ForeignParts::of_large(it, form));
+    let is_converted = is_foreign && large.is_none();
+    let foreign =
+        match is_converted.then(|| conversion.shared(ConvertedForm::Stomp, record, convert)) {
+            None => &large.unwrap_or_default(),
+            Some(Some((asked, parts))) if *asked == form => parts,
+            Some(_) => &ForeignParts::of(record, form),
+        };
     rendering::with_shared_readable(record, added, conversion, |properties, body| {
         let mut properties = PropertiesRef::trusted(properties).to_properties();
         properties.content_type.take_if(|_| foreign.hides_type);

@@ -1,6 +1,5 @@
 //! Publishes the message of a SEND frame.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use amqp::error::SHORT_STRING_MAX;
@@ -184,10 +183,7 @@ fn publish(
         )?),
         false => None,
     };
-    let body = match body_mark(content.properties, frame.body, is_text(frame)?) {
-        Some(mark) => Cow::Owned([frame.body, &[mark]].concat()),
-        None => Cow::Borrowed(frame.body),
-    };
+    let mark = body_mark(content.properties, is_text(frame)?);
     let permitted = permit_by_entries(route, conn, scope)?;
     let mut routing = None;
     conn.publish_as(&content, permitted, scope, |conn, routed, scope| {
@@ -198,7 +194,7 @@ fn publish(
         };
         let message = RoutedMessage {
             envelope: &envelope,
-            body: &body,
+            mark,
             ..*routed
         };
         match &jms {

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use broker::command_batch::UploadedBody;
 use broker::limits_met::Limit;
 
 use crate::error::Amqp10Error;
@@ -14,9 +15,10 @@ const OVERHEAD_BYTES: usize = 256;
 #[derive(Default)]
 pub(super) struct HeldPayloads(Rc<Cell<usize>>);
 
-/// A copy of a message. It counts until it is dropped.
+/// A copy of a message, or a large one in its upload. It counts until it is dropped.
 pub(super) struct HeldPayload {
-    pub bytes: Vec<u8>,
+    copy: Vec<u8>,
+    large: Option<Box<UploadedBody>>,
     counted: usize,
     total: Rc<Cell<usize>>,
 }
@@ -41,8 +43,14 @@ impl HeldPayloads {
         }
         scope.cx.admit_memory(scope.client.session, counted)?;
         self.0.set(before + counted);
+        let large = scope.cx.commands.uploaded_together(parts).map(Box::new);
         Ok(HeldPayload {
-            bytes: parts.concat(),
+            copy: if large.is_some() {
+                Vec::new()
+            } else {
+                parts.concat()
+            },
+            large,
             counted,
             total: Rc::clone(&self.0),
         })
@@ -51,6 +59,17 @@ impl HeldPayloads {
     /// The counted bytes of all messages.
     pub fn total(&self) -> usize {
         self.0.get()
+    }
+}
+
+impl HeldPayload {
+    /// The message, for the next publishes.
+    pub fn lend(&self, scope: &mut Amqp10Scope<'_, '_>) -> &[u8] {
+        let Some(large) = self.large.as_deref() else {
+            return &self.copy;
+        };
+        scope.cx.commands.lend_upload(large.upload());
+        large
     }
 }
 

@@ -138,7 +138,7 @@ impl WaitingSend {
         let message = ArrivedMessage {
             receipt: self.receipt,
             transaction: self.transaction.as_deref(),
-            payload: &self.payload.bytes,
+            payload: self.payload.lend(scope),
         };
         let parsed = ReceivedAmqp10::parse(message.payload)?;
         attempt(

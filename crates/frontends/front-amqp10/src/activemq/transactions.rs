@@ -439,11 +439,12 @@ impl LocalTransaction {
         };
         let pause = atomically(scope, |scope| {
             for (payload, routes) in &sends {
-                let message = ReceivedAmqp10::parse(&payload.bytes)?;
+                let payload = payload.lend(scope);
+                let message = ReceivedAmqp10::parse(payload)?;
                 match routes {
                     TransactedRoutes::Exchange(route) => route.publish(&message, part, scope)?,
                     TransactedRoutes::Places(routes, _) => {
-                        JmsRoute::publish_all(routes, (&message, &payload.bytes), part, scope)?;
+                        JmsRoute::publish_all(routes, (&message, payload), part, scope)?;
                     }
                 }
             }

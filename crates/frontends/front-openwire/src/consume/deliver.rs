@@ -23,7 +23,7 @@ use super::attachments::AttachmentSource;
 use super::consumer::OpenwireConsumer;
 use super::consumers::OpenwireConsumers;
 use super::dispatched::{Dispatched, DispatchedId};
-use super::large_content::{send_dispatch, take_large_text};
+use super::large_content::{converted_message, send_dispatch};
 use crate::plugins::redelivery::add_delay;
 use crate::stomp::StompBody;
 use crate::wire::scope::OpenwireScope;
@@ -197,12 +197,13 @@ impl OpenwireConsumer {
                 AttachmentSource::Queue(destination) => destination.clone(),
                 AttachmentSource::Topic { .. } => forwarded.unwrap_or_else(|| of_key(&record)),
             };
-            let mut message = if is_small {
-                convert::to_openwire::shared(&record, delivery.name(), conversion)
-            } else {
-                let mut portable = convert::portable(&record);
-                large_text = take_large_text(&mut portable, delivery, scope.cx);
-                convert::to_openwire::message(&portable, &record.envelope, delivery.name())
+            let mut message = match conversion.large(&record).filter(|it| it.is_flat()) {
+                None => convert::to_openwire::shared(&record, delivery.name(), conversion),
+                Some(large) => {
+                    let (message, text) = converted_message(large, &record, delivery, scope.cx);
+                    large_text = text;
+                    message
+                }
             };
             message.destination = Some(destination.clone());
             (

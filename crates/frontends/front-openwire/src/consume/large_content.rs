@@ -1,31 +1,35 @@
-//! Sends a large content from the memory of its record.
-
-use std::borrow::Cow;
+//! Sends a large content from the memory of its record, or of its conversion.
 
 use broker::event::Delivery;
+use broker::record::Record;
 use broker::shared_bytes::SharedBytes;
-use formats::convert::{PortableBody, PortableMessage};
+use formats::convert::to_openwire;
+use formats::large_conversion::LargeConversion;
 use gateway::frontend::Context;
-use openwire::{MessageDispatch, MessageKind, OpenwireEncoder, Unencodable, to_modified};
+use openwire::{Message, MessageDispatch, MessageKind, OpenwireEncoder, Unencodable};
 
-/// Takes a large text out of a message that is to be converted, if its bytes are the same in Java's encoding.
-pub(super) fn take_large_text(
-    portable: &mut PortableMessage<'_>,
+/// The message of a large conversion. A text is returned beside it if it can be sent from where it is.
+pub(super) fn converted_message<'a>(
+    large: &'a LargeConversion,
+    record: &Record<'a>,
     delivery: &Delivery,
     cx: &Context<'_>,
-) -> Option<SharedBytes> {
-    let PortableBody::Text(text) = &mut portable.body else {
-        return None;
-    };
-    let shared = cx.records.large_body(delivery.message, text.as_bytes())?;
-    if matches!(to_modified(text), Cow::Owned(_)) {
-        return None;
+) -> (Message<'a>, Option<SharedBytes>) {
+    let mut message = to_openwire::message(&large.heading, &record.envelope, delivery.name());
+    let body = large.body(record);
+    if message.kind != MessageKind::Text {
+        message.content = Some(body.into());
+        return (message, None);
     }
-    *text = Cow::Borrowed("");
-    Some(shared)
+    let text = cx.records.large_body(delivery.message, body);
+    if text.is_none() {
+        let length = (body.len() as u32).to_be_bytes();
+        message.content = Some([&length[..], body].concat().into());
+    }
+    (message, text)
 }
 
-/// Appends a delivery to the output. `text` is the result of [`take_large_text`].
+/// Appends a delivery to the output. `text` is the result of [`converted_message`].
 pub(super) fn send_dispatch(
     mut dispatch: MessageDispatch<'_>,
     text: Option<SharedBytes>,

@@ -166,11 +166,8 @@ impl PreparedMessage {
             sequence: *sequence,
         });
         let envelope = self.envelope(record.first.object.route(), scope.cx);
-        record.publish(
-            (envelope, &[&self.record]),
-            producer,
-            scope.session,
-            scope.cx,
-        );
+        let mut parts = Default::default();
+        let native = self.record.parts(&mut parts, &mut scope.cx.commands);
+        record.publish((envelope, native), producer, scope.session, scope.cx);
     }
 }

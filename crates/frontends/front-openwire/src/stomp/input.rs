@@ -7,6 +7,7 @@ use stomp::{StompCommand, StompFrame, StompMalformed};
 
 use super::StompConnection;
 use super::headers::kept;
+use super::send::has_large_text;
 use crate::connection::OpenwireConnection;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::waiting::{CommandProgress, CommandResult};
@@ -61,6 +62,11 @@ impl StompConnection {
                     continue;
                 }
             };
+            if let Some(frame) = decoded.frame.as_ref().filter(|it| has_large_text(it))
+                && !(self.large_text.get_or_insert_default()).advance(frame.body, scope.cx)
+            {
+                return at;
+            }
             let progress = match &decoded.frame {
                 Some(frame) => self.handle_frame(frame, conn, scope),
                 None => CommandProgress::Done,
@@ -72,7 +78,7 @@ impl StompConnection {
             }
             at += decoded.consumed;
             self.decoder.advance();
-            self.requested = None;
+            (self.requested, self.large_text) = (None, None);
             conn.resume_blocked(scope);
             self.end_commits(conn, scope);
         }

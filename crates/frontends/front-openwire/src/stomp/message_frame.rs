@@ -44,6 +44,8 @@ pub(crate) struct StompBody<'a> {
     pub bytes: &'a [u8],
     /// ActiveMQ's clients recognise text by the absence of a length.
     is_text: bool,
+    /// Set if the bytes have been searched already.
+    has_nul: Option<bool>,
 }
 
 impl StompBody<'_> {
@@ -57,10 +59,10 @@ impl StompBody<'_> {
 
     /// See [`StompWriter::around_body`].
     pub fn write_around(self, frame: StompWriter<'_>) -> usize {
-        if self.is_text {
-            frame.around_body(self.bytes)
-        } else {
-            frame.around_sized_body(self.bytes)
+        match (self.is_text, self.has_nul) {
+            (true, None) => frame.around_body(self.bytes),
+            (true, Some(false)) => frame.around_body(&[]),
+            (true, Some(true)) | (false, _) => frame.around_sized_body(self.bytes),
         }
     }
 }
@@ -77,12 +79,30 @@ impl StompOutput {
         write_body: impl FnOnce(StompWriter<'_>, StompBody<'_>),
     ) -> Result<(DispatchedId, Option<Millis>), Unencodable> {
         let envelope = &record.envelope;
-        let mut message = match StoredLanguage::of(record) {
-            StoredLanguage::Openwire => self
+        let large = conversion.large(record).filter(|it| it.is_flat());
+        let mut message = match (StoredLanguage::of(record), large) {
+            (StoredLanguage::Openwire, _) => self
                 .records
                 .decode(record.native)
                 .map_err(Unencodable::Record)?,
-            _ => to_openwire::shared(record, name, conversion),
+            (_, Some(large)) => to_openwire::message(&large.heading, envelope, name),
+            (_, None) => to_openwire::shared(record, name, conversion),
+        };
+        if let Some(large) = large {
+            // The headers are those of an empty body. If that is compressed, it cannot be inflated either.
+            (message.kind, message.content) = to_openwire::content(&large.heading.body);
+            message.compressed = large.stays_compressed;
+        }
+        let write_body = |frame: StompWriter<'_>, body: StompBody<'_>| match large {
+            None => write_body(frame, body),
+            Some(large) => {
+                let body = StompBody {
+                    bytes: large.body(record),
+                    is_text: body.is_text,
+                    has_nul: Some(large.has_nul),
+                };
+                write_body(frame, body);
+            }
         };
         address_to_part(&mut message, envelope);
         let topic = || message.destination.clone().filter(|to| to.kind.is_topic());
@@ -248,7 +268,14 @@ impl StompOutput {
                 (text.as_bytes(), true)
             }
         };
-        write_body(frame, StompBody { bytes, is_text });
+        write_body(
+            frame,
+            StompBody {
+                bytes,
+                is_text,
+                has_nul: None,
+            },
+        );
     }
 }
 

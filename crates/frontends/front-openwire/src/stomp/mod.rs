@@ -35,6 +35,7 @@ mod declare;
 mod destination;
 mod headers;
 mod input;
+mod large_text;
 mod message_frame;
 mod output;
 mod send;
@@ -51,6 +52,7 @@ use transactions::StompTransactions;
 
 use crate::produce::sessions::DEFAULT_SESSION;
 use answers::StompRequests;
+use large_text::LargeText;
 use subscriptions::StompSubscriptions;
 use temporaries::StompTemporaries;
 
@@ -67,6 +69,8 @@ pub(super) struct StompConnection {
     last_message: i64,
     /// The last change of the topology that the waiting frame has requested.
     requested: Option<StompChange>,
+    /// Of the first frame, until that is executed.
+    large_text: Option<Box<LargeText>>,
     /// The socket is not read while a frame waits.
     is_read_paused: bool,
     /// Frames after DISCONNECT are discarded.
@@ -129,6 +133,7 @@ impl StompConnection {
 
             last_message: 0,
             requested: None,
+            large_text: None,
             is_read_paused: false,
             is_disconnecting: false,
         }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use broker::shared_bytes::SharedBytes;
 use declarations::activemq::destination::{DestinationName, is_plain};
 use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::TOPICS;
@@ -12,12 +13,13 @@ use openwire::primitive::OpenwireValue;
 use openwire::{
     Destination, JavaString, Message, MessageId, MessageKind, OpenwireCommand, ProducerId, body,
 };
-use stomp::StompFrame;
+use stomp::{StompCommand, StompFrame};
 
 use super::StompConnection;
 use super::answers::{StompEffect, execute_for};
 use super::destination::{JmsPart, StompDestination, has_rabbitmq_prefix};
 use super::headers::{is_true, parsed};
+use super::large_text::LargeText;
 use crate::connection::OpenwireConnection;
 use crate::produce::sessions::DEFAULT_SESSION;
 use crate::wire::codec::encoded_map;
@@ -58,7 +60,11 @@ impl StompConnection {
         }
         let now = scope.system_ms();
         read_headers(frame, now, &mut message, &mut properties)?;
-        read_body(frame, &mut message, &mut properties)?;
+        let large = self.large_text.as_deref();
+        if let Some(LargeText::Encoded(_, content)) = large {
+            scope.cx.commands.lend_upload(content);
+        }
+        read_body(frame, large, &mut message, &mut properties)?;
         if !properties.is_empty() {
             message.marshalled_properties = encoded_map(&properties);
         }
@@ -118,38 +124,64 @@ impl StompConnection {
 }
 
 /// A body without `content-length` is text, unless it is not UTF-8.
+fn is_text(frame: &StompFrame<'_>) -> Result<bool, OpenwireError> {
+    match frame.header("amq-msg-type") {
+        None => Ok(!frame.is_sized()),
+        Some(kind) if kind.eq_ignore_ascii_case("text") => Ok(true),
+        Some(kind) if kind.eq_ignore_ascii_case("bytes") => Ok(false),
+        Some(kind) => Err(OpenwireError::jms(format!(
+            "Unsupported message type '{kind}'"
+        ))),
+    }
+}
+
+/// Whether the frame needs a [`LargeText`] before it is executed.
+#[inline]
+pub(super) fn has_large_text(frame: &StompFrame<'_>) -> bool {
+    // No map is read from such a text.
+    const _: () = assert!(map_forms::TEXT_BYTES_MAX <= SharedBytes::LARGE_BYTES);
+    frame.body.len() > SharedBytes::LARGE_BYTES
+        && frame.command == StompCommand::Send
+        && is_text(frame).unwrap_or(false)
+}
+
 fn read_body<'a>(
     frame: &StompFrame<'a>,
+    large: Option<&'a LargeText>,
     message: &mut Message<'a>,
     properties: &mut StompProperties,
 ) -> Result<(), OpenwireError> {
-    let is_text = match frame.header("amq-msg-type") {
-        None => !frame.is_sized(),
-        Some(kind) if kind.eq_ignore_ascii_case("text") => true,
-        Some(kind) if kind.eq_ignore_ascii_case("bytes") => false,
-        Some(kind) => {
-            return Err(OpenwireError::jms(format!(
-                "Unsupported message type '{kind}'"
-            )));
-        }
+    let is_small_text = is_text(frame)? && large.is_none();
+    let text = is_small_text
+        .then(|| str::from_utf8(frame.body).ok())
+        .flatten();
+    let encoded = match large {
+        Some(LargeText::Encoded(start, content)) => Some(&content[*start..]),
+        Some(LargeText::Begun(..) | LargeText::NotUtf8) | None => None,
     };
-    let text = is_text.then(|| str::from_utf8(frame.body).ok()).flatten();
-    let Some(text) = text else {
+    if text.is_none() && encoded.is_none() {
         (message.kind, message.content) = (MessageKind::Bytes, Some(Cow::Borrowed(frame.body)));
         return Ok(());
+    }
+    let read = |form| {
+        text.map_or_else(
+            || Err(map_forms::too_long()),
+            |it| map_forms::read(it, form),
+        )
     };
     let map = match frame.header("transformation").filter(|_| !frame.is_sized()) {
         None | Some("jms-byte") => None,
-        Some("jms-map-json") => Some(map_forms::read(text, StompForm::Json)),
-        Some("jms-map-xml") => Some(map_forms::read(text, StompForm::Xml)),
+        Some("jms-map-json") => Some(read(StompForm::Json)),
+        Some("jms-map-xml") => Some(read(StompForm::Xml)),
         Some(other) => Some(Err(format!("The transformation {other} is not supported"))),
     };
     if let Some(Err(reason)) = &map {
         properties.push(text_property("transformation-error", reason));
     }
-    (message.kind, message.content) = match map {
-        Some(Ok(entries)) => (MessageKind::Map, encoded_map(&entries)),
-        Some(Err(_)) | None => (MessageKind::Text, Some(body::encode_text(text).into())),
+    (message.kind, message.content) = match (map, text) {
+        (Some(Ok(entries)), _) => (MessageKind::Map, encoded_map(&entries)),
+        (_, Some(text)) => (MessageKind::Text, Some(body::encode_text(text).into())),
+        (_, None) => (MessageKind::Text, encoded.map(Cow::Borrowed)),
     };
     Ok(())
 }

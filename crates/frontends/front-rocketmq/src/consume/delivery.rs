@@ -2,12 +2,22 @@
 //! converted if it is from another protocol.
 
 use broker::record::Record;
-use formats::convert::portable;
+use formats::conversions::Conversion;
 use formats::convert::to_rocketmq::{self, RocketmqLocation};
 use formats::language::StoredLanguage;
 use remoting::message::{Patch, RemotingRecord as Stored, copy_patched};
 
 pub fn append(bytes: &[u8], location: &RocketmqLocation<'_>, out: &mut Vec<u8>) {
+    append_shared(bytes, location, Conversion::default(), out);
+}
+
+/// Like [`append`], for a message that other groups may read, too.
+pub fn append_shared(
+    bytes: &[u8],
+    location: &RocketmqLocation<'_>,
+    conversion: Conversion<'_>,
+    out: &mut Vec<u8>,
+) {
     // Cannot fail for checked records, except those of a newer version; they are skipped.
     let Ok(record) = Record::decode(bytes) else {
         return;
@@ -16,7 +26,7 @@ pub fn append(bytes: &[u8], location: &RocketmqLocation<'_>, out: &mut Vec<u8>) 
     {
         return;
     }
-    to_rocketmq::write(&portable(&record), &record.envelope, location, out);
+    to_rocketmq::write_shared(&record, location, conversion, out);
 }
 
 /// Copies a RocketMQ record and sets only the broker's own fields.

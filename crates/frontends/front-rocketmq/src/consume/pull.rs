@@ -215,7 +215,7 @@ impl RocketmqConsumer {
         let pace = &mut scope.shared.catch_up;
         pace.pulled(reader, count, lag, scope.cx.steady_now());
         let (host, own_host) = (scope.caller.host, scope.shared.settings.own_host());
-        let mut bytes = 0;
+        let (mut bytes, conversion) = (0, scope.cx.read_conversions(pull.group.0));
         responder.fields_and_body(Some(remark), &header, scope.cx, |out, records| {
             let start = out.len();
             for (position, message) in messages {
@@ -228,7 +228,7 @@ impl RocketmqConsumer {
                     own_host,
                 };
                 if let Some(record) = records.record(*message) {
-                    delivery::append(record, &place, out);
+                    delivery::append_shared(record, &place, conversion(*message), out);
                 }
             }
             bytes = out.len() - start;

@@ -150,7 +150,14 @@ impl<'a> Context<'a> {
     where
         'a: 'd,
     {
-        self.conversions.of(delivery, self.topology.work())
+        (self.conversions).of(delivery, self.records, self.topology.work())
+    }
+
+    /// The same for the messages that a group reads from a partition.
+    #[inline]
+    pub fn read_conversions(&self, group: u64) -> impl Fn(MessageRef) -> Conversion<'a> + use<'a> {
+        let (conversions, work) = (self.conversions, self.topology.work());
+        move |message| conversions.of_read(message, group, work)
     }
 
     /// Assigns a connection to its user, and to the namespace in which the user works. Must follow

@@ -166,6 +166,11 @@ impl<'a> GuardedCommands<'a> {
         self.0.uploaded(body)
     }
 
+    #[inline]
+    pub fn uploaded_together(&self, parts: &[&[u8]]) -> Option<UploadedBody> {
+        self.0.uploaded_together(parts)
+    }
+
     /// Each command of a transaction has its own proof.
     pub fn begin(&mut self, session: SessionId) {
         self.0.begin(session);

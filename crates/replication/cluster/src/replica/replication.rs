@@ -122,9 +122,10 @@ impl Replica {
                 return;
             };
             let bytes = entry.wire_bytes();
-            if flow.in_flight_bytes + bytes > self.settings.in_flight_bytes_max
-                && !flow.in_flight.is_empty()
-            {
+            let exceeds_window = flow.in_flight_bytes + bytes > self.settings.in_flight_bytes_max
+                && !flow.in_flight.is_empty();
+            // The next try follows the leader's own sync of such an entry.
+            if exceeds_window || entry.is_being_filled() {
                 flow.cached_from = flow.reader.is_empty().then_some(next);
                 return;
             }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use broker::command_batch::record_ranges;
 use broker::event::ShardEntry;
+use broker::late_bodies::LateBodies;
 use broker::padded_bytes::PaddedBytes;
 use broker::shared_bytes::{SharedBuffer, SharedBytes};
 
@@ -35,6 +36,8 @@ pub(super) enum EntryAge {
 
 pub(super) struct VolatileEntry {
     records: Arc<PaddedBytes>,
+    /// No record can be read until these are copied.
+    late: LateBodies,
     spans: Box<[VolatileSpan]>,
     live: u32,
     live_bytes: usize,
@@ -62,6 +65,7 @@ impl VolatileEntry {
             live: spans.len() as u32,
             live_bytes: records.len(),
             records: Arc::new(records),
+            late: shard_entry.late,
             spans,
             age: EntryAge::Recent,
         }
@@ -71,13 +75,25 @@ impl VolatileEntry {
         self.live == 0
     }
 
+    pub fn is_filled(&self) -> bool {
+        self.late.is_empty()
+    }
+
+    /// Copies a slice of the late bodies, and returns its size.
+    pub fn fill_slice(&mut self) -> usize {
+        let records = Arc::get_mut(&mut self.records).expect("unfilled records are not shared");
+        self.late.fill_slice(records)
+    }
+
     /// Whether the entry consists of one large record, which must not be copied.
     pub fn is_one_large(&self) -> bool {
         self.spans.len() == 1 && self.live_bytes >= SharedBytes::LARGE_BYTES
     }
 
-    pub fn buffer(&self) -> SharedBuffer {
-        self.records.clone()
+    /// `None` until it is filled.
+    pub fn buffer(&self) -> Option<SharedBuffer> {
+        self.is_filled()
+            .then(|| self.records.clone() as SharedBuffer)
     }
 
     pub fn memory_bytes(&self) -> usize {
@@ -95,7 +111,8 @@ impl VolatileEntry {
     pub fn record(&self, slot: u16) -> Option<&[u8]> {
         let span = self.spans.get(usize::from(slot))?;
         // A record is never empty: it begins with its version.
-        (span.length > 0).then(|| &self.records[span.start as usize..][..span.length as usize])
+        (span.length > 0 && self.is_filled())
+            .then(|| &self.records[span.start as usize..][..span.length as usize])
     }
 
     /// The records that are not released, by slot.
@@ -113,7 +130,9 @@ impl VolatileEntry {
         }
         self.live -= 1;
         self.live_bytes -= length as usize;
-        if self.records.len() > SPARSE_BYTES_MIN && self.live_bytes < self.records.len() / 4 {
+        let is_sparse =
+            self.records.len() > SPARSE_BYTES_MIN && self.live_bytes < self.records.len() / 4;
+        if is_sparse && self.is_filled() {
             self.compact();
         }
     }

@@ -41,6 +41,7 @@ fn shard_entry(index: u64, sizes: &[usize]) -> ShardEntry {
     let mut records: Vec<u8> = records.collect();
     records.shrink_to_fit();
     ShardEntry {
+        late: Default::default(),
         shard: ShardId::VOLATILE,
         index: Index(index),
         time: Millis(0),
@@ -389,7 +390,7 @@ fn pages_go_and_come_back() {
     fixture.records.pages_kept();
     // For a page in memory there is an answer without a wake-up.
     fixture.records.request_page(slots[3]);
-    assert!(fixture.records.has_answers());
+    assert!(fixture.records.has_work());
     let events = fixture.run_until_idle();
     assert!(
         matches!(&events[..], [ReadBackEvent::Page(slot, bytes)] if *slot == slots[3] && *bytes == page(3))

@@ -116,7 +116,7 @@ impl ControlSession {
         if before > UNREAD_BYTES_MAX && before - bytes <= UNREAD_BYTES_MAX {
             self.handle.tell(ResumeSession(self.session))?;
         }
-        Ok(event)
+        Ok(event.completed())
     }
 }
 

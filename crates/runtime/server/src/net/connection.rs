@@ -252,9 +252,9 @@ impl Connection {
         }
     }
 
-    /// WebSocket needs each frame of its protocol in one piece.
     pub fn append_shared(&mut self, body: SharedBytes) {
-        if body.is_large() && self.websocket.is_none() {
+        if body.is_large() && !body.is_empty() {
+            self.begin_large_message(&body);
             self.queued_output.get_or_insert_default().push(body);
         } else if let Some(queued) = &mut self.queued_output {
             queued.end.extend_from_slice(&body);

@@ -24,6 +24,8 @@ pub enum BodyClient {
     OpenwireTight,
     OpenwireLoose,
     Stomp,
+    /// Sends no `content-length`.
+    StompText,
 }
 
 impl BodyClient {
@@ -32,7 +34,7 @@ impl BodyClient {
             Self::Amqp | Self::AmqpText | Self::Amqp10 => "amqp",
             Self::Mqtt => "mqtt",
             Self::OpenwireTight | Self::OpenwireLoose => "openwire",
-            Self::Stomp => "stomp",
+            Self::Stomp | Self::StompText => "stomp",
         }
     }
 
@@ -46,20 +48,7 @@ impl BodyClient {
                     b"\x90\0\x0atext/plain\x02"
                 };
                 let mut frames = encoded(&[Method::ConfirmSelect { nowait: true }]);
-                let publish = Method::BasicPublish {
-                    exchange: "amq.topic",
-                    routing_key: "large",
-                    mandatory: false,
-                    immediate: false,
-                };
-                encode::content(
-                    &mut frames,
-                    ChannelNumber(1),
-                    &publish,
-                    properties,
-                    body,
-                    FrameMax::DEFAULT,
-                );
+                append_publish(&mut frames, properties, body);
                 ask_amqp(at, frames);
             }
             Self::Amqp10 => {
@@ -73,24 +62,26 @@ impl BodyClient {
                 read_packet(&mut stream, 4);
             }
             Self::OpenwireTight | Self::OpenwireLoose => drop(self.ask_openwire(at, Some(body))),
-            Self::Stomp => {
+            Self::Stomp | Self::StompText => {
+                let length =
+                    (self == Self::Stomp).then(|| format!("content-length:{}\n", body.len()));
                 let head = format!(
-                    "SEND\ndestination:/topic/large\npersistent:true\nreceipt:r\ncontent-length:{}\n\n",
-                    body.len()
+                    "SEND\ndestination:/topic/large\npersistent:true\nreceipt:r\n{}\n",
+                    length.unwrap_or_default()
                 );
                 ask_stomp(at, &[head.as_bytes(), body, b"\0"].concat(), "RECEIPT");
             }
         }
     }
 
-    /// Bytes that end with the body, which must be ASCII without a NUL.
+    /// Bytes that end with the body, which must be UTF-8 without a NUL.
     pub fn receive(self, at: SocketAddr) -> Vec<u8> {
         match self {
             Self::Amqp | Self::AmqpText => ask_amqp(at, encoded(&[consume("large")])),
             Self::Amqp10 => amqp10(at).receive("/queues/large").into(),
             Self::Mqtt => read_packet(&mut mqtt(at, b'r'), 3),
             Self::OpenwireTight | Self::OpenwireLoose => self.ask_openwire(at, None),
-            Self::Stomp => ask_stomp(
+            Self::Stomp | Self::StompText => ask_stomp(
                 at,
                 b"SUBSCRIBE\nid:1\nack:client\ndestination:/queue/large\n\n\0",
                 "MESSAGE",
@@ -165,6 +156,24 @@ impl BodyClient {
     }
 }
 
+/// The frames of a mandatory message to the topic `large`.
+pub fn append_publish(frames: &mut Vec<u8>, properties: &[u8], body: &[u8]) {
+    let publish = Method::BasicPublish {
+        exchange: "amq.topic",
+        routing_key: "large",
+        mandatory: true,
+        immediate: false,
+    };
+    encode::content(
+        frames,
+        ChannelNumber(1),
+        &publish,
+        properties,
+        body,
+        FrameMax::DEFAULT,
+    );
+}
+
 /// Writes all output, and reads once.
 fn exchange(stream: &mut TcpStream, out: &mut Vec<u8>) -> Vec<u8> {
     stream.write_all(&std::mem::take(out)).unwrap();
@@ -175,7 +184,7 @@ fn exchange(stream: &mut TcpStream, out: &mut Vec<u8>) -> Vec<u8> {
     input
 }
 
-/// Sends frames on a new channel, and waits for a body, a confirm or a binding.
+/// Sends frames on a new channel, and waits for a body, a confirm, a commit or a binding.
 pub fn ask_amqp(at: SocketAddr, mut frames: Vec<u8>) -> Vec<u8> {
     let (mut stream, mut out, mut answer) = (dial(at), Vec::new(), None);
     let mut options = AmqpClientOptions::default();
@@ -191,7 +200,7 @@ pub fn ask_amqp(at: SocketAddr, mut frames: Vec<u8>) -> Vec<u8> {
             match event {
                 AmqpEvent::Content(content) => answer = Some(content.body.to_vec()),
                 AmqpEvent::Method {
-                    method: Method::BasicAck { .. } | Method::QueueBindOk,
+                    method: Method::BasicAck { .. } | Method::QueueBindOk | Method::TxCommitOk,
                     ..
                 } => answer = Some(Vec::new()),
                 _ => {}

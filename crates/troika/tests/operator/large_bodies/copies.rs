@@ -6,33 +6,36 @@ use std::path::Path;
 
 use amqp::client::encoded;
 use amqp::{Method, TableRef};
+use stream::StreamFrame;
 
 use super::clients::BodyClient::{self, *};
-use super::clients::{ask_amqp, subscribe_mqtt};
+use super::clients::{append_publish, ask_amqp, subscribe_mqtt};
+use crate::control::done;
 use crate::holding_consumer::listener;
 use crate::server::OperatorServer;
+use crate::stream_objects::client::BlockingStream;
 use crate::waiting::until;
 
-const BODY_BYTES: usize = 40_000_001;
-const SETTINGS: &str =
-    "amqp.max_message_size = 50000000\nlisteners.mqtt = 0\nlisteners.stomp = 0\n";
+pub const BODY_BYTES: usize = 40_000_001;
+const SETTINGS: &str = "amqp.max_message_size = 50000000\nlisteners.mqtt = 0\nlisteners.stomp = 0\nlisteners.stomp_ws = 0\n";
 
-fn body(bytes: usize) -> Vec<u8> {
+pub fn body(bytes: usize) -> Vec<u8> {
     let pattern = Vec::from_iter(b' '..b'y');
     let mut body = pattern.repeat(bytes.div_ceil(pattern.len()));
     body.truncate(bytes);
     body
 }
 
-fn start(dir: &Path, settings: &str) -> OperatorServer {
+pub fn start(dir: &Path, settings: &str) -> OperatorServer {
     fs::write(dir.join("troika.toml"), [SETTINGS, settings].concat()).unwrap();
     let mut server = OperatorServer::start(dir, "server", &[]);
     server.ready();
     server
 }
 
-fn bind_queue(at: SocketAddr, durable: bool) {
-    let (queue, nowait, arguments) = ("large", false, TableRef::default());
+/// Declares a queue that gets the messages to the topic `large`.
+pub fn bind_queue(at: SocketAddr, queue: &str, durable: bool) {
+    let (nowait, arguments) = (false, TableRef::default());
     let declare = Method::QueueDeclare {
         queue,
         passive: false,
@@ -61,7 +64,7 @@ fn touched_bytes(server: &OperatorServer) -> usize {
 }
 
 /// Checks that the event loop fills the memory of so many bodies during `act`.
-fn with_copies(copies: usize, server: &OperatorServer, client: BodyClient, act: impl FnOnce()) {
+pub fn with_copies(copies: usize, server: &OperatorServer, client: BodyClient, act: impl FnOnce()) {
     let before = touched_bytes(server);
     act();
     let touched = touched_bytes(server) - before;
@@ -77,15 +80,18 @@ fn check(sender: BodyClient, receivers: [BodyClient; 2], settings: &str) {
     let at = |client: BodyClient| listener(dir.path(), client.listener());
     let receive = |server: &OperatorServer, client: BodyClient| {
         // The status, which has the address, reads the first message of each queue.
-        let address = at(client);
         with_copies(0, server, client, || {
-            assert!(client.receive(address).ends_with(&body), "{client:?}")
+            assert!(client.receive(at(client)).ends_with(&body), "{client:?}")
         });
     };
     let mut server = start(dir.path(), settings);
-    bind_queue(at(Amqp), true);
+    bind_queue(at(Amqp), "large", true);
     subscribe_mqtt(at(Mqtt));
-    with_copies(1, &server, sender, || sender.send(at(sender), &body));
+    // The content of a text message is made of the upload in slices.
+    let is_encoded = sender == StompText && !settings.contains("rabbitmq");
+    with_copies(1 + usize::from(is_encoded), &server, sender, || {
+        sender.send(at(sender), &body)
+    });
     receive(&server, receivers[0]);
     server.process.kill();
     receive(&start(dir.path(), settings), receivers[1]);
@@ -120,11 +126,88 @@ fn a_body_from_stomp_is_not_copied() {
 }
 
 #[test]
+fn a_text_of_stomp_is_not_copied_at_once() {
+    check(StompText, [Stomp, Amqp], "io_threads = 0");
+    check(
+        StompText,
+        [OpenwireTight, Stomp],
+        "listeners.stomp_dialect = 'rabbitmq'",
+    );
+}
+
+#[test]
+fn a_text_that_changes_is_converted_on_another_thread() {
+    let (dir, mut text) = (tempfile::tempdir().unwrap(), body(BODY_BYTES));
+    text.extend_from_slice("😀".as_bytes());
+    let server = start(dir.path(), "");
+    let at = |client: BodyClient| listener(dir.path(), client.listener());
+    bind_queue(at(Amqp), "large", true);
+    AmqpText.send(at(Amqp), &text);
+    let modified = [&text[..BODY_BYTES], &openwire::to_modified("😀")].concat();
+    for (client, expected) in [(OpenwireLoose, &modified), (Stomp, &text), (Amqp10, &text)] {
+        with_copies(0, &server, client, || {
+            assert!(client.receive(at(client)).ends_with(expected), "{client:?}");
+        });
+    }
+}
+
+#[test]
+fn a_returned_body_is_not_copied() {
+    let (dir, body) = (tempfile::tempdir().unwrap(), body(BODY_BYTES));
+    let server = start(dir.path(), "");
+    let (at, mut frames) = (listener(dir.path(), "amqp"), Vec::new());
+    append_publish(&mut frames, b"\0\0", &body);
+    with_copies(1, &server, Amqp, || assert!(ask_amqp(at, frames) == body));
+}
+
+#[test]
+fn a_body_for_the_stream_protocol_is_not_copied() {
+    let (dir, body) = (tempfile::tempdir().unwrap(), body(BODY_BYTES));
+    let server = start(dir.path(), "listeners.stream = 0");
+    let mut reader = BlockingStream::guest(dir.path(), "reader");
+    done(
+        dir.path(),
+        "rabbitmq-streams add_super_stream s --partitions 1",
+    );
+    let (queue, exchange, routing_key) = ("s-0", "amq.topic", "large");
+    let (nowait, arguments) = (false, TableRef::default());
+    let at = listener(dir.path(), "amqp");
+    ask_amqp(
+        at,
+        encoded(&[Method::QueueBind {
+            queue,
+            exchange,
+            routing_key,
+            nowait,
+            arguments,
+        }]),
+    );
+    // The reader begins with the second message.
+    Amqp.send(at, b"first");
+    Amqp.send(at, &body);
+    reader.subscribe(queue, &[]);
+    with_copies(0, &server, Amqp, || {
+        reader.client.send(&StreamFrame::Credit {
+            subscription: 7,
+            credit: 2,
+        });
+        let message = reader.expect(|frame| match frame {
+            StreamFrame::Deliver { chunk, .. } if chunk.data.len() > BODY_BYTES => {
+                assert!(chunk.is_intact());
+                chunk.messages().unwrap().pop()
+            }
+            _ => None,
+        });
+        assert!(message.1.ends_with(&body));
+    });
+}
+
+#[test]
 fn a_spilled_body_is_not_copied() {
     let (dir, body) = (tempfile::tempdir().unwrap(), body(BODY_BYTES));
     let server = start(dir.path(), "limits.volatile_bytes = 1048576");
     let at = listener(dir.path(), "amqp");
-    bind_queue(at, false);
+    bind_queue(at, "large", false);
     with_copies(1, &server, Amqp, || {
         Amqp.send(at, &body);
         Amqp.send(at, b"the next message");

@@ -14,6 +14,7 @@ use crate::filter::FilterLimits;
 use crate::id::{Durability, MessageRef, Millis, Position, QueueId, ShardId};
 use crate::node::batch_context::BatchContext;
 use crate::node::queues::no_queue;
+use crate::node::republisher::RepublishedNative;
 use crate::node::{MACHINE_VERSION_FOURTH, Node};
 use crate::queue_history::{
     DESCRIPTION_BYTES_MAX, QueueReplay, REPLAYS_MAX, ReplayEnd, ReplayMark, ReplayOrder,
@@ -21,7 +22,9 @@ use crate::queue_history::{
 };
 use crate::record::{Envelope, Record};
 use crate::refusal::Refusal;
+use crate::schedule::RewrittenMessage;
 use crate::shard_state::{QueueHistory, QueueHistoryFact};
+use crate::shared_bytes::SharedBytes;
 use crate::timeline::RepublishCause;
 
 /// All replays together examine at most this many messages in one step.
@@ -363,7 +366,16 @@ impl Node {
             started: replay.started,
             sequence: replay.progress.sent,
         };
-        let rewritten = records.replayed_copy(&record, copy);
+        let mut rewritten = records.replayed_copy(&record, copy);
+        let mut large = records.large_body(original, record.body());
+        if let Some(RewrittenMessage { native, body }) = &mut rewritten {
+            let is_large = body.len() >= SharedBytes::LARGE_BYTES;
+            if body.len() != record.body().len() {
+                large = None;
+            } else if is_large && large.is_none() {
+                native[body.start as usize..body.end as usize].copy_from_slice(record.body());
+            }
+        }
         let (native, body) = match &rewritten {
             Some(rewritten) => (&rewritten.native[..], rewritten.body.clone()),
             None => (record.native, record.envelope.body.clone()),
@@ -384,7 +396,8 @@ impl Node {
         if self.recorder.is_on() {
             self.record_about(original, Some(source), Some(RepublishCause::Replayed));
         }
-        self.store_republished(ShardId::LOG, &envelope, native, targets, None, records);
+        let native = RepublishedNative { native, large };
+        self.store_republished_native(ShardId::LOG, &envelope, &native, targets, None, records);
         self.recorder.end_subject();
     }
 }

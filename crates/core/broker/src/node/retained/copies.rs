@@ -257,6 +257,7 @@ impl Node {
                     return JobTurn::Awaits(awaited);
                 };
                 self.retained.small.offer(message, record);
+                self.republisher.original = Some(message);
                 match Record::decode(record) {
                     Ok(record) => self.store_copy(job, &binding, record, now, records),
                     Err(_) => self.count_drops(DropReason::Damaged, 1),

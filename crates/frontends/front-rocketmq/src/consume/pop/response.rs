@@ -141,6 +141,7 @@ impl RocketmqConsumer {
             (&scope.shared.settings, pop.take.source.first.broker_group());
         let (host, own_host) = (scope.caller.host, settings.own_host());
         let (mut bytes, mut redelivered) = (0, 0);
+        let conversion = scope.cx.read_conversions(pop.take.source.group.0);
         responder.fields_and_body(Some("FOUND"), &header, scope.cx, |out, _| {
             let body_start = out.len();
             for one in &taken.messages {
@@ -153,7 +154,8 @@ impl RocketmqConsumer {
                     own_host,
                 };
                 let start = out.len();
-                delivery::append(&taken.records[one.record.clone()], &place, out);
+                let record = &taken.records[one.record.clone()];
+                delivery::append_shared(record, &place, conversion(one.message), out);
                 if one.first_taken.is_some() {
                     let handle = format!(
                         "{offset} {} {} {} {} {} {} {offset}",

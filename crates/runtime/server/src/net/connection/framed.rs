@@ -1,5 +1,7 @@
 //! Reads and writes of a connection that uses WebSocket.
 
+use broker::shared_bytes::SharedBytes;
+
 use super::{Connection, SocketFlush, SocketRead};
 
 impl Connection {
@@ -29,8 +31,39 @@ impl Connection {
         SocketRead::Bytes(length)
     }
 
+    /// With WebSocket, queues what precedes a large body in its message.
+    pub(super) fn begin_large_message(&mut self, body: &SharedBytes) {
+        let Some(stream) = &mut self.websocket else {
+            return;
+        };
+        let message = match &mut self.queued_output {
+            Some(queued) => stream.begin_large(&mut queued.end, queued.framed_bytes, body.len()),
+            None => stream.begin_large(&mut self.out, self.sent + stream.framed_bytes, body.len()),
+        };
+        (self.queued_output.get_or_insert_default()).begin_message(message, body);
+    }
+
+    /// All that leaves the queue is framed already.
+    fn flush_queued_messages(&mut self) -> SocketFlush {
+        if let (Some(stream), Some(queued)) = (&mut self.websocket, &mut self.queued_output) {
+            stream.encode_without_pong(&mut queued.end, queued.framed_bytes);
+            queued.framed_bytes = queued.end.len();
+        }
+        let flushed = self.with_portion(Self::flush_stream);
+        if let Some(stream) = &mut self.websocket {
+            stream.framed_bytes = self.out.len() - self.sent;
+        }
+        flushed
+    }
+
     /// Like [`Connection::flush`]. A pong waits for an empty buffer, so that pings cannot fill it.
     pub(super) fn flush_framed(&mut self) -> SocketFlush {
+        if self.queued_output.is_some() {
+            let flushed = self.flush_queued_messages();
+            if flushed != SocketFlush::All {
+                return flushed;
+            }
+        }
         loop {
             if let Some(stream) = &mut self.websocket {
                 let start = self.sent + stream.framed_bytes;

@@ -7,17 +7,27 @@ use std::sync::Arc;
 use broker::shared_bytes::SharedBytes;
 
 use super::{Connection, READ_BYTES, SocketFlush};
+use crate::net::websocket::{LargeMessage, first_byte};
 
 /// A connection sends as much in one flush as it reads in one turn.
 const PORTION_BYTES: usize = READ_BYTES;
 
 #[derive(Default)]
 pub(super) struct QueuedOutput {
-    /// Pieces of bodies, and the frames between them. Never empty.
-    parts: VecDeque<SharedBytes>,
+    /// Never empty.
+    parts: VecDeque<QueuedPart>,
     parts_bytes: usize,
     /// The front end appends to this.
     pub end: Vec<u8>,
+    /// With WebSocket: the bytes at the start of `end` that belong to messages already.
+    pub framed_bytes: usize,
+}
+
+enum QueuedPart {
+    /// A piece of a body, or the frames between two.
+    Bytes(SharedBytes),
+    /// The first byte of a WebSocket message, which is a text if this rest of its body is UTF-8.
+    Undecided(SharedBytes),
 }
 
 impl QueuedOutput {
@@ -26,22 +36,67 @@ impl QueuedOutput {
     }
 
     pub fn push(&mut self, body: SharedBytes) {
-        self.parts_bytes += self.end.len() + body.len();
-        if !self.end.is_empty() {
-            let frames = Arc::new(std::mem::take(&mut self.end));
-            self.parts.push_back(SharedBytes::whole(frames));
-        }
-        self.parts.push_back(body);
+        self.close_end();
+        self.parts_bytes += body.len();
+        self.parts.push_back(QueuedPart::Bytes(body));
     }
 
+    /// [`QueuedOutput::push`] must follow with the same body.
+    pub fn begin_message(&mut self, message: LargeMessage, body: &SharedBytes) {
+        if message.may_be_text {
+            self.close_end();
+            self.parts_bytes += 1;
+            self.parts.push_back(QueuedPart::Undecided(body.clone()));
+        } else {
+            self.end.push(first_byte(false));
+        }
+        self.end.extend_from_slice(&message.start);
+        self.framed_bytes = message.end_bytes;
+    }
+
+    fn close_end(&mut self) {
+        if !self.end.is_empty() {
+            self.parts_bytes += self.end.len();
+            let frames = SharedBytes::whole(Arc::new(std::mem::take(&mut self.end)));
+            self.parts.push_back(QueuedPart::Bytes(frames));
+        }
+    }
+
+    /// `None` if nothing is left, or if it has used the portion to check a text.
     fn pop(&mut self, bytes_max: usize) -> Option<SharedBytes> {
-        let part = match self.parts.pop_front_if(|part| part.len() <= bytes_max) {
-            Some(part) => part,
-            None => self.parts.front_mut()?.take_front(bytes_max),
+        let (part, is_last) = match self.parts.front_mut()? {
+            QueuedPart::Bytes(rest) => (rest.take_front(bytes_max), rest.is_empty()),
+            QueuedPart::Undecided(rest) => {
+                let byte = vec![first_byte(check_portion(rest)?)];
+                (SharedBytes::whole(Arc::new(byte)), true)
+            }
         };
+        if is_last {
+            self.parts.pop_front();
+        }
         self.parts_bytes -= part.len();
         Some(part)
     }
+
+    fn first_large(&self) -> Option<&SharedBytes> {
+        self.parts.iter().find_map(|part| match part {
+            QueuedPart::Bytes(bytes) => Some(bytes).filter(|it| it.is_large()),
+            QueuedPart::Undecided(_) => None,
+        })
+    }
+}
+
+/// Removes a portion from the front. Returns whether all bytes are UTF-8, once that is known.
+fn check_portion(rest: &mut SharedBytes) -> Option<bool> {
+    let length = rest.len().min(PORTION_BYTES);
+    let valid = match str::from_utf8(&rest[..length]) {
+        Ok(_) => length,
+        // The portion ends within a character.
+        Err(error) if error.error_len().is_none() && length < rest.len() => error.valid_up_to(),
+        Err(_) => return Some(false),
+    };
+    rest.take_front(valid);
+    rest.is_empty().then_some(true)
 }
 
 impl Connection {
@@ -49,8 +104,8 @@ impl Connection {
     /// still falls while the client reads.
     pub fn held_output(&self) -> usize {
         let sent = self.queued_output.as_ref().map_or(0, |queued| {
-            let body = queued.parts.iter().find(|part| part.is_large());
-            body.map_or(0, SharedBytes::offset)
+            (queued.first_large())
+                .map_or(0, SharedBytes::offset)
                 .saturating_sub(self.buffered_output())
         });
         self.unsent() + sent - sent / 8

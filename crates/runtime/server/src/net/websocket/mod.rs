@@ -36,6 +36,8 @@ pub struct WebSocketBinding {
     pub has_text: bool,
     /// The length of the first frame in the output of the front end. `None`: all bytes are one message.
     pub frame_length: fn(&[u8]) -> Option<usize>,
+    /// The bytes of a frame behind its body.
+    pub frame_end_bytes: usize,
 }
 
 /// The state of one connection after its handshake.
@@ -61,6 +63,16 @@ pub struct WebSocketStream {
     pong: Option<Vec<u8>>,
     /// No more input counts. `Err`: the client has violated the protocol.
     end: Option<Result<(), &'static str>>,
+}
+
+/// A message whose body is sent in portions.
+pub struct LargeMessage {
+    /// It is a text if its body is UTF-8.
+    pub may_be_text: bool,
+    /// What lies between its [first byte](first_byte) and its body.
+    pub start: Vec<u8>,
+    /// So many bytes of the front end belong to it behind the body.
+    pub end_bytes: usize,
 }
 
 struct WebSocketFrame {
@@ -184,15 +196,53 @@ impl WebSocketStream {
         if let Some(payload) = self.pong.take() {
             write_frame(PONG, &payload, out);
         }
-        let mut rest = &plain[..];
-        while !rest.is_empty() {
-            let length = self.binding.and_then(|it| (it.frame_length)(rest));
-            let (frame, later) = rest.split_at(length.unwrap_or(rest.len()));
-            let is_text =
-                self.binding.is_none_or(|it| it.has_text) && str::from_utf8(frame).is_ok();
-            write_frame(if is_text { TEXT } else { BINARY }, frame, out);
-            rest = later;
+        let rest = self.write_messages(&plain, out);
+        if !rest.is_empty() {
+            self.write_message(rest, out);
         }
+    }
+
+    /// Like [`WebSocketStream::encode`], but a ping is not answered.
+    pub fn encode_without_pong(&mut self, out: &mut Vec<u8>, start: usize) {
+        let pong = self.pong.take();
+        self.encode(out, start);
+        self.pong = pong;
+    }
+
+    /// Like [`WebSocketStream::encode_without_pong`], if a large body is to follow. The start of its frame is removed
+    /// from `out`, and returned as that of a message.
+    pub fn begin_large(&self, out: &mut Vec<u8>, start: usize, body_bytes: usize) -> LargeMessage {
+        let plain = out.split_off(start);
+        let head = self.write_messages(&plain, out);
+        let end_bytes = self.binding.map_or(0, |it| it.frame_end_bytes);
+        let mut start = Vec::new();
+        write_length(head.len() + body_bytes + end_bytes, &mut start);
+        start.extend_from_slice(head);
+        LargeMessage {
+            may_be_text: self.is_text(head),
+            start,
+            end_bytes,
+        }
+    }
+
+    /// Writes a message for each whole frame, and returns the rest.
+    fn write_messages<'p>(&self, mut plain: &'p [u8], out: &mut Vec<u8>) -> &'p [u8] {
+        while !plain.is_empty()
+            && let Some(length) = self.binding.and_then(|it| (it.frame_length)(plain))
+        {
+            let (frame, later) = plain.split_at(length);
+            self.write_message(frame, out);
+            plain = later;
+        }
+        plain
+    }
+
+    fn write_message(&self, frame: &[u8], out: &mut Vec<u8>) {
+        write_frame(if self.is_text(frame) { TEXT } else { BINARY }, frame, out);
+    }
+
+    fn is_text(&self, bytes: &[u8]) -> bool {
+        self.binding.is_none_or(|it| it.has_text) && str::from_utf8(bytes).is_ok()
     }
 
     /// The last frame of the server.
@@ -222,7 +272,17 @@ impl WebSocketFrame {
 
 fn write_frame(opcode: u8, payload: &[u8], out: &mut Vec<u8>) {
     out.push(FINAL | opcode);
-    match u16::try_from(payload.len()) {
+    write_length(payload.len(), out);
+    out.extend_from_slice(payload);
+}
+
+/// The byte that precedes [`LargeMessage::start`].
+pub fn first_byte(is_text: bool) -> u8 {
+    FINAL | if is_text { TEXT } else { BINARY }
+}
+
+fn write_length(length: usize, out: &mut Vec<u8>) {
+    match u16::try_from(length) {
         Ok(short @ ..126) => out.push(short as u8),
         Ok(medium) => {
             out.push(126);
@@ -230,10 +290,9 @@ fn write_frame(opcode: u8, payload: &[u8], out: &mut Vec<u8>) {
         }
         Err(_) => {
             out.push(127);
-            out.extend((payload.len() as u64).to_be_bytes());
+            out.extend((length as u64).to_be_bytes());
         }
     }
-    out.extend_from_slice(payload);
 }
 
 #[cfg(test)]

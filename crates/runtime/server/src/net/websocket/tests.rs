@@ -7,12 +7,14 @@ const STOMP: WebSocketBinding = WebSocketBinding {
     protocol: Protocol::Stomp,
     subprotocols: &["v12.stomp", "v10.stomp", "stomp"],
     has_text: true,
+    frame_end_bytes: 0,
     frame_length: stomp::frame_length,
 };
 const AMQP: WebSocketBinding = WebSocketBinding {
     protocol: Protocol::Amqp10,
     subprotocols: &["amqp"],
     has_text: false,
+    frame_end_bytes: 0,
     frame_length: |_| None,
 };
 
