@@ -4,6 +4,7 @@ import contextlib
 import selectors
 import shutil
 import ssl
+import struct
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -109,6 +110,42 @@ def large(stage):
                 client.publish(frames)
                 client.receive(client.sent)
     client.delete("large")
+
+
+@scene
+def text(stage):
+    client, sender = (Amqp(), Stomp())
+    client.declare("text")
+    body = "Grüße, 世界 😀 and some plain words. ".encode() * 2_200_000
+    with stage.watch(f"{len(body) >> 20} MB of STOMP text, sent"):
+        sender.send("SEND", {"destination": "/queue/text", "persistent": "true", "receipt": 1}, body)
+        sender.expect("RECEIPT")
+    with stage.watch("received with AMQP"):
+        client.consume("text")
+        client.receive(1)
+    sender.socket.close()
+    client.delete("text")
+
+
+@scene
+def again(stage):
+    client, consumer, frames = (Amqp(), Amqp(), message("first", bytes(30 << 20)))
+    client.declare("second")
+    client.declare("first", {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "second"})
+    client.ask(90, 10)
+    with stage.watch("2 messages of 30 MB in a transaction"):
+        client.send(frames)
+        client.send(frames)
+        client.ask(90, 20)
+    consumer.publish(message("first", bytes(100 << 20)))
+    with stage.watch("these and one of 100 MB are rejected, and received as dead letters"):
+        consumer.consume("first", acks=True)
+        consumer.receive(3)
+        consumer.send(method(60, 120, struct.pack(">QB", 3, 1)))
+        consumer.consume("second")
+        consumer.receive(6)
+    client.delete("first")
+    client.delete("second")
 
 
 @scene
