@@ -226,6 +226,7 @@ pub(super) fn admit(
         user,
         proof,
         chained: turn.chained,
+        guess: turn.guess,
         head,
         body: Bytes::new(),
         warnings: RequestWarnings::default(),

@@ -25,6 +25,7 @@ use control::service::ControlState;
 use gateway::frontend::{Peer, Protocol};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use server::auth::login_throttle::GuessCount;
 use server::mailbox::{ControlAuthor, ControlHandle};
 use server::nodes::forwarding::Forwarding;
 
@@ -113,6 +114,8 @@ pub(super) struct ApiRequest {
     pub proof: SessionProof,
     /// For an operation that anyone may ask for: what a chain says about its session or its form.
     pub chained: Option<ChainedLogin>,
+    /// Of the password in a form.
+    pub guess: GuessCount,
     pub head: RequestHead,
     pub body: Bytes,
     pub warnings: RequestWarnings,

@@ -437,9 +437,12 @@ impl Api {
             (_, Permitted::Anyone) => {
                 request.body = read(body, LOGIN_BYTES_MAX).await?;
                 request.chained = self.form_login(&request.body, &request.head.peer).await;
-                let is_slow = |it| self.node.logins.needs_slow_hash(&it, &request.topology);
-                if request.chained.is_none() && form_credentials(&request.body).is_none_or(is_slow)
-                {
+                let mut is_slow = request.chained.is_none();
+                if is_slow && let Some(credentials) = form_credentials(&request.body) {
+                    let (logins, peer) = (&self.node.logins, &request.head.peer);
+                    (request.guess, is_slow) = logins.arrive(&credentials, &request.topology, peer);
+                }
+                if is_slow {
                     self.login_turn(&request.head.peer).await.into()
                 } else {
                     Vec::new()

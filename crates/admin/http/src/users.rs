@@ -169,7 +169,7 @@ pub(super) fn log_in(request: &ApiRequest) -> ApiResult<RabbitLogin> {
         Some(login) => node.logins.enter_chained(login, &request.topology, peer),
         None => node
             .logins
-            .log_in(&name, &password, &request.topology, peer),
+            .log_in(&name, &password, request.guess, &request.topology, peer),
     }?;
     if !user.is_management() {
         return Err(ApiError::not_authorised("Not management user"));

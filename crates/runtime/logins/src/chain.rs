@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use crate::asker::BackendAsker;
 use crate::steps::printable;
 use crate::supervised::{DecidedLogin, FoundAccount, SupervisedBackend};
-use crate::{AccountRights, BackendFailure, LoginAttempt, Steps};
+use crate::{AccountRights, BackendFailure, LoginAttempt, Secret, Steps};
 
 const NAME_BYTES_MAX: usize = 1024;
 const PASSWORD_BYTES_MAX: usize = 64 << 10;
@@ -98,6 +98,12 @@ impl Chain {
     /// Whether a stored user who is proven gets in by the first step, so that the chain need not run.
     pub fn begins_with_stored_users(&self) -> bool {
         self.steps.first() == Some(&ChainStep::alone(BackendKind::Internal))
+    }
+
+    /// Whether a backend recognizes this password as one of its tokens.
+    pub fn is_token(&self, password: &Secret) -> bool {
+        let mut backends = self.backends.iter();
+        backends.any(|it| it.backend.recognizes(password) == Some(true))
     }
 
     /// Returns at once. `done` runs on the thread of the backends, and must not block.

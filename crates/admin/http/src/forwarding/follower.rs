@@ -19,6 +19,7 @@ use super::{
     ForwardTarget, ForwardedRequestHead, ForwardedResponseHead, HeaderTexts, RequestOrigin,
     body_in_parts,
 };
+use crate::login::ForwardedLogin;
 use crate::reply::ApiError;
 use crate::request::HttpPeer;
 use crate::service::{Api, BODY_TIME_MAX, REFUSED_AT_ONCE_BYTES, late_body};
@@ -99,10 +100,13 @@ impl Api {
         let is_for_messages = parts.uri.path().starts_with("/api/message");
         let logins = &self.node.logins;
         let mut login_slot = None;
-        if !is_for_messages
-            && !logins.is_known_to_leader(&parts.headers)
-            && self.needs_slow_hash(&parts.headers).await
-        {
+        let is_new_login = !is_for_messages
+            && match logins.arrive_at_follower(&parts.headers, &peer) {
+                ForwardedLogin::Accepted => false,
+                ForwardedLogin::Unknown => self.needs_slow_hash(&parts.headers).await,
+                ForwardedLogin::Suspect => true,
+            };
+        if is_new_login {
             login_slot = Some(self.forwards.new_logins.acquire(peer.remote.ip()).await);
         }
         let slots = match is_for_messages {

@@ -14,7 +14,7 @@ use engine::clock::since_1970;
 use gateway::access::LoginLease;
 use logins::{Chain, ChainAdmission, ChainRefusal, LoginAttempt, Secret};
 use server::auth::access::chained::{self, StoredPassword, guessed_name};
-use server::auth::login_throttle::{TOO_MANY_FAILURES, note_lockout};
+use server::auth::login_throttle::{GuessCount, TOO_MANY_FAILURES, note_lockout};
 use server::auth::password_checker::PasswordAttempt;
 use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::sync::OwnedSemaphorePermit;
@@ -35,6 +35,7 @@ const CHECKED_SESSIONS_MAX: usize = 4096;
 pub(crate) struct LoginTurn {
     /// For a slow hash. The thread must hold them.
     _places: Option<[OwnedSemaphorePermit; 2]>,
+    pub guess: GuessCount,
     /// `None` if the stored users alone decide.
     pub chained: Option<ChainedLogin>,
 }
@@ -89,12 +90,34 @@ impl Api {
                 let presented = header.and_then(Presented::of_header);
                 turn.chained = Some(self.run_chain(&chain, presented, peer).await);
             }
-            None if self.needs_slow_hash(headers).await => {
-                turn._places = Some(self.login_turn(peer).await);
+            None => {
+                let is_slow;
+                (turn.guess, is_slow) = self.arrive(headers, peer).await;
+                if is_slow {
+                    turn._places = Some(self.login_turn(peer).await);
+                }
             }
-            None => {}
         }
         turn
+    }
+
+    /// Like [`Logins::arrive`](super::Logins::arrive), for the headers of a request.
+    async fn arrive(&self, headers: &HeaderMap, peer: &HttpPeer) -> (GuessCount, bool) {
+        // A remembered password from elsewhere must not overtake the guesses that are not counted yet.
+        let is_limited = !peer.remote.ip().to_canonical().is_loopback();
+        let Some(credentials) = header_credentials(headers)
+            .filter(|_| is_limited || self.node.logins.may_be_new(headers))
+        else {
+            return (GuessCount::Open, false);
+        };
+        // The thread goes on if the client hangs up.
+        let (node, peer) = (Arc::clone(&self.node), *peer);
+        let arrive = move || {
+            let topology = node.control.handle.ask(InAnyRole(TakeTopology)).ok()?;
+            Some(node.logins.arrive(&credentials, &topology, &peer))
+        };
+        let arrived = spawn_blocking(arrive).await.ok().flatten();
+        arrived.unwrap_or((GuessCount::Open, true))
     }
 
     /// The same for the console's session of a request, unless the hash of a stored password proves its user.
@@ -171,10 +194,15 @@ impl Api {
             note_lockout(&topology, peer.remote.ip());
             ChainedLogin::Refused(name, ChainRefusal::because(TOO_MANY_FAILURES))
         };
-        if !is_token && logins.has_guessed(peer.remote, &guessed, true) {
+        let attempt = PasswordAttempt::new(&topology, &name, password.reveal());
+        let mut guess = GuessCount::Open;
+        if !is_token {
+            let is_refuted = || chained::refutes(chain, &logins.passwords, attempt);
+            guess = (logins.guesses()).arrive(logins.now(), peer.remote.ip(), &guessed, is_refuted);
+        }
+        if guess == GuessCount::LockedOut {
             return Ok(throttled(name));
         }
-        let attempt = PasswordAttempt::new(&topology, &name, password.reveal());
         let is_right = match chained::check_fast(chain, &logins.passwords, attempt) {
             Some(is_right) => is_right,
             None => {
@@ -197,12 +225,18 @@ impl Api {
         };
         let (mut request, stored) = chained::request(attempt, peer.is_local, is_right, &topology);
         request.is_token = is_token;
-        let result = chain.log_in(request).await;
-        let is_guess = result.as_ref().is_err_and(|refusal| refusal.is_guess);
-        // A guesser's requests may all have begun before the first one has failed.
-        if !is_token && logins.has_guessed(peer.remote, &guessed, !is_guess) {
+        let (chain, node, remote) = (chain.clone(), Arc::clone(&self.node), peer.remote);
+        // The task goes on if the client hangs up.
+        let counted = tokio::spawn(async move {
+            let result = chain.log_in(request).await;
+            let is_guess = result.as_ref().is_err_and(|refusal| refusal.is_guess);
+            // A guesser's requests may all have begun before the first one has failed.
+            (is_token || !node.logins.has_guessed(remote, &guessed, guess, !is_guess))
+                .then_some(result)
+        });
+        let Some(result) = counted.await.map_err(failed)? else {
             return Ok(throttled(name));
-        }
+        };
         Ok(match result {
             Ok(admission) => ChainedLogin::Admitted(admission, stored),
             Err(refusal) => ChainedLogin::Refused(name, refusal),

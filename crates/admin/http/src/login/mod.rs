@@ -6,7 +6,7 @@ mod chained;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use api::names::NOT_ADMINISTRATOR;
@@ -19,9 +19,9 @@ use broker::topology::{Topology, TopologyScope, UserSpec};
 use config::trust::with_remedy;
 use gateway::access::User;
 use gateway::guard::StoredRights;
-use server::auth::access::chained::check_admitted;
+use server::auth::access::chained::{check_admitted, guessed_name};
 use server::auth::access::{DISABLED, LoginRefusal, verify_password};
-use server::auth::login_throttle::{LoginThrottle, TOO_MANY_FAILURES, note_lockout};
+use server::auth::login_throttle::{GuessCount, LoginThrottle, TOO_MANY_FAILURES, note_lockout};
 use server::auth::password_checker::{PasswordAttempt, PasswordChecker};
 use server::auth::remote_logins::RemoteLogins;
 use server::logs::throttle::LogThrottle;
@@ -149,11 +149,24 @@ impl ApiUser {
     }
 }
 
+/// Decides whether a forwarded request waits among the new logins.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum ForwardedLogin {
+    /// The leader has accepted the password before.
+    Accepted,
+    /// The request waits if its password needs a slow hash.
+    Unknown,
+    /// The request waits whatever its password is.
+    Suspect,
+}
+
 /// Finds the users of requests.
 pub(super) struct Logins {
     passwords: Arc<PasswordChecker>,
     remote: Arc<RemoteLogins>,
     guesses: Mutex<LoginThrottle>,
+    /// The different passwords that this node has forwarded without knowing them.
+    forwarded_guesses: Mutex<LoginThrottle>,
     checked_sessions: CheckedSessions,
     refused_log: Mutex<LogThrottle>,
     started: Instant,
@@ -167,6 +180,7 @@ impl Logins {
             passwords,
             remote,
             guesses: Mutex::default(),
+            forwarded_guesses: Mutex::default(),
             checked_sessions: CheckedSessions::default(),
             refused_log: Mutex::default(),
             started: Instant::now(),
@@ -192,12 +206,45 @@ impl Logins {
         self.passwords.recall(attempt).is_none()
     }
 
-    /// Whether the leader has accepted the password of a request before.
-    pub fn is_known_to_leader(&self, headers: &HeaderMap) -> bool {
-        header_credentials(headers).is_some_and(|(name, password)| {
-            self.passwords
-                .remembers(&joined(&name, &password), FORWARDED)
-        })
+    /// Counts a guess before its request waits, as [`LoginThrottle::arrive`] describes. Also returns whether it needs a
+    /// slow hash.
+    pub fn arrive(
+        &self,
+        (name, password): &(String, String),
+        topology: &Topology,
+        peer: &HttpPeer,
+    ) -> (GuessCount, bool) {
+        let attempt = PasswordAttempt::new(topology, name, password.as_bytes());
+        let guess = topology.user(name).map_or(GuessCount::Open, |user| {
+            let is_refuted = || self.passwords.refutes(attempt);
+            (self.guesses()).arrive(self.now(), peer.remote.ip(), &user.name, is_refuted)
+        });
+        (guess, self.passwords.recall(attempt.after(guess)).is_none())
+    }
+
+    /// What a follower knows of the password of a request that it forwards.
+    ///
+    /// The leader cannot count a guess whose client hangs up while it waits here. So after too many unknown passwords,
+    /// all requests of that user and address wait alike.
+    pub fn arrive_at_follower(&self, headers: &HeaderMap, peer: &HttpPeer) -> ForwardedLogin {
+        let Some((name, password)) = header_credentials(headers) else {
+            return ForwardedLogin::Unknown;
+        };
+        let is_known = (self.passwords).remembers(&joined(&name, &password), FORWARDED);
+        let attempt = PasswordAttempt {
+            name: &name,
+            password: password.as_bytes(),
+            stored: FORWARDED,
+            is_locked_out: false,
+        };
+        let is_new = || !is_known && self.passwords.is_new(attempt);
+        let guesses = self.forwarded_guesses.lock();
+        let mut guesses = guesses.unwrap_or_else(PoisonError::into_inner);
+        match guesses.arrive(self.now(), peer.remote.ip(), &guessed_name(&name), is_new) {
+            GuessCount::LockedOut => ForwardedLogin::Suspect,
+            GuessCount::Open | GuessCount::Counted if is_known => ForwardedLogin::Accepted,
+            GuessCount::Open | GuessCount::Counted => ForwardedLogin::Unknown,
+        }
     }
 
     /// Notes the leader's answer to a request. That decides how the next one waits, and admits nobody.
@@ -254,7 +301,7 @@ impl Logins {
         }
         let credentials = header.to_str().ok().and_then(basic_credentials);
         let (name, password) = credentials.ok_or_else(ApiError::wrong_credentials)?;
-        let user = self.log_in(&name, &password, topology, peer);
+        let user = self.log_in(&name, &password, turn.guess, topology, peer);
         match &user {
             Ok(_) => self.passwords.remember(&joined(&name, &password), HEADER),
             // The password was changed, so it may need a slow hash again.
@@ -268,13 +315,14 @@ impl Logins {
         &self,
         name: &str,
         password: &str,
+        guess: GuessCount,
         topology: &Topology,
         peer: &HttpPeer,
     ) -> Result<ApiUser, ApiError> {
-        let check = |attempt: PasswordAttempt<'_>| self.passwords.check(attempt);
+        let check = |attempt: PasswordAttempt<'_>| self.passwords.check(attempt.after(guess));
         let verified = verify_password(topology, name, password.as_bytes(), check);
         let verified = match topology.user(name) {
-            Some(user) if self.has_guessed(peer.remote, &user.name, verified.is_ok()) => {
+            Some(user) if self.has_guessed(peer.remote, &user.name, guess, verified.is_ok()) => {
                 note_lockout(topology, peer.remote.ip());
                 Err(TOO_MANY_FAILURES)
             }
@@ -373,10 +421,18 @@ impl Logins {
         Some(reason)
     }
 
-    fn has_guessed(&self, remote: SocketAddr, name: &Arc<str>, is_proven: bool) -> bool {
-        let guesses = self.guesses.lock();
-        let mut guesses = guesses.unwrap_or_else(PoisonError::into_inner);
-        guesses.refuses(self.now(), remote.ip(), name, is_proven)
+    fn has_guessed(
+        &self,
+        remote: SocketAddr,
+        name: &Arc<str>,
+        guess: GuessCount,
+        is_proven: bool,
+    ) -> bool {
+        (self.guesses()).conclude(self.now(), remote.ip(), name, guess, is_proven)
+    }
+
+    fn guesses(&self) -> MutexGuard<'_, LoginThrottle> {
+        self.guesses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Since the start.
@@ -445,6 +501,56 @@ mod tests {
         ] {
             assert_eq!(read(wrong), None, "{wrong}");
         }
+    }
+
+    fn remote_peer(host: u8) -> HttpPeer {
+        HttpPeer::new(
+            ([10, 0, 0, host], 1).into(),
+            ([10, 0, 0, 1], 1).into(),
+            false,
+        )
+    }
+
+    #[test]
+    fn a_guess_counts_although_its_client_hangs_up() {
+        let logins = Logins::new(Arc::new(PasswordChecker::new().unwrap()), Arc::default());
+        let mut topology = Topology::new(&[], |_| None, Default::default());
+        let ann = UserSpec::configured("ann", &config::password::fast_hash(b"right").unwrap());
+        topology.apply(&broker::topology::TopologyFact::UserSet(ann));
+        let arrive = |host, password: &str| {
+            let credentials = ("ann".to_owned(), password.to_owned());
+            logins.arrive(&credentials, &topology, &remote_peer(host))
+        };
+        for guess in 0..=100 {
+            assert_eq!(arrive(7, "right"), (GuessCount::Open, false));
+            assert!(arrive(7, &guess.to_string()).1);
+        }
+        assert_eq!(arrive(7, "right"), (GuessCount::LockedOut, true));
+        for (host, is_admitted) in [(7, false), (8, true)] {
+            let (guess, peer) = (arrive(host, "right").0, remote_peer(host));
+            let user = logins.log_in("ann", "right", guess, &topology, &peer);
+            assert_eq!(user.is_ok(), is_admitted);
+        }
+    }
+
+    #[test]
+    fn a_follower_lets_the_right_password_wait_after_many_guesses() {
+        let logins = Logins::new(Arc::new(PasswordChecker::new().unwrap()), Arc::default());
+        let headers = |password: &str| {
+            let header = format!("Basic {}", BASE64.encode(joined("ann", password)));
+            HeaderMap::from_iter([(AUTHORIZATION, header.parse().unwrap())])
+        };
+        let arrive = |host, password: &str| {
+            logins.arrive_at_follower(&headers(password), &remote_peer(host))
+        };
+        assert!((0..200).all(|_| arrive(7, "right") == ForwardedLogin::Unknown));
+        logins.leader_answered(&headers("right"), StatusCode::OK);
+        for guess in 0..100 {
+            assert_eq!(arrive(7, "right"), ForwardedLogin::Accepted);
+            arrive(7, &guess.to_string());
+        }
+        assert_eq!(arrive(7, "right"), ForwardedLogin::Suspect);
+        assert_eq!(arrive(8, "right"), ForwardedLogin::Accepted);
     }
 
     #[test]

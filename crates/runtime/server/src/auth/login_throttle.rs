@@ -4,6 +4,11 @@
 //! own clients elsewhere. The limit is high, because a client with an old password tries again every
 //! few seconds, and others at its address may have the new one.
 //!
+//! A guess must count as soon as the peer can learn its result. If the right password would be accepted at once, the wait
+//! for a slow hash already tells that a guess is wrong. Such a guess counts when it [arrives](LoginThrottle::arrive),
+//! so its client gains nothing by hanging up. Any other login counts only when it has [failed](LoginThrottle::conclude),
+//! so clients with right passwords may time out and reconnect without limit.
+//!
 //! Caveat: clients on this machine are not limited. Behind a proxy without PROXY headers, all clients
 //! look local, and one of them could lock out the others.
 
@@ -22,7 +27,7 @@ use crate::logs::throttle::network;
 pub const TOO_MANY_FAILURES: &str = "too many failed logins of this user from this address";
 
 /// Failures in one window. Then the user cannot log in from there until the window ends.
-const FAILURES_MAX: u32 = 100;
+pub(crate) const FAILURES_MAX: u32 = 100;
 const WINDOW_MS: u64 = 60_000;
 /// An address's share of the counts. Its further users have one count together.
 const COUNTED_MAX: usize = 10_000;
@@ -35,6 +40,18 @@ pub fn note_lockout(topology: &Topology, address: IpAddr) {
     topology
         .limits_met()
         .note(LIMIT, LimitedParty::named(address));
+}
+
+/// What was decided about a login when its password arrived.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum GuessCount {
+    /// It counts if it fails.
+    #[default]
+    Open,
+    /// It has been counted as a failure.
+    Counted,
+    /// It is refused whatever its password is.
+    LockedOut,
 }
 
 #[derive(Default)]
@@ -59,6 +76,51 @@ impl FailureCount {
 }
 
 impl LoginThrottle {
+    /// Must be called before the password decides how long a login waits. `is_refuted` says whether it is
+    /// [known to be wrong](super::password_checker::PasswordChecker::refutes).
+    pub fn arrive(
+        &mut self,
+        now: Millis,
+        address: IpAddr,
+        user: &Arc<str>,
+        is_refuted: impl FnOnce() -> bool,
+    ) -> GuessCount {
+        if self.refuses(now, address, user, true) {
+            GuessCount::LockedOut
+        } else if address.to_canonical().is_loopback() || !is_refuted() {
+            GuessCount::Open
+        } else if self.refuses(now, address, user, false) {
+            GuessCount::LockedOut
+        } else {
+            GuessCount::Counted
+        }
+    }
+
+    /// Like [`LoginThrottle::refuses`], for a login that has arrived with this `guess`.
+    pub fn conclude(
+        &mut self,
+        now: Millis,
+        address: IpAddr,
+        user: &Arc<str>,
+        guess: GuessCount,
+        is_proven: bool,
+    ) -> bool {
+        // An outside backend has accepted a password that is not the stored one.
+        if guess == GuessCount::Counted
+            && is_proven
+            && let Some(known) = self.failures.get_mut(&(network(address), Arc::clone(user)))
+        {
+            known.count = known.count.saturating_sub(1);
+        }
+        guess == GuessCount::LockedOut
+            || self.refuses(
+                now,
+                address,
+                user,
+                is_proven || guess == GuessCount::Counted,
+            )
+    }
+
     /// Whether this user has failed too often from there. Counts a failure if the credentials are
     /// wrong.
     pub fn refuses(
@@ -138,6 +200,18 @@ mod tests {
         assert!(!login(20, "10.0.0.8", "ann", true), "another address");
         assert!(!login(20, "10.0.0.7", "bob", true), "another user");
         assert!(!login(WINDOW_MS, "10.0.0.7", "ann", true));
+    }
+
+    #[test]
+    fn a_guess_counts_once_and_not_if_a_backend_accepts_it() {
+        let (mut throttle, address, ann) = (LoginThrottle::default(), [10, 0, 0, 7], "ann".into());
+        let mut login = |is_proven| {
+            let guess = throttle.arrive(Millis(0), address.into(), &ann, || true);
+            !throttle.conclude(Millis(0), address.into(), &ann, guess, is_proven)
+        };
+        assert!((0..2 * FAILURES_MAX).all(|_| login(true)));
+        assert!((0..FAILURES_MAX).all(|_| login(false)));
+        assert!(!login(false) && !login(true));
     }
 
     #[test]

@@ -6,16 +6,21 @@
 //! A wrong password costs one slow hash for each name, whether or not that user exists and has a slow hash. So the
 //! time of a refusal does not tell which users exist. Wrong passwords have their own table, and never evict right ones.
 //!
+//! During a [lockout](super::login_throttle), the right password is treated like a wrong one: it takes one slow hash, and
+//! is then remembered as refused. So the time of a refusal does not tell whether a guess was right.
+//!
 //! Caveat: with a copy of the server's memory, which has the key, recent passwords can be guessed
 //! fast.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use broker::topology::Topology;
 use config::password;
 use config::password::{DUMMY_HASH, HashMemory};
 use sha2::{Digest, Sha256};
+
+use crate::auth::login_throttle::GuessCount;
 
 /// The older half is forgotten if there are more. A half has room for all users.
 const PROOFS_MAX: usize = 400_000;
@@ -32,6 +37,8 @@ pub struct PasswordAttempt<'a> {
     pub password: &'a [u8],
     /// The user's hash. It is empty for an unknown user, and for one without a password.
     pub stored: &'a str,
+    /// Any password is refused.
+    pub is_locked_out: bool,
 }
 
 impl<'a> PasswordAttempt<'a> {
@@ -41,6 +48,14 @@ impl<'a> PasswordAttempt<'a> {
             name,
             password,
             stored,
+            is_locked_out: false,
+        }
+    }
+
+    pub fn after(self, guess: GuessCount) -> PasswordAttempt<'a> {
+        PasswordAttempt {
+            is_locked_out: guess == GuessCount::LockedOut,
+            ..self
         }
     }
 }
@@ -51,8 +66,13 @@ pub(crate) type AttemptId = Proof;
 /// Shared by all threads that check passwords.
 pub struct PasswordChecker {
     key: [u8; 32],
-    proofs: Mutex<RecentProofs>,
+    /// For each slow hash, the proof of its password.
+    right: Mutex<RecentProofs<Proof>>,
     wrong: Mutex<RecentProofs>,
+    /// Those of [`PasswordChecker::remember`].
+    proofs: Mutex<RecentProofs>,
+    /// Those of [`PasswordChecker::is_new`].
+    seen: Mutex<RecentProofs>,
     /// The attempts whose slow hash is being computed, at most one for each thread.
     running: Mutex<HashSet<AttemptId>>,
     finished: Condvar,
@@ -68,20 +88,24 @@ impl Drop for RunningCheck<'_> {
     }
 }
 
-/// A bounded set that keeps the proofs that are in use.
+/// A bounded table that keeps the proofs that are in use.
 #[derive(Default)]
-struct RecentProofs {
-    newer: HashSet<Proof>,
+struct RecentProofs<V = ()> {
+    newer: HashMap<Proof, V>,
     /// Those that were not used since `newer` was begun.
-    older: HashSet<Proof>,
+    older: HashMap<Proof, V>,
 }
 
-impl RecentProofs {
-    fn contains(&mut self, proof: &Proof) -> bool {
-        if self.older.remove(proof) {
-            self.insert(*proof);
+impl<V: Copy> RecentProofs<V> {
+    fn find(&mut self, proof: &Proof) -> Option<V> {
+        if let Some(value) = self.older.remove(proof) {
+            self.insert(*proof, value);
         }
-        self.newer.contains(proof)
+        self.newer.get(proof).copied()
+    }
+
+    fn contains(&mut self, proof: &Proof) -> bool {
+        self.find(proof).is_some()
     }
 
     fn remove(&mut self, proof: &Proof) {
@@ -89,11 +113,11 @@ impl RecentProofs {
         self.older.remove(proof);
     }
 
-    fn insert(&mut self, proof: Proof) {
+    fn insert(&mut self, proof: Proof, value: V) {
         if self.newer.len() >= PROOFS_MAX / 2 {
             self.older = std::mem::take(&mut self.newer);
         }
-        self.newer.insert(proof);
+        self.newer.insert(proof, value);
     }
 }
 
@@ -103,7 +127,9 @@ impl PasswordChecker {
         getrandom::fill(&mut key)?;
         Ok(PasswordChecker {
             key,
+            right: Mutex::default(),
             proofs: Mutex::default(),
+            seen: Mutex::default(),
             wrong: Mutex::default(),
             running: Mutex::default(),
             finished: Condvar::new(),
@@ -128,12 +154,20 @@ impl PasswordChecker {
         }
         let is_slow = password::is_slow(attempt.stored);
         let is_right = verify(if is_slow { attempt.stored } else { DUMMY_HASH }) && is_slow;
-        if is_right {
-            self.remember(attempt.password, attempt.stored);
-        } else {
-            locked(&self.wrong).insert(id);
+        let PasswordAttempt {
+            password, stored, ..
+        } = attempt;
+        if is_right && !attempt.is_locked_out {
+            let proof = self.proof(password, stored);
+            locked(&self.right).insert(self.digest(&[stored.as_bytes()]), proof);
+            return true;
         }
-        is_right
+        let refused = match is_right || self.is_proven(password, stored) {
+            true => id,
+            false => self.id_of(attempt.after(GuessCount::Open)),
+        };
+        locked(&self.wrong).insert(refused, ());
+        false
     }
 
     fn begin(&self, id: AttemptId) -> RunningCheck<'_> {
@@ -144,30 +178,59 @@ impl PasswordChecker {
 
     /// Whether the password is right. `None` if the answer must wait for a slow hash.
     pub fn recall(&self, attempt: PasswordAttempt<'_>) -> Option<bool> {
-        let id = self.id_of(attempt);
-        if locked(&self.wrong).contains(&id) {
-            return Some(false);
+        let is_refused = |attempt| {
+            let id = self.id_of(attempt);
+            locked(&self.wrong).contains(&id)
+        };
+        if is_refused(attempt) {
+            Some(false)
+        } else if attempt.is_locked_out {
+            is_refused(attempt.after(GuessCount::Open)).then_some(false)
+        } else {
+            self.is_proven(attempt.password, attempt.stored)
+                .then_some(true)
         }
-        self.is_proven(attempt.password, attempt.stored)
-            .then_some(true)
+    }
+
+    /// Whether a password that waits for a slow hash is known to be wrong, because the right one would not wait. The wait
+    /// itself then answers the guess. A repeated guess tells nothing new, so this holds only once for each.
+    pub fn refutes(&self, attempt: PasswordAttempt<'_>) -> bool {
+        let stored = attempt.stored;
+        let knows_right = !password::is_slow(stored) || self.right_proof(stored).is_some();
+        !stored.is_empty() && knows_right && self.recall(attempt).is_none() && self.is_new(attempt)
+    }
+
+    /// Whether this is the first call with this attempt, as far as the table reaches back.
+    pub fn is_new(&self, attempt: PasswordAttempt<'_>) -> bool {
+        let id = self.id_of(attempt);
+        let mut seen = locked(&self.seen);
+        let is_new = !seen.contains(&id);
+        seen.insert(id, ());
+        is_new
     }
 
     pub(crate) fn id_of(&self, attempt: PasswordAttempt<'_>) -> AttemptId {
         let stored = attempt.stored.as_bytes();
         let padding = &[0; STORED_BYTES][stored.len().min(STORED_BYTES)..];
-        self.digest(&[attempt.name.as_bytes(), stored, padding, attempt.password])
+        let (name, lockout) = (attempt.name.as_bytes(), [u8::from(attempt.is_locked_out)]);
+        self.digest(&[name, stored, padding, attempt.password, &lockout])
     }
 
     fn is_proven(&self, password: &[u8], stored: &str) -> bool {
         match password::is_slow(stored) {
-            true => self.remembers(password, stored),
+            true => self.right_proof(stored) == Some(self.proof(password, stored)),
             false => password::verify(password, stored),
         }
     }
 
+    fn right_proof(&self, stored: &str) -> Option<Proof> {
+        let hash = self.digest(&[stored.as_bytes()]);
+        locked(&self.right).find(&hash)
+    }
+
     pub fn remember(&self, password: &[u8], stored: &str) {
         let proof = self.proof(password, stored);
-        self.proofs().insert(proof);
+        self.proofs().insert(proof, ());
     }
 
     pub fn forget(&self, password: &[u8], stored: &str) {
@@ -214,6 +277,36 @@ mod tests {
             name: "ann",
             password,
             stored,
+            is_locked_out: false,
+        }
+    }
+
+    #[test]
+    fn a_lockout_treats_the_right_password_like_a_wrong_one() {
+        for hash in [password::hash, password::fast_hash] {
+            let (checker, stored) = (PasswordChecker::new().unwrap(), hash(b"right").unwrap());
+            assert!(checker.check(by_ann(b"right", &stored)));
+            for (password, is_right) in [(b"right", true), (b"wrong", false)] {
+                let attempt = by_ann(password, &stored);
+                let locked_out = attempt.after(GuessCount::LockedOut);
+                assert_eq!(checker.recall(locked_out), None);
+                assert!(!checker.check(locked_out));
+                assert_eq!(checker.recall(locked_out), Some(false));
+                assert_eq!(checker.recall(attempt), Some(is_right), "after the lockout");
+            }
+        }
+    }
+
+    #[test]
+    fn a_guess_is_refuted_once_and_only_if_the_right_password_would_not_wait() {
+        let checker = PasswordChecker::new().unwrap();
+        let [slow, fast] = [password::hash, password::fast_hash].map(|it| it(b"right").unwrap());
+        let refutes = |password: &[u8], stored: &str| checker.refutes(by_ann(password, stored));
+        assert!(!refutes(b"right", &slow) && !refutes(b"wrong", &slow) && !refutes(b"wrong", ""));
+        assert!(checker.check(by_ann(b"right", &slow)));
+        for stored in [&slow, &fast] {
+            assert!(!refutes(b"right", stored));
+            assert!(refutes(b"wrong", stored) && !refutes(b"wrong", stored));
         }
     }
 
@@ -263,7 +356,7 @@ mod tests {
         let fast = password::fast_hash(b"old").unwrap();
         assert!(checker.is_proven(b"old", &fast) && !checker.check(by_ann(b"new", &fast)));
         assert!(!checker.check(by_ann(b"", "")), "nobody has no password");
-        assert_eq!(checker.proofs().newer.len(), 1);
+        assert_eq!(locked(&checker.right).newer.len(), 1);
     }
 
     #[test]
@@ -279,7 +372,7 @@ mod tests {
         let mut proofs = RecentProofs::default();
         let proof = |number: usize| (number as u128).to_le_bytes();
         for number in 0..=PROOFS_MAX + 1 {
-            proofs.insert(proof(number));
+            proofs.insert(proof(number), ());
             assert!(number % 1000 > 0 || proofs.contains(&proof(0)), "{number}");
         }
         assert!(!proofs.contains(&proof(1)));

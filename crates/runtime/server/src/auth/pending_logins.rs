@@ -5,10 +5,12 @@
 //! login takes no [place](crate::net::admission) from other clients, and no time limit runs for it.
 //!
 //! Passwords that the [`PasswordChecker`] remembers do not wait. When a check ends, the waiting logins with the same
-//! name and password are next, because they need no hash any more.
+//! name and password are next, because they need no hash any more. That would pick the right one out of any number of
+//! guesses, so only [`FAILURES_MAX`] different passwords of one user and network may wait with a chance.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use gateway::frontend::{CloseMode, Connections, Peer, Protocol};
 use logins::Secret;
 
 use crate::auth::access::{DeviceNames, finish_login};
+use crate::auth::login_throttle::{FAILURES_MAX, GuessCount};
 use crate::auth::password_checker::{AttemptId, PasswordAttempt, PasswordChecker};
 use crate::logs::throttle::network;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
@@ -58,6 +61,7 @@ pub struct PendingLogin {
     /// The hash that the user had when the client logged in; empty if there was none.
     pub stored_hash: Arc<str>,
     pub(crate) attempt_id: AttemptId,
+    pub guess: GuessCount,
     /// For a chain of backends.
     pub device: Option<DeviceNames>,
 }
@@ -90,7 +94,7 @@ impl PendingLogins {
         Ok(PendingLogins::for_threads(threads))
     }
 
-    fn for_threads(threads: Vec<Sender<PendingLogin>>) -> PendingLogins {
+    pub(super) fn for_threads(threads: Vec<Sender<PendingLogin>>) -> PendingLogins {
         PendingLogins {
             queue: RefCell::default(),
             added: RefCell::default(),
@@ -102,6 +106,15 @@ impl PendingLogins {
     pub fn add(&self, login: PendingLogin) {
         self.pause(login.session);
         self.queue.borrow_mut().push(login);
+    }
+
+    /// Whether this attempt would be one too many among the different ones that wait for this name and network.
+    pub fn has_too_many_guesses(&self, peer: &Peer, name: &str, attempt: AttemptId) -> bool {
+        let queue = self.queue.borrow();
+        let waiting = queue.guesses.get(&queue.guesser(peer, name));
+        !peer.is_loopback()
+            && waiting
+                .is_some_and(|it| it.len() >= FAILURES_MAX as usize && !it.contains_key(&attempt))
     }
 
     /// The client waits for the server, so no time limit runs for its login.
@@ -139,6 +152,11 @@ impl PendingLogins {
         }
     }
 
+    #[cfg(test)]
+    pub(super) fn take(&self, session: SessionId) -> Option<PendingLogin> {
+        self.queue.borrow_mut().remove(session)
+    }
+
     /// A thread has answered.
     pub fn checked(&self, thread: usize, attempt: AttemptId) {
         self.queue.borrow_mut().checked.insert(attempt);
@@ -160,6 +178,7 @@ fn check_passwords(
                 name: &login.name,
                 password: login.password.reveal(),
                 stored: &login.stored_hash,
+                is_locked_out: login.guess == GuessCount::LockedOut,
             };
             let is_right = passwords.check_in(&mut memory, attempt);
             let checked = CheckedLogin {
@@ -214,6 +233,9 @@ struct LoginQueue {
     by_attempt: BTreeSet<(AttemptId, SessionId)>,
     /// Attempts whose result is known, while equal ones may be waiting.
     checked: BTreeSet<AttemptId>,
+    /// How many logins wait with each attempt, by [`LoginQueue::guesser`]. Those that are locked out are missing.
+    guesses: HashMap<u64, HashMap<AttemptId, usize>>,
+    hasher: RandomState,
 }
 
 #[derive(Default)]
@@ -226,8 +248,16 @@ struct ProtocolLogins {
 }
 
 impl LoginQueue {
+    fn guesser(&self, peer: &Peer, name: &str) -> u64 {
+        self.hasher.hash_one((network(peer.remote.ip()), name))
+    }
+
     fn push(&mut self, login: PendingLogin) {
         self.remove(login.session);
+        if login.guess != GuessCount::LockedOut {
+            let guesses = self.guesses.entry(self.guesser(&login.peer, &login.name));
+            *guesses.or_default().entry(login.attempt_id).or_default() += 1;
+        }
         let protocol = login.peer.protocol;
         let at = self.position(protocol).unwrap_or_else(|| {
             (self.protocols).push_back((protocol, ProtocolLogins::default()));
@@ -274,7 +304,22 @@ impl LoginQueue {
         if own.waiting.is_empty() {
             self.protocols.remove(at);
         }
+        if login.guess != GuessCount::LockedOut {
+            self.remove_guess(&login);
+        }
         Some(login)
+    }
+
+    fn remove_guess(&mut self, login: &PendingLogin) {
+        let guesser = self.guesser(&login.peer, &login.name);
+        let guesses = self.guesses.get_mut(&guesser).expect("counted by push");
+        match guesses.get_mut(&login.attempt_id).expect("counted by push") {
+            1 => drop(guesses.remove(&login.attempt_id)),
+            count => *count -= 1,
+        }
+        if guesses.is_empty() {
+            self.guesses.remove(&guesser);
+        }
     }
 
     fn position(&self, protocol: Protocol) -> Option<usize> {
@@ -300,6 +345,7 @@ mod tests {
             name: "ann".into(),
             password: Secret::new(b"sesame"),
             device: None,
+            guess: GuessCount::Open,
             stored_hash: "".into(),
             attempt_id: u128::from(session.0 % 10).to_le_bytes(),
         }
@@ -381,5 +427,6 @@ mod tests {
         let order = std::iter::from_fn(|| queue.pop()).map(|login| login.session.0);
         assert_eq!(order.collect::<Vec<_>>(), [11, 21, 2, 3]);
         assert!(queue.checked.is_empty() && queue.by_attempt.is_empty());
+        assert!(queue.guesses.is_empty());
     }
 }

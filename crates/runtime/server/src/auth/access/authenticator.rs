@@ -18,9 +18,9 @@ use logins::Secret;
 use super::chained::stored_hash;
 use super::outside::DeviceNames;
 use super::{AccessRules, DISABLED, LoginRefusal, NAME_SHOWN_MAX, name_in, verify_password};
-use crate::auth::login_throttle::{TOO_MANY_FAILURES, note_lockout};
+use crate::auth::login_throttle::{GuessCount, TOO_MANY_FAILURES, note_lockout};
 use crate::auth::password_checker::PasswordAttempt;
-use crate::auth::pending_logins::PendingLogin;
+use crate::auth::pending_logins::{PendingLogin, PendingLogins};
 use crate::reactor::frontend_panics::CAUSED_A_PANIC;
 
 pub(super) const ACTIVEMQ_ONLY: &str = "the user has the tag activemq-only";
@@ -28,11 +28,14 @@ pub(super) const NO_STORED_USERS: &str =
     "it needs a stored user, and logins.backends lacks internal";
 
 /// Authenticates peers against one state of the topology.
+#[derive(Clone, Copy)]
 pub(super) struct Authenticator<'a> {
     pub topology: &'a Topology,
     pub rules: &'a AccessRules,
     pub now: Millis,
     pub is_foreign_page: bool,
+    /// Of the login that is being decided.
+    pub guess: GuessCount,
 }
 
 impl Authenticator<'_> {
@@ -153,6 +156,47 @@ impl Authenticator<'_> {
         (self.rules.chain()).is_none_or(|chain| chain.steps().contains(&internal))
     }
 
+    pub(super) fn after(self, guess: GuessCount) -> Self {
+        Authenticator { guess, ..self }
+    }
+
+    /// See [`LoginThrottle::arrive`](crate::auth::login_throttle::LoginThrottle::arrive).
+    pub(super) fn arrive(
+        self,
+        peer: &Peer,
+        name: &Arc<str>,
+        is_refuted: impl FnOnce() -> bool,
+    ) -> Self {
+        let mut logins = self.rules.logins.borrow_mut();
+        self.after(logins.arrive(self.now, peer.remote.ip(), name, is_refuted))
+    }
+
+    /// Lets a login wait for a slow hash.
+    pub(super) fn await_hash(
+        &self,
+        pending: &PendingLogins,
+        session: SessionId,
+        peer: &Peer,
+        attempt: PasswordAttempt<'_>,
+        device: Option<DeviceNames>,
+    ) -> Login {
+        let (passwords, mut guess) = (&self.rules.passwords, self.guess);
+        if pending.has_too_many_guesses(peer, attempt.name, passwords.id_of(attempt)) {
+            guess = GuessCount::LockedOut;
+        }
+        pending.add(PendingLogin {
+            session,
+            peer: *peer,
+            name: attempt.name.into(),
+            password: Secret::new(attempt.password),
+            stored_hash: stored_hash(self.topology, attempt.name),
+            attempt_id: passwords.id_of(attempt.after(guess)),
+            guess,
+            device,
+        });
+        Login::Pending
+    }
+
     pub(super) fn limit_guesses(
         &self,
         peer: &Peer,
@@ -160,7 +204,7 @@ impl Authenticator<'_> {
         is_proven: bool,
     ) -> Result<(), &'static str> {
         let mut logins = self.rules.logins.borrow_mut();
-        match logins.refuses(self.now, peer.remote.ip(), name, is_proven) {
+        match logins.conclude(self.now, peer.remote.ip(), name, self.guess, is_proven) {
             true => {
                 note_lockout(self.topology, peer.remote.ip());
                 Err(TOO_MANY_FAILURES)
@@ -272,19 +316,14 @@ impl Authenticator<'_> {
             && let Credentials::Password { name, password } = credentials
         {
             let attempt = PasswordAttempt::new(self.topology, name, password);
-            if let Some(is_right) = self.check_fast(peer, attempt) {
-                return Login::Finished(own.decide(peer, credentials, |_| is_right));
-            }
-            pending.add(PendingLogin {
-                session,
-                peer: *peer,
-                name: name.into(),
-                password: Secret::new(password),
-                stored_hash: stored_hash(self.topology, name),
-                attempt_id: self.rules.passwords.id_of(attempt),
-                device: None,
+            let own = self.topology.user(name).map_or(own, |user| {
+                own.arrive(peer, &user.name, || self.rules.passwords.refutes(attempt))
             });
-            return Login::Pending;
+            let attempt = attempt.after(own.guess);
+            return match self.check_fast(peer, attempt) {
+                Some(is_right) => Login::Finished(own.decide(peer, credentials, |_| is_right)),
+                None => own.await_hash(pending, session, peer, attempt, None),
+            };
         }
         Login::Finished(own.authenticate(peer, credentials))
     }

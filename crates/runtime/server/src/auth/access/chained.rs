@@ -37,11 +37,19 @@ pub fn check_fast(
     passwords: &PasswordChecker,
     attempt: PasswordAttempt<'_>,
 ) -> Option<bool> {
-    if !chain.checks_stored_passwords() {
+    // A chain counts the failures of all names, so a fast refusal in a lockout does not tell which users exist.
+    if !chain.checks_stored_passwords() || attempt.is_locked_out {
         return Some(false);
     }
     let is_fast = !password::is_slow(attempt.stored);
     passwords.recall(attempt).or(is_fast.then_some(false))
+}
+
+/// Like [`PasswordChecker::refutes`]. A token is no guess of the stored password.
+pub fn refutes(chain: &Chain, passwords: &PasswordChecker, attempt: PasswordAttempt<'_>) -> bool {
+    chain.checks_stored_passwords()
+        && !chain.is_token(&Secret::new(attempt.password))
+        && passwords.refutes(attempt)
 }
 
 /// The name under which failed logins are counted. A directory takes any case, and ignores blanks around a name.

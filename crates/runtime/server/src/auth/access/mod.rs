@@ -25,7 +25,7 @@ use gateway::access::{Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
 use logins::Chain;
 
-use crate::auth::login_throttle::LoginThrottle;
+use crate::auth::login_throttle::{GuessCount, LoginThrottle};
 use crate::auth::password_checker::{AttemptId, PasswordAttempt, PasswordChecker};
 use crate::auth::pending_logins::{PendingLogin, PendingLogins};
 use crate::auth::remote_logins::{NamedUsers, RemoteLogins};
@@ -148,6 +148,7 @@ impl AccessRules {
     ) -> Login {
         let PendingLogin { session, peer, .. } = login;
         let authenticator = self.authenticator(session, topology, now);
+        let authenticator = authenticator.after(login.guess);
         let credentials = Credentials::Password {
             name: &login.name,
             password: login.password.reveal(),
@@ -173,6 +174,7 @@ impl AccessRules {
             rules: self,
             now,
             is_foreign_page: self.foreign_pages.contains(&session),
+            guess: GuessCount::Open,
         }
     }
 
@@ -219,6 +221,7 @@ impl AccessControl for AccessRules {
             rules: self,
             now,
             is_foreign_page: false,
+            guess: GuessCount::Open,
         }
     }
 }

@@ -15,9 +15,8 @@ use logins::{Chain, ChainResult, LoginAttempt, LoginService, Secret};
 use super::authenticator::{ACTIVEMQ_ONLY, Authenticator, NO_STORED_USERS, is_of_activemq};
 use super::chained::{self, StoredPassword, guessed_name};
 use super::{LoginRefusal, finish_login};
-use crate::auth::login_throttle::TOO_MANY_FAILURES;
+use crate::auth::login_throttle::{GuessCount, TOO_MANY_FAILURES, note_lockout};
 use crate::auth::password_checker::PasswordAttempt;
-use crate::auth::pending_logins::PendingLogin;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 
 /// The backends, and the way back from their thread.
@@ -69,21 +68,15 @@ impl Authenticator<'_> {
             .as_ref()
             .zip(self.rules.pending.as_ref())?;
         let chain = outside.service.chain()?;
+        let (mut own, passwords) = (*self, &self.rules.passwords);
         let is_right = match credentials {
             Credentials::Password { name, password } => {
                 let attempt = PasswordAttempt::new(self.topology, name, password);
-                let known = chained::check_fast(&chain, &self.rules.passwords, attempt);
+                let is_refuted = || chained::refutes(&chain, passwords, attempt);
+                own = own.arrive(peer, &guessed_name(name), is_refuted);
+                let known = chained::check_fast(&chain, passwords, attempt.after(own.guess));
                 let Some(is_right) = known else {
-                    pending.add(PendingLogin {
-                        session,
-                        peer: *peer,
-                        name: name.into(),
-                        password: Secret::new(password),
-                        stored_hash: chained::stored_hash(self.topology, name),
-                        attempt_id: self.rules.passwords.id_of(attempt),
-                        device,
-                    });
-                    return Some(Login::Pending);
+                    return Some(own.await_hash(pending, session, peer, attempt, device));
                 };
                 is_right
             }
@@ -101,7 +94,7 @@ impl Authenticator<'_> {
             | Credentials::Signature { .. }
             | Credentials::Unreadable => return None,
         };
-        let login = self.run_chain(&chain, session, peer, credentials, is_right, device);
+        let login = own.run_chain(&chain, session, peer, credentials, is_right, device);
         if matches!(login, Login::Pending) {
             pending.pause(session);
         }
@@ -123,10 +116,13 @@ impl Authenticator<'_> {
             Credentials::Password { password, .. } => Some(password),
             _ => None,
         };
+        let is_locked_out = |it: Self| it.guess == GuessCount::LockedOut;
         if password.is_some()
-            && let Err(reason) = self.limit_guesses(peer, &guessed_name(name), true)
+            && (is_locked_out(*self)
+                || is_locked_out(self.arrive(peer, &guessed_name(name), || false)))
         {
-            return Login::Finished(Err(self.deny(peer, name, reason, None)));
+            note_lockout(self.topology, peer.remote.ip());
+            return Login::Finished(Err(self.deny(peer, name, TOO_MANY_FAILURES, None)));
         }
         if is_right && chain.begins_with_stored_users() && self.topology.user(name).is_some() {
             return Login::Finished(self.decide(peer, credentials, |_| true));
@@ -143,6 +139,7 @@ impl Authenticator<'_> {
             chained::request(attempt, peer.is_loopback(), is_right, self.topology);
         let outside = self.rules.outside.as_ref().expect("it has the chain");
         let (handle, peer, name) = (outside.handle.clone(), *peer, name.to_owned());
+        let guess = self.guess;
         chain.start(request, move |result| {
             // Fails only if the event loop has ended.
             let _ = handle.tell(FinishedChain {
@@ -150,6 +147,7 @@ impl Authenticator<'_> {
                 peer,
                 name,
                 password,
+                guess,
                 result,
             });
         });
@@ -190,6 +188,7 @@ struct FinishedChain {
     /// As the client has sent it.
     name: String,
     password: StoredPassword,
+    guess: GuessCount,
     result: ChainResult,
 }
 
@@ -202,7 +201,7 @@ impl LoopQuery for FinishedChain {
         let (event_loop, session) = (&mut *view.event_loop, self.session);
         let (topology, now) = (event_loop.engine.topology(), event_loop.now);
         let authenticator = event_loop.access.authenticator(session, topology, now);
-        let result = authenticator.finish_chain(self);
+        let result = authenticator.after(self.guess).finish_chain(self);
         finish_login(event_loop, session, result);
     }
 }

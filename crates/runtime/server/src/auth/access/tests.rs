@@ -285,3 +285,90 @@ fn a_remembered_wrong_password_counts_as_a_failure_each_time() {
     assert!((0..100).all(|_| !admits(b"wrong")) && admits(b"sesame"));
     assert!(!admits(b"wrong") && !admits(b"sesame"));
 }
+
+/// Rules whose logins wait for a hash until the test finishes them. `slow` has Argon2id, and `ann` a fast hash.
+struct WaitingLogins {
+    topology: Topology,
+    rules: AccessRules,
+    sessions: Cell<u64>,
+}
+
+impl WaitingLogins {
+    fn new() -> WaitingLogins {
+        let (mut topology, mut rules) = (topology(), AccessRules::unconfigured());
+        let slow = UserSpec::configured("slow", &password::hash(b"sesame").unwrap());
+        topology.apply(&TopologyFact::UserSet(slow));
+        rules.pending = Some(PendingLogins::for_threads(Vec::new()));
+        WaitingLogins {
+            topology,
+            rules,
+            sessions: Cell::new(0),
+        }
+    }
+
+    /// Whether the client is admitted at once, or the session that waits.
+    fn begin(&self, from: &str, name: &str, password: &str) -> Result<bool, SessionId> {
+        let session = SessionId(self.sessions.replace(self.sessions.get() + 1));
+        let (access, password) = (
+            self.rules.access(&self.topology, Millis(0)),
+            password.as_bytes(),
+        );
+        let credentials = Credentials::Password { name, password };
+        match access.log_in(session, &peer(Protocol::Amqp, from), credentials) {
+            Login::Finished(result) => Ok(result.is_ok()),
+            Login::Pending => Err(session),
+        }
+    }
+
+    fn hang_up(&self, session: SessionId) -> PendingLogin {
+        self.rules.pending.as_ref().unwrap().take(session).unwrap()
+    }
+
+    /// Whether the client is admitted after its hash.
+    fn finish(&self, session: SessionId) -> bool {
+        let login = self.hang_up(session);
+        let attempt = PasswordAttempt::new(&self.topology, &login.name, login.password.reveal());
+        let is_right = self.rules.passwords.check(attempt.after(login.guess));
+        let login = self
+            .rules
+            .finish(login, is_right, &self.topology, Millis(0));
+        matches!(login, Login::Finished(Ok(_)))
+    }
+}
+
+#[test]
+fn a_guess_counts_although_its_client_hangs_up() {
+    let logins = WaitingLogins::new();
+    assert!(logins.finish(logins.begin(NEAR, "slow", "sesame").unwrap_err()));
+    for name in ["slow", "ann"] {
+        assert!(!logins.finish(logins.begin(FAR, name, "patient").unwrap_err()));
+        for guess in 1..=100 {
+            assert_eq!(logins.begin(FAR, name, "sesame"), Ok(true), "{guess}");
+            logins.hang_up(logins.begin(FAR, name, &guess.to_string()).unwrap_err());
+        }
+        let right = logins.begin(FAR, name, "sesame");
+        assert!(!logins.finish(right.expect_err("it waits like a wrong one")));
+        assert_eq!(logins.begin(FAR, name, "sesame"), Ok(false));
+        assert_eq!(logins.begin(NEAR, name, "sesame"), Ok(true));
+    }
+}
+
+#[test]
+fn devices_with_the_right_password_may_time_out_without_limit() {
+    let logins = WaitingLogins::new();
+    let waiting = Vec::from_iter((0..300).map(|_| logins.begin(FAR, "slow", "sesame")));
+    for _ in 0..300 {
+        logins.hang_up(logins.begin(FAR, "slow", "sesame").unwrap_err());
+    }
+    assert!(waiting.into_iter().all(|it| logins.finish(it.unwrap_err())));
+}
+
+#[test]
+fn the_login_of_a_user_does_not_pick_its_password_out_of_many_waiting_guesses() {
+    let logins = WaitingLogins::new();
+    for guess in 0..100 {
+        logins.begin(FAR, "slow", &guess.to_string()).unwrap_err();
+    }
+    let [guessed, own] = [FAR, NEAR].map(|from| logins.begin(from, "slow", "sesame").unwrap_err());
+    assert!(logins.finish(own) && !logins.finish(guessed));
+}
