@@ -226,7 +226,8 @@ impl Node {
         let Some(mut scan) = running.or_else(|| self.begin_scan()) else {
             return;
         };
-        if self.is_short_of_room() && scan.request.action != DelayedAction::Cancel {
+        let is_full = (scan.request.selection.namespace).is_some_and(|id| self.visible.is_full(id));
+        if (self.is_short_of_room() || is_full) && scan.request.action != DelayedAction::Cancel {
             // If it waited, so would the cancellations behind it, which free room.
             let DelayedRequest { session, token, .. } = scan.request;
             let limit = "copies of jobs during an alarm";
@@ -369,6 +370,7 @@ impl Node {
             if let Some(schedule) = schedule {
                 self.delayed_scans.index.remove(place, schedule.job);
             }
+            self.unqueued.leaves(place, message, entry.size(), &record);
             let fact = self.timer_progress.cancel(place, entry, &record);
             self.republisher.joined_fact(fact);
         }

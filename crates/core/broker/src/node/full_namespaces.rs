@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::Node;
 use super::namespace_sizes::NamespaceWalk;
+use super::unqueued_sizes::UnqueuedSizes;
 use crate::command_batch::{Destination, MessageHead};
 use crate::id::{AddressId, Millis, NamespaceId, QueueId, ShardId};
 use crate::index_entry::IndexEntry;
@@ -75,10 +76,11 @@ impl StorageLimits {
         (self.has_changed && self.is_used()).then_some(self.next_round)
     }
 
-    fn arrived(&mut self, id: NamespaceId, bytes: u64) {
+    pub fn arrived(&mut self, id: NamespaceId, bytes: u64) {
         let Some(it) = self.limited.get_mut(&id) else {
             return;
         };
+        self.has_changed = true;
         it.arrived_bytes = it.arrived_bytes.saturating_add(bytes);
         let is_urgent =
             it.measured_bytes < it.bytes_max && it.arrived_bytes >= it.bytes_max / URGENT_DIVISOR;
@@ -123,8 +125,12 @@ impl Node {
         let limits = &mut self.storage_limits;
         let Some(bytes_max) = namespace.and_then(|it| it.spec.stored_bytes_max) else {
             limits.limited.remove(&id);
+            if !limits.is_used() {
+                self.unqueued = UnqueuedSizes::default();
+            }
             return self.set_full(id, false);
         };
+        self.unqueued.turn_on(&self.shards[ShardId::LOG].state);
         let it = limits.limited.entry(id).or_default();
         it.bytes_max = bytes_max;
         if it.begins_to_wait() {
@@ -137,13 +143,8 @@ impl Node {
         self.storage_limits.has_changed = true;
         let first = |head: &MessageHead| head.destinations.as_slice().first().copied();
         for run in heads.chunk_by(|one, next| first(one) == first(next)) {
-            let mut destinations = run.iter().flat_map(|it| it.destinations.as_slice());
-            let namespace = destinations.find_map(|it| match it {
-                Destination::Queue(id) => self.namespace_of_queue(*id),
-                Destination::Partition(id) => self.namespace_of_address(id.address),
-                Destination::Timer(_) => None,
-            });
-            if let Some(id) = namespace {
+            let destinations = run.iter().flat_map(|it| it.destinations.as_slice());
+            if let Some(id) = self.namespace_of_any(destinations) {
                 let bytes = |it: &MessageHead| {
                     // An index may only estimate the size.
                     let size = it.size.max(
@@ -171,6 +172,18 @@ impl Node {
                 self.count_arrivals(&heads, &[]);
             }
         }
+    }
+
+    /// `None` for delayed messages, whose [records](super::unqueued_sizes) name the namespace.
+    pub(super) fn namespace_of_any<'d>(
+        &self,
+        mut destinations: impl Iterator<Item = &'d Destination>,
+    ) -> Option<NamespaceId> {
+        destinations.find_map(|it| match it {
+            Destination::Queue(id) => self.namespace_of_queue(*id),
+            Destination::Partition(id) => self.namespace_of_address(id.address),
+            Destination::Timer(_) => self.namespace_of_queue(it.awaited_queue()?),
+        })
     }
 
     fn namespace_of_queue(&self, id: QueueId) -> Option<NamespaceId> {

@@ -53,6 +53,7 @@ impl Node {
             self.timer_progress.next_message(),
             self.delayed_scans.awaited(),
             self.waiting_room.awaited,
+            self.unqueued.awaited,
             self.history_copies.awaited,
         ];
         let shards = self.shards.values();
@@ -74,6 +75,7 @@ impl Node {
         self.drop_due_message(message);
         self.drop_waiting_message(message);
         self.delayed_scans.record_gone(message);
+        self.unqueued.record_gone(message);
         self.retained_record_gone(message);
         self.history_record_gone(message);
         for removal in self.pending_removals.take(|d| d.message == message) {

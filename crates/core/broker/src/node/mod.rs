@@ -100,6 +100,7 @@ mod temporary_targets;
 mod timers;
 mod unapplied;
 mod undelivered;
+mod unqueued_sizes;
 mod unsynced_records;
 mod waiting_room;
 
@@ -163,6 +164,7 @@ use stream_tracking::TrackingTables;
 use temporary_targets::TemporaryTargets;
 use timers::TimerProgress;
 use undelivered::UndeliveredRemovals;
+use unqueued_sizes::UnqueuedSizes;
 use waiting_room::WaitingRoom;
 
 /// The configuration of a node.
@@ -212,6 +214,7 @@ pub struct Node {
     created_objects: CreatedObjects,
     stored_memory: StoredMemory,
     storage_limits: StorageLimits,
+    unqueued: UnqueuedSizes,
     tracking: TrackingTables,
     undelivered: UndeliveredRemovals,
     branches: BranchTable,
@@ -309,6 +312,7 @@ impl Node {
             created_objects: CreatedObjects::default(),
             stored_memory: StoredMemory::default(),
             storage_limits: StorageLimits::default(),
+            unqueued: UnqueuedSizes::default(),
             tracking: TrackingTables::default(),
             undelivered: UndeliveredRemovals::default(),
             branches: BranchTable::default(),
@@ -413,6 +417,7 @@ impl Node {
         }
         self.advanced = now;
         if self.storage_limits.is_used() {
+            self.count_unqueued(now, records, effects);
             self.check_storage_limits(now);
         }
         self.pending_loads.advance(now);
@@ -541,6 +546,9 @@ impl Node {
         self.stored_memory.survey.note_change();
         if self.storage_limits.is_used() {
             self.count_arrivals(&pending.heads, &pending.facts);
+            if source == ShardId::LOG {
+                self.unqueued.applies(&pending, &self.shards[source].state);
+            }
         }
         let buckets = self.timer_progress.applied(&pending.facts);
         if source == ShardId::LOG {
@@ -555,6 +563,7 @@ impl Node {
         self.timer_progress.drop_removed_buckets(&buckets, state);
         self.waiting_room.drop_removed_buckets(&buckets, state);
         self.delayed_scans.drop_removed_buckets(&buckets, state);
+        self.unqueued.drop_removed_buckets(&buckets, state);
     }
 
     pub fn has_work(&self) -> bool {
@@ -569,6 +578,7 @@ impl Node {
             || self.has_retained_work()
             || self.histories.needs_step
             || self.storage_limits.is_measuring()
+            || self.unqueued.needs_step
             || self.stored_memory.is_behind()
     }
 

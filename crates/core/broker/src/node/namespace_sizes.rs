@@ -1,14 +1,16 @@
 //! Adds up the messages of one namespace, in steps that read no page.
 //!
-//! Caveats: a message counts for each queue that has it. Delayed messages and those of prepared transactions count
-//! when they reach a queue: until then, only their records name the namespace. The state changes between the steps,
-//! so a message that moves may count twice, or not at all.
+//! Delayed messages and those of prepared transactions have [sums of their own](super::unqueued_sizes).
+//!
+//! Caveats: a message counts for each queue that has it. The state changes between the steps, so a message that moves
+//! may count twice, or not at all.
 
 use std::sync::Arc;
 
 use super::Node;
 use crate::id::{AddressId, NamespaceId, PartitionId, ShardId};
 use crate::retained::RetainedSet;
+use crate::shard_state::Bucket;
 use crate::work::{WorkShare, cost};
 
 /// The progress of [`Node::measure_namespace`].
@@ -61,11 +63,14 @@ impl Node {
             WalkPlace::Queues(last) => {
                 let Some((name, id)) = namespace.queue_after(last.as_deref()) else {
                     walk.bytes += retained.stored_bytes(RetainedSet::Wills(namespace.id));
+                    walk.bytes += self.unqueued.bytes_of(namespace.id);
                     return Some(WalkPlace::Addresses(None));
                 };
                 let queue = self.shards[id.shard()].state.queue(*id);
                 walk.bytes += queue.map_or(0, |it| it.stored_bytes(work));
                 walk.bytes += log.history(*id).map_or(0, |it| it.bytes());
+                let waiting = Bucket::waiting_for(*id).and_then(|it| log.timers().bucket(it));
+                walk.bytes += waiting.map_or(0, |it| it.stored_bytes(work));
                 WalkPlace::Queues(Some(Arc::clone(name)))
             }
             WalkPlace::Addresses(last) => {

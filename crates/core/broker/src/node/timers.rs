@@ -335,6 +335,14 @@ impl Node {
                 self.count_drops(DropReason::Damaged, 1);
                 continue;
             };
+            let TimerPosition {
+                bucket,
+                position,
+                size,
+                ..
+            } = timer_position;
+            let place = DelayedPlace { bucket, position };
+            self.unqueued.leaves(place, due.message(), size, &record);
             if self.examine_due((due.message(), due.at), &record, now, records) {
                 continue;
             }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::{ShardState, TransactionDecision};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::MessageHead;
-use crate::id::{Millis, QueueId};
+use crate::id::{Index, Millis, QueueId};
 use crate::position_set::PositionSet;
 use crate::state_slice::{SliceFlow, SliceKey, SliceWriter, key_within};
 
@@ -145,6 +145,11 @@ impl ShardState {
     pub fn prepared_messages(&self, transaction: u64) -> impl Iterator<Item = &MessageHead> {
         let held = self.prepared.get(&transaction).into_iter().flatten();
         held.map(|(.., head)| head)
+    }
+
+    /// The messages of an undecided transaction, each with its log entry and slot. Further ones are appended.
+    pub(crate) fn prepared_records(&self, transaction: u64) -> &[(Index, u16, MessageHead)] {
+        self.prepared.get(&transaction).map_or(&[], Vec::as_slice)
     }
 
     /// Whether one of the last committed branches had this fingerprint. Visits them all.

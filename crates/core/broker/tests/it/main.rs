@@ -39,6 +39,7 @@ mod script;
 mod script_rules;
 mod script_words;
 mod script_world;
+mod stored_bytes;
 mod stream_tracking;
 mod streams;
 mod subscriptions;
