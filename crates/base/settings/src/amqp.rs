@@ -33,8 +33,8 @@ section! {
         heartbeat: u16 = 60, unit("seconds");
         /// A client may choose a maximum frame size up to this one.
         frame_max: u32 = FrameMax::DEFAULT.octets(), range(FRAME_BYTES), unit("bytes");
-        /// A client that chooses a smaller maximum frame size is refused. The value must not exceed `amqp.frame_max`.
-        frame_max_min: u32 = 4096, range(FRAME_BYTES), unit("bytes");
+        /// A client that chooses a smaller maximum frame size is refused. The value must be from 4096 to `amqp.frame_max`.
+        frame_max_min: u64 = 4096, unit("bytes");
         /// Each version of AMQP may have this many connections. With 0, only `limits.connections` applies.
         connection_max: usize, range(0..=U32_MAX);
         /// A connection may have this many channels. With 0, there is no limit.
@@ -94,10 +94,14 @@ impl AmqpConfig {
         if !self.cluster_name.as_ref().is_none_or(is_name) {
             return Err("amqp.cluster_name must have 1 to 255 bytes of printable text".into());
         }
-        let (min, max, found) = (FRAME_BYTES.start(), self.frame_max, self.frame_max_min);
-        if found > max {
+        let (min, max, found) = (
+            *FRAME_BYTES.start(),
+            u64::from(self.frame_max),
+            self.frame_max_min,
+        );
+        if !(min..=max).contains(&found) {
             return Err(format!(
-                "amqp.frame_max_min must be from {min} to {max}, not {found}"
+                "amqp.frame_max_min must be from {min} to amqp.frame_max, which is {max}, not {found}"
             ));
         }
         Ok(())

@@ -10,7 +10,7 @@ use gateway::guard::SessionCommand;
 
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice, MethodRef};
 use crate::pending::{AmqpContinuation, PendingMethod};
-use crate::settings::{CLOSE_GRACE_MS, SILENT_GRACE_MS};
+use crate::settings::{CLOSE_GRACE_MS, FORCED_GRACE_MS, SILENT_GRACE_MS};
 
 impl AmqpConnection {
     /// Handles a protocol violation.
@@ -36,7 +36,7 @@ impl AmqpConnection {
                 let reason = violation.to_string();
                 scope.cx.connections.set_end_reason(self.session, &reason);
                 encode::close_for(self.out(scope), violation);
-                self.close_sent(scope);
+                self.close_sent(CLOSE_GRACE_MS, scope);
                 // The start of the next frame is unknown, so close-ok cannot be recognised.
                 if let AmqpMalformed::FrameTooLarge { .. } | AmqpMalformed::FrameEnd { .. } =
                     violation.cause
@@ -103,18 +103,26 @@ impl AmqpConnection {
             method_id,
         };
         self.send(0, &close, scope);
-        self.close_sent(scope);
+        let is_forced = error.code == ReplyCode::ConnectionForced;
+        self.close_sent(
+            if is_forced {
+                FORCED_GRACE_MS
+            } else {
+                CLOSE_GRACE_MS
+            },
+            scope,
+        );
     }
 
-    fn close_sent(&mut self, scope: &mut AmqpScope<'_, '_>) {
+    fn close_sent(&mut self, grace_ms: u64, scope: &mut AmqpScope<'_, '_>) {
         self.enter(AmqpConnectionPhase::Closing);
         self.notify(CodecNotice::CloseSent);
         self.pending.clear();
         self.end(None, scope);
         let heartbeat_ms = u64::from(self.tuning.heartbeat_s) * 1000;
         let limit_ms = match heartbeat_ms {
-            0 => CLOSE_GRACE_MS,
-            some => some.min(CLOSE_GRACE_MS),
+            0 => grace_ms,
+            some => some.min(grace_ms),
         };
         self.liveness.stop();
         scope

@@ -22,6 +22,8 @@ pub(crate) const TRANSACTION_BYTES_MAX: usize = 64 << 20;
 pub(crate) const TRANSACTION_SETTLEMENTS_MAX: usize = 1_000_000;
 /// How long the peer may keep reading after the server closed the connection.
 pub(crate) const CLOSE_GRACE_MS: u64 = 30_000;
+/// The same after `CONNECTION_FORCED`: a deleted user, for example, must not stay listed.
+pub(crate) const FORCED_GRACE_MS: u64 = 3_000;
 /// Delay before a connection is closed that cannot answer: it is not authenticated, or its framing is lost.
 pub(crate) const SILENT_GRACE_MS: u64 = 3_000;
 
@@ -50,7 +52,7 @@ impl AmqpSettings {
         TuneOffer {
             channel_max: self.amqp.channel_max,
             frame_max: FrameMax::new(self.amqp.frame_max).unwrap_or(FrameMax::DEFAULT),
-            frame_max_floor: self.amqp.frame_max_min,
+            frame_max_floor: u32::try_from(self.amqp.frame_max_min).unwrap_or(u32::MAX),
             heartbeat_s: self.amqp.heartbeat,
         }
     }

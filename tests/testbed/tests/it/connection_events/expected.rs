@@ -59,7 +59,7 @@ pub fn row(wire: Wire) -> &'static Expected {
 
 const AMQP: Expected = Expected {
     name: "AMQP 0-9-1",
-    close_mode: CloseMode::Grace { limit_ms: 30_000 },
+    close_mode: CloseMode::Grace { limit_ms: 3_000 },
     deleted_user: "0 connection.close 320 CONNECTION_FORCED - user 'account' is deleted (0/0)",
     disabled_user: "0 connection.close 320 CONNECTION_FORCED - user 'account' is disabled (0/0)",
     deleted_vhost: Some("0 connection.close 320 CONNECTION_FORCED - vhost 'v' is deleted (0/0)"),

@@ -98,6 +98,12 @@ impl Scene {
     pub fn assert_closed(&mut self, notice: &str, mode: CloseMode) {
         let closing = self.world.closing(self.subject.id());
         assert_eq!((self.seen().as_str(), closing), (notice, Some(mode)));
+        // The manual promises it for a client that never answers.
+        let ends_in_time = matches!(
+            mode,
+            CloseMode::Now | CloseMode::AfterFlush | CloseMode::Grace { limit_ms: ..=3_000 }
+        );
+        assert!(ends_in_time, "{mode:?}");
         self.assert_leaves_nothing();
     }
 
