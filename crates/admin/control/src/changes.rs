@@ -142,6 +142,8 @@ pub(super) fn set_vhost(handle: &ControlHandle, change: &VhostChange) -> Result<
     if let Some(max) = change.max_connections {
         spec.connections_max = u64::try_from(max).ok();
     }
+    crate::rabbitmq::limits::check_stored_bytes(change.max_stored_bytes)
+        .map_err(ControlError::Invalid)?;
     if let Some(max) = change.max_stored_bytes {
         spec.stored_bytes_max = u64::try_from(max).ok();
     }

@@ -43,9 +43,21 @@ pub fn of(spec: &NamespaceSpec) -> RabbitLimits {
         .collect()
 }
 
+/// RabbitMQ takes any negative number for its own limits. For this one, only -1 means none.
+pub(crate) fn check_stored_bytes(max: Option<i64>) -> Result<(), String> {
+    match max {
+        Some(max @ ..-1) => Err(format!(
+            "{STORED_BYTES} should be a number of bytes, or -1 for no limit, actually was {max}"
+        )),
+        Some(_) | None => Ok(()),
+    }
+}
+
 /// Replaces all limits of a virtual host. A negative number is no limit.
 pub fn set(spec: &mut NamespaceSpec, limits: &Map<String, Value>) -> Result<(), String> {
     let limits = read(limits, [CONNECTIONS, QUEUES, STORED_BYTES], "limits")?;
+    let [.., stored_bytes] = limits;
+    check_stored_bytes(stored_bytes)?;
     [spec.connections_max, spec.queues_max, spec.stored_bytes_max] =
         limits.map(|max| max.map(stored));
     Ok(())
