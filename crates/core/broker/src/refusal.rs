@@ -141,7 +141,7 @@ impl ResourceWords {
         address: "address",
         queue: "queue",
         group: "group",
-        namespace: "namespace",
+        namespace: "virtual host",
     };
 
     fn of(&self, kind: ResourceKind) -> &'static str {

@@ -56,7 +56,7 @@ impl Topology {
         for namespace in self.namespaces.values() {
             let name = &namespace.spec.name;
             check(&namespace.spec.unknown_options, || {
-                format!("namespace {name:?}")
+                format!("virtual host {name:?}")
             })?;
         }
         for policy in self.policies() {
