@@ -15,7 +15,7 @@ pub fn run(mut data: &[u8]) {
         let (consumed, event) = match client.step(data, &mut Vec::new()) {
             Ok((consumed, Some(event))) => (consumed, event),
             Ok((_, None)) => return,
-            Err(fault) => return assert!(!fault.0.contains(PASSWORD)),
+            Err(fault) => return assert!(!fault.reason.contains(PASSWORD)),
         };
         match event {
             PeerEvent::Closed(error) => return assert!(!error.text.contains(PASSWORD)),

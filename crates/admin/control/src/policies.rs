@@ -4,6 +4,7 @@ use api::answer::PolicyPreview;
 use api::missing::ObjectKind;
 use api::request::PolicyChange;
 use broker::event::CommandAnswer;
+use broker::limits_met::Limit;
 use broker::topology::{
     PolicyLayer, PolicySpec, Queue, TopologyAnswer, TopologyChange, TopologyScope,
 };
@@ -35,7 +36,7 @@ pub(super) fn set(
     let _alone = handle.lock_rewriting();
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
-    let mut spec = to_spec(scope, layer, policy)?;
+    let mut spec = to_spec(handle, scope, layer, policy)?;
     if let Some(rights) = AuthorRights::of(handle, scope).restricted() {
         let user = &*rights.user().id_for_later();
         crate::policy_rights::check(&spec, rights)?;
@@ -82,13 +83,19 @@ fn has_policy(queue: &Queue, layer: PolicyLayer, name: &str) -> bool {
 }
 
 fn to_spec(
+    handle: &ControlHandle,
     scope: TopologyScope<'_>,
     layer: PolicyLayer,
     policy: &PolicyChange,
 ) -> Result<PolicySpec, ControlError> {
     let present = scope.policy(layer, &policy.name);
     let policy = crate::rabbitmq::policy::complete(policy, present.map(|present| &present.spec));
-    policy.to_spec(layer).map_err(ControlError::Invalid)
+    policy.to_spec(layer).map_err(|reason| {
+        if policy.has_too_large_pattern() {
+            handle.limit_met(Limit::PATTERN);
+        }
+        ControlError::Invalid(reason)
+    })
 }
 
 /// Returns warnings for the policies that apply instead.
@@ -129,7 +136,7 @@ pub(super) fn preview(
 ) -> Result<PolicyPreview, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
-    let change = TopologyChange::SetPolicy(to_spec(scope, layer, policy)?);
+    let change = TopologyChange::SetPolicy(to_spec(handle, scope, layer, policy)?);
     let namespace = scope.namespace();
     let mut preview = preview_change(handle, topology, namespace, layer, &policy.name, &change)?;
     preview.warnings.extend(warnings(&policy.definition));

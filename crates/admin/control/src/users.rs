@@ -8,6 +8,7 @@ use api::request::{
     ClearPassword, NewPassword, PermissionChange, TopicPermissionChange, UserChange, UserList,
 };
 use broker::id::NamespaceId;
+use broker::limits_met::Limit;
 use broker::topology::{
     PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange, UserSpec,
     compile_pattern,
@@ -49,7 +50,7 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
     let topic_patterns = list.topic_permission.iter().flat_map(|it| &it[1..]);
     patterns.extend(topic_patterns.map(|it| stored_topic_pattern(it)));
     for pattern in &patterns {
-        checked_pattern(pattern)?;
+        checked_pattern(handle, pattern)?;
     }
     let mut changes = Vec::new();
     for (name, hash) in &list.password_hashes {
@@ -260,9 +261,9 @@ pub(super) fn set_permission(
     change: &PermissionChange,
 ) -> Result<(), ControlError> {
     let spec = PermissionSpec {
-        configure: checked_pattern(&change.configure)?,
-        write: checked_pattern(&change.write)?,
-        read: checked_pattern(&change.read)?,
+        configure: checked_pattern(handle, &change.configure)?,
+        write: checked_pattern(handle, &change.write)?,
+        read: checked_pattern(handle, &change.read)?,
         ..PermissionSpec::new(&*change.user)
     };
     change_in_vhost(handle, &change.vhost, TopologyChange::SetPermission(spec))
@@ -282,8 +283,8 @@ pub(super) fn set_topic_permission(
     change: &TopicPermissionChange,
 ) -> Result<(), ControlError> {
     let spec = TopicPermissionSpec {
-        write: checked_pattern(&stored_topic_pattern(&change.write))?,
-        read: checked_pattern(&stored_topic_pattern(&change.read))?,
+        write: checked_pattern(handle, &stored_topic_pattern(&change.write))?,
+        read: checked_pattern(handle, &stored_topic_pattern(&change.read))?,
         ..TopicPermissionSpec::new(&*change.user, &*change.exchange)
     };
     let change_request = TopologyChange::SetTopicPermission(spec);
@@ -312,11 +313,15 @@ fn change_in_vhost(
     change_in(handle, namespace, change).map(drop)
 }
 
-fn checked_pattern(pattern: &str) -> Result<Arc<str>, ControlError> {
+fn checked_pattern(handle: &ControlHandle, pattern: &str) -> Result<Arc<str>, ControlError> {
     let invalid = |error| {
         let text = format!("\"{pattern}\" is not a regular expression: {error}");
         ControlError::Invalid(text)
     };
-    compile_pattern(pattern).map_err(invalid)?;
+    let compiled = compile_pattern(pattern);
+    if compiled.as_ref().is_err_and(|error| error.is_too_large()) {
+        handle.limit_met(Limit::PATTERN);
+    }
+    compiled.map_err(invalid)?;
     Ok(pattern.into())
 }

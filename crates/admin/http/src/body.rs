@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use broker::limits_met::Limit;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
@@ -87,7 +88,9 @@ pub(super) fn parse(text: &[u8], values_max: usize) -> Result<Option<Value>, Api
     };
     if count_values(text) > values_max {
         let reason = format!("the request body has more than {values_max} values");
-        return Err(ApiError::bad_request(reason));
+        return Err(
+            ApiError::bad_request(reason).at(Limit::fixed("JSON values of an HTTP request"))
+        );
     }
     Ok(serde_json::from_slice(text).ok())
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use api::bridge::{BridgeAction, BridgeKind, BridgeRow, PeerTestRow};
 use api::schema::RowList;
+use broker::limits_met::Limit;
 use broker::topology::TopologyScope;
 use control::bridges::{status, test_peers};
 
@@ -103,8 +104,10 @@ pub(super) fn test(request: &ApiRequest) -> ApiResult<Vec<PeerTestRow>> {
     let bridge = (request.path("vhost"), kind(request)?, request.path("name"));
     let value = request.fields(&["value"], &[])?["value"].take();
     let place = request.node.bridge_tests.enter(request.user.identity.id());
-    let busy =
-        || ApiError::too_many("another test of a bridge is running; try again when it has ended");
+    let busy = || {
+        ApiError::too_many("another test of a bridge is running; try again when it has ended")
+            .at(Limit::fixed("concurrent tests of bridges"))
+    };
     let (_place, began) = (place.ok_or_else(busy)?, Instant::now());
     let rows = test_peers(&request.control().handle, bridge, value)?;
     if !rows.is_empty() {

@@ -3,6 +3,7 @@
 use std::io;
 
 use amqp::ReplyCode;
+use broker::limits_met::Limit;
 use control::amqp_session::{AmqpFailure, NAME_BYTES_MAX};
 
 use super::reply::ApiError;
@@ -70,6 +71,7 @@ pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
         true => Ok(()),
         false => Err(ApiError::bad_request(format!(
             "name '{name}' is longer than {NAME_BYTES_MAX} bytes"
-        ))),
+        ))
+        .at(Limit::NAME)),
     }
 }

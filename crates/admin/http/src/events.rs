@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use api::schema::EventStream;
+use broker::limits_met::Limit;
 use broker::shared_table::{SharedTable, TableRelease};
 use broker::user_shares::UserShares;
 use control::tables::ServiceTable;
@@ -119,7 +120,8 @@ impl Drop for OpenPage {
 pub(super) fn stream(request: &ApiRequest) -> ApiResult<EventStream> {
     match request.node.events.open(request.user.identity.id().clone()) {
         Some(page) => Ok(ApiReply::events(page)),
-        None => Err(ApiError::unavailable("too many consoles are open")),
+        None => Err(ApiError::unavailable("too many consoles are open")
+            .at(Limit::fixed("console pages of one user"))),
     }
 }
 

@@ -10,6 +10,7 @@ use api::json::to_json;
 use api::rabbitmq::{RabbitPage, RabbitQueue};
 use api::schema::RowList;
 use api::{field, fields};
+use broker::limits_met::Limit;
 use broker::topology::{ListMatcher, NamePattern};
 use control::mqtt::PageOfMqtt;
 use control::queries::SLICE_MAX;
@@ -290,10 +291,11 @@ impl PageRequest {
         let used_size = size.map_or(Some(PAGE_SIZE), positive);
         let used_size = used_size.filter(|size| *size <= PAGE_SIZE_MAX);
         let (Some(number), Some(used_size)) = (positive(page), used_size) else {
+            let is_large = size.is_some_and(|it| it > PAGE_SIZE_MAX as i64);
             let size = size.map_or("undefined".to_owned(), |size| size.to_string());
             let text =
                 format!("Invalid pagination parameters: page number {page}, page size {size}");
-            return Err(invalid(text));
+            return Err(invalid(text).at_if(is_large, Limit::fixed("page_size of an HTTP list")));
         };
         Ok(Some(PageRequest {
             number,
@@ -353,20 +355,23 @@ impl NameFilter {
             return Ok(Some(NameFilter::Part(name.to_lowercase())));
         }
         if name.len() > PATTERN_BYTES_MAX {
-            return Err(invalid("name filter regex is too long".to_owned()));
+            return Err(invalid("name filter regex is too long".to_owned()).at(Limit::PATTERN));
         }
         let pattern = NamePattern::ignoring_case(name);
-        let pattern =
-            pattern.map_err(|error| invalid(format!("name filter regex is invalid: {error}")))?;
+        let pattern = pattern.map_err(|error| {
+            invalid(format!("name filter regex is invalid: {error}"))
+                .at_if(error.is_too_large(), Limit::PATTERN)
+        })?;
         Ok(Some(NameFilter::Pattern(ListMatcher::new(pattern))))
     }
 
     fn matches(&mut self, name: &str) -> Result<bool, ApiError> {
         match self {
             NameFilter::Part(part) => Ok(name.to_lowercase().contains(&**part)),
-            NameFilter::Pattern(pattern) => pattern
-                .matches(name)
-                .map_err(|error| invalid(format!("name filter regex: {error}"))),
+            NameFilter::Pattern(pattern) => pattern.matches(name).map_err(|error| {
+                invalid(format!("name filter regex: {error}"))
+                    .at(Limit::fixed("steps of a list filter"))
+            }),
         }
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use api::node::NodeIdentity;
+use broker::limits_met::{Limit, LimitedParty};
 use broker::topology::Topology;
 use config::{BrokerConfig, HttpConfig, ListenerName, ServerConfig, TlsMode};
 use control::service::ControlState;
@@ -16,7 +17,7 @@ use super::activemq::JolokiaPolicy;
 use super::bridges::RunningTests;
 use super::events::ConsoleEvents;
 use super::flow_graph::FlowSurveys;
-use super::login::Logins;
+use super::login::{ApiUser, Logins};
 use super::members::MemberSurvey;
 use super::request::HttpPeer;
 use super::sessions::ConsoleSessions;
@@ -94,6 +95,15 @@ impl ApiNode {
 
     pub fn topology(&self) -> Result<Topology, LoopEnded> {
         self.control.handle.ask(TakeTopology)
+    }
+
+    /// Counts and logs the limit that a request has met, if any. Must be called where an error becomes a response.
+    pub fn count(&self, limit: Option<Limit>, user: Option<&ApiUser>, peer: &HttpPeer) {
+        if let Some(limit) = limit {
+            let party = user.map(|it| LimitedParty::user(it.identity.id()));
+            let party = party.unwrap_or_default().about(&peer.remote.to_string());
+            self.control.handle.limit_met_by(limit, party);
+        }
     }
 
     /// Answers requests in the name of a user.

@@ -18,6 +18,7 @@ use api::request::ChangeRequest;
 use axum::body::Bytes;
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
+use broker::limits_met::Limit;
 use broker::topology::{Topology, TopologyScope};
 use control::amqp_session::LocalUser;
 use control::object_change::ObjectChange;
@@ -148,6 +149,11 @@ impl RequestHead {
 }
 
 impl ApiRequest {
+    /// See [`ApiNode::count`].
+    pub fn count(&self, limit: Option<Limit>) {
+        self.node.count(limit, Some(&self.user), &self.head.peer);
+    }
+
     /// A variable part of the path. Its name must be in the route.
     pub fn path(&self, name: &str) -> &str {
         self.head.path(name).expect("a part of the route")

@@ -12,7 +12,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use axum::routing::any;
-use broker::limits_met::{Limit, LimitedParty};
+use broker::limits_met::Limit;
 use config::{HttpConfig, ListenerName};
 use control::service::ControlState;
 use hyper::server::conn::http1;
@@ -79,6 +79,12 @@ const THREADS_MAX: usize =
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// While this node does not lead. A new leader's totals are empty until its first sample.
 const LEAD_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+const BODY: Limit = Limit::set_by("bytes of an HTTP request", "http.max_body_size");
+pub(super) const LOGIN_BODY: Limit = Limit::fixed("bytes of an HTTP login");
+const HEAD: Limit = Limit::fixed("bytes of the head of an HTTP request");
+const PORT_CONNECTIONS: Limit = Limit::fixed("connections of an HTTP port");
+const OF_LISTENER: Limit = Limit::set_by("connections of a listener", "listeners.connections_of");
 
 /// What the management port serves to browsers.
 pub struct WebPages {
@@ -172,7 +178,14 @@ impl HttpService {
                     )),
                     None => Arc::clone(&site),
                 };
-                runtime.spawn(accept(listener, port.tls, site_for, open));
+                let is_own_max = own_max.is_some_and(|it| it <= context.http_connections_max);
+                let limit = if is_own_max {
+                    OF_LISTENER
+                } else {
+                    PORT_CONNECTIONS
+                };
+                let node = Arc::clone(&api.node);
+                runtime.spawn(accept(listener, port.tls, site_for, (open, limit), node));
             }
         }
         runtime.spawn(sample(Arc::clone(&api.node)));
@@ -212,7 +225,8 @@ async fn accept(
     listener: tokio::net::TcpListener,
     tls: Option<Arc<ServerTls>>,
     site_for: impl Fn(std::net::SocketAddr) -> Arc<PortSite>,
-    mut open: PortConnections,
+    (mut open, limit): (PortConnections, Limit),
+    node: Arc<ApiNode>,
 ) {
     loop {
         match listener.accept().await {
@@ -224,19 +238,20 @@ async fn accept(
                 let _ = SockRef::from(&socket).set_tcp_user_timeout(Some(UNREAD_TIME_MAX));
                 let (site, tls) = (site_for(remote), tls.clone());
                 let activity = ConnectionActivity::new();
-                let own = activity.clone();
+                let (own, own_node) = (activity.clone(), Arc::clone(&node));
+                let peer = HttpPeer::new(remote, local, tls.is_some());
                 let task = tokio::spawn(async move {
-                    let peer = HttpPeer::new(remote, local, tls.is_some());
                     match tls {
-                        None => serve(socket, peer, site, own).await,
+                        None => serve(socket, peer, site, own, &own_node).await,
                         Some(tls) => {
                             if let Some(stream) = encrypted(socket, &tls).await {
-                                serve(stream, peer, site, own).await;
+                                serve(stream, peer, site, own, &own_node).await;
                             }
                         }
                     }
                 });
                 if open.add(remote.ip(), activity, task.abort_handle()) {
+                    node.count(Some(limit), None, &peer);
                     // Lets the replaced connection close its socket.
                     yield_now().await;
                 }
@@ -260,6 +275,7 @@ async fn serve(
     peer: HttpPeer,
     site: Arc<PortSite>,
     activity: ConnectionActivity,
+    node: &ApiNode,
 ) {
     let answer = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
         let mut request = request.map(Body::new);
@@ -278,8 +294,10 @@ async fn serve(
         .header_read_timeout(HEAD_TIME_MAX)
         .max_buf_size(HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), answer);
-    // The client has gone, was too slow, or sent something else than HTTP.
-    let _ = connection.await;
+    // After other errors the client has gone, was too slow, or has sent something else than HTTP.
+    if connection.await.is_err_and(|it| it.is_parse_too_large()) {
+        node.count(Some(HEAD), None, &peer);
+    }
 }
 
 fn router(api: &Arc<Api>, pages: &WebPages) -> Router {
@@ -435,7 +453,9 @@ impl Api {
             (ApiMethod::Get, _) => self.lookups.acquire(&request.user).await,
             // Must not keep others from sending theirs.
             (_, Permitted::Anyone) => {
-                request.body = read(body, LOGIN_BYTES_MAX).await?;
+                let form = read(body, (LOGIN_BODY, LOGIN_BYTES_MAX)).await;
+                let peer = &request.head.peer;
+                request.body = form.inspect_err(|it| self.node.count(it.limit(), None, peer))?;
                 request.chained = self.form_login(&request.body, &request.head.peer).await;
                 let mut is_slow = request.chained.is_none();
                 if is_slow && let Some(credentials) = form_credentials(&request.body) {
@@ -450,26 +470,18 @@ impl Api {
             }
             (ApiMethod::Put | ApiMethod::Post | ApiMethod::Delete, _) => {
                 let slot;
-                (request.body, slot) = self
-                    .bodies
-                    .read(&request.user, body, self.node.http.max_body_size)
-                    .await
-                    .inspect_err(|error| {
-                        if *error == super::service::large_body() {
-                            let limit =
-                                Limit::set_by("bytes of an HTTP request", "http.max_body_size");
-                            let party = LimitedParty::user(request.user.identity.id());
-                            request.topology.limits_met().note(limit, party);
-                        }
-                    })?;
+                let max = (BODY, self.node.http.max_body_size);
+                let read = self.bodies.read(&request.user, body, max).await;
+                (request.body, slot) = read.inspect_err(|error| request.count(error.limit()))?;
                 slot
             }
         };
         let run = move || {
             let _slot = slot;
             let result = (operation.run.call)(&request);
-            if result.is_ok() {
-                request.warnings.add_unused(&request.head.query);
+            match &result {
+                Ok(_) => request.warnings.add_unused(&request.head.query),
+                Err(error) => request.count(error.limit()),
             }
             match (change, &result) {
                 (Some(change), Ok(_)) => request.warnings.log(change.action, &change.object),
@@ -528,20 +540,24 @@ impl FairSlots {
         &self,
         user: &ApiUser,
         body: Body,
-        bytes_max: usize,
+        max: (Limit, usize),
     ) -> Result<(Bytes, Vec<OwnedSemaphorePermit>), ApiError> {
         let size = body.size_hint();
         let is_small = size.upper().is_some_and(|bytes| bytes <= SMALL_BODY_BYTES);
         if is_small || size.lower() > REFUSED_AT_ONCE_BYTES {
-            let bytes = read(body, bytes_max).await?;
+            let bytes = read(body, max).await?;
             return Ok((bytes, self.acquire(user).await));
         }
         let slot = self.acquire(user).await;
-        Ok((read(body, bytes_max).await?, slot))
+        Ok((read(body, max).await?, slot))
     }
 }
 
-pub(super) async fn read(body: Body, bytes_max: usize) -> Result<Bytes, ApiError> {
+pub(super) async fn read(
+    body: Body,
+    (limit, bytes_max): (Limit, usize),
+) -> Result<Bytes, ApiError> {
+    let large_body = || ApiError::bad_request("Exceeded HTTP request body size limit").at(limit);
     if body.size_hint().lower() > REFUSED_AT_ONCE_BYTES {
         return Err(large_body());
     }
@@ -551,10 +567,7 @@ pub(super) async fn read(body: Body, bytes_max: usize) -> Result<Bytes, ApiError
     }
 }
 
-pub(super) fn large_body() -> ApiError {
-    ApiError::bad_request("Exceeded HTTP request body size limit")
-}
-
 pub(super) fn late_body() -> ApiError {
     ApiError::bad_request("the request body did not arrive in time")
+        .at(Limit::fixed("time for the body of an HTTP request"))
 }

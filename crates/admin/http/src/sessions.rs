@@ -21,6 +21,7 @@ use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use broker::limits_met::Limit;
 use broker::topology::Topology;
 use config::logins::{BackendKind, ChainStep};
 use serde::{Deserialize, Serialize};
@@ -150,6 +151,15 @@ impl ConsoleSessions {
 
     fn locked(&self) -> MutexGuard<'_, HashMap<String, ConsoleSession>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// `Some` if a new session would replace another.
+    pub fn limit_met(&self) -> Option<Limit> {
+        let (sessions, now) = (self.locked(), Instant::now());
+        let valid = sessions
+            .values()
+            .filter(|it| it.is_valid(now, self.age_max));
+        (valid.count() >= SESSIONS_MAX).then_some(Limit::fixed("console sessions"))
     }
 
     /// Returns the id and the token of a new session. `user` is an id, too.
@@ -317,6 +327,7 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
 
 pub(super) fn open(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
     let sessions = &request.node.sessions;
+    request.count(sessions.limit_met());
     let [id, token] = sessions.open(request.user.identity.id(), request.proof.clone())?;
     let reply = ApiReply::json(&shown(&request.user, &token));
     Ok(reply.with_cookie(&cookie(&request.node, &request.head.peer, &id)))

@@ -28,7 +28,7 @@ use tokio::task::spawn_blocking;
 use super::port_site::redirect;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::HttpPeer;
-use super::service::{Api, failed, is_from_other_site, read};
+use super::service::{Api, LOGIN_BODY, failed, is_from_other_site, read};
 use super::sessions::{SessionProof, cookie};
 
 /// Requests that wait for a provider at the same time.
@@ -109,11 +109,13 @@ impl Api {
         if is_from_other_site(&parts.method, &parts.headers) {
             return Err(ApiError::other_site());
         }
-        let step = serde_json::from_slice::<SignOnStep>(&read(body, STEP_BYTES_MAX).await?);
+        let peer: HttpPeer = *parts.extensions.get().expect("added to every request");
+        let body = read(body, (LOGIN_BODY, STEP_BYTES_MAX)).await;
+        let body = body.inspect_err(|error| self.node.count(error.limit(), None, &peer))?;
+        let step = serde_json::from_slice::<SignOnStep>(&body);
         let step = step.map_err(|_| ApiError::bad_request("the body is no step of a sign-on"))?;
         let all = self.node.control.logins.sign_ons();
         let provider = all.get(step.provider).ok_or_else(ApiError::no_object)?;
-        let peer: HttpPeer = *parts.extensions.get().expect("added to every request");
         let place = self.sign_ons.acquire(peer.remote.ip()).await;
         Ok((step, Arc::clone(provider), peer, place))
     }
@@ -145,6 +147,7 @@ impl Api {
             tokens: Arc::new(Mutex::new(tokens)),
             provider,
         };
+        self.node.count(self.node.sessions.limit_met(), None, &peer);
         let id = self.node.sessions.open_signed_on(&user, proof, signed_on)?;
         Ok(ApiReply::done().with_cookie(&cookie(&self.node, &peer, &id)))
     }

@@ -46,6 +46,16 @@ pub struct InvalidPattern {
     at: usize,
 }
 
+const TOO_LONG: &str = "the pattern is longer than 4096 bytes";
+const TOO_DEEP: &str = "groups are nested more than 64 deep";
+
+impl InvalidPattern {
+    /// Whether a limit of this crate refuses it, and not the syntax.
+    pub fn is_too_large(&self) -> bool {
+        [TOO_LONG, TOO_DEEP].contains(&self.reason)
+    }
+}
+
 impl fmt::Display for InvalidPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} at position {}", self.reason, self.at)
@@ -74,7 +84,7 @@ impl NamePattern {
     ) -> Result<NamePattern, InvalidPattern> {
         if pattern.len() > NamePattern::BYTES_MAX && !limits.is_argument {
             return Err(InvalidPattern {
-                reason: "the pattern is longer than 4096 bytes",
+                reason: TOO_LONG,
                 at: NamePattern::BYTES_MAX,
             });
         }

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::InvalidPattern;
 use crate::set::{LINE_FEED, UnitRange, UnitSet, other_case};
 use crate::tree::{PatternAnchor, PatternNode, PatternTree, PatternUnit, Quantifier};
+use crate::{InvalidPattern, TOO_DEEP};
 
 /// The maximum nesting of groups.
 pub(crate) const NESTING_MAX: usize = 64;
@@ -144,7 +144,7 @@ impl<'p> PatternParser<'p> {
     /// The alternatives up to a closing parenthesis or the end. Calls `next` after each `|`.
     pub fn alternatives(&mut self, mut next: impl FnMut(&mut Self)) -> Parsed<Vec<PatternNode>> {
         if self.nesting > NESTING_MAX {
-            return self.fail("groups are nested more than 64 deep");
+            return self.fail(TOO_DEEP);
         }
         self.nesting += 1;
         let mut alternatives = vec![self.sequence()?];

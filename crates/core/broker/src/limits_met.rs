@@ -39,6 +39,8 @@ impl Limit {
     pub const MEMORY: Limit = Limit::set_by("share of the memory", "limits.memory_bytes");
     pub const COPIES: Limit = Limit::fixed("MB or 256 copies of a message");
     pub const NAME: Limit = Limit::fixed("bytes of a name or key");
+    pub const SELECTOR: Limit = Limit::fixed("size of a selector");
+    pub const PATTERN: Limit = Limit::fixed("size of a pattern");
     pub const STORED_BYTES: Limit =
         Limit::set_by("stored bytes of a virtual host", "max-stored-bytes");
 
@@ -50,6 +52,31 @@ impl Limit {
         Limit {
             name,
             key: Some(key),
+        }
+    }
+}
+
+/// Why a request is refused, before it is known which error of its protocol says so.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RefusalReason {
+    pub text: String,
+    pub limit: Option<Limit>,
+}
+
+impl Limit {
+    pub fn reason(self, text: impl Into<String>) -> RefusalReason {
+        RefusalReason {
+            text: text.into(),
+            limit: Some(self),
+        }
+    }
+}
+
+impl<T: Into<String>> From<T> for RefusalReason {
+    fn from(text: T) -> RefusalReason {
+        RefusalReason {
+            text: text.into(),
+            limit: None,
         }
     }
 }
@@ -69,6 +96,13 @@ impl LimitedParty {
     pub fn user(id: &str) -> LimitedParty {
         LimitedParty {
             user: Some(id.into()),
+            ..LimitedParty::default()
+        }
+    }
+
+    pub fn in_namespace(id: NamespaceId) -> LimitedParty {
+        LimitedParty {
+            namespace: Some(id),
             ..LimitedParty::default()
         }
     }
@@ -121,6 +155,11 @@ struct PartyRecord {
 impl LimitsMet {
     #[cold]
     pub fn note(&self, limit: Limit, party: LimitedParty) {
+        self.note_times(limit, party, 1);
+    }
+
+    #[cold]
+    pub fn note_times(&self, limit: Limit, party: LimitedParty, times: u64) {
         let mut records = self.lock();
         let record = records.entry(limit.name).or_insert_with(|| LimitRecord {
             total: MetLimit {
@@ -140,11 +179,11 @@ impl LimitsMet {
             }
             parties.len() - 1
         });
-        parties[at].unlogged += 1;
+        parties[at].unlogged += times;
         parties[at].party.clone_from(&party);
         record.total = MetLimit {
             limit,
-            times: record.total.times + 1,
+            times: record.total.times + times,
             party,
             at: None,
         };

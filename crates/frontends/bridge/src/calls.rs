@@ -32,7 +32,7 @@ impl CallError {
 
 impl From<CallError> for LinkFault {
     fn from(error: CallError) -> LinkFault {
-        LinkFault(error.text)
+        LinkFault::new(error.text)
     }
 }
 

@@ -5,6 +5,14 @@ use amqp::{AmqpValueRef, BorrowedTable, EncodedArray, EncodedTable, TableRef};
 /// A message in a loop must not grow for ever.
 const PATH_ENTRIES_MAX: usize = 256;
 
+/// Whether a further entry in the path of a message replaces the oldest.
+pub(crate) fn has_full_path(properties: amqp::PropertiesRef<'_>) -> bool {
+    let headers = properties.to_properties().headers.unwrap_or_default();
+    ["x-shovelled", "x-received-from"].into_iter().any(|name| {
+        matches!(headers.find(name), Some(AmqpValueRef::Array(path)) if path.values().count() >= PATH_ENTRIES_MAX)
+    })
+}
+
 /// The headers with `entry` at the front of the array `name`. A value of another type becomes its second element.
 pub fn prepend_to_header(
     headers: TableRef<'_>,

@@ -8,6 +8,7 @@ use std::fmt;
 
 use broker::event::Event;
 use broker::id::SessionId;
+use broker::limits_met::Limit;
 use broker::record::Record;
 use declarations::forbidden::Forbidden;
 
@@ -33,23 +34,36 @@ impl fmt::Display for Side {
 /// Why an end cannot continue, for the operator. It contains no password, and no bytes of a peer that
 /// speaks another protocol.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct LinkFault(pub String);
+pub struct LinkFault {
+    pub reason: String,
+    /// The limit that has caused it, which is counted when the attempt ends.
+    pub limit: Option<Box<Limit>>,
+}
 
 impl From<Forbidden> for LinkFault {
     fn from(forbidden: Forbidden) -> LinkFault {
-        LinkFault(forbidden.to_string())
+        LinkFault::new(forbidden.to_string())
     }
 }
 
 impl LinkFault {
     pub fn new(reason: impl Into<String>) -> LinkFault {
-        LinkFault(reason.into())
+        LinkFault {
+            reason: reason.into(),
+            limit: None,
+        }
+    }
+
+    /// Names the limit that has caused it.
+    pub fn at(self, limit: Limit) -> LinkFault {
+        let limit = Some(Box::new(limit));
+        LinkFault { limit, ..self }
     }
 }
 
 impl fmt::Display for LinkFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.reason)
     }
 }
 

@@ -3,6 +3,7 @@
 use amqp::PropertiesRef;
 use broker::command_batch::Command;
 use broker::id::{NamespaceId, SessionId, Token};
+use broker::limits_met::{Limit, LimitedParty};
 use broker::map::IdMap;
 use broker::record::{Envelope, Record};
 use broker::topology::RouteCache;
@@ -17,6 +18,7 @@ use gateway::frontend::{Alarms, CloseMode, Context};
 use gateway::guard::{LinkRights, SessionCommand};
 
 use crate::calls::{CallAnswer, Calls, EndCall};
+use crate::edit::has_full_path;
 use crate::end::{EndResult, MessageNumber, Side, SourceReceipt};
 use crate::ends::LinkOrigin;
 use crate::local::methods;
@@ -81,6 +83,13 @@ pub(crate) struct LinkCore {
 }
 
 impl LinkCore {
+    /// Counts and logs that this link has met a limit.
+    pub fn limit_met(&self, limit: Limit, cx: &Context<'_>) {
+        let party = self.plan.creator().map(|id| LimitedParty::user(id));
+        let party = party.unwrap_or_default().about(&self.options.label);
+        cx.topology.limits_met().note(limit, party);
+    }
+
     /// How many more messages the quota allows to take.
     pub fn allowance(&self) -> Option<u64> {
         let taken = self.finished + self.window.open() as u64;
@@ -132,6 +141,11 @@ impl EndContext<'_, '_> {
     /// The largest body that this broker accepts.
     pub fn message_bytes_max(&self) -> u64 {
         self.shared.message_bytes_max
+    }
+
+    /// For a limit that does not end the attempt. Others belong to their [`LinkFault`](crate::LinkFault).
+    pub fn limit_met(&self, limit: Limit) {
+        self.link.limit_met(limit, self.cx);
     }
 
     pub fn counters(&mut self) -> &mut LinkCounters {
@@ -276,6 +290,9 @@ impl EndContext<'_, '_> {
             true => self.link.plan.edit(message, &mut edited, now),
             false => MessageEdit::Unchanged,
         };
+        if matches!(edit, MessageEdit::Properties) && has_full_path(message.properties) {
+            self.limit_met(Limit::fixed("entries in x-shovelled or x-received-from"));
+        }
         let properties = match edit {
             MessageEdit::Unchanged => Some(message.properties),
             MessageEdit::Properties => Some(PropertiesRef::trusted(&edited)),

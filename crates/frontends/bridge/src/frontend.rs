@@ -57,7 +57,7 @@ impl BridgeFrontend {
 
 impl FrontendHooks for BridgeFrontend {
     fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
-        self.lost(session, LinkFault(failure.reason), cx);
+        self.lost(session, LinkFault::new(failure.reason), cx);
     }
 }
 

@@ -29,6 +29,7 @@ mod end_context;
 mod ends;
 pub mod federation;
 mod frontend;
+mod limits;
 mod link;
 mod links;
 mod local;

@@ -78,7 +78,7 @@ impl LinkPlan for PeerTestPlan {
     }
 
     fn target(&mut self, _: usize, _: &Context<'_>) -> EndResult<Box<dyn Target>> {
-        self.login().map_err(LinkFault)
+        self.login().map_err(LinkFault::new)
     }
 
     fn describe(&self, _: &mut LinkStatus) {}

@@ -118,14 +118,17 @@ impl EndPlace<'_> {
     pub fn source(&self, cx: &Context<'_>) -> EndResult<Box<dyn Source>> {
         Ok(match self.uri.host() {
             None => Box::new(LocalSource::new(self.vhost)),
-            Some(_) => Box::new(AmqpSource::new(self.peer(cx).map_err(LinkFault)?)),
+            Some(_) => Box::new(AmqpSource::new(self.peer(cx).map_err(LinkFault::new)?)),
         })
     }
 
     pub fn target(&self, route: TargetRoute, cx: &Context<'_>) -> EndResult<Box<dyn Target>> {
         Ok(match self.uri.host() {
             None => Box::new(LocalTarget::new(self.vhost, route)),
-            Some(_) => Box::new(AmqpTarget::new(self.peer(cx).map_err(LinkFault)?, route)),
+            Some(_) => Box::new(AmqpTarget::new(
+                self.peer(cx).map_err(LinkFault::new)?,
+                route,
+            )),
         })
     }
 

@@ -110,8 +110,10 @@ pub fn consumer_filter(
     let mut found = None;
     if let Some(text) = &info.selector {
         let text = text.to_str();
-        found = selector::parse(&text)
-            .map_err(|_| OpenwireError::new(ExceptionClass::InvalidSelector, text.as_ref()))?;
+        found = selector::parse(&text).map_err(|why| {
+            let error = OpenwireError::new(ExceptionClass::InvalidSelector, text.as_ref());
+            why.explain(error, OpenwireError::at)
+        })?;
     }
     if info.no_local {
         let own = Literal::Text(connection.into());

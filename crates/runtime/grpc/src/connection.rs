@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use crate::call_slots::CALLS_MAX;
 use crate::calls;
+use crate::limits;
 use crate::session::{CloseOnPanic, GrpcSession};
 use crate::socket::{GrpcSocket, SharedGrpcSocket};
 
@@ -83,6 +84,7 @@ async fn run(client: GrpcClient, session: &Rc<GrpcSession>) -> io::Result<()> {
             return Poll::Ready(None);
         }
         if session.answers.total() > UNREAD_ANSWERS_BYTES_MAX {
+            session.memory.limit_met(limits::UNREAD_ANSWERS);
             return Poll::Ready(Some(Err(io::Error::other("the client reads no answers"))));
         }
         let ration = session.unauthenticated_reads();

@@ -24,6 +24,7 @@ mod call_slots;
 mod calls;
 mod connection;
 mod framing;
+mod limits;
 mod link;
 pub mod proto;
 mod session;

@@ -20,6 +20,7 @@ use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 
 use crate::call_slots::CallSlot;
+use crate::limits;
 use crate::proto::{Status, code};
 use crate::socket::{SCRATCH, recycle, reuse};
 use crate::translate::metadata::CallMetadata;
@@ -210,7 +211,8 @@ impl FrontendLinkState {
         }
         if self.waiting.len() >= WAITING_MAX || self.out.len() - self.sent >= UNSENT_BYTES_MAX {
             let message = "too many requests of this connection wait for the broker";
-            return Err(Status::new(code::TOO_MANY_REQUESTS, message));
+            return Err(Status::new(code::TOO_MANY_REQUESTS, message)
+                .at("waiting gRPC requests of a connection"));
         }
         Ok(())
     }
@@ -251,7 +253,9 @@ impl FrontendLinkState {
             false => Ok(()),
         }) {
             self.out.truncate(start);
-            return Err(Status::new(code::PAYLOAD_TOO_LARGE, error.to_string()));
+            return Err(
+                Status::new(code::PAYLOAD_TOO_LARGE, error.to_string()).at(limits::REQUEST_SIZE)
+            );
         }
         let (sender, receiver) = oneshot::channel();
         self.waiting

@@ -125,8 +125,17 @@ impl GrpcSession {
     pub fn count_refusal(&self) {
         self.refusals.update(|count| count + 1);
         if !self.is_authenticated.get() && self.refusals.get() > UNAUTHENTICATED_CALLS_MAX {
+            self.memory.limit_met("refused gRPC calls before a login");
             self.link.close();
         }
+    }
+
+    /// Counts and logs the limit that a refusal names, if any. Must be called for each refusal that a client gets.
+    pub fn counted(&self, refusal: Status) -> Status {
+        if let Some(limit) = refusal.limit {
+            self.memory.limit_met(limit);
+        }
+        refusal
     }
 
     pub fn has_backlog(&self) -> bool {

@@ -10,6 +10,7 @@
 //! Deliveries to a session pause while its thread has too many unread records.
 
 mod cluster;
+mod limits;
 pub mod local_client;
 mod role;
 pub mod session;

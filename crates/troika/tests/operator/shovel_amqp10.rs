@@ -117,6 +117,8 @@ fn messages_go_there_and_back() {
     back["src-delete-after"] = "never".into();
     done(near, &format!("bridge add rest {back}"));
     has_reason(near, "rest", "larger than configured max size");
+    let met = crate::tenants::await_limit(near, "bytes of a message", 1);
+    assert!(met["subject"].as_str().unwrap().contains("rest"), "{met}");
     once(near, "rest", "forwarded", 40);
     done(near, "bridge delete rest");
     holds(near, "out", 100);

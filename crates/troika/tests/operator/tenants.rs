@@ -1,6 +1,7 @@
 //! What operators see of the limits that clients meet, and how they limit a virtual host.
 
 use std::fs;
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
@@ -8,6 +9,7 @@ use std::process::Command;
 use crate::control::{done, json, troika};
 use crate::http::{GUEST, call, send, start};
 use crate::released_members::{row, rows, until};
+use crate::waiting::dial;
 
 const SMALL_LIMITS: &str = "listeners.mqtt = 0\nlisteners.stream = 0\nlisteners.stomp = 0\n\
     amqp.max_message_size = 10000\namqp.vhost_max = 1\nmqtt.max_packet_size = 10000\n\
@@ -94,4 +96,158 @@ fn each_tool_sets_the_limit_of_stored_bytes() {
     assert_eq!(limit(), None);
     done(dir, "definitions import saved.json");
     assert_eq!(limit(), Some(6));
+}
+
+#[test]
+fn only_the_limits_of_rabbitmq_take_any_negative_number() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = start(dir);
+    done(dir, "vhost add shop");
+    for (limit, is_taken) in [("max-stored-bytes", false), ("max-queues", true)] {
+        let flag = format!("vhost add shop --{limit}=-2");
+        assert!(!troika(dir, &flag).status.success());
+        let tool = format!(r#"rabbitmqctl set_vhost_limits -p shop {{"{limit}":-2}}"#);
+        assert_eq!(troika(dir, &tool).status.success(), is_taken);
+        let path = format!("/vhost-limits/shop/{limit}");
+        let status = call(api, GUEST, "PUT", &path, r#"{"value":-2}"#).status;
+        assert_eq!(status, if is_taken { 204 } else { 400 });
+    }
+    let command = "user limits guest --max-channels=-2";
+    assert!(!troika(dir, command).status.success());
+}
+
+/// Waits until the limit was met so often, and returns its row.
+#[track_caller]
+pub fn await_limit(dir: &Path, limit: &str, times: u64) -> serde_json::Value {
+    let status = until(dir, "status", |status| {
+        rows(&status["diagnosis"]["limits_met"])
+            .any(|it| it["limit"] == limit && it["times"] == times)
+    });
+    row(&status["diagnosis"]["limits_met"], "limit", limit).clone()
+}
+
+#[test]
+fn the_limits_of_http_patterns_selectors_and_keys_are_counted() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(dir.join("troika.toml"), "listeners.stomp = 0").unwrap();
+    let (server, api) = start(dir);
+    let long = "a".repeat(5000);
+    let policy = format!(r#"{{"pattern":"{long}","definition":{{"max-length":1}}}}"#);
+    let permission = format!(r#"{{"configure":"{long}","write":"","read":""}}"#);
+    let filter = format!("/queues?page=1&use_regex=true&name={long}");
+    let values = format!("[{}0]", "0,".repeat(100_000));
+    for (method, path, body, limit, times) in [
+        ("PUT", "/policies/%2F/p", &*policy, "size of a pattern", 1),
+        (
+            "PUT",
+            "/permissions/%2F/guest",
+            &permission,
+            "size of a pattern",
+            2,
+        ),
+        ("GET", &filter, "", "size of a pattern", 3),
+        (
+            "GET",
+            "/queues?page=1&page_size=501",
+            "",
+            "page_size of an HTTP list",
+            1,
+        ),
+        (
+            "PUT",
+            "/vhosts/v",
+            &values,
+            "JSON values of an HTTP request",
+            1,
+        ),
+    ] {
+        assert_eq!(call(api, GUEST, method, path, body).status, 400, "{limit}");
+        assert_eq!(await_limit(dir, limit, times)["user"], "guest");
+    }
+    call(api, GUEST, "POST", "/login", &long);
+    await_limit(dir, "bytes of an HTTP login", 1);
+    call(api, &long.repeat(80), "GET", "/overview", "");
+    await_limit(dir, "bytes of the head of an HTTP request", 1);
+    server.says("bytes of the head of an HTTP request");
+
+    let stomp: SocketAddr = format!("127.0.0.1:{}", port(dir, "stomp")).parse().unwrap();
+    let (mut socket, selector) = (dial(stomp), "(".repeat(200));
+    let frames = format!(
+        "CONNECT\naccept-version:1.2\nlogin:guest\npasscode:guest\n\n\0\
+         SUBSCRIBE\nid:1\ndestination:/queue/q\nselector:{selector}\n\n\0"
+    );
+    socket.write_all(frames.as_bytes()).unwrap();
+    assert_eq!(await_limit(dir, "size of a selector", 1)["user"], "guest");
+
+    let exchange = r#"{"type":"x-message-deduplication","arguments":{"x-cache-size":2}}"#;
+    assert_eq!(
+        call(api, GUEST, "PUT", "/exchanges/%2F/once", exchange).status,
+        201
+    );
+    call(api, GUEST, "PUT", "/queues/%2F/out", r#"{"durable":true}"#);
+    call(api, GUEST, "POST", "/bindings/%2F/e/once/q/out", "{}");
+    for key in 0..3 {
+        publish(
+            api,
+            "%2F/once",
+            &format!(r#""x-deduplication-header":"{key}""#),
+            "",
+        );
+    }
+    let met = await_limit(dir, "de-duplication keys of a queue or exchange", 1);
+    assert_eq!(met["raised_by"], "x-cache-size");
+}
+
+fn publish(api: SocketAddr, exchange: &str, headers: &str, payload: &str) {
+    let body = format!(
+        r#"{{"routing_key":"k","properties":{{"headers":{{{headers}}}}},"payload":"{payload}","payload_encoding":"string"}}"#
+    );
+    let reply = call(
+        api,
+        GUEST,
+        "POST",
+        &format!("/exchanges/{exchange}/publish"),
+        &body,
+    );
+    assert_eq!(reply.status, 200, "{}", reply.body);
+}
+
+#[test]
+fn delayed_messages_fill_a_virtual_host_also_after_a_restart_until_they_are_cancelled() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (server, api) = start(dir);
+    done(dir, "vhost add shop --max-stored-bytes 10000");
+    let all = r#"{"configure":".*","write":".*","read":".*"}"#;
+    call(api, GUEST, "PUT", "/permissions/shop/guest", all);
+    let exchange =
+        r#"{"type":"x-delayed-message","durable":true,"arguments":{"x-delayed-type":"direct"}}"#;
+    assert_eq!(
+        call(api, GUEST, "PUT", "/exchanges/shop/later", exchange).status,
+        201
+    );
+    call(api, GUEST, "PUT", "/queues/shop/q", r#"{"durable":true}"#);
+    let key = r#"{"routing_key":"k"}"#;
+    call(api, GUEST, "POST", "/bindings/shop/e/later/q/q", key);
+    publish(
+        api,
+        "shop/later",
+        r#""x-delay":86400000"#,
+        &"x".repeat(10_000),
+    );
+    let await_full = |is_full: bool| {
+        until(dir, "status", |it| {
+            it.to_string().contains("it has reached max-stored-bytes") == is_full
+        });
+    };
+    await_full(true);
+    publish(api, "%2F/amq.direct", "", "another tenant");
+    drop(server);
+    let (_server, api) = start(dir);
+    await_full(true);
+    done(dir, "scheduled cancel --all --vhost shop");
+    await_full(false);
+    publish(api, "shop/amq.direct", "", "again");
 }

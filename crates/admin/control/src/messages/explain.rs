@@ -72,7 +72,7 @@ pub(crate) fn explain(
     let mut topics = Ok(Vec::new());
     formats::view::with_properties(&record, &mut |properties| {
         visits = visits_of(&topology, address, key, properties);
-        selected = selects(request, properties);
+        selected = selects(handle, request, properties);
         topics = reached_topics(handle, scope, &visits, key, properties);
     });
     let queues: BTreeSet<QueueId> = visits.iter().flat_map(AddressVisit::queues).collect();
@@ -128,13 +128,14 @@ pub(super) fn is_of_mqtt(topology: &Topology, queue: QueueId) -> bool {
 
 /// Whether the selector of a consumer matches the message.
 fn selects(
+    handle: &ControlHandle,
     request: &ExplainRequest,
     properties: &dyn Properties,
 ) -> Result<Option<bool>, ControlError> {
     let Some(text) = &request.selector else {
         return Ok(None);
     };
-    let selector = parse_selector(text)?;
+    let selector = parse_selector(handle, text)?;
     let matches = selector.is_none_or(|selector| selector.matches(properties));
     Ok(Some(matches))
 }

@@ -32,7 +32,7 @@ pub(crate) fn open(
     };
     // Without a virtual host, messages of all are followed.
     let namespace = request.vhost.as_ref().map(|_| scopes[0].namespace());
-    let filter = MessageFilter::new(&request.selection)?;
+    let filter = MessageFilter::new(handle, &request.selection)?;
     let reads_bodies = filter.reads_bodies();
     let condition = move |record: &Record<'_>, passage: &Passage<'_>| {
         let is_followed = |places: &Vec<FollowedPlace>| {

@@ -131,7 +131,7 @@ fn peek(
     let mut selection = request.selection.clone();
     let settled = times(selection.since_ms.take(), selection.until_ms.take());
     ControlSession::open(handle)?.wait_for_dead_letters()?;
-    let mut search = HistorySearch::new(&selection, request.limit, request.body_bytes_max)?;
+    let mut search = HistorySearch::new(handle, &selection, request.limit, request.body_bytes_max)?;
     search.filter = search.filter.within(&request.name);
     let complete = search.run(handle, queue.id, settled, &mut |row| emit(to_json(&row)))?;
     Ok(SearchExtent {
@@ -156,7 +156,7 @@ pub(super) fn find_settled(
         return Ok(earlier);
     }
     let left = request.limit - earlier.messages;
-    let mut search = HistorySearch::new(selection, left, request.body_bytes_max)?;
+    let mut search = HistorySearch::new(handle, selection, left, request.body_bytes_max)?;
     search.end = end;
     // No message is settled before it has arrived.
     let settled = times(selection.since_ms, None);
@@ -235,6 +235,7 @@ struct HistorySearch {
 
 impl HistorySearch {
     fn new(
+        handle: &ControlHandle,
         selection: &MessageSelection,
         left: usize,
         body_bytes_max: usize,
@@ -251,7 +252,7 @@ impl HistorySearch {
             positions.start = positions.start.max(next(last));
         }
         Ok(HistorySearch {
-            filter: MessageFilter::new(&selection)?,
+            filter: MessageFilter::new(handle, &selection)?,
             positions,
             left,
             body_bytes_max,

@@ -10,6 +10,7 @@ use api::replay::{ReplayChange, ReplayPreview, ReplayRequest, ReplayRow, ReplayS
 use broker::event::CommandAnswer;
 use broker::filter::Predicate;
 use broker::id::{Millis, NamespaceId, Position, QueueId};
+use broker::limits_met::Limit;
 use broker::queue_history::{
     DESCRIPTION_BYTES_MAX, QueueHistoryCommand, QueueReplay, ReplayEnd, ReplayOrder, ReplayWait,
 };
@@ -68,6 +69,7 @@ fn plan(handle: &ControlHandle, request: &ReplayRequest) -> Result<PlannedReplay
     let invalid = |text: String| Err(ControlError::Invalid(text));
     let selector = request.selector.as_deref().unwrap_or_default();
     if selector.len() > SELECTOR_BYTES_MAX {
+        handle.limit_met(Limit::SELECTOR);
         return invalid(format!(
             "the selector of a replay must not be longer than {SELECTOR_BYTES_MAX} bytes"
         ));
@@ -78,7 +80,7 @@ fn plan(handle: &ControlHandle, request: &ReplayRequest) -> Result<PlannedReplay
     if request.until_ms.is_some_and(|it| it <= request.since_ms) {
         return invalid("the end of a replay must be later than its start".to_owned());
     }
-    let filter = parse_selector(selector)?;
+    let filter = parse_selector(handle, selector)?;
     ControlSession::open(handle)?.wait_for_dead_letters()?;
     let now = later_than_all(handle)?;
     // While the clock stands still, the newest messages have the present time.

@@ -56,7 +56,7 @@ impl<'t> GroupDeadLetters<'t> {
             ControlError::Refused(text)
         };
         let retries = scope.address(&name).ok_or_else(missing)?;
-        let filter = MessageFilter::new(&messages.selection)?;
+        let filter = MessageFilter::new(handle, &messages.selection)?;
         let now = handle.ask(TakeTime)?;
         let mut resending = Resending {
             handle,

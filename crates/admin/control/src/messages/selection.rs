@@ -9,6 +9,7 @@ use broker::properties::{Properties, Value};
 use broker::record::{DeathReason, Record};
 use formats::selector;
 use formats::trace_context::{TraceParent, context_of};
+use server::mailbox::ControlHandle;
 
 use crate::error::ControlError;
 
@@ -61,9 +62,12 @@ impl MessagePlace {
 }
 
 impl MessageFilter {
-    pub fn new(selection: &MessageSelection) -> Result<MessageFilter, ControlError> {
+    pub fn new(
+        handle: &ControlHandle,
+        selection: &MessageSelection,
+    ) -> Result<MessageFilter, ControlError> {
         let selector = selection.selector.as_deref().unwrap_or_default();
-        let selector = parse_selector(selector)?;
+        let selector = parse_selector(handle, selector)?;
         let after = selection.after.as_deref().map(|id| {
             let text = || format!("\"{id}\" is not the id of a row");
             MessagePlace::parse(id).ok_or_else(|| ControlError::Invalid(text()))
@@ -146,9 +150,17 @@ impl MessageFilter {
 }
 
 /// `None` for a blank selector, which matches every message.
-pub(super) fn parse_selector(text: &str) -> Result<Option<Predicate>, ControlError> {
+pub(super) fn parse_selector(
+    handle: &ControlHandle,
+    text: &str,
+) -> Result<Option<Predicate>, ControlError> {
     let invalid = |reason: String| ControlError::Invalid(format!("selector \"{text}\": {reason}"));
-    let parsed = selector::parse(text).map_err(|error| invalid(error.to_string()))?;
+    let parsed = selector::parse(text).map_err(|error| {
+        if let Some(limit) = error.limit() {
+            handle.limit_met(limit);
+        }
+        invalid(error.to_string())
+    })?;
     if let Some(predicate) = &parsed {
         let checked = predicate.check(FilterLimits::STORED);
         checked.map_err(|refusal| invalid(refusal.to_string()))?;

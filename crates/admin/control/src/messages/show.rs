@@ -48,7 +48,7 @@ pub(crate) fn peek(
 ) -> Result<SearchExtent, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let scope = lists::scope(&topology, &request.vhost)?;
-    let filter = MessageFilter::new(&request.selection)?.within(&request.name);
+    let filter = MessageFilter::new(handle, &request.selection)?.within(&request.name);
     ControlSession::open(handle)?.wait_for_dead_letters()?;
     let end = Instant::now() + SEARCH_MAX;
     let mut stores = stores(scope, &request.name, &AuthorRights::of(handle, scope))?;
@@ -121,7 +121,7 @@ pub(crate) fn find(
     ControlSession::open(handle)?.wait_for_dead_letters()?;
     let end = Instant::now() + SEARCH_MAX;
     let topology = handle.ask(TakeTopology)?;
-    let filter = MessageFilter::new(&request.selection)?;
+    let filter = MessageFilter::new(handle, &request.selection)?;
     let (mut count, mut examined) = (0, 0u64);
     let mut places = filled_stores(handle, &topology, request.vhost.as_deref())?;
     if let Some(name) = &request.queue {

@@ -351,7 +351,7 @@ impl SelectionReader {
         queue: QueueId,
         messages: &SelectedMessages,
     ) -> Result<SelectionReader, ControlError> {
-        let filter = MessageFilter::new(&messages.selection)?.within(&messages.queue);
+        let filter = MessageFilter::new(handle, &messages.selection)?.within(&messages.queue);
         let until_ms = match messages.selection.until_ms {
             Some(until_ms) => until_ms,
             None => later_than_all(handle)?.0,

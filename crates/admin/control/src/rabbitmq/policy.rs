@@ -74,6 +74,15 @@ pub fn complete(change: &PolicyChange, present: Option<&PolicySpec>) -> PolicyDe
 }
 
 impl PolicyDefinition {
+    pub(crate) fn has_too_large_pattern(&self) -> bool {
+        let upstreams = self
+            .definition
+            .get(UPSTREAM_PATTERN)
+            .and_then(Value::as_str);
+        let mut all = upstreams.into_iter().chain([self.pattern.as_str()]);
+        all.any(|it| compile_pattern(it).is_err_and(|error| error.is_too_large()))
+    }
+
     /// Checks the policy and translates it for the broker. The error has RabbitMQ's text.
     pub(crate) fn to_spec(&self, layer: PolicyLayer) -> Result<PolicySpec, String> {
         compile_pattern(&self.pattern).map_err(|error| {

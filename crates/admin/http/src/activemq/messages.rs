@@ -19,6 +19,7 @@ use axum::http::header::{
     PRAGMA, SET_COOKIE, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderMap, Method, Response, StatusCode};
+use broker::limits_met::Limit;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap};
 use openwire::{Destination, Message};
 
@@ -95,8 +96,12 @@ pub(super) async fn answer(
     };
     let done = match parts.method {
         Method::POST => {
-            let read = site.sends.read(&request.user.login, body, BODY_BYTES_MAX);
-            match read.await {
+            let max = (
+                Limit::fixed("bytes of a message over ActiveMQ's API"),
+                BODY_BYTES_MAX,
+            );
+            let read = site.sends.read(&request.user.login, body, max).await;
+            match read.inspect_err(|error| request.user.count(error.limit())) {
                 Ok((body, _slot)) => request.post(&site, &body).await,
                 Err(error) => return error.into_reply().into_response(),
             }
@@ -180,6 +185,7 @@ impl MessageRequest {
             Some(ClientName::Chosen(id) | ClientName::Cookie(id))
                 if id.len() > CLIENT_BYTES_MAX =>
             {
+                self.user.count(Some(Limit::NAME));
                 Err(ServletFailure::new("the name of the client is too long"))
             }
             _ => Ok(client),
@@ -204,6 +210,8 @@ impl MessageRequest {
             .is_some_and(|kind| kind.starts_with(FORM));
         if is_form {
             if body.iter().filter(|byte| **byte == b'&').count() >= FIELDS_MAX {
+                self.user
+                    .count(Some(Limit::fixed("fields of an HTTP form")));
                 return Err(ServletFailure::new("the form has too many fields"));
             }
             self.parameters.extend(pairs(body));
@@ -279,7 +287,9 @@ impl MessageRequest {
         };
         let new = given.clone().map(ClientName::Cookie);
         let client = known.or(new).expect("one of both");
-        let Some((taken, subscriber)) = site.subscribers.take(self.key(client)) else {
+        let key = self.key(client);
+        self.user.count(site.subscribers.limit_met(&key));
+        let Some((taken, subscriber)) = site.subscribers.take(key) else {
             let text = "Concurrent access to consumer is not supported";
             return Err(ServletFailure::new(text));
         };
@@ -293,6 +303,8 @@ impl MessageRequest {
                 let selector = self.header(HeaderName::from_static("selector"));
                 let consumer = subscriber.session.consume(source, selector).await?;
                 if !subscriber.add(source, &consumer) {
+                    self.user
+                        .count(Some(Limit::fixed("topics of an HTTP client")));
                     return Err(ServletFailure::new("the client has too many topics"));
                 }
                 consumer

@@ -30,6 +30,7 @@ use axum::http::header::{
 use axum::http::{Extensions, HeaderMap, Method, Response, StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::routing::any;
+use broker::limits_met::Limit;
 use tokio::task::spawn_blocking;
 
 use super::forwarding::ForwardTarget;
@@ -94,6 +95,13 @@ async fn at_leader(State(api): State<Arc<Api>>, request: Request, here: Next) ->
     let forwarded = api.forward(forwarding, ForwardTarget::Activemq, &parts, body, None);
     let refusal = |error: ApiError| response(error.status(), error.into_reason() + "\n");
     forwarded.await.unwrap_or_else(refusal)
+}
+
+impl ActivemqUser {
+    /// See [`ApiNode::count`].
+    fn count(&self, limit: Option<Limit>) {
+        self.node.count(limit, Some(&self.login), &self.peer);
+    }
 }
 
 impl ActivemqSite {

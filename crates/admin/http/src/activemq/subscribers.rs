@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use broker::limits_met::Limit;
 use openwire::{ConsumerId, Destination};
 use server::system::fair_queue::displaced;
 use tokio::time::interval;
@@ -95,6 +96,13 @@ impl Subscriber {
 impl Subscribers {
     fn locked(&self) -> MutexGuard<'_, HashMap<SubscriberKey, SubscriberState>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// `Some` if this client would replace another.
+    pub fn limit_met(&self, key: &SubscriberKey) -> Option<Limit> {
+        let all = self.locked();
+        let is_full = all.len() >= SUBSCRIBERS_MAX && !all.contains_key(key);
+        is_full.then_some(Limit::fixed("clients that receive from topics over HTTP"))
     }
 
     /// Takes the client of a request, if it is known. `None`: another request of it is waiting.

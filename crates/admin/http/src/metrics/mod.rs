@@ -45,6 +45,7 @@ use axum::http::header::{CONTENT_TYPE, WARNING};
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
 use axum::routing::get;
 use axum::{Extension, Router};
+use broker::limits_met::RefusalReason;
 use hyper::body::Frame;
 use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::runtime::Handle;
@@ -123,7 +124,7 @@ impl MetricsPage {
     ///
     /// # Errors
     /// The reason why the query is wrong.
-    fn of(uri: &Uri) -> Result<Option<MetricsPage>, String> {
+    fn of(uri: &Uri) -> Result<Option<MetricsPage>, RefusalReason> {
         let page = uri.path().strip_prefix("/metrics");
         Ok(Some(match page.unwrap_or_default() {
             "" => MetricsPage::Aggregated,
@@ -163,7 +164,10 @@ impl Metrics {
         let page = match MetricsPage::of(uri) {
             Ok(Some(page)) => page,
             Ok(None) => return text_response(StatusCode::NOT_FOUND, "Unknown Registry"),
-            Err(reason) => return text_response(StatusCode::BAD_REQUEST, reason),
+            Err(reason) => {
+                self.api.node.count(reason.limit, None, &peer);
+                return text_response(StatusCode::BAD_REQUEST, reason.text);
+            }
         };
         let warnings = RequestWarnings::default();
         if let MetricsPage::Detailed(selection) = &page

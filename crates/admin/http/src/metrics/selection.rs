@@ -3,6 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use api::ignored::unknown_values;
+use broker::limits_met::{Limit, RefusalReason};
 use broker::topology::{ListMatcher, compile_pattern};
 
 use super::family::MetricFamily;
@@ -35,7 +36,7 @@ impl MetricSelection {
     ///
     /// # Errors
     /// The reason why `queue` is no valid pattern.
-    pub fn parse(query: &[(String, String)]) -> Result<MetricSelection, String> {
+    pub fn parse(query: &[(String, String)]) -> Result<MetricSelection, RefusalReason> {
         let values = |name: &str| {
             let found = query.iter().filter(|(known, _)| known == name);
             found.map(|(_, value)| value.clone()).collect::<Vec<_>>()
@@ -90,12 +91,15 @@ impl MetricSelection {
     }
 }
 
-fn compile(pattern: &str) -> Result<ListMatcher, String> {
+fn compile(pattern: &str) -> Result<ListMatcher, RefusalReason> {
     if pattern.len() > PATTERN_BYTES_MAX {
-        return Err("'queue' regex too long".into());
+        return Err(Limit::PATTERN.reason("'queue' regex too long"));
     }
     let regex = compile_pattern(pattern).map(ListMatcher::new);
-    regex.map_err(|error| format!("Invalid 'queue' regex: {error}"))
+    regex.map_err(|error| RefusalReason {
+        text: format!("Invalid 'queue' regex: {error}"),
+        limit: error.is_too_large().then_some(Limit::PATTERN),
+    })
 }
 
 #[cfg(test)]
@@ -104,7 +108,7 @@ mod tests {
 
     fn parse(query: &str) -> Result<MetricSelection, String> {
         let pairs = form_urlencoded::parse(query.as_bytes()).into_owned();
-        MetricSelection::parse(&pairs.collect::<Vec<_>>())
+        MetricSelection::parse(&pairs.collect::<Vec<_>>()).map_err(|it| it.text)
     }
 
     #[test]

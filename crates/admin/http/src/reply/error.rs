@@ -4,6 +4,7 @@ use api::json::to_json;
 use api::rabbitmq::RabbitError;
 use axum::http::StatusCode;
 use axum::http::header::{HeaderValue, WWW_AUTHENTICATE};
+use broker::limits_met::Limit;
 use control::error::ControlError;
 use serde_json::Value;
 use server::mailbox::LoopEnded;
@@ -19,6 +20,8 @@ pub(crate) struct ApiError {
     /// Without it, the body is empty.
     kind: Option<&'static str>,
     reason: Value,
+    /// The limit that has caused it. See [`ApiNode::count`](crate::node::ApiNode::count).
+    limit: Option<Box<Limit>>,
 }
 
 impl ApiError {
@@ -27,6 +30,7 @@ impl ApiError {
             status,
             kind: Some(kind),
             reason: reason.into(),
+            limit: None,
         }
     }
 
@@ -54,6 +58,7 @@ impl ApiError {
             status: StatusCode::UNAUTHORIZED,
             kind: None,
             reason: Value::Null,
+            limit: None,
         }
     }
 
@@ -119,6 +124,21 @@ impl ApiError {
             "internal_server_error",
             text,
         )
+    }
+
+    /// Names the limit that has caused it.
+    pub fn at(self, limit: Limit) -> ApiError {
+        self.at_if(true, limit)
+    }
+
+    /// The same for an error that has other causes, too.
+    pub fn at_if(self, is_exceeded: bool, limit: Limit) -> ApiError {
+        let limit = is_exceeded.then(|| Box::new(limit));
+        ApiError { limit, ..self }
+    }
+
+    pub fn limit(&self) -> Option<Limit> {
+        self.limit.as_deref().copied()
     }
 
     pub fn status(&self) -> StatusCode {

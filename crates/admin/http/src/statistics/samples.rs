@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use api::rabbitmq::{RateDetails, RateSample};
+use broker::limits_met::Limit;
 
 use super::rates::rounded;
 use crate::reply::ApiError;
@@ -13,6 +14,7 @@ const SAMPLES_MAX: u64 = 500;
 
 /// Of all rows of a reply: about 40 MB.
 const REPLY_SAMPLES_MAX: usize = 1_000_000;
+const SAMPLES: Limit = Limit::fixed("samples in an HTTP response");
 
 /// The samples of queues, exchanges or virtual hosts that a request asks for.
 pub(crate) struct RequestedSamples<'r> {
@@ -21,6 +23,8 @@ pub(crate) struct RequestedSamples<'r> {
     pub(super) rates: Option<SampleRange>,
     /// Of [`REPLY_SAMPLES_MAX`].
     left: Cell<usize>,
+    /// A row has got no samples.
+    is_cut: Cell<bool>,
 }
 
 impl RequestedSamples<'_> {
@@ -30,6 +34,7 @@ impl RequestedSamples<'_> {
             lengths: SampleRange::of(request, "lengths")?,
             rates: SampleRange::of(request, "msg_rates")?,
             left: Cell::new(REPLY_SAMPLES_MAX),
+            is_cut: Cell::new(false),
         })
     }
 
@@ -38,6 +43,9 @@ impl RequestedSamples<'_> {
         let left = self.left.get().checked_sub(counters * range.count());
         self.left.set(left.unwrap_or(0));
         if left.is_none() {
+            if !self.is_cut.replace(true) {
+                self.request.count(Some(SAMPLES));
+            }
             self.request.warnings.add(format!(
                 "a reply has at most {REPLY_SAMPLES_MAX} samples, so the last rows have none; ask for a page"
             ));
@@ -75,9 +83,9 @@ impl SampleRange {
                 age_ms: age.saturating_mul(1000),
                 step_ms: step.saturating_mul(1000),
             })),
-            _ => {
+            (valid_age, valid_step) => {
                 let text = format!("Invalid range parameters: age {age}, incr {step}");
-                Err(ApiError::bad_request(text))
+                Err(ApiError::bad_request(text).at_if(valid_age.and(valid_step).is_some(), SAMPLES))
             }
         }
     }

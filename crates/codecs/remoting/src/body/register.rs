@@ -40,6 +40,19 @@ pub enum RegisterError {
     Json(JsonError),
 }
 
+impl RegisterError {
+    /// Whether a limit refuses the registration, and not its form.
+    pub fn is_too_large(&self) -> bool {
+        match self {
+            Self::Compression(CompressionError::TooLarge { .. }) | Self::TooManyTopics { .. } => {
+                true
+            }
+            Self::Json(error) => error.is_too_large(),
+            Self::Compression(CompressionError::NotZlib) | Self::Cut | Self::TopicText => false,
+        }
+    }
+}
+
 impl fmt::Display for RegisterError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

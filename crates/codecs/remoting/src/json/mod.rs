@@ -49,6 +49,13 @@ pub enum JsonError {
     Expected(&'static str),
 }
 
+impl JsonError {
+    /// Whether a limit refuses the text, and not its syntax.
+    pub fn is_too_large(&self) -> bool {
+        matches!(self, Self::TooDeep { .. } | Self::TooManyValues { .. })
+    }
+}
+
 impl fmt::Display for JsonError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

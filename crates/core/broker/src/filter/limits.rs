@@ -52,6 +52,11 @@ impl OperandCopies {
     /// The names and texts of all copies.
     pub const BYTES_MAX: usize = 1 << 20;
 
+    /// Whether the copies have exceeded their number or size.
+    pub fn has_refused(&self) -> bool {
+        self.0.nodes > self.0.limits.nodes || self.0.bytes > OperandCopies::BYTES_MAX
+    }
+
     /// Refuses before it copies.
     pub fn copy(&mut self, operand: &Operand) -> Result<Operand, Refusal> {
         let added = self.0.operand(operand, 1);

@@ -9,6 +9,7 @@ use crate::dispatch::MessageTotals;
 use crate::drops::DropReason;
 use crate::event::Records;
 use crate::id::{Durability, MessageRef, Millis, QueueId};
+use crate::limits_met::{Limit, LimitedParty};
 use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
 use crate::topology::{
     DeadLetter, QueueOptions, QueueSpec, QueueType, RemovalOptions, TopologyChange,
@@ -121,7 +122,11 @@ impl Node {
             };
         }
         envelope.deaths.insert(0, death);
-        envelope.deaths.truncate(DEATHS_MAX);
+        if envelope.deaths.len() > DEATHS_MAX {
+            envelope.deaths.truncate(DEATHS_MAX);
+            let party = LimitedParty::in_namespace(envelope.namespace);
+            (self.visible.limits_met()).note(Limit::fixed("entries in x-death"), party);
+        }
         envelope.received = now;
         envelope.expires = removal.dead_letter_ttl_ms.map(|ms| now.plus(ms));
         envelope.persistent |= removal.makes_persistent;

@@ -230,10 +230,7 @@ impl Node {
         }
         self.visible.set_full(id, is_full);
         if is_full {
-            let party = LimitedParty {
-                namespace: Some(id),
-                ..LimitedParty::default()
-            };
+            let party = LimitedParty::in_namespace(id);
             self.visible.limits_met().note(Limit::STORED_BYTES, party);
         } else {
             self.resume_all_copies();

@@ -49,6 +49,7 @@ mod entry_size;
 mod execute;
 mod extended_records;
 mod extras;
+mod forgotten;
 mod full_namespaces;
 mod full_queues;
 mod handle;
@@ -556,6 +557,9 @@ impl Node {
         }
         let units = self.shards[source].apply(pending, effects);
         self.visible.work().charge(units);
+        if !self.shards[source].forgotten.is_empty() {
+            self.count_forgotten(source);
+        }
         if self.recorder.is_on() {
             self.record_stored(source);
         }

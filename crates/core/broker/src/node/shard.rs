@@ -22,7 +22,7 @@ use crate::id::{
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::map::IdMap;
 use crate::refusal::Refusal;
-use crate::shard_state::{AppliedChanges, EntryLookup, Fact, ShardState};
+use crate::shard_state::{AppliedChanges, EntryLookup, Fact, ForgottenEntry, ShardState};
 use crate::topology::TopologyFact;
 
 pub struct Shard {
@@ -32,6 +32,8 @@ pub struct Shard {
     /// All log entries up to this one are durable.
     pub synced: Index,
     pub unsynced: UnsyncedRecords,
+    /// By the last entry that was applied, until the node has counted it.
+    pub(super) forgotten: Vec<ForgottenEntry>,
     /// The shard belongs to a member of a cluster: see [`commits`](super::commits).
     pub(super) awaits_commits: bool,
     pub(super) pending: VecDeque<PendingEntry>,
@@ -135,6 +137,7 @@ impl Shard {
             dispatch: Dispatch::new(id),
             synced: Index(0),
             unsynced: UnsyncedRecords::default(),
+            forgotten: Vec::new(),
             awaits_commits: false,
             pending: VecDeque::new(),
             next: Index(1),
@@ -444,6 +447,9 @@ impl Shard {
             for partition in applied.partitions {
                 self.dispatch.reads.partition_grown(partition);
                 self.dispatch.group_leases.partition_grown(partition);
+            }
+            if !applied.forgotten.is_empty() {
+                self.forgotten = applied.forgotten;
             }
             let placed = applied.placed;
             self.forget_decided(index, &facts);

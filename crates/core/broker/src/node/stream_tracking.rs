@@ -16,6 +16,7 @@ use super::Node;
 use super::batch_context::BatchContext;
 use super::memory::admit;
 use crate::id::{Millis, NamespaceId, Position, QueueId, SessionId, ShardId};
+use crate::limits_met::{Limit, LimitedParty};
 use crate::memory::{MemoryCharge, MemoryHolder, MemoryKind};
 use crate::queue_bookmarks::{CHANGED_MAX, NAMES_MAX, QueueBookmarkChange, counted_bytes};
 use crate::refusal::Refusal;
@@ -327,6 +328,12 @@ impl Node {
                     vec![oldest.ok_or_else(|| refusal.clone())?],
                     cx,
                 );
+                let party = LimitedParty {
+                    namespace: Some(holder.namespace()),
+                    ..LimitedParty::user(holder.user())
+                };
+                let limit = Limit::fixed("idle stream sequences of one user");
+                self.visible.limits_met().note(limit, party);
             }
         }
         Ok(())

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use super::options::EnforcedOptions;
 use super::{
-    Fact, HolderKey, IndexPages, PageOwner, SettleReason, ShardState, TransactionDecision,
+    Fact, ForgottenEntry, HolderKey, IndexPages, PageOwner, SettleReason, ShardState,
+    TransactionDecision,
 };
 use crate::band::Band;
 use crate::bookmark::BookmarkOwner;
@@ -34,6 +35,7 @@ pub struct AppliedChanges {
     pub deleted: u64,
     /// The number of messages that retention removed.
     pub trimmed: u64,
+    pub forgotten: Vec<ForgottenEntry>,
 }
 
 /// A settled range, and how many live positions it contained.
@@ -178,7 +180,7 @@ impl ShardState {
         if !self.placements.expected.is_empty() {
             self.note_placement(index, slot, head);
         }
-        self.store_keys(head, time);
+        self.store_keys(head, time, &mut applied.forgotten);
         let summary = head.summary;
         for destination in head.destinations.as_slice() {
             match *destination {
@@ -339,7 +341,9 @@ impl ShardState {
                 change,
             } => self.change_leases((*partition, *group), change),
             Fact::Producer { name, sequence } => {
-                self.producers.stored(name, *sequence, self.time);
+                if let Some(forgotten) = self.producers.stored(name, *sequence, self.time) {
+                    applied.forgotten.push(forgotten);
+                }
             }
             Fact::Bookmark(change) => self.bookmarks.apply(change),
             Fact::QueueBookmarks(change) => {
@@ -366,7 +370,7 @@ impl ShardState {
         applied: &mut AppliedChanges,
     ) {
         self.decided.insert(transaction, decision);
-        self.branches.decide(transaction, decision);
+        (applied.forgotten).extend(self.branches.decide(transaction, decision, self.time));
         let held = self.prepared.remove(&transaction).unwrap_or_default();
         match decision {
             TransactionDecision::Commit => {

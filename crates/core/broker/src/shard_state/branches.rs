@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use super::forgotten::{ForgottenEntry, REPEAT_MS};
 use super::{ShardState, TransactionDecision};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::MessageHead;
@@ -33,6 +34,8 @@ pub(super) struct StoredBranches {
     prepared: BTreeMap<u64, PreparedBranch>,
     /// The fingerprints of the last committed branches, oldest first.
     committed: VecDeque<u64>,
+    /// When a round through `committed` began, and its commits so far. It is not stored.
+    round: (Millis, usize),
 }
 
 impl PreparedBranch {
@@ -79,7 +82,12 @@ impl StoredBranches {
         self.prepared.insert(transaction, branch);
     }
 
-    pub fn decide(&mut self, transaction: u64, decision: TransactionDecision) {
+    pub fn decide(
+        &mut self,
+        transaction: u64,
+        decision: TransactionDecision,
+        now: Millis,
+    ) -> Option<ForgottenEntry> {
         let branch = self.prepared.remove(&transaction);
         if let Some(fingerprint) = branch.and_then(|branch| branch.fingerprint)
             && decision == TransactionDecision::Commit
@@ -88,7 +96,13 @@ impl StoredBranches {
                 self.committed.pop_front();
             }
             self.committed.push_back(fingerprint);
+            self.round.1 += 1;
+            if self.round.1 > COMMITTED_MAX {
+                let (began, _) = std::mem::replace(&mut self.round, (now, 0));
+                return (now.since(began) < REPEAT_MS).then_some(ForgottenEntry::Commit);
+            }
         }
+        None
     }
 
     /// A repair has given the messages of a queue other positions. They are delivered again.

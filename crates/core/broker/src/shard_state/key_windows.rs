@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use super::{QueueState, ShardState};
+use super::{ForgottenEntry, QueueState, ShardState};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::MessageHead;
 use crate::deduplication_key::{DeduplicationKey, KeyInQueue, put_key, read_key};
@@ -136,17 +136,25 @@ impl KeyWindows {
         }
     }
 
-    fn store(&mut self, key: &KeyInQueue, position: Option<Position>, time: Millis) {
-        let Some(spec) = self.specs.get(&key.queue) else {
-            return;
-        };
+    fn store(
+        &mut self,
+        key: &KeyInQueue,
+        position: Option<Position>,
+        time: Millis,
+    ) -> Option<ForgottenEntry> {
+        let spec = self.specs.get(&key.queue)?;
         let window = self.windows.entry(key.queue).or_default();
         let before = window.keys.len();
         if let Some(serial) = window.serials.get(&key.key).copied() {
             window.remove(serial);
         }
         window.remove_expired(time);
-        if window.keys.len() as u64 >= spec.keys_max() || self.count >= KEYS_MAX {
+        let (is_full, mut forgotten) = (window.keys.len() as u64 >= spec.keys_max(), None);
+        if is_full || self.count >= KEYS_MAX {
+            let oldest = window.keys.values().next();
+            let (queue, is_by_total) = (key.queue, !is_full);
+            forgotten = (oldest.is_some_and(|it| !it.has_expired(time)))
+                .then_some(ForgottenEntry::Key { queue, is_by_total });
             window.remove_oldest();
         }
         window.insert(StoredKey {
@@ -158,6 +166,7 @@ impl KeyWindows {
             },
         });
         self.count = self.count + window.keys.len() - before;
+        forgotten
     }
 
     /// Messages left a queue.
@@ -275,12 +284,17 @@ impl ShardState {
     }
 
     /// Stores the keys of a message that is about to be stored.
-    pub(super) fn store_keys(&mut self, head: &MessageHead, time: Millis) {
+    pub(super) fn store_keys(
+        &mut self,
+        head: &MessageHead,
+        time: Millis,
+        forgotten: &mut Vec<ForgottenEntry>,
+    ) {
         for key in head.destinations.keys() {
             let queue = self.queues.get(&key.queue);
             let queue = queue.filter(|_| head.goes_to(key.queue));
             let position = queue.map(|queue| queue.next_position(queue.band_of(head)));
-            self.keys.store(key, position, time);
+            forgotten.extend(self.keys.store(key, position, time));
         }
     }
 }

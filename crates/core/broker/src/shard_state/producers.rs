@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::forgotten::{ForgottenEntry, REPEAT_MS};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::ProducerSequence;
 use crate::id::Millis;
@@ -34,7 +35,7 @@ impl ProducerSequences {
         last.map(|(sequence, ..)| *sequence)
     }
 
-    pub fn stored(&mut self, name: &str, sequence: u64, time: Millis) {
+    pub fn stored(&mut self, name: &str, sequence: u64, time: Millis) -> Option<ForgottenEntry> {
         let (user, _) = ProducerSequence::user_and_id(name);
         if let Some((last, then, name)) = self.last.get_mut(name) {
             *last = sequence;
@@ -43,7 +44,7 @@ impl ProducerSequences {
                 own.remove(&(std::mem::replace(then, time), Arc::clone(name)));
                 own.insert((time, Arc::clone(name)));
             }
-            return;
+            return None;
         }
         let name = Arc::<str>::from(name);
         let own = self.by_user.entry(user.into()).or_default();
@@ -51,18 +52,20 @@ impl ProducerSequences {
         let exceeds_share = own.len() > PRODUCERS_MAX;
         self.last.insert(Arc::clone(&name), (sequence, time, name));
         if exceeds_share || self.last.len() > 2 * PRODUCERS_MAX {
-            self.evict();
+            return self.evict(time);
         }
+        None
     }
 
     /// Removes the least recently active producer of the user who has the most.
-    fn evict(&mut self) {
+    fn evict(&mut self, now: Millis) -> Option<ForgottenEntry> {
         let rank = |own: &ProducersByAge| (own.len(), Reverse(own.first().map(|(at, _)| *at)));
         let most = self.by_user.values_mut().max_by_key(|own| rank(own));
-        if let Some((_, oldest)) = most.and_then(BTreeSet::pop_first) {
-            self.last.remove(&oldest);
-        }
+        let (active, oldest) = most.and_then(BTreeSet::pop_first)?;
+        self.last.remove(&oldest);
         self.by_user.retain(|_, own| !own.is_empty());
+        let (user, _) = ProducerSequence::user_and_id(&oldest);
+        (now.since(active) < REPEAT_MS).then(|| ForgottenEntry::Producer(user.into()))
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -113,6 +116,17 @@ mod tests {
             ProducerSequences::decode(&mut ByteReader::new(&bytes)),
             Ok(producers)
         );
+    }
+
+    #[test]
+    fn only_the_loss_of_an_active_producer_is_reported() {
+        let mut producers = ProducerSequences::default();
+        let mut add =
+            |id: usize, at| producers.stored(&ProducerSequence::name_of("ann", &id), 0, at);
+        assert!((0..PRODUCERS_MAX).all(|id| add(id, Millis(0)).is_none()));
+        let forgotten = Some(ForgottenEntry::Producer("ann".into()));
+        assert_eq!(add(PRODUCERS_MAX, Millis(REPEAT_MS - 1)), forgotten);
+        assert_eq!(add(PRODUCERS_MAX + 1, Millis(REPEAT_MS)), None);
     }
 
     #[test]

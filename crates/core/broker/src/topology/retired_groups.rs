@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::plan::{TopologyAnswer, TopologyPlan};
 use super::spec::{ConsumerGroupSpec, TopologyFact};
 use super::{ConsumerGroup, TopologyScope};
+use crate::limits_met::{Limit, LimitedParty};
 use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::Refusal;
 
@@ -47,6 +48,9 @@ impl<'t> TopologyScope<'t> {
         if names.retired_groups.size() >= RETIRED_GROUPS_MAX
             && let Some(oldest) = retired().min_by_key(|group| group.spec.retirement)
         {
+            let party = LimitedParty::in_namespace(self.namespace()).about(&oldest.spec.name);
+            let limit = Limit::fixed("deleted groups whose offsets are kept");
+            self.topology.limits_met().note(limit, party);
             plan.facts
                 .push(TopologyFact::GroupRemoved { id: oldest.id });
         }

@@ -9,6 +9,7 @@ use broker::deduplication_key::DeduplicationKey;
 
 use super::bookmark::LANES_MAX;
 use crate::end::{EndResult, LinkFault, SourceOutcome, SourceReceipt};
+use crate::limits;
 
 type OffsetChanges = Vec<(DeduplicationKey, Option<u64>)>;
 
@@ -65,7 +66,7 @@ impl Lanes {
         let stored = self.stored.get(&key).copied();
         if stored.is_none() && self.stored.len() >= LANES_MAX + 2 {
             let reason = format!("a bridge reads at most {LANES_MAX} queues of a topic");
-            return Err(LinkFault::new(reason));
+            return Err(LinkFault::new(reason).at(limits::QUEUES));
         }
         let next = *self.stored.entry(key).or_default();
         self.lanes.push(LaneOffsets {

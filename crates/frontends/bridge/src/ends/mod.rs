@@ -45,9 +45,12 @@ pub struct RemotePeer {
 /// Adds the peer to the reason for a lost connection, unless that names it already.
 fn lost_at(endpoint: &Endpoint, fault: LinkFault) -> LinkFault {
     let peer = endpoint.to_string();
-    match fault.0.contains(&peer) {
+    match fault.reason.contains(&peer) {
         true => fault,
-        false => LinkFault(format!("{peer}: {fault}")),
+        false => LinkFault {
+            reason: format!("{peer}: {fault}"),
+            limit: fault.limit,
+        },
     }
 }
 

@@ -22,6 +22,7 @@ use std::sync::Arc;
 use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{AddressId, BindingId, NamespaceId, QueueId, SessionId, Token};
+use broker::limits_met::{Limit, LimitedParty, LimitsMet};
 use broker::topology::{BindingTarget, BindingTargetName, PolicySpec, Topology, TopologyFact};
 use declarations::rabbitmq::parameter::{CLUSTER_NAME, given_cluster_name};
 use gateway::bridges::{LinkId, UPSTREAM, UPSTREAM_SET};
@@ -298,7 +299,7 @@ impl Federation {
             return false;
         }
         for (id, (link, selected)) in wanted {
-            self.set_link(target, &object, link, links);
+            self.set_link(target, &object, link, links, cx.topology.limits_met());
             links.set_paused(&id, selected.is_paused);
         }
         true
@@ -331,6 +332,7 @@ impl Federation {
         object: &LocalObject,
         link: LinkDefinition,
         links: &mut BridgeLinks,
+        met: &LimitsMet,
     ) {
         let federated = self.objects.get_mut(&target).expect("it is followed");
         match federated.links.get(&link.id) {
@@ -340,8 +342,10 @@ impl Federation {
                 (self.link_count, self.is_limit_logged) = (self.link_count + 1, false);
             }
             None => {
+                let label = link.link_options().label;
+                let party = LimitedParty::in_namespace(object.namespace).about(&label);
+                met.note(Limit::fixed("links of federation"), party);
                 if !std::mem::replace(&mut self.is_limit_logged, true) {
-                    let label = link.link_options().label;
                     let line = format!("{label} does not run: federation has {LINKS_MAX} links");
                     links.shared.log_lines.push(line);
                 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::NamespaceId;
+use broker::limits_met::{Limit, LimitedParty};
 use broker::topology::{
     ComponentParameter, ListMatcher, PolicyLayer, PolicySpec, TopologyScope, compile_pattern,
 };
@@ -99,6 +100,8 @@ pub(super) fn select(
         ));
     } else if entries.len() > UPSTREAMS_MAX {
         entries.truncate(UPSTREAMS_MAX);
+        let party = LimitedParty::in_namespace(scope.namespace()).about(value);
+        (scope.topology().limits_met()).note(Limit::fixed("upstreams of a policy"), party);
         warn(format!("uses only its first {UPSTREAMS_MAX} upstreams"));
     }
     let set = scope.component_parameter(UPSTREAM_SET, value);

@@ -108,7 +108,7 @@ impl<E: LinkEnd + ?Sized> Attempts<E> {
             self.backoff.succeeded(now);
         } else if limit <= now {
             let seconds = START_MS_MAX / 1000;
-            return Err(LinkFault(format!("not ready after {seconds} s")));
+            return Err(LinkFault::new(format!("not ready after {seconds} s")));
         }
         Ok(())
     }

@@ -148,6 +148,9 @@ impl Link {
             Ok(value) => return Some(value),
             Err(fault) => fault,
         };
+        if let Some(limit) = &fault.limit {
+            self.core.limit_met(**limit, scope.cx);
+        }
         // What is confirmed must not come again if the source can still be told.
         self.settle(scope);
         match side {
@@ -243,7 +246,10 @@ impl Link {
     fn check_rights(&mut self, topology: &Topology) -> EndResult {
         let version = Some(topology.access_version());
         if self.permitted_at != version {
-            self.core.plan.check_rights(topology).map_err(LinkFault)?;
+            self.core
+                .plan
+                .check_rights(topology)
+                .map_err(LinkFault::new)?;
             self.permitted_at = version;
         }
         Ok(())

@@ -46,7 +46,7 @@ impl Link {
             (Side::Source, &self.source.fault),
         ];
         let mut faults = faults.into_iter();
-        let fault = faults.find_map(|(side, fault)| Some((side, &*fault.as_ref()?.0)));
+        let fault = faults.find_map(|(side, fault)| Some((side, &*fault.as_ref()?.reason)));
         let (side, reason) = fault.or_else(|| self.blockage())?;
         Some(format!("{side}: {reason}"))
     }

@@ -22,7 +22,7 @@ impl LocalSession {
     pub fn open(vhost: &str, cx: &mut EndContext<'_, '_>) -> EndResult<LocalSession> {
         let topology = cx.cx.topology;
         let namespace = topology.namespace(vhost);
-        let namespace = namespace.ok_or_else(|| LinkFault(format!("no vhost '{vhost}'")))?;
+        let namespace = namespace.ok_or_else(|| LinkFault::new(format!("no vhost '{vhost}'")))?;
         let session = LocalSession {
             id: cx.open_session(),
             namespace: namespace.id,

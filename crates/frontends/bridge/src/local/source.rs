@@ -214,7 +214,7 @@ impl LinkEnd for LocalSource {
             Event::Done { result, .. } => {
                 self.is_changing = false;
                 self.session().enter(cx);
-                let fault = |refusal| LinkFault(BridgedError::from(refusal).text(cx.cx.names));
+                let fault = |refusal| LinkFault::new(BridgedError::from(refusal).text(cx.cx.names));
                 result.map(|_| ()).map_err(fault)
             }
             Event::Cancelled { .. } => Err(LinkFault::new("the queue was deleted")),
@@ -247,7 +247,7 @@ impl LinkEnd for LocalSource {
             return Ok(());
         }
         self.session().enter(cx);
-        (self.follow_plan(cx)).map_err(|error| LinkFault(error.text(cx.cx.names)))
+        (self.follow_plan(cx)).map_err(|error| LinkFault::new(error.text(cx.cx.names)))
     }
 
     fn stop(&mut self, cx: &mut EndContext<'_, '_>) {

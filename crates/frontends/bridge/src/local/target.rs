@@ -258,10 +258,13 @@ impl LinkEnd for LocalTarget {
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         if self.has_lost_queue && cx.link.window.in_flight() == 0 {
             let queue = self.route.queue().unwrap_or_default();
-            return Err(LinkFault(format!("queue '{queue}' was deleted")));
+            return Err(LinkFault::new(format!("queue '{queue}' was deleted")));
         }
         if cx.link.window.is_held() && self.session().is_orphaned(cx) {
-            return Err(LinkFault(format!("vhost '{}' was deleted", self.vhost)));
+            return Err(LinkFault::new(format!(
+                "vhost '{}' was deleted",
+                self.vhost
+            )));
         }
         self.session().execute_calls(cx)?;
         self.state = EndState::new(

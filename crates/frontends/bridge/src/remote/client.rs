@@ -98,7 +98,7 @@ impl PeerClient {
             AmqpEvent::ProtocolHeader(_) => return Err(AmqpClientError::NotAmqp.into()),
             AmqpEvent::Malformed(violation) => {
                 let code = violation.code().name();
-                return Err(LinkFault(format!(
+                return Err(LinkFault::new(format!(
                     "the peer has sent a malformed frame ({code})"
                 )));
             }
@@ -180,6 +180,6 @@ pub(super) fn unexpected(method: &Method<'_>) -> LinkFault {
 
 impl From<AmqpClientError> for LinkFault {
     fn from(error: AmqpClientError) -> LinkFault {
-        LinkFault(error.to_string())
+        LinkFault::new(error.to_string())
     }
 }

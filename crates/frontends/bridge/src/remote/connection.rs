@@ -142,12 +142,12 @@ impl Transport for PeerConnection {
         let endpoint = &self.peer.endpoint;
         let Some((ChannelOutput(session), client)) = self.open() else {
             let text = format!("{endpoint} has not answered within the connection_timeout");
-            return Err(LinkFault(text));
+            return Err(LinkFault::new(text));
         };
         if self.silent_ticks >= SILENT_TICKS_MAX {
             let seconds = client.heartbeat_ms() * 2 / 1000;
             let text = format!("{endpoint} has sent no heartbeat for {seconds} s");
-            return Err(LinkFault(text));
+            return Err(LinkFault::new(text));
         }
         self.due = next_heartbeat(client, cx.cx.steady_now());
         self.silent_ticks += u32::from(!cx.is_paused());

@@ -3,6 +3,7 @@
 use amqp::{DeliveryTag, Method, TableRef, encode};
 use broker::event::Event;
 use broker::id::SessionId;
+use gateway::common_limits::MESSAGE_BYTES;
 
 use super::client::{PeerEvent, unexpected};
 use super::connection::{ChannelOutput, MessageChannel, PeerConnection};
@@ -90,6 +91,7 @@ impl MessageChannel for Consuming {
                 }
             }
             PeerEvent::TooLarge(large) => {
+                cx.limit_met(MESSAGE_BYTES);
                 self.has_left_delivery = true;
                 self.obstacle.get_or_insert_with(|| large.explanation());
             }

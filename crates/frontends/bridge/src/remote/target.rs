@@ -9,6 +9,7 @@ use amqp::error::SHORT_STRING_MAX;
 use amqp::{DeliveryTag, Method, encode};
 use broker::event::Event;
 use broker::id::SessionId;
+use broker::limits_met::Limit;
 use broker::record::Record;
 use formats::amqp::rendering::{has_long_key, with_native};
 
@@ -138,7 +139,7 @@ impl Publishing {
     /// The confirm of this message follows.
     fn returned(&self, cx: &mut EndContext<'_, '_>) -> EndResult {
         if let Some(queue) = self.route.queue() {
-            return Err(LinkFault(format!("queue '{queue}' was deleted")));
+            return Err(LinkFault::new(format!("queue '{queue}' was deleted")));
         }
         cx.counters().unroutable += 1;
         Ok(())
@@ -206,11 +207,16 @@ impl Target for AmqpTarget {
             if exchange.len() > SHORT_STRING_MAX
                 || (routing_key.len() > SHORT_STRING_MAX && !may_cut())
             {
+                cx.limit_met(Limit::NAME);
                 cx.refuse(
                     number,
                     "the exchange or the routing key has more than 255 bytes",
                 );
             } else if HEADER_BYTES + properties.len() > frame_max.payload_max() as usize {
+                cx.limit_met(Limit::set_by(
+                    "properties of a message in a bridge",
+                    "frame_max of the peer",
+                ));
                 // The peer would close the connection, and name no message.
                 cx.refuse(
                     number,

@@ -98,7 +98,7 @@ impl ShovelPlan {
     }
 
     fn amqp10_peer(&self, uri: &BridgeUri, cx: &Context<'_>) -> EndResult<Amqp10Remote> {
-        let mut peer = Amqp10Remote::of(uri, &self.connection_name).map_err(LinkFault)?;
+        let mut peer = Amqp10Remote::of(uri, &self.connection_name).map_err(LinkFault::new)?;
         peer.endpoint.needs_allow_list =
             needs_allow_list(self.parameter.creator.as_deref(), cx.topology);
         Ok(peer)

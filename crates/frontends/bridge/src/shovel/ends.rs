@@ -50,7 +50,7 @@ impl ShovelPlan {
         if self.definition.is_migration
             && AmqpStreamSource::fits(&self.definition.consumer_arguments)
         {
-            let peer = self.place(end, attempt).peer(cx).map_err(LinkFault)?;
+            let peer = self.place(end, attempt).peer(cx).map_err(LinkFault::new)?;
             return Ok(Box::new(AmqpStreamSource::new(peer, identity.owner)));
         }
         if let Some(migration) = self.definition.jms_migration() {
@@ -162,7 +162,7 @@ impl ShovelPlan {
         Ok(RemotePeer {
             endpoint: Endpoint {
                 needs_allow_list: needs_allow_list(self.parameter.creator.as_deref(), cx.topology),
-                ..endpoint(uri).map_err(LinkFault)?
+                ..endpoint(uri).map_err(LinkFault::new)?
             },
             user: uri.user().map(str::to_owned),
             password: uri.password().cloned(),
@@ -210,7 +210,7 @@ impl ShovelPlan {
 
 fn namespace(vhost: &str, cx: &Context<'_>) -> EndResult<NamespaceId> {
     let found = cx.topology.namespace(vhost).map(|it| it.id);
-    found.ok_or_else(|| LinkFault(format!("no vhost '{vhost}'")))
+    found.ok_or_else(|| LinkFault::new(format!("no vhost '{vhost}'")))
 }
 
 fn jms_destination(end: &EndDefinition) -> Destination {
@@ -237,11 +237,11 @@ pub(super) fn prepare_topic(
     {
         calls.ready();
     } else if end.is_predeclared {
-        return Err(LinkFault(format!("there is no topic {topic:?}")));
+        return Err(LinkFault::new(format!("there is no topic {topic:?}")));
     } else {
         calls.change(
             names.namespace(),
-            declare_topic(names, topic, None, 1).map_err(LinkFault)?,
+            declare_topic(names, topic, None, 1).map_err(LinkFault::new)?,
         );
     }
     Ok(())

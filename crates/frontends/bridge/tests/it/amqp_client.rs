@@ -18,7 +18,7 @@ fn read(options: &str, input: &[u8], piece: usize) -> (PeerClient, Vec<String>) 
         loop {
             let (consumed, event) = match client.step(&unread, &mut Vec::new()) {
                 Ok(step) => step,
-                Err(fault) => return (client, [events, vec![fault.0]].concat()),
+                Err(fault) => return (client, [events, vec![fault.reason]].concat()),
             };
             let is_last = event.is_none();
             events.extend(event.and_then(|event| match event {

@@ -4,6 +4,7 @@
 
 /// The maximum nesting of tuples and lists, as in RabbitMQ.
 const DEPTH_MAX: usize = 16;
+pub(super) const TOO_DEEP: &str = "max_depth_exceeded";
 
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum ErlangTerm {
@@ -81,7 +82,7 @@ impl<'a> TermParser<'a> {
 
     fn term(&mut self, depth: usize) -> Result<ErlangTerm, String> {
         if depth > DEPTH_MAX {
-            return Err("max_depth_exceeded".into());
+            return Err(TOO_DEEP.into());
         }
         if self.take(b"{") {
             let error = "expected_comma_or_closing_brace";

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use amqp::{AmqpValueRef, TableRef};
 use broker::filter::Predicate;
+use broker::limits_met::Limit;
 use broker::topology::{
     Address, AddressSpec, BindingTargetName, HistorySpec, QueueType, Router, TopologyScope,
 };
@@ -236,7 +237,8 @@ fn check_weight(key: &str) -> Result<(), AmqpError> {
     match key.parse().unwrap_or(i128::MAX) {
         ..1 => refuse("The binding key must be greater than 0".into()),
         1..=WEIGHT_MAX => Ok(()),
-        _ => refuse(format!("The binding key must not exceed {WEIGHT_MAX}")),
+        _ => refuse(format!("The binding key must not exceed {WEIGHT_MAX}"))
+            .map_err(|error: AmqpError| error.at(Limit::fixed("weight of a binding"))),
     }
 }
 

@@ -12,6 +12,7 @@ use amqp::{AmqpValueRef, TableRef};
 use broker::filter::{
     Arithmetic, Comparison, FilterLimits, Literal, Operand, OperandCopies, Predicate,
 };
+use broker::limits_met::Limit;
 use broker::topology::ARGUMENTS_BYTES_MAX;
 
 use super::erlang_term::{self, ErlangTerm};
@@ -29,13 +30,21 @@ pub(super) fn predicate(table: TableRef<'_>) -> Result<Arc<Predicate>, AmqpError
     };
     if selector.len() > ARGUMENTS_BYTES_MAX {
         let text = format!("invalid JMS selector: longer than {ARGUMENTS_BYTES_MAX} bytes");
-        return Err(refuse(text));
+        return Err(refuse(text).at(Limit::SELECTOR));
     }
-    let term = erlang_term::parse(selector)
-        .map_err(|reason| refuse(format!("invalid JMS selector: {reason}")))?;
-    let predicate = condition(&term, &mut OperandCopies::default())
-        .map_err(|reason| refuse(format!("invalid JMS selector pattern: {reason}")))?;
-    predicate.check(FilterLimits::STORED)?;
+    let term = erlang_term::parse(selector).map_err(|reason| {
+        let limit = (reason == erlang_term::TOO_DEEP).then_some(Limit::SELECTOR);
+        let error = refuse(format!("invalid JMS selector: {reason}"));
+        limit.into_iter().fold(error, AmqpError::at)
+    })?;
+    let mut copies = OperandCopies::default();
+    let predicate = condition(&term, &mut copies).map_err(|reason| {
+        let limit = copies.has_refused().then_some(Limit::SELECTOR);
+        let error = refuse(format!("invalid JMS selector pattern: {reason}"));
+        limit.into_iter().fold(error, AmqpError::at)
+    })?;
+    let checked = predicate.check(FilterLimits::STORED);
+    checked.map_err(|refusal| AmqpError::from(refusal).at(Limit::SELECTOR))?;
     Ok(Arc::new(predicate))
 }
 

@@ -2,6 +2,7 @@
 
 use amqp::{AmqpValueRef, TableRef};
 use broker::id::Millis;
+use broker::limits_met::Limit;
 use broker::record::CopyKeys;
 
 use super::error::AmqpError;
@@ -91,7 +92,7 @@ impl<'a> ExtraKeys<'a> {
             } = &extra.copies;
             if shown.len() + hidden.len() > EXTRA_KEYS_MAX {
                 let text = format!("a message has more than {EXTRA_KEYS_MAX} extra routing keys");
-                return Err(AmqpError::precondition(text));
+                return Err(AmqpError::precondition(text).at(Limit::fixed("keys in CC and BCC")));
             }
         }
         Ok(extra)

@@ -2,7 +2,10 @@
 
 use std::net::IpAddr;
 
-use broker::topology::{AccessLayer, AccessRule, RuledKind, RuledOperation, SourceNetwork};
+use broker::limits_met::{Limit, RefusalReason};
+use broker::topology::{
+    ACCESS_RULES_MAX, AccessLayer, AccessRule, RuledKind, RuledOperation, SourceNetwork,
+};
 use remoting::body::AclEntryInfo;
 
 use crate::rocketmq::topic;
@@ -78,24 +81,26 @@ pub fn is_general(rule: &AccessRule) -> bool {
 }
 
 /// Refuses a name or prefix that would never match: a denial with it would protect nothing.
-pub fn check_name(kind: RuledKind, name: &str) -> Result<(), String> {
+pub fn check_name(kind: RuledKind, name: &str) -> Result<(), RefusalReason> {
     let shown = quoted(name);
     if name.is_empty() || name.len() > NAME_BYTES_MAX || !topic::is_legal(name) {
-        return Err(format!(
+        let text = format!(
             "{shown} is no name of a topic or group: it has 1 to {NAME_BYTES_MAX} letters, digits \
              and any of % | - _"
-        ));
+        );
+        let limit = (name.len() > NAME_BYTES_MAX).then_some(Limit::NAME);
+        return Err(RefusalReason { text, limit });
     }
     match kind == RuledKind::Address && name.starts_with(topic::RETRY_PREFIX) {
-        true => Err(format!(
-            "{shown} is a retry topic: it has the permissions of its group"
-        )),
+        true => {
+            Err(format!("{shown} is a retry topic: it has the permissions of its group").into())
+        }
         false => Ok(()),
     }
 }
 
 /// A rule for a resource that allows no operation yet.
-pub fn rule_for(layer: AccessLayer, resource: &str) -> Result<AccessRule, String> {
+pub fn rule_for(layer: AccessLayer, resource: &str) -> Result<AccessRule, RefusalReason> {
     let resource = resource.trim();
     if resource == "*" {
         return Ok(general_rule(layer, None));
@@ -103,7 +108,7 @@ pub fn rule_for(layer: AccessLayer, resource: &str) -> Result<AccessRule, String
     let (kind, name) = resource.split_once(':').unwrap_or((resource, ""));
     if kind.eq_ignore_ascii_case("Cluster") {
         let text = "entries for Cluster are not supported: its requests need a user of type Super";
-        return Err(text.to_owned());
+        return Err(text.into());
     }
     let kind = value_of("resource type", &KINDS, kind)?;
     let prefix = name.strip_suffix('*');
@@ -117,12 +122,17 @@ pub fn rule_for(layer: AccessLayer, resource: &str) -> Result<AccessRule, String
     })
 }
 
+pub fn too_many_entries() -> RefusalReason {
+    let text = format!("a user has at most {ACCESS_RULES_MAX} entries");
+    Limit::fixed("ACL entries of a user").reason(text)
+}
+
 /// What tells an entry from others.
 pub fn identity(rule: &AccessRule) -> (AccessLayer, Option<RuledKind>, &str, bool) {
     (rule.layer, rule.kind, &rule.name, rule.is_prefix)
 }
 
-pub fn rule_of(layer: AccessLayer, entry: &AclEntryInfo) -> Result<AccessRule, String> {
+pub fn rule_of(layer: AccessLayer, entry: &AclEntryInfo) -> Result<AccessRule, RefusalReason> {
     let mut rule = rule_for(layer, &entry.resource)?;
     rule.allows = value_of("decision", &DECISIONS, &entry.decision)?;
     for action in &entry.actions {
@@ -132,16 +142,15 @@ pub fn rule_of(layer: AccessLayer, entry: &AclEntryInfo) -> Result<AccessRule, S
         }
     }
     if rule.operations.is_empty() {
-        return Err("The actions is empty.".to_owned());
+        return Err("The actions is empty.".into());
     }
     if !rule.allows && rule.operations.contains(&RuledOperation::List) {
-        return Err("List cannot be denied: each user with an entry sees all names".to_owned());
+        return Err("List cannot be denied: each user with an entry sees all names".into());
     }
     let sources = entry.source_ips.as_deref().unwrap_or_default();
     if sources.len() > SOURCES_MAX {
-        return Err(format!(
-            "an entry has at most {SOURCES_MAX} source addresses"
-        ));
+        let text = format!("an entry has at most {SOURCES_MAX} source addresses");
+        return Err(Limit::fixed("source addresses of an ACL entry").reason(text));
     }
     for source in sources {
         let invalid = || format!("The source ip is invalid. {}", quoted(source));
@@ -217,7 +226,7 @@ pub fn entry_of_line(line: &str) -> Result<AccessRule, String> {
         resource: resource.to_owned(),
         source_ips: sources.map(list),
     };
-    rule_of(value_of("policy type", &LAYERS, layer)?, &entry)
+    rule_of(value_of("policy type", &LAYERS, layer)?, &entry).map_err(|it| it.text)
 }
 
 #[cfg(test)]

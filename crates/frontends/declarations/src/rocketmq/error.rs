@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use broker::limits_met::Limit;
+use broker::limits_met::{Limit, RefusalReason};
 use broker::refusal::{Refusal, ResourceKind};
 use remoting::header::HeaderError;
 use remoting::{ResponseCode, Version};
@@ -62,6 +62,7 @@ impl RocketmqError {
     pub fn no_group(group: &str) -> RocketmqError {
         let remark = format!("subscription group not exist, {group}");
         RocketmqError::new(ResponseCode::SubscriptionGroupNotExist, remark)
+            .at_if(super::group::is_too_long(group), Limit::NAME)
     }
 
     /// An unsupported filter type.
@@ -92,6 +93,18 @@ impl RocketmqError {
     pub fn at(mut self, limit: Limit) -> RocketmqError {
         self.limit = Some(Box::new(limit));
         self
+    }
+
+    pub fn because(code: ResponseCode, reason: RefusalReason) -> RocketmqError {
+        RocketmqError {
+            limit: reason.limit.map(Box::new),
+            ..RocketmqError::new(code, reason.text)
+        }
+    }
+
+    /// Names the limit if `is_exceeded`, for an error that has other causes, too.
+    pub fn at_if(self, is_exceeded: bool, limit: Limit) -> RocketmqError {
+        if is_exceeded { self.at(limit) } else { self }
     }
 
     /// `SYSTEM_BUSY` for a state that passes, or for a limit that the gateway has counted.

@@ -66,7 +66,11 @@ pub fn usual_config(name: &str) -> Vec<u8> {
 }
 
 pub fn is_legal(name: &str) -> bool {
-    !name.is_empty() && name.len() <= NAME_BYTES_MAX && topic::is_legal(name)
+    !name.is_empty() && !is_too_long(name) && topic::is_legal(name)
+}
+
+pub fn is_too_long(name: &str) -> bool {
+    name.len() > NAME_BYTES_MAX
 }
 
 /// Creates a group for an operator, or changes how often its messages are retried and whether they keep their order.

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{BrokerGroup, Durability, PartitionId};
+use broker::limits_met::Limit;
 use broker::topology::{
     Address, AddressSpec, PartitionsEdit, PartitionsSpec, Router, TopologyChange, TopologyScope,
 };
 use remoting::body::{TopicConfig, TopicFilterType};
 
 use super::attributes::{Attributes, RESERVE_TIME};
+use super::error::RocketmqError;
 
 /// The permission bits of a topic.
 pub const READ: u32 = 4;
@@ -89,6 +91,8 @@ pub fn is_legal(name: &str) -> bool {
         .all(|byte| byte.is_ascii_alphanumeric() || b"%|_-".contains(&byte))
 }
 
+const LONG_NAME: &str = "The specified topic is longer than topic max length.";
+
 /// Why a topic name is invalid, with Apache's texts.
 pub fn name_error(name: &str) -> Option<&'static str> {
     let is_of_group = group_of(name).is_some();
@@ -102,10 +106,17 @@ pub fn name_error(name: &str) -> Option<&'static str> {
     } else if !is_legal(name) {
         Some("The specified topic contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$")
     } else if name.len() > bytes_max {
-        Some("The specified topic is longer than topic max length.")
+        Some(LONG_NAME)
     } else {
         None
     }
+}
+
+/// Like [`name_error`], for a client of this version.
+pub fn check_name(name: &str, version: remoting::Version) -> Result<(), RocketmqError> {
+    name_error(name).map_or(Ok(()), |fault| {
+        Err(RocketmqError::invalid(version, fault).at_if(fault == LONG_NAME, Limit::NAME))
+    })
 }
 
 /// The result of a lookup by name.

@@ -11,7 +11,7 @@ use broker::filter::{
 };
 
 use super::amqp_lexer::{AmqpSqlToken, tokens};
-use super::{TOO_LARGE, Unparsable};
+use super::{TOO_DEEP, TOO_LARGE, Unparsable};
 
 /// Each parenthesis or `NOT` is one level.
 const NESTING_MAX: usize = FilterLimits::STORED.depth / 2;
@@ -102,7 +102,7 @@ impl AmqpSqlParser<'_> {
     fn nested(&mut self, rule: fn(&mut Self) -> ParsedOperand) -> ParsedOperand {
         self.nesting += 1;
         if self.nesting > NESTING_MAX {
-            return Err(self.error("selector is nested too deep"));
+            return Err(self.error(TOO_DEEP));
         }
         let found = rule(self)?;
         self.nesting -= 1;

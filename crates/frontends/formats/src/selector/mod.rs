@@ -24,6 +24,7 @@ mod property_filter;
 use std::fmt;
 
 use broker::filter::{FilterLimits, Predicate, TextComparison};
+use broker::limits_met::Limit;
 
 pub use property_filter::{application_properties_filter, properties_filter};
 
@@ -31,6 +32,8 @@ pub use property_filter::{application_properties_filter, properties_filter};
 pub const SELECTOR_BYTES_MAX: usize = 16 * 1024;
 
 const TOO_LARGE: &str = "selector is too large";
+const TOO_LONG: &str = "selector is too long";
+const TOO_DEEP: &str = "selector is nested too deep";
 
 /// Prefix of a selector that converts texts to numbers when it compares them with numbers.
 pub const CONVERTING: &str = "convert_string_expressions:";
@@ -48,6 +51,19 @@ pub struct Unparsable {
     /// Byte position in the text.
     pub at: usize,
     pub reason: &'static str,
+}
+
+impl Unparsable {
+    /// The limit that the selector exceeds. `None` for a wrong one.
+    pub fn limit(&self) -> Option<Limit> {
+        let is_large = [TOO_LARGE, TOO_LONG, TOO_DEEP].contains(&self.reason);
+        is_large.then_some(Limit::SELECTOR)
+    }
+
+    /// Gives the error of a protocol its [limit](Unparsable::limit), with that protocol's function `at`.
+    pub fn explain<E>(&self, error: E, at: fn(E, Limit) -> E) -> E {
+        self.limit().into_iter().fold(error, at)
+    }
 }
 
 impl fmt::Display for Unparsable {
@@ -96,7 +112,7 @@ fn within_limits(
     if bytes > SELECTOR_BYTES_MAX {
         return Err(Unparsable {
             at: SELECTOR_BYTES_MAX,
-            reason: "selector is too long",
+            reason: TOO_LONG,
         });
     }
     let predicate = parse()?;

@@ -9,7 +9,7 @@ use broker::filter::{
 };
 
 use super::lexer::{Keyword, PositionedToken, SelectorToken};
-use super::{SelectorDialect, TOO_LARGE, Unparsable};
+use super::{SelectorDialect, TOO_DEEP, TOO_LARGE, Unparsable};
 
 /// Maximum nesting of rules; each parenthesis or sign is one level.
 const NESTING_MAX: usize = FilterLimits::STORED.depth / 2;
@@ -110,7 +110,7 @@ impl SelectorParser<'_> {
     ) -> Result<T, Unparsable> {
         self.nesting += 1;
         if self.nesting > NESTING_MAX {
-            return Err(self.error("selector is nested too deep"));
+            return Err(self.error(TOO_DEEP));
         }
         let found = rule(self)?;
         self.nesting -= 1;

@@ -50,7 +50,8 @@ impl From<AmqpError> for AdapterError {
 
 impl From<OpenwireError> for AdapterError {
     fn from(error: OpenwireError) -> AdapterError {
-        AdapterError::frame("Invalid header", error.message)
+        let refusal = AdapterError::frame("Invalid header", error.message);
+        (error.limit.into_iter()).fold(refusal, |refusal, limit| refusal.at(*limit))
     }
 }
 

@@ -145,7 +145,7 @@ fn selector_of(frame: &StompFrame<'_>) -> AdapterResult<Option<Predicate>> {
     };
     // All properties of STOMP messages are texts.
     let parsed = selector::parse(&format!("{CONVERTING}{text}"));
-    parsed.map_err(|_| AdapterError::header("selector", text))
+    parsed.map_err(|why| why.explain(AdapterError::header("selector", text), AdapterError::at))
 }
 
 fn settled_scope(frame: &StompFrame<'_>) -> AdapterResult<SettledScope> {

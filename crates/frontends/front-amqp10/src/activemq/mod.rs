@@ -57,7 +57,10 @@ impl From<OpenwireError> for Amqp10Error {
                 );
             }
             ExceptionClass::InvalidSelector => {
-                return Amqp10Error::invalid_field(format!("invalid selector: {}", error.message));
+                let text = format!("invalid selector: {}", error.message);
+                let mut converted = Amqp10Error::invalid_field(text);
+                converted.limit = error.limit;
+                return converted;
             }
             ExceptionClass::InvalidClientId | ExceptionClass::MessageFormat => {
                 condition::INVALID_FIELD

@@ -31,6 +31,8 @@ pub(crate) struct FiltersInEffect<'a> {
     pub selector: Option<Box<str>>,
     /// The filters for streams, as the arguments of a consumer of AMQP 0-9-1.
     pub arguments: Table,
+    /// A filter of a stream is not in effect because of it.
+    pub met_limit: Option<Limit>,
     predicates: Vec<Predicate>,
 }
 
@@ -75,7 +77,8 @@ impl<'a> FiltersInEffect<'a> {
             .chain(self.predicates.drain(..))
             .reduce(Predicate::and);
         if let Some(all) = &all {
-            all.check(FilterLimits::STORED)?;
+            let checked = all.check(FilterLimits::STORED);
+            checked.map_err(|refusal| Amqp10Error::from(refusal).at(Limit::SELECTOR))?;
         }
         Ok(all)
     }
@@ -136,7 +139,10 @@ impl<'a> FiltersInEffect<'a> {
         };
         match parsed {
             Ok(predicate) => self.predicates.push(predicate),
-            Err(_) if queue_type == QueueType::Stream => return Ok(None),
+            Err(error) if queue_type == QueueType::Stream => {
+                self.met_limit = self.met_limit.or(error.limit());
+                return Ok(None);
+            }
             Err(error) => return Err(invalid(descriptor, &error)),
         }
         Ok(Some((descriptor, value)))
@@ -179,7 +185,8 @@ fn is_texts(value: Value<'_>) -> bool {
 }
 
 fn invalid(what: &str, error: &Unparsable) -> Amqp10Error {
-    Amqp10Error::invalid_field(format!("invalid {what}: {error}"))
+    let refusal = Amqp10Error::invalid_field(format!("invalid {what}: {error}"));
+    error.explain(refusal, Amqp10Error::at)
 }
 
 type MapFilterParser = fn(&[(&str, PropertyValue<'_>)]) -> Result<Predicate, Unparsable>;

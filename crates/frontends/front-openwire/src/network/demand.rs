@@ -236,7 +236,8 @@ impl Forwarder {
             .as_ref()
             .map(|text| selector::parse(&text.to_str()))
             .transpose();
-        let selector = selector.map_err(|_| {
+        let selector = selector.map_err(|why| {
+            scope.cx.count_error(scope.session, why.limit().as_ref());
             let place = quoted(&place.qualified());
             format!("a consumer of {place} has an invalid selector")
         })?;

@@ -7,6 +7,7 @@ use broker::bookmark::{Bookmark, BookmarkChange, BookmarkOwner};
 use broker::command_batch::Command as Ask;
 use broker::deduplication_key::DeduplicationKey;
 use broker::id::{Millis, SessionId, Token};
+use broker::limits_met::Limit;
 use broker::topology::{ComponentChange, ComponentParameter, TopologyChange};
 use gateway::frontend::Context;
 use gateway::guard::{Exception, PermittedCommand};
@@ -43,6 +44,10 @@ impl NetworkPeer {
             .filter(|it| *it.name != name);
         let mut others = Vec::from_iter(others);
         others.sort_by_key(|it| std::cmp::Reverse(it.value.expose().parse::<u64>().ok()));
+        if others.len() >= SENDERS_MAX {
+            let limit = Limit::fixed("peers of a network whose repeats are recognized");
+            cx.topology.limit_met(session, limit);
+        }
         let evicted = others
             .iter()
             .skip(SENDERS_MAX - 1)
@@ -80,14 +85,14 @@ impl NetworkPeer {
         message: &Message<'_>,
         session: SessionId,
         networks: &mut Networks,
-        now: Millis,
+        cx: &Context<'_>,
     ) -> bool {
         let is_confirmed = message.base.response_required && message.transaction_id.is_none();
         let key = key_of(message).filter(|_| is_confirmed);
         let (Some(key), Some(sender)) = (key, &self.sender) else {
             return false;
         };
-        let recent = networks.received_from(&sender.name, now);
+        let recent = networks.received_from(&sender.name, cx.now);
         if recent.command(key).is_some() || self.logged_keys.binary_search(&key).is_ok() {
             if let Some(link) = networks.link(session) {
                 link.status.counters.duplicates += 1;
@@ -98,6 +103,9 @@ impl NetworkPeer {
         if self.unanswered.len() < UNANSWERED_MAX {
             self.unanswered
                 .insert(message.base.command_id, (key, body_bytes(message)));
+        } else {
+            let limit = Limit::fixed("unanswered messages of a peer in a network");
+            cx.topology.limit_met(session, limit);
         }
         false
     }

@@ -32,12 +32,7 @@ impl OpenwireSessions {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> CommandResult {
         if let Some(peer) = &mut scope.wire.network
-            && peer.is_repeat(
-                message,
-                scope.session,
-                &mut scope.shared.networks,
-                scope.cx.now,
-            )
+            && peer.is_repeat(message, scope.session, &mut scope.shared.networks, scope.cx)
         {
             return scope.complete(message.base);
         }

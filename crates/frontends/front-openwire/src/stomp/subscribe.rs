@@ -79,11 +79,9 @@ fn options(frame: &StompFrame<'_>) -> Result<ConsumerInfo, OpenwireError> {
     // All properties of STOMP messages are texts.
     let selector = text.filter(|text| !text.trim().is_empty());
     let selector = selector.map(|text| format!("{CONVERTING}{text}"));
-    if selector
-        .as_ref()
-        .is_some_and(|text| selector::parse(text).is_err())
-    {
-        return Err(invalid("selector", text.unwrap_or_default()));
+    if let Some(Err(why)) = selector.as_deref().map(selector::parse) {
+        let error = invalid("selector", text.unwrap_or_default());
+        return Err(why.explain(error, OpenwireError::at));
     }
     let prefetch = number::<i32>(frame, "activemq.prefetchSize")?;
     if let Some(none @ ..=0) = prefetch {

@@ -3,12 +3,14 @@
 
 use std::collections::{HashMap, HashSet};
 
+use broker::limits_met::RefusalReason;
 use broker::topology::{
     ACCESS_RULES_MAX, AccessLayer, AccessRule, RuledKind, RuledOperation, SigningSecret, UserSpec,
 };
 use declarations::rocketmq::acl_decision::has_tag;
 use declarations::rocketmq::acl_entry::{
     check_name, entry_line, entry_of, general_rule, is_general, quoted, starred_name,
+    too_many_entries,
 };
 use remoting::body::PlainAccount;
 use remoting::header::admin::CreateAccessConfig;
@@ -30,18 +32,19 @@ pub struct AccountEdit {
 }
 
 impl AccountEdit {
-    pub fn of(header: &CreateAccessConfig<'_>) -> Result<AccountEdit, String> {
+    pub fn of(header: &CreateAccessConfig<'_>) -> Result<AccountEdit, RefusalReason> {
         let secret = header.secret_key.as_deref().unwrap_or_default();
         let is_short = |key: &str| key.chars().count() < KEY_CHARS_MIN;
         if is_short(&header.access_key) || is_short(secret) {
             return Err(format!(
                 "accessKey and secretKey need at least {KEY_CHARS_MIN} characters"
-            ));
+            )
+            .into());
         }
         let white_list = header.white_remote_address.as_deref();
         if white_list.is_some_and(|list| !list.trim().is_empty()) {
             let text = "whiteRemoteAddress is not supported: see access.anonymous_networks";
-            return Err(text.to_owned());
+            return Err(text.into());
         }
         let mut parts = Vec::new();
         for (kind, list, default) in [
@@ -105,7 +108,7 @@ impl AccountEdit {
 }
 
 /// If a name is listed twice, its last permission counts.
-fn listed_rules(kind: RuledKind, list: &str) -> Result<Vec<AccessRule>, String> {
+fn listed_rules(kind: RuledKind, list: &str) -> Result<Vec<AccessRule>, RefusalReason> {
     let (mut lists, mut names) = (Vec::new(), HashSet::new());
     for item in list.rsplit(',').filter(|item| !item.trim().is_empty()) {
         let wrong = || format!("{} is not NAME=PERMISSION", quoted(item));
@@ -113,7 +116,7 @@ fn listed_rules(kind: RuledKind, list: &str) -> Result<Vec<AccessRule>, String> 
         let name = name.trim();
         check_name(kind, name)?;
         if names.len() == ACCESS_RULES_MAX {
-            return Err(format!("a user has at most {ACCESS_RULES_MAX} entries"));
+            return Err(too_many_entries());
         }
         let named = AccessRule {
             name: name.into(),

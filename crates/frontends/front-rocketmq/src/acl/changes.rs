@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use broker::id::{SessionId, Token};
+use broker::limits_met::RefusalReason;
 use broker::node::MACHINE_VERSION_THIRD;
 use broker::refusal::Refusal;
 use broker::shared_table::TableUsage;
@@ -12,7 +13,7 @@ use broker::topology::{
     ACCESS_RULES_MAX, NamespaceAccess, PermissionSpec, SigningSecret, TopologyChange,
     TopologyScope, UserOrigin, UserSpec,
 };
-use declarations::rocketmq::acl_entry::quoted;
+use declarations::rocketmq::acl_entry::{quoted, too_many_entries};
 use declarations::rocketmq::error::RocketmqError;
 use gateway::access::Access;
 use gateway::frontend::Context;
@@ -101,7 +102,7 @@ impl AclRequest {
         &self,
         names: TopologyScope<'_>,
         access: &dyn Access,
-    ) -> Result<VecDeque<TopologyChange>, String> {
+    ) -> Result<VecDeque<TopologyChange>, RefusalReason> {
         let before = AclSubject::find(names, &self.user);
         let mut after = before.clone();
         match &self.edit {
@@ -119,7 +120,7 @@ impl AclRequest {
                 return Err(format!(
                     "user {} is built in or in the configuration: change it there, or with `troika user`",
                     quoted(&self.user)
-                ));
+                ).into());
             }
             match after.user.clone() {
                 Some(user) => changes.push_back(TopologyChange::SetUser(user)),
@@ -130,7 +131,7 @@ impl AclRequest {
             return Ok(changes);
         }
         if after.permission.rules.len() > ACCESS_RULES_MAX {
-            return Err(format!("a user has at most {ACCESS_RULES_MAX} entries"));
+            return Err(too_many_entries());
         }
         let topology = names.topology();
         let version = topology.require_version(MACHINE_VERSION_THIRD, "an access rule");
@@ -142,8 +143,8 @@ impl AclRequest {
         Ok(changes)
     }
 
-    fn refuse(&self, reason: String, cx: &mut Context<'_>) {
-        let error = RocketmqError::new(self.code, reason);
+    fn refuse(&self, reason: RefusalReason, cx: &mut Context<'_>) {
+        let error = RocketmqError::because(self.code, reason);
         self.responder.refuse(&error, cx);
     }
 }
@@ -183,7 +184,7 @@ impl AclChanges {
         }
         match (self.requests.pop_front(), refusal) {
             (Some(request), None) => request.responder.done(cx),
-            (Some(request), Some(refusal)) => request.refuse(refusal.to_string(), cx),
+            (Some(request), Some(refusal)) => request.refuse(refusal.to_string().into(), cx),
             (None, _) => {}
         }
         self.begin(cx);
@@ -203,7 +204,7 @@ impl AclChanges {
                     let refused = RefusedChange {
                         kind: request.kind,
                         name: request.user.clone(),
-                        reason: reason.clone(),
+                        reason: reason.text.clone(),
                     };
                     let session = request.responder.session;
                     cx.connections.change_refused(session, refused);

@@ -2,9 +2,12 @@
 
 use std::collections::HashMap;
 
+use broker::limits_met::RefusalReason;
 use broker::topology::{ACCESS_RULES_MAX, AccessLayer, AccessRule, PermissionSpec};
 use declarations::rocketmq::acl_decision::has_tag;
-use declarations::rocketmq::acl_entry::{entry_of, identity, layer_of, policy_type, rule_of};
+use declarations::rocketmq::acl_entry::{
+    entry_of, identity, layer_of, policy_type, rule_of, too_many_entries,
+};
 use remoting::body::{AclEntryInfo, AclInfo, AclPolicyInfo};
 
 use super::changes::AclSubject;
@@ -26,19 +29,19 @@ pub enum PolicyEdit {
 }
 
 impl PolicyEdit {
-    pub fn merge(acl: &AclInfo) -> Result<PolicyEdit, String> {
+    pub fn merge(acl: &AclInfo) -> Result<PolicyEdit, RefusalReason> {
         let mut rules = Vec::new();
         for policy in &acl.policies {
             let layer = layer_of(policy.policy_type.as_deref())?;
             if rules.len() + policy.entries.len() > ACCESS_RULES_MAX {
-                return Err(format!("a user has at most {ACCESS_RULES_MAX} entries"));
+                return Err(too_many_entries());
             }
             for entry in &policy.entries {
                 rules.push(rule_of(layer, entry)?);
             }
         }
         match rules.is_empty() {
-            true => Err("The policies is empty.".to_owned()),
+            true => Err("The policies is empty.".into()),
             false => Ok(PolicyEdit::Merge(rules)),
         }
     }

@@ -1,6 +1,6 @@
 //! The requests of both versions. All need an administrator.
 
-use broker::limits_met::Limit;
+use broker::limits_met::{Limit, RefusalReason};
 use broker::topology::UserSpec;
 use declarations::rocketmq::acl_entry::{layer_of, quoted, rule_for};
 use declarations::rocketmq::error::RocketmqError;
@@ -65,7 +65,7 @@ pub fn access_control(
         }
         _ => named_user(request, name)?,
     };
-    let edit = edit_of(request, &user)?.map_err(|reason| RocketmqError::new(code, reason))?;
+    let edit = edit_of(request, &user)?.map_err(|reason| RocketmqError::because(code, reason))?;
     let groups = &scope.shared.groups;
     let request = AclRequest {
         responder: request.responder,
@@ -137,12 +137,15 @@ fn subject_of(fields: &ExtFields<'_>) -> Result<String, RocketmqError> {
 }
 
 /// The outer error is for a request that cannot be read, the inner one for a change that is refused.
-fn edit_of(request: &Request<'_>, user: &str) -> Result<Result<AclEdit, String>, RocketmqError> {
+fn edit_of(
+    request: &Request<'_>,
+    user: &str,
+) -> Result<Result<AclEdit, RefusalReason>, RocketmqError> {
     use RequestCode as Code;
     let (fields, body) = (&request.command.ext, request.command.body);
     let user_fields = || {
         let info = from_slice::<AclUserInfo>(body).map_err(unreadable);
-        info.map(|info| UserFields::of(&info))
+        info.map(|info| UserFields::of(&info).map_err(RefusalReason::from))
     };
     Ok(match request.code {
         Code::AuthCreateUser => user_fields()?.map(UserEdit::Create).map(AclEdit::User),
@@ -158,6 +161,7 @@ fn edit_of(request: &Request<'_>, user: &str) -> Result<Result<AclEdit, String>,
             match resource.filter(|resource| !resource.is_empty()) {
                 None => Ok(PolicyEdit::DeleteAll),
                 Some(resource) => layer_of(header.policy_type.as_deref())
+                    .map_err(RefusalReason::from)
                     .and_then(|layer| rule_for(layer, resource))
                     .map(PolicyEdit::Delete),
             }
@@ -167,7 +171,7 @@ fn edit_of(request: &Request<'_>, user: &str) -> Result<Result<AclEdit, String>,
             let acl: AclInfo = from_slice(body).map_err(unreadable)?;
             let is_other = |subject: &str| user_of(subject) != Some(user);
             match acl.subject.as_deref().is_some_and(is_other) {
-                true => Err("header and body name different subjects".to_owned()),
+                true => Err("header and body name different subjects".into()),
                 false => PolicyEdit::merge(&acl).map(AclEdit::Policy),
             }
         }

@@ -16,6 +16,7 @@ pub(crate) mod stats;
 pub(crate) mod surveys;
 pub(crate) mod topic_change;
 
+use broker::limits_met::Limit;
 use broker::topology::{ConsumerGroupSpec, PartitionsSpec, TopologyChange};
 use declarations::resource::Resource;
 use declarations::rocketmq::attributes::{RESERVE_TIME, altered, check_version};
@@ -52,9 +53,7 @@ pub fn wanted_topic(
     responder: Responder,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<PermittedChange, RequestError> {
-    if let Some(fault) = topic::name_error(&header.topic) {
-        return Err(RocketmqError::invalid(responder.version, fault).into());
-    }
+    topic::check_name(&header.topic, responder.version)?;
     let permit = scope.permit_changes(Resource::Address(&header.topic))?;
     if topic::is_system(scope.cx.names, &header.topic) {
         return Err(conflict(responder.version, &header.topic).into());
@@ -71,6 +70,7 @@ pub fn wanted_topic(
             .ok_or_else(|| {
                 let remark = format!("{count} queues: a topic has 0 to {QUEUES_MAX}");
                 RocketmqError::invalid(responder.version, remark)
+                    .at_if(count > QUEUES_MAX, Limit::fixed("queues of a topic"))
             })
     };
     if header.perm & !PERMISSIONS != 0 {
@@ -186,7 +186,10 @@ pub fn wanted_group(
     if !group::is_legal(&config.group_name) {
         let remark = "the specified group is blank, too long or contains illegal characters, \
                       allowing only ^[%|a-zA-Z0-9_-]+$";
-        return Err(RocketmqError::invalid(responder.version, remark).into());
+        let error = RocketmqError::invalid(responder.version, remark);
+        return Err(error
+            .at_if(group::is_too_long(&config.group_name), Limit::NAME)
+            .into());
     }
     let permit = scope.permit_changes(Resource::Group(&config.group_name))?;
     // RocketMQ 5.3 supports no group attributes.

@@ -15,6 +15,7 @@ use remoting::body::{
 };
 use remoting::header::Header;
 use remoting::header::client::{ConsumerGroup, HeartbeatResponse, ProducerGroup, UnregisterClient};
+use remoting::json::JsonError;
 use remoting::{RequestCode, ResponseCode};
 
 use super::charges::member_bytes;
@@ -73,11 +74,13 @@ pub fn heartbeat(
             heartbeat.without_sub,
         );
     }
-    for data in heartbeat
-        .producer_data_set
-        .iter()
-        .filter(|data| group::is_legal(&data.group_name))
-    {
+    for data in &heartbeat.producer_data_set {
+        if group::is_too_long(&data.group_name) {
+            scope.cx.topology.limit_met(responder.session, Limit::NAME);
+        }
+        if !group::is_legal(&data.group_name) {
+            continue;
+        }
         let clients = &mut scope.shared.clients;
         let member = client.charged(holder, member_bytes(&heartbeat));
         clients.register_producer(&data.group_name, responder.session, member);
@@ -351,9 +354,8 @@ fn shown((_, client): (&SessionId, &RocketmqClient)) -> Connection {
     }
 }
 
-pub fn unreadable(error: impl std::fmt::Display) -> RocketmqError {
-    RocketmqError::new(
-        ResponseCode::SystemError,
-        format!("invalid request body: {error}"),
-    )
+pub fn unreadable(error: JsonError) -> RocketmqError {
+    let remark = format!("invalid request body: {error}");
+    let limit = Limit::fixed("values or depth of a JSON body");
+    RocketmqError::new(ResponseCode::SystemError, remark).at_if(error.is_too_large(), limit)
 }

@@ -71,6 +71,8 @@ impl RocketmqInput {
             && !rest.is_empty()
             && unsent() > STRANGER_UNSENT_BYTES_MAX
         {
+            let limit = Limit::fixed("unsent bytes for a client without credentials");
+            scope.cx.topology.limit_met(session, limit);
             self.close(session, "it asks without reading the answers", scope.cx);
             return None;
         }

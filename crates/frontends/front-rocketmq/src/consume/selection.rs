@@ -32,7 +32,7 @@ impl Selection {
             tags if is_of_tags(tags) => Selection::of_tags(text),
             Some("SQL92") => match selector::parse_sql92(text) {
                 Ok(filter) => Ok(Selection::Filter(Arc::new(filter))),
-                Err(error) => Err(unparsable(&format!(": {error}"))),
+                Err(why) => Err(why.explain(unparsable(&format!(": {why}")), RocketmqError::at)),
             },
             other => Err(RocketmqError::no_filter(other.unwrap_or_default())),
         }

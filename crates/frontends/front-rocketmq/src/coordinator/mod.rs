@@ -179,7 +179,7 @@ impl RocketmqCoordinator {
         self.locks.expire(cx.steady_now());
         self.readers
             .keep_open(|session| self.connections.is_open(session));
-        self.traffic.expire(cx.now);
+        self.traffic.expire(cx.now, cx.topology.limits_met());
         self.catch_up.forget_readers();
         self.forget_resets(cx);
     }

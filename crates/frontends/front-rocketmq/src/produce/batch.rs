@@ -86,7 +86,10 @@ impl RocketmqProducer {
         }
         if count == 0 || count > PARTS_MAX {
             let remark = format!("a batch of {count} messages");
-            return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark).into());
+            let error = RocketmqError::new(ResponseCode::MessageIllegal, remark);
+            return Err(error
+                .at_if(count > 0, Limit::fixed("messages in a RocketMQ batch"))
+                .into());
         }
         if count * outer.len() > MessageCopies::BYTES_MAX {
             let remark = format!(

@@ -265,9 +265,7 @@ pub fn check_topic(
     name: &str,
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<SendPermit, RocketmqError> {
-    if let Some(fault) = topic::name_error(name) {
-        return Err(RocketmqError::invalid(request.responder.version, fault));
-    }
+    topic::check_name(name, request.responder.version)?;
     if topic::is_forbidden(name) {
         let remark = format!("Sending message to topic[{name}] is forbidden.");
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark));

@@ -5,6 +5,7 @@ mod remembered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker::id::SessionId;
+use broker::limits_met::{Limit, RefusalReason};
 use gateway::clock::SteadyTime;
 use remoting::body::{BrokerData, ClusterInfo, DataVersion, QueueData, TopicRouteData};
 
@@ -80,7 +81,7 @@ impl ForeignBrokers {
         new: BrokerRegistration,
         session: SessionId,
         now: SteadyTime,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, RefusalReason> {
         self.check(&new)?;
         self.sessions.insert(session);
         self.unsaved.add(&new.name);
@@ -125,14 +126,16 @@ impl ForeignBrokers {
         Ok(replaced)
     }
 
-    fn check(&self, new: &BrokerRegistration) -> Result<(), String> {
+    fn check(&self, new: &BrokerRegistration) -> Result<(), RefusalReason> {
         let group = self.groups.get(&new.name);
         let holder = group.and_then(|group| group.members.get(&new.id));
         if group.is_none() && self.groups.len() >= GROUPS_MAX {
-            return Err(format!("this name server has {GROUPS_MAX} broker names"));
+            let text = format!("this name server has {GROUPS_MAX} broker names");
+            return Err(Limit::fixed("names of foreign brokers").reason(text));
         }
         if holder.is_none() && group.is_some_and(|group| group.members.len() >= MEMBERS_MAX) {
-            return Err(format!("this name has {MEMBERS_MAX} brokers"));
+            let text = format!("this name has {MEMBERS_MAX} brokers");
+            return Err(Limit::fixed("foreign brokers with one name").reason(text));
         }
         // A broker sends one topic when it has changed, and expects the others to be known.
         if holder.is_none() && new.topics.len() == 1 && !new.has_all_topics {
@@ -143,29 +146,26 @@ impl ForeignBrokers {
             && holder.version.state_version > new.version.state_version
         {
             let address = &holder.address;
-            return Err(format!("{address} has this name and id, and a newer state"));
+            return Err(format!("{address} has this name and id, and a newer state").into());
         }
         let is_new = |topic: &&String| group.is_none_or(|it| !it.topics.contains_key(*topic));
         self.check_room(new.topics.keys().filter(is_new).count())
     }
 
-    fn check_room(&self, more_topics: usize) -> Result<(), String> {
+    fn check_room(&self, more_topics: usize) -> Result<(), RefusalReason> {
         let topics: usize = self.groups.values().map(|group| group.topics.len()).sum();
         match topics + more_topics <= TOPICS_MAX {
             true => Ok(()),
-            false => Err(format!(
+            false => Err(Limit::fixed("topics of foreign brokers").reason(format!(
                 "this name server holds {TOPICS_MAX} topics at most"
-            )),
+            ))),
         }
     }
 
     /// Sets one topic of registered brokers.
-    pub fn set_topic(&mut self, topic: &str, all: &[QueueData]) -> Result<(), String> {
+    pub fn set_topic(&mut self, topic: &str, all: &[QueueData]) -> Result<(), RefusalReason> {
         if let Some(unknown) = all.iter().find(|data| !self.has(&data.broker_name)) {
-            return Err(format!(
-                "broker {:?} is not registered",
-                unknown.broker_name
-            ));
+            return Err(format!("broker {:?} is not registered", unknown.broker_name).into());
         }
         self.check_room(all.len())?;
         for data in all {

@@ -58,7 +58,7 @@ impl FoundRoutes {
         now: SteadyTime,
     ) -> bool {
         let is_new = !self.routes.contains_key(topic);
-        if is_new && self.routes.len() >= ROUTES_MAX {
+        if !self.has_room_for(topic) {
             return false;
         }
         let route = self.routes.entry(topic.into()).or_insert(FoundRoute {
@@ -84,6 +84,10 @@ impl FoundRoutes {
 
     pub fn take_wanted(&mut self) -> Vec<Box<str>> {
         std::mem::take(&mut self.wanted)
+    }
+
+    pub fn has_room_for(&self, topic: &str) -> bool {
+        self.routes.len() < ROUTES_MAX || self.routes.contains_key(topic)
     }
 
     pub fn set(&mut self, topic: &str, queues: Vec<QueueData>) {

@@ -2,6 +2,7 @@
 //!
 //! Apache's brokers send no credentials to a name server, so a broker is allowed by its address.
 
+use broker::limits_met::Limit;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
@@ -222,7 +223,7 @@ fn serve_broker(
                 check_foreign(&data.broker_name, &scope.shared.settings)?;
             }
             let result = brokers.set_topic(&header.topic, &route.queue_datas);
-            result.map_err(failure)?;
+            result.map_err(|reason| RocketmqError::because(ResponseCode::SystemError, reason))?;
         }
     }
     responder.done(scope.cx);
@@ -248,7 +249,8 @@ fn register_broker(
         )
     });
     let replaced = brokers.register(new, scope.caller.session, scope.cx.steady_now());
-    let replaced = replaced.map_err(failure)?;
+    let replaced =
+        replaced.map_err(|reason| RocketmqError::because(ResponseCode::SystemError, reason))?;
     if let Some(line) = line {
         // Guides look for Apache's words.
         (scope.cx.connections).log_info(&format!("{line}; it is {name:?} with id {id}"));
@@ -354,6 +356,10 @@ fn awaits_route(
     let group = Resource::Group(&body.consumer_group);
     let may_ask = scope.authorize(Action::Read, group).is_ok();
     let routes = &mut scope.shared.registry.routes;
+    if may_ask && !routes.has_room_for(&body.topic) {
+        let limit = Limit::fixed("routes of foreign topics");
+        scope.cx.topology.limit_met(responder.session, limit);
+    }
     may_ask
         && check_topic(&body.topic).is_ok()
         && routes.need(&body.topic, responder, frame, scope.cx.steady_now())
@@ -379,9 +385,10 @@ fn read_registration(
     }
     let body = match (command.body, header.compressed) {
         ([], _) => RegisterBody::default(),
-        (bytes, Some(true)) => {
-            inflate_register(bytes, command.version).map_err(|error| failure(error.to_string()))?
-        }
+        (bytes, Some(true)) => inflate_register(bytes, command.version).map_err(|error| {
+            let limit = Limit::fixed("size of a broker's registration");
+            failure(error.to_string()).at_if(error.is_too_large(), limit)
+        })?,
         (bytes, Some(false) | None) => from_slice(bytes).map_err(unreadable)?,
     };
     let table = body.topic_config_serialize_wrapper;
@@ -415,7 +422,8 @@ fn check_name(field: &str, name: &str) -> Result<(), RocketmqError> {
     match name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_odd) {
         true => Err(failure(format!(
             "{field} must have 1 to {NAME_BYTES_MAX} bytes, without quotes, commas and braces"
-        ))),
+        ))
+        .at_if(name.len() > NAME_BYTES_MAX, Limit::NAME)),
         false => Ok(()),
     }
 }
@@ -425,7 +433,8 @@ fn check_topic(name: &str) -> Result<(), RocketmqError> {
         true => Ok(()),
         false => Err(failure(format!(
             "the name of a topic must have 1 to {TOPIC_BYTES_MAX} bytes"
-        ))),
+        ))
+        .at_if(!name.is_empty(), Limit::NAME)),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use broker::command_batch::Command;
 use broker::id::{SessionId, Token};
+use broker::limits_met::{Limit, LimitedParty};
 use broker::topology::TopologyChange;
 use broker::user_shares::UserShares;
 use gateway::clock::SteadyTime;
@@ -121,6 +122,13 @@ impl RecordWriter {
             let value = format!("{}{SEPARATOR}{text}", owner.replace(SEPARATOR, " "));
             let fits = value.len() <= RECORD_BYTES_MAX
                 && (self.shares).has_room(&owner, weight(value.len()), SHARE_BYTES_MAX);
+            if !fits {
+                let limit =
+                    Limit::fixed("bytes that the next leader remembers of RocketMQ's clients");
+                cx.topology
+                    .limits_met()
+                    .note(limit, LimitedParty::user(&owner));
+            }
             fits.then(|| {
                 self.count(&name, &owner, value.len());
                 Arc::<str>::from(value)

@@ -3,7 +3,6 @@
 use broker::id::ConsumerGroupId;
 use broker::topology::TopologyChange;
 use declarations::resource::Resource;
-use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
 use gateway::access::Action;
 use remoting::body::{GroupReadability, to_vec};
@@ -34,9 +33,7 @@ pub fn forbid_topic(
     let header = GroupForbidden::parse(&request.command.ext)?;
     let action = header.readable.map_or(Action::Read, |_| Action::Configure);
     scope.authorize(action, Resource::Group(&header.group))?;
-    if let Some(fault) = topic::name_error(&header.topic) {
-        return Err(RocketmqError::invalid(request.responder.version, fault).into());
-    }
+    topic::check_name(&header.topic, request.responder.version)?;
     let mut wanted = Vec::new();
     if let Some(is_readable) = header.readable {
         let permit = scope.permit_changes(Resource::Group(&header.group))?;

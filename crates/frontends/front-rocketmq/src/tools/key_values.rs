@@ -1,5 +1,6 @@
 //! The name server's key-value entries (100, 101, 102, 219), and its lists of unit topics (311 to 313).
 
+use broker::limits_met::Limit;
 use broker::topology::{Topology, TopologyChange};
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
@@ -83,9 +84,11 @@ pub fn put_entry(
     let invalid =
         |remark: String| Err(RocketmqError::invalid(request.responder.version, remark).into());
     if namespace.len() + key.len() > NAME_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
-        return invalid(format!(
+        let remark = format!(
             "namespace and key have at most {NAME_BYTES_MAX} bytes together, and a value has {VALUE_BYTES_MAX}"
-        ));
+        );
+        let error = RocketmqError::invalid(request.responder.version, remark);
+        return Err(error.at(Limit::fixed("bytes of a key-value entry")).into());
     }
     if namespace == ORDER_NAMESPACE && !is_order(&value) {
         return invalid(format!(

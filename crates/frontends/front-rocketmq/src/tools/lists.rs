@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use broker::limits_met::Limit;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
@@ -115,7 +116,7 @@ fn check_names<'n>(
     names: impl ExactSizeIterator<Item = &'n str>,
     responder: Responder,
 ) -> Result<(), RocketmqError> {
-    let mut seen = BTreeSet::new();
+    let (mut seen, is_long) = (BTreeSet::new(), names.len() > LISTED_MAX);
     let remark = match names.len() {
         0..=LISTED_MAX => match names.into_iter().find(|name| !seen.insert(*name)) {
             Some(name) => format!("the list has {name} twice"),
@@ -123,7 +124,8 @@ fn check_names<'n>(
         },
         count => format!("a list has at most {LISTED_MAX} entries, not {count}"),
     };
-    Err(RocketmqError::invalid(responder.version, remark))
+    let limit = Limit::fixed("topics or groups in a list of changes");
+    Err(RocketmqError::invalid(responder.version, remark).at_if(is_long, limit))
 }
 
 /// Adds the entry of a list to its error.

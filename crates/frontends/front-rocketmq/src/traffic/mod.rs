@@ -10,6 +10,7 @@ use std::sync::Arc;
 use broker::counters::DeliveryCounters;
 use broker::counters::{ClientCounters, ProducerCounters};
 use broker::id::{BrokerGroup, MessageRef, Millis, PartitionId};
+use broker::limits_met::LimitsMet;
 use broker::shared_table::TableUsage;
 use formats::rocketmq::body::body_range;
 
@@ -89,10 +90,10 @@ impl GroupTraffic {
         self.groups.iter_mut().for_each(|group| group.begin(now));
     }
 
-    pub fn expire(&mut self, now: Millis) {
+    pub fn expire(&mut self, now: Millis, met: &LimitsMet) {
         self.groups
             .iter_mut()
-            .for_each(|group| group.topics.expire(now));
+            .for_each(|group| group.topics.expire(now, met));
     }
 
     /// Counts an encoded message. The producer waits for a confirm, unless it sent it one way.

@@ -8,6 +8,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use broker::id::{AddressId, ConsumerGroupId, Millis};
+use broker::limits_met::{Limit, LimitedParty, LimitsMet};
 use broker::map::IdMap;
 use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
@@ -42,6 +43,8 @@ pub struct MessageHistory {
 pub struct HistoryTable<K> {
     histories: IdMap<K, (MessageHistory, Arc<str>)>,
     shares: UserShares,
+    /// The last user whose share had no room since the last expiry. A single message does not pay for counting it.
+    uncounted: Option<Arc<str>>,
 }
 
 /// The histories of topics and groups. A `user` is asked for only when a history begins.
@@ -174,7 +177,18 @@ impl TopicTraffic {
     }
 
     /// Forgets what has been idle for a day, also deleted topics and groups.
-    pub fn expire(&mut self, now: Millis) {
+    pub fn expire(&mut self, now: Millis, met: &LimitsMet) {
+        let (sent, pulled, sent_back) = (&mut self.sent, &mut self.pulled, &mut self.sent_back);
+        for user in [
+            &mut sent.uncounted,
+            &mut pulled.uncounted,
+            &mut sent_back.uncounted,
+        ] {
+            if let Some(user) = user.take() {
+                let limit = Limit::fixed("topics of one user with statistics");
+                met.note(limit, LimitedParty::user(&user));
+            }
+        }
         self.sent.expire(now);
         self.pulled.expire(now);
         self.sent_back.expire(now);
@@ -186,6 +200,7 @@ impl<K> Default for HistoryTable<K> {
         HistoryTable {
             histories: IdMap::default(),
             shares: UserShares::default(),
+            uncounted: None,
         }
     }
 }
@@ -212,6 +227,8 @@ impl<K: Eq + Hash> HistoryTable<K> {
             let mut history = MessageHistory::default();
             history.count(messages, bytes, now);
             self.histories.insert(key, (history, user));
+        } else {
+            self.uncounted = Some(user);
         }
     }
 
@@ -273,7 +290,7 @@ mod tests {
         traffic.add_sent(AddressId(topics + 1), 1, Millis(topics), || "bob".into());
         assert!(traffic.sent.get(&AddressId(topics + 1)).is_some());
         traffic.add_sent(AddressId(0), 1, Millis(DAY_MS), ann);
-        traffic.expire(Millis(DAY_MS));
+        traffic.expire(Millis(DAY_MS), &LimitsMet::default());
         assert_eq!(traffic.sent.histories.len(), 1, "one is not idle");
         traffic.add_sent(AddressId(topics), 1, Millis(DAY_MS), ann);
         assert_eq!(traffic.sent.histories.len(), 2);

@@ -522,3 +522,38 @@ fn amqp_obeys_a_denial_and_gains_nothing_from_an_allowance() {
             .contains("user 'guest' is disabled")
     );
 }
+
+#[test]
+fn the_limits_of_entries_and_names_are_counted() {
+    let mut it = AclWorld::new();
+    let entry = |resource: &str, sources| {
+        let sources = vec!["10.0.0.1"; sources];
+        json!({"resource": resource, "actions": ["Pub"], "decision": "Allow", "sourceIps": sources})
+    };
+    let long = "t".repeat(256);
+    for entries in [
+        vec![entry("Topic:pay", 65)],
+        vec![entry("Topic:pay", 0); 2049],
+        vec![entry(&format!("Topic:{long}"), 0)],
+        vec![entry("Topic:no name", 0)],
+    ] {
+        let body = json!({"policies": [{"policyType": "Custom", "entries": entries}]}).to_string();
+        let answer = (it.admin).request(
+            &mut it.world,
+            Code::AuthCreateAcl,
+            &SUBJECT,
+            body.as_bytes(),
+        );
+        assert_ne!(answer.code, 0);
+    }
+    assert_ne!(it.admin.send(&mut it.world, &long, 0, "", "x").code, 0);
+    let met = it.world.topology().limits_met().report();
+    assert_eq!(
+        Vec::from_iter(met.iter().map(|it| (it.limit.name, it.times))),
+        [
+            ("ACL entries of a user", 1),
+            ("bytes of a name or key", 2),
+            ("source addresses of an ACL entry", 1)
+        ]
+    );
+}

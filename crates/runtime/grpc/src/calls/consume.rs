@@ -211,7 +211,8 @@ impl GrpcCall {
         let holder = self.holder(&request.topic, &request.group)?;
         if !(1..=ACK_ENTRIES_MAX).contains(&request.entries.len()) {
             let message = format!("a request acknowledges 1 to {ACK_ENTRIES_MAX} messages");
-            return Err(Status::new(code::BAD_REQUEST, message));
+            let refusal = Status::new(code::BAD_REQUEST, message);
+            return Err(refusal.at_if(!request.entries.is_empty(), "acks in one batch"));
         }
         let ask = |entry: &proto::AckMessageEntry| {
             let receipt = self.returned(&holder, &entry.receipt_handle)?;
@@ -227,7 +228,7 @@ impl GrpcCall {
             entries.push(proto::AckMessageResultEntry {
                 message_id: entry.message_id,
                 receipt_handle: entry.receipt_handle,
-                status: status.or_else(|| Some(Status::ok())),
+                status: Some(status.map_or_else(Status::ok, |it| self.session.counted(it))),
             });
         }
         let status = refusal::common(entries.iter().flat_map(|entry| &entry.status));

@@ -18,6 +18,7 @@ pub use renewal::RenewedLeases;
 pub use telemetry::{TelemetryClients, pass_on};
 
 use crate::framing::{self, GrpcReply, ReplyStream, ResponseBody};
+use crate::limits;
 use crate::proto::{self, HeartbeatResponse, Status, code};
 use crate::session::{CloseOnPanic, GrpcSession};
 use crate::translate::decode::{self, decoded};
@@ -25,7 +26,6 @@ use crate::translate::metadata::CallMetadata;
 use crate::translate::{names, route};
 
 const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
-const REQUEST_SIZE: &str = "size of a gRPC request";
 
 /// Those with one request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -99,6 +99,7 @@ pub async fn answer(
         Ok(caller) => session.admit(caller, &slot).await.map(Rc::new),
         Err(refusal) => Err(refusal),
     };
+    let admitted = admitted.map_err(|refusal| session.counted(refusal));
     let held = session.answers.clone();
     let call = admitted.map(|caller| GrpcCall {
         session,
@@ -108,7 +109,7 @@ pub async fn answer(
     });
     let (replies, unsent) = match (call, method) {
         (Ok(call), Some(method)) => (
-            call.read_and_execute(method, body).await,
+            (call.read_and_execute(method, body).await).map_err(|it| call.session.counted(it)),
             call.unsent.take(),
         ),
         (Ok(call), None) => return framing::response(call.open_telemetry(body), &held),
@@ -146,11 +147,8 @@ impl GrpcCall {
         };
         let unreadable = |error: CallStatus| match error.code() {
             CallCode::OutOfRange => {
-                self.session.memory.limit_met(REQUEST_SIZE);
-                Status::new(
-                    too_large,
-                    format!("{what} cannot exceed the max {bytes_max}"),
-                )
+                let message = format!("{what} cannot exceed the max {bytes_max}");
+                Status::new(too_large, message).at(limits::REQUEST_SIZE)
             }
             CallCode::ResourceExhausted => Status::new(code::TOO_MANY_REQUESTS, error.message()),
             _ => Status::new(code::BAD_REQUEST, error.message()),
@@ -159,11 +157,7 @@ impl GrpcCall {
         let mut requests = framing::requests(body, bytes_max, &self.session.requests);
         let request = requests.message().await.map_err(unreadable)?;
         match (request, requests.message().await.map_err(unreadable)?) {
-            (Some(request), None) => self.execute(method, request).await.inspect_err(|it| {
-                if let code::PAYLOAD_TOO_LARGE | code::MESSAGE_PROPERTIES_TOO_LARGE = it.code {
-                    self.session.memory.limit_met(REQUEST_SIZE);
-                }
-            }),
+            (Some(request), None) => self.execute(method, request).await,
             _ => Err(Status::new(
                 code::BAD_REQUEST,
                 "this call takes exactly one message",
@@ -237,12 +231,7 @@ impl GrpcCall {
     fn check_backlog(&self) -> Result<(), Status> {
         let message = "this connection has too many answers that it has not read";
         match self.session.has_backlog() {
-            true => {
-                self.session
-                    .memory
-                    .limit_met("bytes of unread gRPC answers");
-                Err(Status::new(code::TOO_MANY_REQUESTS, message))
-            }
+            true => Err(Status::new(code::TOO_MANY_REQUESTS, message).at(limits::UNREAD_ANSWERS)),
             false => Ok(()),
         }
     }

@@ -5,6 +5,7 @@ use remoting::header::send::{RecallMessage, RecallMessageResponse};
 use remoting::{RequestCode, ResponseCode};
 
 use super::GrpcCall;
+use crate::limits;
 use crate::link::FrontendRequest;
 use crate::proto::{self, Status, code};
 use crate::session::now_ms;
@@ -22,10 +23,10 @@ impl GrpcCall {
         let session = &self.session;
         let ask = |message: &OutgoingMessage<'_>| {
             if message.is_transactional() {
-                session
-                    .clients
-                    .borrow_mut()
-                    .add_topic(&self.caller, message.topic);
+                let mut clients = session.clients.borrow_mut();
+                if !clients.add_topic(&self.caller, message.topic) {
+                    session.memory.limit_met(limits::SETTINGS);
+                }
             }
             let turn = session.turn.replace(session.turn.get().wrapping_add(1));
             let request = FrontendRequest::new(RequestCode::SendMessageV2, &self.caller);
@@ -42,7 +43,7 @@ impl GrpcCall {
                 .await
                 .and_then(|answer| message.result(&answer.command()));
             entries.push(sent.unwrap_or_else(|refusal| proto::SendResultEntry {
-                status: Some(refusal),
+                status: Some(session.counted(refusal)),
                 ..proto::SendResultEntry::default()
             }));
         }

@@ -38,7 +38,8 @@ impl RenewedLeases {
         let message = "this connection has too many unacknowledged messages";
         match self.leases.len() < RENEWED_MAX {
             true => Ok(()),
-            false => Err(Status::new(code::TOO_MANY_REQUESTS, message)),
+            false => Err(Status::new(code::TOO_MANY_REQUESTS, message)
+                .at("renewed leases of a gRPC connection")),
         }
     }
 

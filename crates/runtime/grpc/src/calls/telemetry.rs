@@ -15,6 +15,7 @@ use tonic::{Status as CallStatus, Streaming};
 use super::GrpcCall;
 use crate::budget::{HeldBytes, HeldShare};
 use crate::framing::{self, GrpcReply, ReplyStream};
+use crate::limits;
 use crate::link::FrontendRequest;
 use crate::proto::{self, Settings, Status, TelemetryCommand, code};
 use crate::session::{GrpcSession, now_ms};
@@ -63,18 +64,20 @@ impl TelemetryClients {
     }
 
     /// A producer that has not named the topic of a transaction is checked all the same, from its next heartbeat on.
-    pub fn add_topic(&mut self, caller: &CallMetadata, topic: &str) {
-        if let Some(client) = self.of(caller)
-            && !client.produces(topic)
-            && client.registration.producer_data_set.len() < settings::TOPICS_MAX
-        {
-            let more = size_of::<ProducerData>() + topic.len();
-            let bytes = settings::held_bytes(&client.registration) + more;
-            if client.held.grow_to(bytes, SETTINGS_BYTES_MAX) {
-                let producers = &mut client.registration.producer_data_set;
-                producers.push(settings::producer_of(topic));
-            }
+    /// Returns false if its settings have no room.
+    pub fn add_topic(&mut self, caller: &CallMetadata, topic: &str) -> bool {
+        let Some(client) = self.of(caller).filter(|it| !it.produces(topic)) else {
+            return true;
+        };
+        let bytes =
+            settings::held_bytes(&client.registration) + size_of::<ProducerData>() + topic.len();
+        let producers = &mut client.registration.producer_data_set;
+        let has_room = producers.len() < settings::TOPICS_MAX
+            && client.held.grow_to(bytes, SETTINGS_BYTES_MAX);
+        if has_room {
+            producers.push(settings::producer_of(topic));
         }
+        has_room
     }
 
     pub fn close(&mut self) {
@@ -98,7 +101,8 @@ impl TelemetryClients {
             }
             None if self.by_id.len() >= CLIENTS_MAX => {
                 let message = format!("a connection has at most {CLIENTS_MAX} clients");
-                Err(Status::new(code::TOO_MANY_REQUESTS, message))
+                Err(Status::new(code::TOO_MANY_REQUESTS, message)
+                    .at("clients of a gRPC connection"))
             }
             Some(_) | None => Ok(()),
         }
@@ -108,7 +112,7 @@ impl TelemetryClients {
         let mut held = self.held.hold(0);
         if !held.grow_to(settings::held_bytes(registration), SETTINGS_BYTES_MAX) {
             let message = format!("the settings of a connection exceed {SETTINGS_BYTES_MAX} bytes");
-            return Err(Status::new(code::TOO_MANY_REQUESTS, message));
+            return Err(Status::new(code::TOO_MANY_REQUESTS, message).at(limits::SETTINGS));
         }
         Ok(held)
     }
@@ -154,11 +158,17 @@ impl GrpcCall {
         mut commands: Streaming<Bytes>,
         stream: &TelemetrySender,
     ) -> Result<(), CallStatus> {
-        while let Some(bytes) = commands.message().await? {
-            let mut command = decode::telemetry(bytes).map_err(call_status)?;
+        let refused = |refusal| call_status(self.session.counted(refusal));
+        let count_large = |error: &CallStatus| {
+            if error.code() == tonic::Code::OutOfRange {
+                self.session.memory.limit_met(limits::REQUEST_SIZE);
+            }
+        };
+        while let Some(bytes) = commands.message().await.inspect_err(count_large)? {
+            let mut command = decode::telemetry(bytes).map_err(refused)?;
             match command.settings.take() {
                 Some(wanted) => {
-                    let granted = self.apply(wanted, stream).await.map_err(call_status)?;
+                    let granted = self.apply(wanted, stream).await.map_err(refused)?;
                     let _ = stream.send(Ok(self.reply(&TelemetryCommand {
                         status: Some(Status::ok()),
                         settings: Some(granted),

@@ -1,6 +1,9 @@
 //! The types that several calls share.
 
 use bytes::Bytes;
+use prost::DecodeError;
+use prost::bytes::{Buf, BufMut};
+use prost::encoding::{DecodeContext, WireType, int32, skip_field, string};
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Timestamp {
@@ -18,12 +21,46 @@ pub struct Duration {
     pub nanos: i32,
 }
 
-#[derive(Clone, PartialEq, prost::Message)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct Status {
-    #[prost(int32, tag = "1")]
     pub code: i32,
-    #[prost(string, tag = "2")]
     pub message: String,
+    /// The name of the limit that has caused a refusal, which is counted when the status is sent. It is not encoded.
+    pub limit: Option<&'static str>,
+}
+
+impl prost::Message for Status {
+    fn encode_raw(&self, out: &mut impl BufMut) {
+        if self.code != 0 {
+            int32::encode(1, &self.code, out);
+        }
+        if !self.message.is_empty() {
+            string::encode(2, &self.message, out);
+        }
+    }
+
+    fn merge_field(
+        &mut self,
+        tag: u32,
+        wire_type: WireType,
+        input: &mut impl Buf,
+        context: DecodeContext,
+    ) -> Result<(), DecodeError> {
+        match tag {
+            1 => int32::merge(wire_type, &mut self.code, input, context),
+            2 => string::merge(wire_type, &mut self.message, input, context),
+            _ => skip_field(wire_type, tag, input, context),
+        }
+    }
+
+    fn encoded_len(&self) -> usize {
+        usize::from(self.code != 0) * int32::encoded_len(1, &self.code)
+            + usize::from(!self.message.is_empty()) * string::encoded_len(2, &self.message)
+    }
+
+    fn clear(&mut self) {
+        *self = Status::default();
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

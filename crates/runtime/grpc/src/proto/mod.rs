@@ -56,7 +56,22 @@ impl Resource {
 impl Status {
     pub fn new(code: i32, message: impl Into<String>) -> Status {
         let message = message.into();
-        Status { code, message }
+        Status {
+            code,
+            message,
+            limit: None,
+        }
+    }
+
+    /// Names the limit that has caused it.
+    pub fn at(self, limit: &'static str) -> Status {
+        self.at_if(true, limit)
+    }
+
+    /// The same for a refusal that has other causes, too.
+    pub fn at_if(self, is_exceeded: bool, limit: &'static str) -> Status {
+        let limit = is_exceeded.then_some(limit);
+        Status { limit, ..self }
     }
 
     pub fn ok() -> Status {

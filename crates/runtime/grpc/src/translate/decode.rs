@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::limits;
 use crate::proto::{SendMessageRequest, Status, TelemetryCommand, code};
 
 /// The largest frame of remoting, which has room for the largest body.
@@ -62,11 +63,11 @@ pub fn send(bytes: Bytes) -> Result<SendMessageRequest, Status> {
     })?;
     if count > MESSAGES_MAX {
         let message = format!("a request has at most {MESSAGES_MAX} messages");
-        return Err(Status::new(code::PAYLOAD_TOO_LARGE, message));
+        return Err(Status::new(code::PAYLOAD_TOO_LARGE, message).at(limits::REQUEST_SIZE));
     }
     if bytes.len() - bodies > PROPERTIES_BYTES_MAX {
         let message = format!("the properties of a request exceed {PROPERTIES_BYTES_MAX} bytes");
-        return Err(Status::new(code::MESSAGE_PROPERTIES_TOO_LARGE, message));
+        return Err(Status::new(code::MESSAGE_PROPERTIES_TOO_LARGE, message).at(limits::PROPERTIES));
     }
     decoded(bytes)
 }
@@ -79,7 +80,7 @@ pub fn telemetry(bytes: Bytes) -> Result<TelemetryCommand, Status> {
     })?;
     if bytes.len() - stacks > REQUEST_BYTES_MAX {
         let message = format!("the command exceeds {REQUEST_BYTES_MAX} bytes");
-        return Err(Status::new(code::PAYLOAD_TOO_LARGE, message));
+        return Err(Status::new(code::PAYLOAD_TOO_LARGE, message).at(limits::REQUEST_SIZE));
     }
     decoded(bytes)
 }

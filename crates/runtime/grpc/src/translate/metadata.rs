@@ -8,6 +8,7 @@ use remoting::signature::{ACCESS_KEY, SIGNATURE};
 use remoting::{FrameWriter, Language};
 
 use crate::call_slots::WeakCallSlot;
+use crate::limits;
 use crate::proto::{Status, code};
 
 /// Of the client id, the authorization and the date. Together they fit a frame of an unauthenticated peer.
@@ -40,12 +41,18 @@ impl CallMetadata {
             let value = value.filter(|value| value.len() <= HEADER_BYTES_MAX);
             value.and_then(|value| str::from_utf8(value).ok())
         };
+        let is_long = |name: &str| {
+            headers
+                .get(name)
+                .is_some_and(|it| it.len() > HEADER_BYTES_MAX)
+        };
         let client_id = text("x-mq-client-id").filter(|id| !id.trim().is_empty());
         let client_id = client_id.ok_or_else(|| {
             let message = format!(
                 "client id cannot be empty: x-mq-client-id must have 1 to {HEADER_BYTES_MAX} bytes"
             );
             Status::new(code::CLIENT_ID_REQUIRED, message)
+                .at_if(is_long("x-mq-client-id"), limits::HEADER)
         })?;
         let signature = match headers
             .get("authorization")
@@ -55,7 +62,10 @@ impl CallMetadata {
                 let parts = text("authorization").zip(text("x-mq-date-time"));
                 let parsed = parts.and_then(|(text, date)| CallSignature::parse(text, date));
                 let message = "authorization or x-mq-date-time is malformed";
-                Some(parsed.ok_or_else(|| Status::new(code::UNAUTHORIZED, message))?)
+                Some(parsed.ok_or_else(|| {
+                    let is_long = is_long("authorization") || is_long("x-mq-date-time");
+                    Status::new(code::UNAUTHORIZED, message).at_if(is_long, limits::HEADER)
+                })?)
             }
             false => None,
         };

@@ -47,5 +47,5 @@ fn checked<'n>(name: &'n str, kind: &str, bytes_max: usize, code: i32) -> Result
         "the"
     };
     let message = format!("{article} specified {kind}{fault}");
-    Err(Status::new(code, message))
+    Err(Status::new(code, message).at_if(name.len() > bytes_max, "bytes of a name or key"))
 }

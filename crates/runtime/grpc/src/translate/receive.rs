@@ -60,7 +60,7 @@ pub fn invisible_ms(duration: &Option<proto::Duration>, ms_min: i64) -> Result<i
     } else {
         return Ok(ms);
     };
-    Err(Status::new(code::ILLEGAL_INVISIBLE_TIME, message))
+    Err(Status::new(code::ILLEGAL_INVISIBLE_TIME, message).at("invisible time"))
 }
 
 /// When a client gives up.

@@ -27,7 +27,7 @@ pub fn endpoints(asked: Option<Endpoints>, dialled: SocketAddr) -> Result<Endpoi
         Some(_) => {
             let message =
                 format!("the endpoints exceed 32 addresses or {ENDPOINTS_BYTES_MAX} bytes");
-            Err(Status::new(code::ILLEGAL_ACCESS_POINT, message))
+            Err(Status::new(code::ILLEGAL_ACCESS_POINT, message).at("endpoints in a gRPC request"))
         }
         None => {
             let ip = dialled.ip().to_canonical();
@@ -117,7 +117,7 @@ fn check_size(
     let each = topic.as_ref().map_or(0, Message::encoded_len) + endpoints.encoded_len();
     if count.saturating_mul(each) > ANSWER_BYTES_MAX {
         let message = format!("the route of {count} queues would exceed {ANSWER_BYTES_MAX} bytes");
-        return Err(Status::new(code::PAYLOAD_TOO_LARGE, message));
+        return Err(Status::new(code::PAYLOAD_TOO_LARGE, message).at("bytes of a gRPC route"));
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use remoting::{CommandRef, FrameWriter, ResponseCode};
 use super::message::{BORN_HOST, TRACE_CONTEXT, is_reserved};
 use super::names;
 use super::refusal::{self, internal};
+use crate::limits;
 use crate::proto::{self, Status, SystemProperties, code, encoding, message_type};
 use crate::proto::{transaction_resolution, transaction_source};
 
@@ -129,7 +130,8 @@ impl<'a> OutgoingMessage<'a> {
             if group.len() > MESSAGE_GROUP_BYTES_MAX {
                 let message =
                     format!("message group exceed the max size {MESSAGE_GROUP_BYTES_MAX}");
-                return Err(Status::new(code::ILLEGAL_MESSAGE_GROUP, message));
+                return Err(Status::new(code::ILLEGAL_MESSAGE_GROUP, message)
+                    .at("bytes of a message group"));
             }
             append(properties, name::SHARDING_KEY, group);
             (self.kind, self.order_hash) = ("FIFO", Some(java_string_hash(group)));
@@ -148,7 +150,10 @@ impl<'a> OutgoingMessage<'a> {
                     let message = format!(
                         "the max transaction recovery time of message is too large, max is {RECOVERY_SECONDS_MAX} s"
                     );
-                    return Err(Status::new(code::BAD_REQUEST, message));
+                    let refusal = Status::new(code::BAD_REQUEST, message);
+                    return Err(
+                        refusal.at_if(recovery.seconds > 0, "recovery time of a transaction")
+                    );
                 }
                 append(
                     properties,
@@ -249,7 +254,7 @@ fn append_users(
         + system.keys.iter().map(String::len).sum::<usize>();
     if message.user_properties.len() > USER_PROPERTIES_MAX {
         let message = format!("too many user properties, max is {USER_PROPERTIES_MAX}");
-        return Err(Status::new(code::MESSAGE_PROPERTIES_TOO_LARGE, message));
+        return Err(Status::new(code::MESSAGE_PROPERTIES_TOO_LARGE, message).at(limits::PROPERTIES));
     }
     if bytes > USER_BYTES_MAX {
         return Err(too_large_properties());
@@ -317,7 +322,7 @@ fn check_property(key: &str, value: &str) -> Result<(), Status> {
 
 fn too_large_properties() -> Status {
     let message = format!("the total size of user property is too large, max is {USER_BYTES_MAX}");
-    Status::new(code::MESSAGE_PROPERTIES_TOO_LARGE, message)
+    Status::new(code::MESSAGE_PROPERTIES_TOO_LARGE, message).at(limits::PROPERTIES)
 }
 
 /// It says where the half message is, so that any connection can decide about it.

@@ -8,6 +8,7 @@ use remoting::java::{java_string_hash, subscribed_tags};
 
 use super::names;
 use super::receive::{BATCH_MAX, POLL_MS_MAX};
+use crate::limits;
 use crate::proto::{self, Duration, FilterExpression, RetryPolicy, Settings, Status};
 use crate::proto::{client_type, code, filter_type};
 
@@ -42,7 +43,7 @@ pub fn registration(
         (client_type::PRODUCER, Some(publishing), None) => {
             if publishing.topics.len() > TOPICS_MAX {
                 let message = format!("a producer has at most {TOPICS_MAX} topics");
-                return Err(Status::new(code::PAYLOAD_TOO_LARGE, message));
+                return Err(Status::new(code::PAYLOAD_TOO_LARGE, message).at(limits::SETTINGS));
             }
             for topic in &publishing.topics {
                 heartbeat
@@ -62,7 +63,7 @@ pub fn registration(
                 if bytes > SUBSCRIPTIONS_BYTES_MAX {
                     let message =
                         format!("the subscriptions exceed {SUBSCRIPTIONS_BYTES_MAX} bytes");
-                    return Err(Status::new(code::PAYLOAD_TOO_LARGE, message));
+                    return Err(Status::new(code::PAYLOAD_TOO_LARGE, message).at(limits::SETTINGS));
                 }
                 subscriptions.push(data);
             }
@@ -134,7 +135,8 @@ pub fn subscription(
         let message = format!(
             "expression format is not correct: the filter is empty, or exceeds {EXPRESSION_BYTES_MAX} bytes"
         );
-        return Err(Status::new(code::ILLEGAL_FILTER_EXPRESSION, message));
+        let refusal = Status::new(code::ILLEGAL_FILTER_EXPRESSION, message);
+        return Err(refusal.at_if(text.len() > EXPRESSION_BYTES_MAX, "size of a selector"));
     }
     Ok(data)
 }

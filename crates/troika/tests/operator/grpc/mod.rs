@@ -361,6 +361,22 @@ fn a_client_may_dial_any_node_also_after_an_election() {
 }
 
 #[test]
+fn the_limits_of_the_translation_are_counted() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, at) = start(dir.path(), "");
+    let mut caller = GrpcCaller::new(dial(at));
+    let long_topic = route_of(&"t".repeat(128));
+    assert_eq!(caller.code("QueryRoute", &long_topic), code::ILLEGAL_TOPIC);
+    crate::tenants::await_limit(dir.path(), "bytes of a name or key", 1);
+    let long_group = send_to("orders", b"x", |it| it.message_group = Some("g".repeat(64)));
+    assert_eq!(
+        caller.code("SendMessage", &long_group),
+        code::ILLEGAL_MESSAGE_GROUP
+    );
+    crate::tenants::await_limit(dir.path(), "bytes of a message group", 1);
+}
+
+#[test]
 fn an_alarm_refuses_sends_and_nothing_else() {
     let dir = tempfile::tempdir().unwrap();
     let (server, at) = start(dir.path(), "");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use api::bridge::BridgeKind;
 use bridge::shovel::intake_of;
 use broker::id::NamespaceId;
+use broker::limits_met::{Limit, LimitedParty};
 use broker::node::MACHINE_VERSION_FOURTH;
 use broker::topology::{
     ComponentChange, NamespaceSpec, PermissionSpec, PolicyLayer, QueueType, TopicPermissionSpec,
@@ -276,9 +277,9 @@ fn permission(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String>
                 .collect::<Result<_, _>>()?,
             None => known.to_vec(),
         },
-        configure: checked(definition.configure)?,
-        write: checked(definition.write)?,
-        read: checked(definition.read)?,
+        configure: checked(scope, definition.configure)?,
+        write: checked(scope, definition.write)?,
+        read: checked(scope, definition.read)?,
         ..PermissionSpec::new(definition.user)
     });
     Ok(Plan::change(scope.namespace(), change).losing(kept))
@@ -297,20 +298,30 @@ fn topic_permission(context: &PlanContext<'_>, object: &Value) -> Result<Plan, S
     let definition: TopicPermissionDefinition = read(object)?;
     let (scope, _) = context.scope(&definition.vhost)?;
     let change = TopologyChange::SetTopicPermission(TopicPermissionSpec {
-        write: checked(stored_topic_pattern(&definition.write))?,
-        read: checked(stored_topic_pattern(&definition.read))?,
+        write: checked(scope, stored_topic_pattern(&definition.write))?,
+        read: checked(scope, stored_topic_pattern(&definition.read))?,
         ..TopicPermissionSpec::new(definition.user, definition.exchange)
     });
     Ok(Plan::change(scope.namespace(), change))
 }
 
-fn checked(pattern: String) -> Result<Arc<str>, String> {
+fn checked(scope: TopologyScope<'_>, pattern: String) -> Result<Arc<str>, String> {
     match compile_pattern(&pattern) {
         Ok(_) => Ok(pattern.into()),
-        Err(error) => Err(format!(
-            "\"{pattern}\" is not a regular expression: {error}"
-        )),
+        Err(error) => {
+            if error.is_too_large() {
+                count_large_pattern(scope);
+            }
+            Err(format!(
+                "\"{pattern}\" is not a regular expression: {error}"
+            ))
+        }
     }
+}
+
+fn count_large_pattern(scope: TopologyScope<'_>) {
+    let party = LimitedParty::in_namespace(scope.namespace()).about("an import of definitions");
+    scope.topology().limits_met().note(Limit::PATTERN, party);
 }
 
 #[derive(Deserialize)]
@@ -332,7 +343,12 @@ fn plan_policy(
     policy: PolicyDefinition,
     layer: PolicyLayer,
 ) -> Result<Plan, String> {
-    let change = TopologyChange::SetPolicy(policy.to_spec(layer)?);
+    let spec = policy.to_spec(layer).inspect_err(|_| {
+        if policy.has_too_large_pattern() {
+            count_large_pattern(scope);
+        }
+    });
+    let change = TopologyChange::SetPolicy(spec?);
     let plan = Plan::change(scope.namespace(), change);
     Ok(plan.losing(policy_keys::warnings(&policy.definition)))
 }

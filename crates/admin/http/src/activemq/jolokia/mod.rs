@@ -17,6 +17,7 @@ use axum::body::Body;
 use axum::extract::{RawPathParams, Request, State};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, ORIGIN, REFERER};
 use axum::http::{Method, Response, StatusCode};
+use broker::limits_met::Limit;
 use declarations::activemq::names::ACTIVEMQ_VERSION;
 use engine::clock::since_1970;
 use serde_json::{Value, json};
@@ -78,8 +79,12 @@ pub(super) async fn answer(
             spawn_blocking(answer).await
         }
         Method::POST => {
-            let read = site.api.bodies.read(&user.login, body, REQUEST_BYTES_MAX);
-            let (body, slot) = match read.await {
+            let max = (
+                Limit::fixed("bytes of a Jolokia request"),
+                REQUEST_BYTES_MAX,
+            );
+            let read = site.api.bodies.read(&user.login, body, max).await;
+            let (body, slot) = match read.inspect_err(|error| user.count(error.limit())) {
                 Ok(read) => read,
                 Err(error) => return error.into_reply().into_response(),
             };
@@ -130,6 +135,8 @@ impl<'r> JolokiaAgent<'r> {
     fn handle_json(&mut self, body: &[u8], query: &[(String, String)]) -> String {
         let invalid = match serde_json::from_slice(body) {
             Ok(Value::Array(requests)) if requests.len() > BULK_MAX => {
+                self.user
+                    .count(Some(Limit::fixed("Jolokia requests at once")));
                 format!("more than {BULK_MAX} requests at once")
             }
             Ok(Value::Array(requests)) => return self.handle_all(&requests, query),
@@ -171,7 +178,10 @@ impl<'r> JolokiaAgent<'r> {
     fn handle(&mut self, request: Result<JolokiaRequest, JmxFailure>) -> String {
         let request = match request {
             Ok(request) => request,
-            Err(failure) => return failure.json().to_string(),
+            Err(failure) => {
+                self.user.count(failure.limit);
+                return failure.json().to_string();
+            }
         };
         match self.value(&request) {
             Ok(mut text) => {
@@ -182,6 +192,7 @@ impl<'r> JolokiaAgent<'r> {
                 text + "}"
             }
             Err(failure) => {
+                self.user.count(failure.limit);
                 if failure == room::too_large() {
                     // It was made up to the limit. A thousand such values must not be.
                     self.room = AnswerRoom(0);

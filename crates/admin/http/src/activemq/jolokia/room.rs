@@ -1,5 +1,6 @@
 //! Writes large values as text, one MBean at a time: as a tree, they would need ten times the memory.
 
+use broker::limits_met::Limit;
 use serde_json::Value;
 
 use crate::activemq::mbeans::JmxFailure;
@@ -58,6 +59,7 @@ pub(super) fn too_large() -> JmxFailure {
     JmxFailure::unsupported(
         "the answer is too large; ask for fewer MBeans or attributes, or set maxDepth",
     )
+    .at(Limit::fixed("bytes of Jolokia's answers"))
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::cell::Cell;
 
+use broker::limits_met::Limit;
+
 use super::failure::JmxFailure;
 
 /// About so long takes a step.
@@ -25,9 +27,10 @@ impl JmxBudget {
     /// Must be called before the work.
     pub(super) fn spend(&self, steps: usize) -> Result<(), JmxFailure> {
         if steps >= self.0.get() {
-            return Err(JmxFailure::unsupported(
+            let failure = JmxFailure::unsupported(
                 "this HTTP request looks at too many MBeans; send fewer requests at once, or simpler patterns",
-            ));
+            );
+            return Err(failure.at(Limit::fixed("work of a Jolokia request")));
         }
         self.note(steps);
         Ok(())

@@ -1,5 +1,6 @@
 //! Errors as Java exceptions, with the status that Jolokia gives them.
 
+use broker::limits_met::Limit;
 use control::error::ControlError;
 use serde_json::{Value, json};
 use server::mailbox::LoopEnded;
@@ -11,6 +12,8 @@ pub(in crate::activemq) struct JmxFailure {
     status: u16,
     class: String,
     text: String,
+    /// The limit that has caused it.
+    pub limit: Option<Limit>,
 }
 
 impl JmxFailure {
@@ -19,7 +22,13 @@ impl JmxFailure {
             status,
             class: class.to_owned(),
             text: text.into(),
+            limit: None,
         }
+    }
+
+    pub fn at(self, limit: Limit) -> JmxFailure {
+        let limit = Some(limit);
+        JmxFailure { limit, ..self }
     }
 
     /// The request is wrong.

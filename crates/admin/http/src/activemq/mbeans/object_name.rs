@@ -7,6 +7,8 @@
 
 use std::fmt;
 
+use broker::limits_met::Limit;
+
 use super::failure::JmxFailure;
 
 /// Of all MBeans.
@@ -30,9 +32,10 @@ impl ObjectName {
     pub fn parse(text: &str) -> Result<ObjectName, JmxFailure> {
         let malformed = |reason: &str| JmxFailure::malformed_name(reason);
         if text.len() > NAME_BYTES_MAX {
-            return Err(malformed(&format!(
-                "the name is longer than {NAME_BYTES_MAX} bytes"
-            )));
+            return Err(
+                malformed(&format!("the name is longer than {NAME_BYTES_MAX} bytes"))
+                    .at(Limit::NAME),
+            );
         }
         let parts = text.split_once(':').filter(|(_, list)| !list.is_empty());
         let (domain, list) = parts.ok_or_else(|| malformed("Key properties cannot be empty"))?;

@@ -9,6 +9,7 @@ use super::Amqp10Remote;
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
 use crate::ends::lost_at;
+use crate::limits;
 use crate::transport::Transport;
 
 /// The sections of a message may exceed the largest body by this much.
@@ -18,7 +19,7 @@ const UNREAD_BYTES_MAX: usize = 32 << 20;
 
 impl From<Amqp10ClientError> for LinkFault {
     fn from(error: Amqp10ClientError) -> LinkFault {
-        LinkFault(error.to_string())
+        LinkFault::new(error.to_string())
     }
 }
 
@@ -109,7 +110,7 @@ impl Amqp10Dialled {
         }
         result.map_err(|fault| self.fault(fault))?;
         match cx.cx.connections.unsent(self.session) > UNREAD_BYTES_MAX + cx.link.window.bytes() {
-            true => Err(self.fault(LinkFault::new("the peer does not read"))),
+            true => Err(self.fault(LinkFault::new("the peer does not read").at(limits::UNREAD))),
             false => Ok(()),
         }
     }
@@ -152,10 +153,10 @@ impl Amqp10Dialled {
                     None => self.reason("refused the link", error),
                 };
                 handle(Amqp10EndEvent::Detached(&reason));
-                return Err(LinkFault(reason));
+                return Err(LinkFault::new(reason));
             }
             Amqp10ClientEvent::Closed { error } => {
-                return Err(LinkFault(self.reason("closed the connection", error)));
+                return Err(LinkFault::new(self.reason("closed the connection", error)));
             }
             Amqp10ClientEvent::Begun { .. } => self.has_session = true,
             Amqp10ClientEvent::Opened(_)

@@ -10,6 +10,7 @@ use broker::record::Record;
 use declarations::activemq::names::TOPICS;
 use formats::amqp10::received::ReceivedAmqp10;
 use formats::language::StoredLanguage;
+use gateway::common_limits::MESSAGE_BYTES;
 
 use super::connection::{Amqp10Dialled, Amqp10EndEvent};
 use super::{Amqp10Remote, durability, jms_destination};
@@ -107,7 +108,10 @@ fn take(
     cx: &mut EndContext<'_, '_>,
 ) -> Result<(), String> {
     let bytes_max = cx.message_bytes_max();
-    let too_large = || format!("a message is larger than configured max size {bytes_max}");
+    let too_large = || {
+        cx.limit_met(MESSAGE_BYTES);
+        format!("a message is larger than configured max size {bytes_max}")
+    };
     if payload.len() > payload_bytes_max {
         return Err(too_large());
     }
@@ -156,7 +160,7 @@ fn take(
 impl LinkEnd for Amqp10Source {
     fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         let known = cx.cx.topology.require_language(StoredLanguage::Amqp10.id());
-        known.map_err(|refusal| LinkFault(refusal.to_string()))?;
+        known.map_err(|refusal| LinkFault::new(refusal.to_string()))?;
         self.connection.dial(cx);
         Ok(())
     }

@@ -4,8 +4,9 @@ use std::fmt::Display;
 
 use broker::id::SessionId;
 use gateway::clock::SteadyTime;
-use openwire::outgoing::{Incoming, OutgoingLogin, OutgoingSession};
-use openwire::{BrokerInfo, OpenwireCommand};
+use gateway::common_limits::MESSAGE_BYTES;
+use openwire::outgoing::{Incoming, OutgoingError, OutgoingLogin, OutgoingSession};
+use openwire::{BrokerInfo, OpenwireCommand, OpenwireMalformed};
 
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
@@ -50,7 +51,12 @@ impl BrokerConnection {
             cx.cx.steady_now().0,
             cx.cx.connections.out(self.session),
         );
-        read.map_err(|error| self.fault(error))
+        read.map_err(|error| {
+            if let OutgoingError::Malformed(OpenwireMalformed::FrameTooLarge { .. }) = error {
+                return self.fault(error).at(MESSAGE_BYTES);
+            }
+            self.fault(error)
+        })
     }
 
     /// Must not be called before the socket is connected.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use broker::deduplication_key::DeduplicationKey;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
+use broker::limits_met::Limit;
 use broker::record::{Envelope, Record};
 use declarations::activemq::names::TOPICS;
 use formats::language::StoredLanguage;
@@ -175,7 +176,8 @@ impl OpenwireSource {
                 .fault("the broker sent a message without an id"));
         };
         if self.held.len() > usize::from(cx.prefetch()) + SURPLUS_MAX {
-            return Err(self.connection.fault("the broker ignores the prefetch"));
+            let fault = self.connection.fault("the broker ignores the prefetch");
+            return Err(fault.at(Limit::fixed("messages beyond the prefetch of a bridge")));
         }
         let held = UnsettledDispatch {
             key: key_of(&message, &id),

@@ -110,7 +110,7 @@ impl SubscriptionTakeover {
         let changes = match MqttQueue::of(queue).and_then(|_| mqtt_subscription(&self.name)) {
             Some(_) if self.has_subscribed => Vec::new(),
             Some(subscription) => session_changes(&self.client, &subscription, names),
-            None => subscription_changes(queue, &info, names).map_err(LinkFault)?,
+            None => subscription_changes(queue, &info, names).map_err(LinkFault::new)?,
         };
         self.has_subscribed = true;
         self.phase = TurnPhase::Creating(Box::new(info), changes.len());
@@ -207,7 +207,7 @@ impl LinkEnd for SubscriptionTakeover {
                     done += size;
                     self.handle(incoming, cx)?;
                 }
-                Err(fault) if fault.0.contains("InvalidClientIDException") => {
+                Err(fault) if fault.reason.contains("InvalidClientIDException") => {
                     if self.state != EndState::Ready {
                         self.state = EndState::Blocked(IN_USE);
                     }

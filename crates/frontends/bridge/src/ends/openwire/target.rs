@@ -230,7 +230,7 @@ impl Target for OpenwireTarget {
                 .request(OpenwireCommand::Message(message), cx)
         }) {
             Ok(command_id) => _ = self.unconfirmed.insert(command_id, number),
-            Err(unsendable) => cx.refuse(number, &unsendable.0),
+            Err(unsendable) => cx.refuse(number, &unsendable.reason),
         }
         Ok(())
     }

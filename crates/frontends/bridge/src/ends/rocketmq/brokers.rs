@@ -20,6 +20,7 @@ use remoting::{CommandRef, RequestCode, ResponseCode, json};
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
 use crate::ends::{RemotePeer, lost_at};
+use crate::limits;
 use crate::transport::Transport;
 
 /// A broker creates a missing topic from this one, if it has it.
@@ -352,7 +353,9 @@ impl<T> TopicBrokers<T> {
 
     fn apply(&mut self, mut data: TopicRouteData, queues_max: i32) -> EndResult<BrokerQueues> {
         if data.queue_datas.len().max(data.broker_datas.len()) > BROKERS_MAX {
-            return Err(self.lookup_fault(format!("the topic has more than {BROKERS_MAX} brokers")));
+            return Err(self
+                .lookup_fault(format!("the topic has more than {BROKERS_MAX} brokers"))
+                .at(limits::BROKERS));
         }
         (data.queue_datas).sort_by(|one, other| one.broker_name.cmp(&other.broker_name));
         data.queue_datas
@@ -394,9 +397,9 @@ impl<T> TopicBrokers<T> {
             return Ok(known);
         }
         if self.brokers.len() >= BROKERS_MAX {
-            return Err(
-                self.lookup_fault(format!("the topic has had more than {BROKERS_MAX} brokers"))
-            );
+            return Err(self
+                .lookup_fault(format!("the topic has had more than {BROKERS_MAX} brokers"))
+                .at(limits::BROKERS));
         }
         self.brokers.push(TopicMaster {
             name,

@@ -15,9 +15,10 @@ use remoting::{CommandRef, RequestCode, ResponseCode};
 
 use super::brokers::{BrokerQueues, CREATED_QUEUES, PeerReply, TEMPLATE, TopicBrokers, TopicUse};
 use super::message::ProducedMessage;
-use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
+use crate::end::{EndResult, EndState, LinkEnd, MessageNumber, Target};
 use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
+use crate::limits;
 use crate::transport::Transport;
 
 const PRODUCER_GROUP: &str = "troika-bridge";
@@ -68,7 +69,7 @@ impl RocketmqTarget {
         }
     }
 
-    fn apply_route(&mut self) {
+    fn apply_route(&mut self, cx: &EndContext<'_, '_>) {
         let Some(route) = self.next_route.take_if(|_| self.bytes == 0) else {
             return;
         };
@@ -80,7 +81,11 @@ impl RocketmqTarget {
                 sent: 0,
             })
         });
-        self.queues = queues.take(QUEUES_MAX).collect();
+        self.queues = queues.take(QUEUES_MAX + 1).collect();
+        if self.queues.len() > QUEUES_MAX {
+            self.queues.pop();
+            cx.limit_met(limits::QUEUES);
+        }
         self.route = route;
     }
 
@@ -175,7 +180,7 @@ impl RocketmqTarget {
             }
             // The link also takes back those behind it, so that they do not overtake it.
             Some(ResponseCode::MessageIllegal) => {
-                let LinkFault(reason) = fault();
+                let reason = fault().reason;
                 for message in queue.messages.drain(..) {
                     self.bytes -= message.bytes();
                     cx.refuse(message.number, &reason);
@@ -185,7 +190,7 @@ impl RocketmqTarget {
             Some(ResponseCode::SystemBusy | ResponseCode::ServiceNotAvailable)
                 if self.next_route.is_none() =>
             {
-                self.busy = Some(fault().0);
+                self.busy = Some(fault().reason);
                 cx.cancel_timer();
                 cx.start_timer(BUSY_MS);
             }
@@ -229,7 +234,7 @@ impl LinkEnd for RocketmqTarget {
                 PeerReply::Answer(queue, response) => self.answered(queue, &response, cx)?,
             }
         }
-        self.apply_route();
+        self.apply_route(cx);
         self.connect_all(cx);
         Ok(done)
     }

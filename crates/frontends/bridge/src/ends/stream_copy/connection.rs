@@ -7,6 +7,7 @@ use super::entries::StreamCopyQueue;
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
 use crate::ends::{RemotePeer, lost_at};
+use crate::limits;
 
 const HEARTBEAT_S: u32 = 10;
 /// A heartbeat has two ticks.
@@ -84,7 +85,7 @@ impl CopyConnection {
     }
 
     pub fn poll(&mut self, entries: &mut StreamCopyQueue) -> EndResult<CopyInput> {
-        match self.subscriber.poll().map_err(LinkFault)? {
+        match self.subscriber.poll().map_err(LinkFault::new)? {
             None => return Ok(CopyInput::None),
             Some(SubscriberEvent::Elsewhere(host, port)) => {
                 return Ok(CopyInput::Elsewhere(host.into(), port));
@@ -115,7 +116,7 @@ impl CopyConnection {
         if self.is_connected && !output.is_empty() {
             connections.out(self.session).append(output);
             if connections.unsent(self.session) > UNREAD_BYTES_MAX {
-                return Err(LinkFault::new("the peer does not read"));
+                return Err(LinkFault::new("the peer does not read").at(limits::UNREAD));
             }
         }
         let is_full = self.subscriber.waiting_bytes() >= WAITING_BYTES_MAX;

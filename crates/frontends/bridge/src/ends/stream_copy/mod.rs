@@ -20,6 +20,7 @@ use broker::queue_bookmarks::{BookmarkReply, QueueBookmarkChange};
 use broker::streams::{StreamBounds, StreamCommand, StreamTracking};
 use declarations::rabbitmq::super_stream::find_stream;
 use formats::language::StoredLanguage;
+use gateway::common_limits::MESSAGE_BYTES;
 use stream::CopyProgress;
 
 use super::bookmark::{BookmarkSession, FoundBookmark, SourceIdentity, is_of_bookmark};
@@ -92,7 +93,7 @@ impl StreamCopySource {
     fn resume(&mut self, found: &FoundBookmark, cx: &mut EndContext<'_, '_>) -> EndResult {
         let (namespace, name) = self.target.clone();
         let queue = find_stream(cx.cx.topology.scope(namespace), &name);
-        let queue = queue.ok_or_else(|| LinkFault(format!("no stream '{name}'")))?;
+        let queue = queue.ok_or_else(|| LinkFault::new(format!("no stream '{name}'")))?;
         let logged = |name: &str| found.offsets.get(&key(name)).copied();
         self.progress = CopyProgress::read(logged).unwrap_or_default();
         self.is_new = logged(QUEUE) != Some(queue.id.0);
@@ -165,7 +166,7 @@ impl StreamCopySource {
         let mut sizes = messages.iter().map(|(_, it)| it.len() as u64);
         if sizes.any(|size| size > bytes_max.saturating_add(SECTION_BYTES_MAX)) {
             let reason = format!("a message is larger than configured max size {bytes_max}");
-            return Err(LinkFault(reason));
+            return Err(LinkFault::new(reason).at(MESSAGE_BYTES));
         }
         if let Some(stream) = self.stream.as_ref().filter(|_| !messages.is_empty()) {
             self.awaited = stream.append(self.bookmark.session, &messages, cx)?;
@@ -206,7 +207,7 @@ impl StreamCopySource {
 impl LinkEnd for StreamCopySource {
     fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         let known = cx.cx.topology.require_language(StoredLanguage::Amqp10.id());
-        known.map_err(|refusal| LinkFault(refusal.to_string()))?;
+        known.map_err(|refusal| LinkFault::new(refusal.to_string()))?;
         self.bookmark.start(cx);
         Ok(())
     }
@@ -248,7 +249,8 @@ impl LinkEnd for StreamCopySource {
         let Event::Done { token, result, .. } = event else {
             return Ok(());
         };
-        let answer = result.map_err(|refusal| LinkFault(format!("the stream here: {refusal}")))?;
+        let answer =
+            result.map_err(|refusal| LinkFault::new(format!("the stream here: {refusal}")))?;
         match (token, answer) {
             (APPEND, _) if self.awaited > 1 => self.awaited -= 1,
             (APPEND, _) => self.ask_bounds(cx),

@@ -86,6 +86,7 @@ pub(super) fn invisible_ms(asked: i64, responder: Responder) -> Result<u64, Rock
     valid.ok_or_else(|| {
         let remark = format!("invisibleTime must be from 0 to {INVISIBLE_MS_MAX} ms");
         RocketmqError::invalid(responder.version, remark)
+            .at_if(asked > 0, Limit::fixed("invisible time"))
     })
 }
 

@@ -28,6 +28,7 @@ use super::expired::{end_of_expired, is_stray};
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
+use crate::limits;
 use crate::transport::Transport;
 use cursors::{CursorRequest, CursorRound};
 use queue::{MirroredQueue, PulledRange};
@@ -107,7 +108,7 @@ impl MirrorSource {
             for id in known..count {
                 if self.queues.len() == QUEUES_MAX {
                     let reason = format!("a bridge reads at most {QUEUES_MAX} queues of a topic");
-                    return Err(LinkFault(reason));
+                    return Err(LinkFault::new(reason).at(limits::QUEUES));
                 }
                 let (number, partition) = (self.queues.len(), self.partition(broker, id, cx)?);
                 self.queues.push(MirroredQueue::new(broker, partition));
