@@ -3,7 +3,7 @@
 use broker::event::{LookupCandidate, Query};
 use broker::id::MessageRef;
 
-use crate::harness::HarnessLog;
+use crate::harness_engine::HarnessLog;
 
 impl HarnessLog {
     pub fn candidates(&self, query: &Query) -> Vec<LookupCandidate> {
