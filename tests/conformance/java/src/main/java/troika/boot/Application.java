@@ -37,6 +37,7 @@ public class Application {
             batches(s, callbacks.template, listeners);
             s.equal("re: why?", callbacks.template.convertSendAndReceive("rpc.queue" + run(s), "why?"), "answer");
             s.ok("request and reply");
+            missingExchange(s, callbacks);
           }
           // Not closed: that waits five seconds for the confirms of idle channels.
           simple(s, start(s, "simple").getBean(RabbitTemplate.class));
@@ -99,16 +100,24 @@ public class Application {
     s.equal("ack", callbacks.send(s, "confirm.exchange" + run(s), "key1", "1"), "routed");
     s.await("the manual acknowledgement", () -> !listeners.acknowledged.isEmpty());
     s.equal(List.of("1"), List.copyOf(listeners.returned), "requeued once");
-    // The cause is the broker's text, or Spring's own if the broker closes the channel before Spring has
-    // returned it to the cache.
-    String cause = callbacks.send(s, "missing.exchange" + run(s), "key1", "2");
-    s.check(cause.contains("reply-code=404") || cause.equals("Channel closed by application"), cause);
     s.equal("ack", callbacks.send(s, "dead.exchange" + run(s), "nobody", "3"), "confirmed, although unroutable");
     s.equal(1, callbacks.returns.size(), "returned messages");
     ReturnedMessage returned = callbacks.returns.poll();
     s.equal("312 NO_ROUTE 3", returned.getReplyCode() + " " + returned.getReplyText() + " "
         + new String(returned.getMessage().getBody()), "return");
     s.ok("confirm and return callbacks, manual acknowledgement");
+  }
+
+  /**
+   * No send may follow. Spring returns the closed channel to its cache, and one of its threads reopens it and closes it
+   * again. A send that takes the channel in between fails with "Listener not registered", whatever the broker does.
+   */
+  static void missingExchange(Scenario s, Callbacks callbacks) throws Exception {
+    // The cause is the broker's text, or Spring's own if the broker closes the channel before Spring has
+    // returned it to the cache.
+    String cause = callbacks.send(s, "missing.exchange" + run(s), "key1", "2");
+    s.check(cause.contains("reply-code=404") || cause.equals("Channel closed by application"), cause);
+    s.ok("the confirm callback learns of a missing exchange");
   }
 
   static void alternate(Scenario s, Callbacks callbacks) throws Exception {
