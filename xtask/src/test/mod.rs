@@ -11,6 +11,7 @@
 //! get the time that they leave.
 //! All tests use the same unoptimized server. With `--long`, scenarios and packages use a release build.
 
+mod failures;
 mod options;
 mod parts;
 mod phases;
@@ -25,6 +26,7 @@ use std::thread;
 use conformance::tier::Tier;
 
 use crate::{CLIPPY, FORMAT, target, tidy};
+use failures::FailedScenarios;
 use options::TestOptions;
 use parts::TestPart;
 use phases::PhasePriority::{Low, Normal};
@@ -41,6 +43,7 @@ struct TestRun<'a> {
     phases: TestPhases,
     rust: Mutex<RustTotals>,
     times: Mutex<TestTimes>,
+    failures: Mutex<FailedScenarios>,
     /// The passed and the failed scenarios, once the harness has reported them.
     scenario_totals: Mutex<Option<(u32, u32)>>,
 }
@@ -53,6 +56,7 @@ pub fn run(words: &[&str], scope: TestScope) -> Result<(), String> {
         phases: TestPhases::new(),
         rust: Mutex::default(),
         times: Mutex::default(),
+        failures: Mutex::default(),
         scenario_totals: Mutex::default(),
     };
     let has_others = run.all_phases()?;
@@ -132,7 +136,10 @@ impl TestRun<'_> {
         phase.read(&mut harness, |line| {
             self.times.lock().expect("no panic").read_scenario(line);
             match read_totals(line) {
-                None => println!("{line}"),
+                None => {
+                    self.failures.lock().expect("no panic").read(line);
+                    println!("{line}");
+                }
                 totals => *self.scenario_totals.lock().expect("no panic") = totals,
             }
         })
@@ -193,6 +200,7 @@ impl TestRun<'_> {
             println!("not run, each with the reason and the command that mends it:");
             prevented.iter().for_each(|test| println!("    {test}"));
         }
+        self.failures.into_inner().expect("no panic").print();
         let failed = self.options.scope.failures(failed, &prevented);
         if !failed.is_empty() {
             println!("FAILED, see above: {}", failed.join(", "));
