@@ -38,6 +38,8 @@ pub mod cost {
     pub const INDEX_STEP: u64 = 40;
     /// Adding a message to one queue.
     pub const DESTINATION: u64 = 100;
+    /// Applying a log entry to one of its queues. Thousands of queues do not fit the processor's cache.
+    pub const CHANGED_QUEUE: u64 = 200;
     /// Decoding and executing an ordinary command.
     pub const COMMAND: u64 = 200;
     /// Looking whether a queue can deliver.

@@ -50,7 +50,9 @@ pub struct SettledRange {
 impl AppliedChanges {
     /// The work of applying the entry, which had this many messages.
     pub(crate) fn cost(&self, messages: usize) -> u64 {
-        (messages.max(self.queues.len()) + self.settled.len()) as u64 * cost::DESTINATION
+        let stored = messages as u64 * cost::DESTINATION;
+        let changed = self.queues.len() as u64 * cost::CHANGED_QUEUE;
+        stored.max(changed) + self.settled.len() as u64 * cost::DESTINATION
     }
 
     fn touch(&mut self, queue: QueueId) {

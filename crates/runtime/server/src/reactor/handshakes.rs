@@ -22,8 +22,8 @@ use crate::net::tls::stream::{HANDSHAKE_RECORD, TlsStream};
 pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 
 /// Connections of one listener that are read at once during their handshake. A signature with an RSA key takes
-/// up to a millisecond, in which no other client is served.
-const HANDSHAKES_AT_ONCE: usize = 4;
+/// up to two milliseconds, in which no other client is served.
+const HANDSHAKES_AT_ONCE: usize = 2;
 
 const UNFINISHED_TLS: &str = "connection closed: its TLS handshake was not finished in time";
 
