@@ -47,6 +47,10 @@ pub(crate) struct MqttConnection {
     pub filters: SessionFilters,
     /// The SUBSCRIBE or UNSUBSCRIBE that waits for the broker.
     pub pending: Option<Box<PendingFilters>>,
+    /// The results of the filters of the next packet that are handled already.
+    pub earlier_slices: Option<Box<PendingFilters>>,
+    /// The last packet has more filters, so it is not consumed yet.
+    pub has_further_slice: bool,
     pub incoming: MqttIncoming,
     pub outgoing: MqttOutgoing,
     pub feeds: MqttFeeds,
@@ -94,6 +98,8 @@ impl MqttConnection {
             will: None,
             filters: SessionFilters::default(),
             pending: None,
+            earlier_slices: None,
+            has_further_slice: false,
             incoming: MqttIncoming::default(),
             outgoing: MqttOutgoing::default(),
             feeds: MqttFeeds::default(),
@@ -203,7 +209,9 @@ impl MqttConnection {
                 break;
             }
             self.take_packet(&packet, scope)?;
-            at += size;
+            if !self.has_further_slice {
+                at += size;
+            }
         }
         if at < input.end() && self.blocks_input() {
             self.input.pause(self.session, scope.cx);

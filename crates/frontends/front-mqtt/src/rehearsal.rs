@@ -8,7 +8,7 @@ use mqtt::MqttPacket;
 
 use crate::connection::MqttConnection;
 use crate::groups::SharedPlace;
-use crate::limits::{FILTERS_MAX, TOPIC_BYTES_MAX};
+use crate::limits::{FILTER_SLICE, TOPIC_BYTES_MAX};
 use crate::login::MqttClaim;
 use crate::shared::MqttScope;
 use crate::subscriptions::MqttSubscription;
@@ -26,7 +26,10 @@ impl MqttConnection {
                 }
             }
             MqttPacket::Subscribe(subscribe) => {
-                let filters = subscribe.filters.take(FILTERS_MAX);
+                let filters = subscribe
+                    .filters
+                    .skip(self.handled_filters())
+                    .take(FILTER_SLICE);
                 for (filter, _) in filters.filter(|(it, _)| it.len() <= TOPIC_BYTES_MAX) {
                     let _ = match SharedPlace::of(filter, shared.mapping) {
                         Some(place) => self.rights.check_filter(&place.key, cx),

@@ -1,4 +1,5 @@
-//! SUBSCRIBE and UNSUBSCRIBE. All filters of a packet are one change of the topology.
+//! SUBSCRIBE and UNSUBSCRIBE. Each [slice](FILTER_SLICE) of the filters of a packet is one change of the topology. The
+//! packet stays in the input until its last slice, which answers for all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use broker::limits_met::Limit;
 use broker::refusal::Refusal;
 use broker::retained::{RetainedCommand, RetainedCopy};
 use broker::topology::{BindingTarget, BindingTargetName, QueueSpec, TopologyChange};
+use broker::work::cost;
 use declarations::mqtt_queues::{membership_key, session_queue};
 use declarations::mqtt_sessions::{StoredSubscription, shared_spec, volatile_session};
 use formats::mqtt::topics::TopicMapping;
@@ -23,7 +25,7 @@ use crate::deliver::RetainedLabel;
 use crate::fault::MqttFault;
 use crate::feeds::ShareTerms;
 use crate::groups::{SharedGroups, SharedPlace};
-use crate::limits::{FILTER_LEVELS_MAX, FILTERS_MAX, SHARES_MAX, TOPIC_BYTES_MAX};
+use crate::limits::{FILTER_LEVELS_MAX, FILTER_SLICE, FILTERS_MAX, SHARES_MAX, TOPIC_BYTES_MAX};
 use crate::shared::MqttScope;
 use crate::subscriptions::MqttSubscription;
 use crate::token::MqttToken;
@@ -37,8 +39,10 @@ const SHARES: Limit = Limit::fixed("subscriptions of an MQTT session with shared
 pub(crate) struct PendingFilters {
     id: u16,
     is_unsubscribe: bool,
-    /// One for each filter.
+    /// One for each filter, also of the earlier slices.
     reasons: Vec<u8>,
+    /// The number of filters in the earlier slices.
+    first: usize,
     /// Why the first refused filter was refused.
     refusal: Option<MqttFault>,
     added: BTreeMap<Arc<str>, MqttSubscription>,
@@ -57,7 +61,7 @@ impl PendingFilters {
     /// Refuses the filters that were accepted.
     fn refuse_all(&mut self, fault: MqttFault) {
         let accepted = |reason: &&mut u8| **reason <= MqttReason::GRANTED_QOS_2.0;
-        self.reasons
+        self.reasons[self.first..]
             .iter_mut()
             .filter(accepted)
             .for_each(|it| *it = fault.reason.0);
@@ -133,35 +137,56 @@ pub(crate) fn subscription_deleted() -> MqttFault {
     )
 }
 
-fn check_count(filters: impl Iterator) -> Result<(), MqttFault> {
-    match filters.take(FILTERS_MAX + 1).count() <= FILTERS_MAX {
-        true => Ok(()),
-        false => Err(MqttFault::new(
-            MqttReason::QUOTA_EXCEEDED,
-            format!("a packet must not have more than {FILTERS_MAX} filters"),
-        )
-        .at(Limit::fixed("filters in an MQTT packet"))),
-    }
-}
-
 impl MqttConnection {
+    /// The number of filters of the next packet that are handled already.
+    pub fn handled_filters(&self) -> usize {
+        self.earlier_slices
+            .as_ref()
+            .map_or(0, |it| it.reasons.len())
+    }
+
+    fn begin_slice<'f>(
+        &mut self,
+        id: u16,
+        filters: impl Iterator<Item = &'f str>,
+        scope: &MqttScope<'_, '_>,
+    ) -> Result<PendingFilters, MqttFault> {
+        let (mut count, mut bytes) = (0, 0);
+        for filter in filters.take(FILTERS_MAX + 1) {
+            (count, bytes) = (count + 1, bytes + filter.len());
+        }
+        if count > FILTERS_MAX {
+            return Err(MqttFault::new(
+                MqttReason::QUOTA_EXCEEDED,
+                format!("a packet must not have more than {FILTERS_MAX} filters"),
+            )
+            .at(Limit::fixed("filters in an MQTT packet")));
+        }
+        let work = cost::bytes(bytes) + count as u64 * cost::DESTINATION;
+        scope.cx.topology.work().charge(work);
+        let first = self.handled_filters();
+        self.has_further_slice = first + FILTER_SLICE < count;
+        let earlier = self.earlier_slices.take().unwrap_or_default();
+        Ok(PendingFilters {
+            id,
+            first,
+            ..*earlier
+        })
+    }
+
     pub fn subscribe(
         &mut self,
         packet: &MqttSubscribe<'_>,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
-        check_count(packet.filters)?;
+        let mut pending = self.begin_slice(packet.id, packet.filters.map(|it| it.0), scope)?;
         let queue: Arc<str> = session_queue(&self.client_id).into();
-        let mut pending = PendingFilters {
-            id: packet.id,
-            ..PendingFilters::default()
-        };
         let (id, mut count, mut copies) = (
             packet.properties.subscription_id(),
             self.filters.count(),
             Vec::<(Arc<str>, u64)>::new(),
         );
-        for (filter, options) in packet.filters {
+        for (filter, options) in packet.filters.skip(pending.first).take(FILTER_SLICE) {
             let planned = self
                 .plan_filter((filter, options, id), scope)
                 .and_then(|planned| {
@@ -308,16 +333,14 @@ impl MqttConnection {
         packet: &MqttUnsubscribe<'_>,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
-        check_count(packet.filters)?;
         let (queue, mapping): (Arc<str>, _) =
             (session_queue(&self.client_id).into(), scope.shared.mapping);
         let mut pending = PendingFilters {
-            id: packet.id,
             is_unsubscribe: true,
-            ..PendingFilters::default()
+            ..self.begin_slice(packet.id, packet.filters, scope)?
         };
         let mut changes = Vec::new();
-        for filter in packet.filters {
+        for filter in packet.filters.skip(pending.first).take(FILTER_SLICE) {
             let key = key_of(filter, SharedPlace::of(filter, mapping).as_ref(), mapping);
             let known = self.filters.with_key(&key);
             let reason = if !known.is_empty() && pending.removed.insert(key) {
@@ -410,9 +433,8 @@ impl MqttConnection {
         );
         for key in &pending.removed {
             self.leave_share(key, scope);
-            self.filters.remove(key);
         }
-        (pending.added.into_values()).for_each(|added| self.filters.insert(added));
+        self.filters.change(&pending.removed, pending.added);
         let total = &mut scope.shared.counters.subscriptions;
         *total = *total + self.filters.count() as u64 - before as u64;
         if self.queue.is_none() && !keys.is_empty() {
@@ -421,6 +443,14 @@ impl MqttConnection {
         for key in &keys {
             self.watch_binding(key, scope)?;
             self.follow_share(key, scope)?;
+        }
+        if self.has_further_slice {
+            self.earlier_slices = Some(Box::new(PendingFilters {
+                reasons: pending.reasons,
+                refusal: pending.refusal,
+                ..PendingFilters::default()
+            }));
+            return Ok(());
         }
 
         let text = pending

@@ -3,6 +3,7 @@
 //! They are sorted by binding key, so those with the same first levels are neighbours. A match walks this list like a
 //! trie: each level costs three binary searches, and the list needs no index.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker::topology::{BindingSpec, Pattern};
@@ -15,6 +16,9 @@ use mqtt::Qos;
 
 use crate::groups::SharedPlace;
 use crate::shared::MqttScope;
+
+/// With more changes, one pass over the list costs less than moving its end for each.
+const SINGLE_CHANGES_MAX: usize = 32;
 
 pub(crate) struct MqttSubscription {
     /// It identifies the subscription in its session. That of a shared one is its membership key.
@@ -104,13 +108,31 @@ impl SessionFilters {
         &rest[..rest.partition_point(|it| *it.key == *key)]
     }
 
-    pub fn remove(&mut self, key: &str) {
+    /// The added subscriptions replace those with the same keys.
+    pub fn change(
+        &mut self,
+        removed: &BTreeSet<Arc<str>>,
+        added: BTreeMap<Arc<str>, MqttSubscription>,
+    ) {
+        if removed.len() + added.len() <= SINGLE_CHANGES_MAX {
+            removed.iter().for_each(|key| self.remove(key));
+            return added.into_values().for_each(|it| self.insert(it));
+        }
+        (self.sorted).retain(|it| !removed.contains(&it.key) && !added.contains_key(&it.key));
+        let qos = added.values().map(|it| it.stored.options.qos).max();
+        self.highest_qos = self.highest_qos.max(qos);
+        self.sorted.extend(added.into_values());
+        // Merges the two runs.
+        self.sorted.sort_by(|one, other| one.key.cmp(&other.key));
+    }
+
+    fn remove(&mut self, key: &str) {
         let start = self.sorted.partition_point(|it| *it.key < *key);
         self.sorted.drain(start..start + self.with_key(key).len());
     }
 
     /// Replaces those with the same key.
-    pub fn insert(&mut self, subscription: MqttSubscription) {
+    fn insert(&mut self, subscription: MqttSubscription) {
         self.remove(&subscription.key);
         self.highest_qos = self.highest_qos.max(Some(subscription.stored.options.qos));
         if self.sorted.is_empty() {
@@ -131,8 +153,10 @@ impl SessionFilters {
 
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
-        // The texts are shared with the bindings.
+        // Keys and arguments are shared with the bindings.
+        let filters = self.sorted.iter().map(|it| it.stored.filter.len());
         self.sorted.len() * (size_of::<MqttSubscription>() + 2 * ENTRY_BYTES)
+            + filters.sum::<usize>()
     }
 }
 

@@ -142,18 +142,36 @@ fn filters_have_limits() {
         peer.publish(node, &long[1..], "x", 0),
         format!("publish {}=x", &long[1..])
     );
-    let many = Vec::from_iter((0..2049).map(|number| format!("n/{number}")));
-    let many = Vec::from_iter(many.iter().map(|filter| (&**filter, 0)));
-    assert!(
-        peer.subscribe_all(node, &many[..1023], &[])
-            .ends_with(" 0 0 0x97")
-    );
-    assert_eq!(peer.subscribe(node, "n/0", 1), "suback 1");
-    assert_eq!(peer.publish(node, "n/1021", "x", 0), "publish n/1021=x");
     assert_eq!(
-        peer.subscribe_all(node, &many, &[]),
+        peer.subscribe_all(node, &vec![("n", 0); 65_536], &[]),
         "disconnect 0x97; closed"
     );
+}
+
+/// Home Assistant subscribes to the topic of each sensor.
+#[test]
+fn a_packet_with_many_filters_is_handled_in_slices() {
+    let mut settings = front_mqtt::MqttSettings::default();
+    assert!(settings.mqtt.max_subscriptions > 10_000);
+    settings.mqtt.max_subscriptions = 2_500;
+    let node = &mut testbed::mqtt_client::harness_with(settings);
+    let mut peer = MqttPeer::open(node, clean("a"));
+    let names = Vec::from_iter((0..3_600).map(|number| format!("n/{number}")));
+    let many = Vec::from_iter(names.iter().map(|filter| (&**filter, 0)));
+    let answer = format!("suback{}{}", " 0".repeat(2_500), " 0x97".repeat(1_100));
+    assert_eq!(peer.subscribe_all(node, &many, &[]), answer);
+    assert_eq!(peer.subscribe(node, "n/0", 1), "suback 1");
+    for topic in ["n/511", "n/512", "n/2499"] {
+        assert_eq!(
+            peer.publish(node, topic, "x", 0),
+            format!("publish {topic}=x")
+        );
+    }
+    let later = Vec::from_iter(names[1..].iter().map(String::as_str));
+    let answer = format!("unsuback{}{}", " 0".repeat(2_499), " 0x11".repeat(1_100));
+    assert_eq!(peer.unsubscribe(node, &later), answer);
+    assert_eq!(peer.publish(node, "n/2499", "x", 0), "");
+    assert_eq!(peer.publish(node, "n/0", "x", 0), "publish n/0=x");
 }
 
 #[test]
