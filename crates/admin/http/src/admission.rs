@@ -218,6 +218,7 @@ pub(super) fn admit(
     // No operation needs the password.
     head.headers.remove(AUTHORIZATION);
     Ok(ApiRequest {
+        memory: node.memory.of_request(user.identity.id(), &topology),
         node,
         handle,
         forwarding,

@@ -4,7 +4,7 @@
 //! - [`port_site`]: the prefix of a port's paths. [`disabled`]: what the configuration turns off.
 //! - [`routes`]: the table of all routes, with who may use them. [`openapi`] describes it, with
 //!   the types of each [`operation`].
-//! - [`body`]: JSON in requests, within a limit of memory.
+//! - [`body`]: JSON in requests, within a limit of memory. [`memory`]: what bodies and answers cost their user.
 //! - [`request`], [`reply`]: what operations get and return. [`login`], [`sessions`]: who asks.
 //!   [`requested_change`]: what they were refused. [`warnings`]: what had no effect.
 //! - [`admission`]: checks the user of a request. [`forwarding`]: passes a follower's requests to the leader.
@@ -58,6 +58,7 @@ mod limits;
 mod list;
 mod login;
 mod members;
+mod memory;
 mod messages;
 mod metrics;
 mod mqtt;

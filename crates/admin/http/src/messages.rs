@@ -16,6 +16,8 @@ use super::request::ApiRequest;
 
 /// No more messages are taken from a queue in one request: the reply is built in memory.
 const REPLY_BYTES_MAX: usize = 64 << 20;
+/// A reply can have this size even if memory is short.
+const REPLY_BYTES_MIN: usize = 256 << 10;
 
 const PROPERTIES: [&str; 14] = fields!(RabbitProperties:
     content_type, content_encoding, headers, delivery_mode, priority, correlation_id, reply_to,
@@ -256,8 +258,14 @@ fn take(
         let Some((tag, row)) = taken else {
             break;
         };
+        let before = text.bytes();
         text.push(&row);
         tags.push(tag);
+        // The buffer doubles when it grows.
+        let has_room = request.memory.try_grow(2 * (text.bytes() - before));
+        if !has_room && text.bytes() > REPLY_BYTES_MIN {
+            break;
+        }
     }
     // Not before: a returned message would be taken again.
     for tag in tags {

@@ -19,6 +19,7 @@ use super::events::ConsoleEvents;
 use super::flow_graph::FlowSurveys;
 use super::login::{ApiUser, Logins};
 use super::members::MemberSurvey;
+use super::memory::HttpMemory;
 use super::request::HttpPeer;
 use super::sessions::ConsoleSessions;
 use super::statistics::Statistics;
@@ -29,6 +30,7 @@ pub(super) struct ApiNode {
     /// `None` on a single node.
     pub forwarding: Option<Arc<Forwarding>>,
     pub members: MemberSurvey,
+    pub memory: HttpMemory,
     pub logins: Logins,
     pub sessions: ConsoleSessions,
     pub events: ConsoleEvents,
@@ -67,6 +69,7 @@ impl ApiNode {
             forwarding: control.forwarding.clone(),
             control: control.without_forwarding(),
             members: MemberSurvey::default(),
+            memory: HttpMemory::default(),
             logins: Logins::new(passwords, remote_logins),
             sessions: ConsoleSessions::new(config.http.session_minutes),
             events: ConsoleEvents::default(),

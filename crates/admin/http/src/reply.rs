@@ -9,7 +9,7 @@ use api::field;
 use api::json::to_json;
 use api::rabbitmq::{HealthCheck, HealthStatus, RabbitError};
 use api::schema::{AnswerLines, BodyShape, Described, EventStream, PlainText, RowList};
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::http::header::{
     ALLOW, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION,
     SET_COOKIE, VARY, WARNING,
@@ -49,7 +49,8 @@ enum ReplyBody {
 impl From<ReplyBody> for Body {
     fn from(body: ReplyBody) -> Body {
         match body {
-            ReplyBody::Whole(bytes) => Body::from(bytes),
+            // The answer may wait long for its client, and only its length is charged.
+            ReplyBody::Whole(bytes) => Body::from(Bytes::from(bytes.into_boxed_slice())),
             ReplyBody::Constant(bytes) => Body::from(bytes),
             ReplyBody::Events(page) => Body::from_stream(events::lines(page)),
         }

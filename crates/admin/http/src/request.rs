@@ -7,6 +7,7 @@ use super::body;
 use super::client_refusal::refused_change;
 use super::forwarding::RequestOrigin;
 use super::login::{ApiUser, ChainedLogin};
+use super::memory::RequestMemory;
 use super::node::ApiNode;
 use super::reply::ApiError;
 use super::sessions::SessionProof;
@@ -111,6 +112,7 @@ pub(super) struct ApiRequest {
     /// As of the beginning of the request. That of a follower may be stale.
     pub topology: Topology,
     pub user: ApiUser,
+    pub memory: Arc<RequestMemory>,
     /// What a new session of the user would keep.
     pub proof: SessionProof,
     /// For an operation that anyone may ask for: what a chain says about its session or its form.

@@ -15,6 +15,7 @@ use axum::routing::any;
 use broker::limits_met::Limit;
 use config::{HttpConfig, ListenerName};
 use control::service::ControlState;
+use futures_util::StreamExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -35,6 +36,7 @@ use super::admission::{AdmittedUser, UserCheck, admit};
 use super::console::EmbeddedFiles;
 use super::forwarding::{self, FORWARDS_MAX, ForwardSlots, ForwardTarget, RequestOrigin};
 use super::login::{ApiUser, LoginTurn, Permitted, form_credentials};
+use super::memory::RequestMemory;
 use super::metrics::{self, SCRAPES_MAX};
 use super::node::ApiNode;
 use super::open_connections::{ConnectionActivity, PortConnections};
@@ -62,6 +64,8 @@ pub(super) const REFUSED_AT_ONCE_BYTES: u64 = 2 * BODY_BYTES_MAX as u64;
 const LOGIN_BYTES_MAX: usize = 4096;
 /// Bodies up to this size are read before their request gets a place, so that a slow client holds none.
 const SMALL_BODY_BYTES: u64 = 64 << 10;
+/// A body is charged twice while its buffer grows, and as much again for the copies of its operation.
+const BODY_FACTOR: usize = 2;
 pub(super) const BODY_TIME_MAX: Duration = Duration::from_secs(60);
 /// Requests other than GET that are read or executed at the same time.
 const BODIES_MAX: usize = 8;
@@ -367,8 +371,8 @@ impl Api {
                 error.into_reply()
             }
             (_, Some(operation)) => {
-                let reply = self.run(operation, path, parts, body, check).await;
-                reply.unwrap_or_else(ApiError::into_reply)
+                let response = self.run(operation, path, parts, body, check).await;
+                return response.unwrap_or_else(|error| error.into_reply().into_response());
             }
         };
         reply.into_response()
@@ -413,7 +417,7 @@ impl Api {
         parts: Parts,
         body: Body,
         check: UserCheck,
-    ) -> Result<EncodedReply, ApiError> {
+    ) -> Result<Response<Body>, ApiError> {
         let path = path.iter();
         let head = RequestHead {
             peer: *parts.extensions.get().expect("added to every request"),
@@ -445,12 +449,13 @@ impl Api {
         let origin = request.head.origin.as_ref();
         if origin.is_some_and(|origin| origin.target == ForwardTarget::Admission) {
             let user = AdmittedUser::of(&request);
-            return Ok(ApiReply::json(&user).encoded());
+            return Ok(ApiReply::json(&user).encoded().into_response());
         }
+        let memory = Arc::clone(&request.memory);
         let slot = match (operation.method, operation.permitted) {
             // They are short. A body would have no meaning.
             (ApiMethod::Get, Permitted::Anyone) => Vec::new(),
-            (ApiMethod::Get, _) => self.lookups.acquire(&request.user).await,
+            (ApiMethod::Get, _) => self.lookups.begin(&request.user, &memory).await,
             // Must not keep others from sending theirs.
             (_, Permitted::Anyone) => {
                 let form = read(body, (LOGIN_BODY, LOGIN_BYTES_MAX)).await;
@@ -471,7 +476,7 @@ impl Api {
             (ApiMethod::Put | ApiMethod::Post | ApiMethod::Delete, _) => {
                 let slot;
                 let max = (BODY, self.node.http.max_body_size);
-                let read = self.bodies.read(&request.user, body, max).await;
+                let read = self.bodies.read(&request.user, &memory, body, max).await;
                 (request.body, slot) = read.inspect_err(|error| request.count(error.limit()))?;
                 slot
             }
@@ -493,7 +498,8 @@ impl Api {
             let reply = result.unwrap_or_else(ApiError::into_reply);
             reply.with_warnings(request.warnings)
         };
-        spawn_blocking(run).await.map_err(failed)
+        let reply = spawn_blocking(run).await.map_err(failed)?;
+        Ok(memory.charge_answer(reply.into_response()).await)
     }
 
     /// Waits for a place to compute a slow hash.
@@ -535,21 +541,59 @@ pub(super) fn failed(_: tokio::task::JoinError) -> ApiError {
 }
 
 impl FairSlots {
+    /// Waits for a place, and for memory for the answer. It holds no place while it waits for memory.
+    pub async fn begin(&self, user: &ApiUser, memory: &RequestMemory) -> Vec<OwnedSemaphorePermit> {
+        loop {
+            memory.await_read_answers().await;
+            let slot = self.acquire(user).await;
+            if !memory.has_unread_answers() {
+                return slot;
+            }
+        }
+    }
+
     /// Reads a body, and waits for a place for its operation.
     pub async fn read(
         &self,
         user: &ApiUser,
+        memory: &RequestMemory,
         body: Body,
         max: (Limit, usize),
     ) -> Result<(Bytes, Vec<OwnedSemaphorePermit>), ApiError> {
         let size = body.size_hint();
-        let is_small = size.upper().is_some_and(|bytes| bytes <= SMALL_BODY_BYTES);
-        if is_small || size.lower() > REFUSED_AT_ONCE_BYTES {
-            let bytes = read(body, max).await?;
-            return Ok((bytes, self.acquire(user).await));
+        if size.lower() > REFUSED_AT_ONCE_BYTES {
+            return Err(large_body(max.0));
         }
-        let slot = self.acquire(user).await;
-        Ok((read(body, max).await?, slot))
+        let small = size.upper().filter(|bytes| *bytes <= SMALL_BODY_BYTES);
+        if small
+            .is_some_and(|bytes| bytes <= LOGIN_BYTES_MAX as u64 || memory.try_grow(bytes as usize))
+        {
+            let bytes = read(body, max).await?;
+            return Ok((bytes, self.begin(user, memory).await));
+        }
+        let slot = self.begin(user, memory).await;
+        Ok((read_charged(body, max, memory).await?, slot))
+    }
+}
+
+/// The time in which it waits for memory does not count against the client.
+async fn read_charged(
+    body: Body,
+    (limit, bytes_max): (Limit, usize),
+    memory: &RequestMemory,
+) -> Result<Bytes, ApiError> {
+    let (mut parts, mut bytes, mut left) = (body.into_data_stream(), Vec::new(), BODY_TIME_MAX);
+    loop {
+        let start = Instant::now();
+        let Some(part) = timeout(left, parts.next()).await.map_err(|_| late_body())? else {
+            memory.grow(BODY_FACTOR * bytes.len()).await;
+            return Ok(bytes.into());
+        };
+        left = left.saturating_sub(start.elapsed());
+        let part = part.ok().filter(|it| bytes.len() + it.len() <= bytes_max);
+        let part = part.ok_or_else(|| large_body(limit))?;
+        memory.grow(BODY_FACTOR * part.len()).await;
+        bytes.extend_from_slice(&part);
     }
 }
 
@@ -557,14 +601,17 @@ pub(super) async fn read(
     body: Body,
     (limit, bytes_max): (Limit, usize),
 ) -> Result<Bytes, ApiError> {
-    let large_body = || ApiError::bad_request("Exceeded HTTP request body size limit").at(limit);
     if body.size_hint().lower() > REFUSED_AT_ONCE_BYTES {
-        return Err(large_body());
+        return Err(large_body(limit));
     }
     match timeout(BODY_TIME_MAX, to_bytes(body, bytes_max)).await {
-        Ok(read) => read.map_err(|_| large_body()),
+        Ok(read) => read.map_err(|_| large_body(limit)),
         Err(_) => Err(late_body()),
     }
+}
+
+fn large_body(limit: Limit) -> ApiError {
+    ApiError::bad_request("Exceeded HTTP request body size limit").at(limit)
 }
 
 pub(super) fn late_body() -> ApiError {

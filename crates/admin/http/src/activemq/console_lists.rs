@@ -95,7 +95,8 @@ pub(super) async fn answer(
         Ok(user) => user,
         Err(refusal) => return refusal,
     };
-    let slot = site.api.lookups.acquire(&user.login).await;
+    let memory = Arc::clone(&user.memory);
+    let slot = site.api.lookups.begin(&user.login, &memory).await;
     let xml = move || {
         let _slot = slot;
         list.xml(&user)
@@ -105,7 +106,7 @@ pub(super) async fn answer(
             let mut listed = response(StatusCode::OK, text);
             let xml = HeaderValue::from_static("text/xml;charset=utf-8");
             listed.headers_mut().insert(CONTENT_TYPE, xml);
-            listed
+            memory.charge_answer(listed).await
         }
         Ok(Err(failure)) => {
             let status = StatusCode::from_u16(failure.status());

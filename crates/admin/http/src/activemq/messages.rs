@@ -87,7 +87,10 @@ pub(super) async fn answer(
         Ok(user) => user,
         Err(refusal) => return refusal,
     };
-    let query = parts.uri.query().unwrap_or_default();
+    let (query, memory) = (
+        parts.uri.query().unwrap_or_default(),
+        Arc::clone(&user.memory),
+    );
     let mut request = MessageRequest {
         user,
         path: rest(&path),
@@ -100,7 +103,10 @@ pub(super) async fn answer(
                 Limit::fixed("bytes of a message over ActiveMQ's API"),
                 BODY_BYTES_MAX,
             );
-            let read = site.sends.read(&request.user.login, body, max).await;
+            let read = site
+                .sends
+                .read(&request.user.login, &memory, body, max)
+                .await;
             match read.inspect_err(|error| request.user.count(error.limit())) {
                 Ok((body, _slot)) => request.post(&site, &body).await,
                 Err(error) => return error.into_reply().into_response(),
@@ -113,9 +119,10 @@ pub(super) async fn answer(
         Method::GET | Method::DELETE => request.receive(&site).await,
         _ => return response(StatusCode::METHOD_NOT_ALLOWED, ""),
     };
-    done.unwrap_or_else(|ServletFailure(text)| {
+    let answer = done.unwrap_or_else(|ServletFailure(text)| {
         response(StatusCode::INTERNAL_SERVER_ERROR, format!("{text}\n"))
-    })
+    });
+    memory.charge_answer(answer).await
 }
 
 fn pairs(encoded: &[u8]) -> Vec<(String, String)> {
@@ -343,6 +350,8 @@ impl MessageRequest {
         } else {
             None
         };
+        self.user.memory.await_read_answers().await;
+        session.charge_input(&self.user.memory);
         let pulled = session.pull(consumer, source, wait, |message, _| shown(message, format));
         let Some((id, received)) = pulled.await? else {
             return Ok(response(StatusCode::NO_CONTENT, ""));

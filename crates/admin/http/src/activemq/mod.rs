@@ -35,6 +35,7 @@ use tokio::task::spawn_blocking;
 
 use super::forwarding::ForwardTarget;
 use super::login::ApiUser;
+use super::memory::RequestMemory;
 use super::node::ApiNode;
 use super::reply::ApiError;
 use super::request::{HttpPeer, host_name};
@@ -60,6 +61,7 @@ struct ActivemqUser {
     node: Arc<ApiNode>,
     login: ApiUser,
     peer: HttpPeer,
+    memory: Arc<RequestMemory>,
 }
 
 /// Must be called within the runtime that serves the requests.
@@ -122,10 +124,17 @@ impl ActivemqSite {
         let headers = headers.into_iter().collect();
         let turn = self.api.new_login(&headers, &peer).await;
         let admit = move || -> Result<ActivemqUser, ApiError> {
+            let topology = node.topology()?;
             let login = node
                 .logins
-                .authenticate(&turn, &headers, &node.topology()?, &peer)?;
-            Ok(ActivemqUser { node, login, peer })
+                .authenticate(&turn, &headers, &topology, &peer)?;
+            let memory = node.memory.of_request(login.identity.id(), &topology);
+            Ok(ActivemqUser {
+                node,
+                login,
+                peer,
+                memory,
+            })
         };
         let admitted = spawn_blocking(admit).await.map_err(failed);
         admitted.flatten().map_err(|error| {

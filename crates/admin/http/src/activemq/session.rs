@@ -3,6 +3,7 @@
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::clock::since_1970;
@@ -20,6 +21,7 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 use super::ActivemqUser;
+use crate::memory::RequestMemory;
 
 /// A send waits as long, for example while an alarm blocks producers.
 const ANSWER_WAIT: Duration = Duration::from_secs(30);
@@ -27,6 +29,8 @@ const ANSWER_WAIT: Duration = Duration::from_secs(30);
 const BROWSED_MAX: i32 = 400;
 const BROWSED_BYTES_MAX: usize = 16 << 20;
 const READ_BYTES: usize = 16 << 10;
+/// A received message is in a buffer that doubles, and is copied to its text and to the answer.
+const INPUT_FACTOR: usize = 4;
 /// Both ends are in this process, so the front end's limit holds.
 const FRAME_BYTES_MAX: i64 = i32::MAX as i64;
 
@@ -39,6 +43,8 @@ pub(super) struct OpenwireSession {
     chunk: Box<[u8]>,
     /// The last number of a consumer, a message or a transaction.
     last_number: i64,
+    /// The request that pays for the input. A session can outlast it.
+    payer: Weak<RequestMemory>,
 }
 
 #[derive(Debug)]
@@ -123,6 +129,7 @@ impl OpenwireSession {
             out,
             chunk: vec![0; READ_BYTES].into(),
             last_number: 0,
+            payer: Weak::new(),
         };
         session
             .wait_for(ANSWER_WAIT, |command, _| {
@@ -134,6 +141,11 @@ impl OpenwireSession {
         let last = sender.register(name, "", &mut session.out);
         session.response(last).await?;
         Ok(session)
+    }
+
+    /// Until the request ends, all input is charged to it, and waits for its memory.
+    pub fn charge_input(&mut self, memory: &Arc<RequestMemory>) {
+        self.payer = Arc::downgrade(memory);
     }
 
     /// Waits for the first command that `pick` accepts. Fails if the server refuses one.
@@ -154,6 +166,9 @@ impl OpenwireSession {
             let count = read.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
             if count == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
+            if let Some(memory) = self.payer.upgrade() {
+                memory.grow(INPUT_FACTOR * count).await;
             }
             let received = &self.chunk[..count];
             self.client

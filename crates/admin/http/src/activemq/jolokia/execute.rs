@@ -46,7 +46,9 @@ pub(super) fn execute(
             vhost: None,
             begun,
         };
-        let ActivemqUser { node, login, peer } = server.user;
+        let ActivemqUser {
+            node, login, peer, ..
+        } = server.user;
         change.refused(node, login, *peer, failure.text().to_owned());
     }
     result

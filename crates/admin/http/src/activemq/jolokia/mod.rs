@@ -63,6 +63,7 @@ pub(super) async fn answer(
     }
     let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
     let query: Vec<_> = query.into_owned().collect();
+    let memory = Arc::clone(&user.memory);
     let answered = match parts.method {
         Method::GET => {
             let request = JolokiaRequest::of_path(&rest(&path), &query);
@@ -71,7 +72,7 @@ pub(super) async fn answer(
                 Ok(JolokiaRequest::Execute { .. }) => &site.api.bodies,
                 _ => &site.api.lookups,
             };
-            let slot = slots.acquire(&user.login).await;
+            let slot = slots.begin(&user.login, &memory).await;
             let answer = move || {
                 let _slot = slot;
                 JolokiaAgent::new(&user, &JmxBudget::default()).handle(request)
@@ -83,7 +84,7 @@ pub(super) async fn answer(
                 Limit::fixed("bytes of a Jolokia request"),
                 REQUEST_BYTES_MAX,
             );
-            let read = site.api.bodies.read(&user.login, body, max).await;
+            let read = site.api.bodies.read(&user.login, &memory, body, max).await;
             let (body, slot) = match read.inspect_err(|error| user.count(error.limit())) {
                 Ok(read) => read,
                 Err(error) => return error.into_reply().into_response(),
@@ -97,7 +98,7 @@ pub(super) async fn answer(
         _ => return response(StatusCode::METHOD_NOT_ALLOWED, ""),
     };
     match answered {
-        Ok(answer) => reply(answer),
+        Ok(answer) => memory.charge_answer(reply(answer)).await,
         Err(error) => failed(error).into_reply().into_response(),
     }
 }
