@@ -11,8 +11,7 @@ pub(crate) const NAME_SHOWN_MAX: usize = 128;
 /// Time limit of a pull without waiting, if the broker must search for a message.
 pub(crate) const PULL_IMMEDIATE_MS: u64 = 50;
 
-/// Per connection.
-pub(crate) const SESSIONS_MAX: usize = 10_000;
+/// Per connection. Closing a connection ends all of them in one step.
 pub(crate) const CONSUMERS_MAX: usize = 10_000;
 pub(crate) const PRODUCERS_MAX: usize = 50_000;
 /// Blocked messages, per connection: with and without a sender that waits for the

@@ -133,15 +133,23 @@ fn connection_resources_are_limited_over_openwire() {
     let mut client = openwire_client::OpenwireTestClient::open(&mut world, "ID:1");
     let failure = "ConnectionError ResourceAllocationException: ";
     let many = |n: usize| (n as i64 * 1_000 + 2)..(n as i64 * 1_000 + 1_002);
-    let refused = call_until_refused(11, |n| {
+    // Only the memory limits sessions.
+    let account = world.topology().memory().clone();
+    account.set_exact_limit(2 << 20);
+    let mut opened = 0;
+    let refused = (0..50).find_map(|n| {
         let sessions: Vec<_> = many(n).map(|value| client.session_info(value)).collect();
         client.send_frames(&mut world, &sessions);
-        client.receive(&mut world)
+        opened += sessions.len();
+        client.receive(&mut world).into_iter().next()
     });
-    assert_eq!(
-        refused,
-        format!("{failure}openwire-sessions has reached 10000")
+    let refused = refused.unwrap_or_default();
+    assert!(
+        refused.starts_with(failure) && refused.contains("limits.memory_bytes"),
+        "{refused}"
     );
+    assert!(opened > 15_000, "{opened}");
+    account.set_limit(None);
     let refused = call_until_refused(51, |n| {
         let producer = |value| {
             let producer_id = openwire::ProducerId {

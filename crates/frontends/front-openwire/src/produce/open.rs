@@ -2,6 +2,7 @@
 
 use declarations::activemq::destination::{single, split_composite};
 use gateway::access::Action;
+use gateway::client_memory::ENTRY_BYTES;
 use openwire::{ProducerInfo, SessionInfo};
 
 use super::sessions::OpenwireSessions;
@@ -18,7 +19,8 @@ impl OpenwireSessions {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> CommandResult {
         let id = required(&info.session_id, "Session")?;
-        self.open(id)?;
+        scope.cx.admit_memory(scope.session, ENTRY_BYTES)?;
+        self.open(id);
         scope.complete(info.base)
     }
 

@@ -10,7 +10,7 @@ use gateway::client_memory::ENTRY_BYTES;
 use openwire::{ProducerId, ProducerInfo, SessionId};
 
 use crate::connection::memory::producer_bytes;
-use crate::limits::{PRODUCERS_MAX, SESSIONS_MAX};
+use crate::limits::PRODUCERS_MAX;
 
 /// The session that exists without being opened; the Java client's own advisory consumer uses it.
 pub(crate) const DEFAULT_SESSION: i64 = -1;
@@ -42,12 +42,8 @@ impl OpenwireSessions {
         self.sessions.insert(DEFAULT_SESSION);
     }
 
-    /// # Errors
-    /// The client has [`SESSIONS_MAX`] sessions.
-    pub fn open(&mut self, id: &SessionId) -> Result<(), OpenwireError> {
-        OpenwireError::check_room("openwire-sessions", self.sessions.len(), SESSIONS_MAX)?;
+    pub fn open(&mut self, id: &SessionId) {
         self.sessions.insert(id.value);
-        Ok(())
     }
 
     pub fn is_open(&self, id: &SessionId) -> bool {
@@ -132,7 +128,7 @@ mod tests {
         };
         let session = producer(1, 1).session();
         assert!(sessions.check_open(&session, "producer").is_err());
-        sessions.open(&session).unwrap();
+        sessions.open(&session);
         sessions.check_open(&session, "producer").unwrap();
         for id in [producer(1, 1), producer(1, 2), producer(DEFAULT_SESSION, 1)] {
             sessions.add_producer(&id, ProducerInfo::default(), "ann");

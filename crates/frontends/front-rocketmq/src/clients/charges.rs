@@ -7,10 +7,11 @@ use broker::memory::{MemoryHolder, MemoryKind};
 use remoting::body::{ConsumerData, HeartbeatData, SubscriptionData};
 
 use super::{RocketmqClient, RocketmqClients};
+use crate::consume::selection::Selection;
 
 /// The first member of a group allocates a whole node of its map.
 const MEMBER_BYTES: usize = 12 * size_of::<RocketmqClient>();
-/// A compiled filter is about this many times as large as its text.
+/// Until a filter is compiled, it counts this many times its text.
 const FILTER_FACTOR: usize = 10;
 
 pub(super) fn member_bytes(heartbeat: &HeartbeatData) -> usize {
@@ -29,14 +30,40 @@ impl RocketmqClient {
 
 impl RocketmqClients {
     pub(super) fn consumer_bytes(&self, heartbeat: &HeartbeatData, data: &ConsumerData) -> usize {
-        let one = |it: &SubscriptionData| it.held_bytes() + FILTER_FACTOR * it.sub_string.len();
-        let subscriptions: usize = match self.consumer_group(&data.group_name) {
+        let group = self.consumer_group(&data.group_name);
+        let one = |it: &SubscriptionData| {
+            let known = group.and_then(|group| group.subscriptions.get(it.topic.as_str()));
+            let known = known.filter(|known| known.data.sub_string == it.sub_string);
+            let filter_bytes = match known.map(|known| &known.selection) {
+                None => FILTER_FACTOR * it.sub_string.len(),
+                Some(None | Some(Selection::All)) => 0,
+                Some(Some(Selection::Tags(hashes))) => size_of_val(&**hashes),
+                Some(Some(Selection::Filter(filter))) => filter.memory_bytes() as usize,
+            };
+            // The record that the next lead remembers has the text again.
+            it.held_bytes() + it.sub_string.len() + filter_bytes
+        };
+        let subscriptions: usize = match group {
             Some(group) if heartbeat.without_sub => {
                 group.subscriptions.values().map(|it| one(&it.data)).sum()
             }
             Some(_) | None => data.subscription_data_set.iter().map(one).sum(),
         };
         member_bytes(heartbeat) + subscriptions
+    }
+
+    /// Must follow the registration of a member, which compiles its filters.
+    pub(super) fn charge_consumer(
+        &mut self,
+        (session, holder): (SessionId, Option<&MemoryHolder>),
+        heartbeat: &HeartbeatData,
+        data: &ConsumerData,
+    ) {
+        let bytes = self.consumer_bytes(heartbeat, data);
+        let group = self.consumers.get_mut(data.group_name.as_str());
+        if let Some(member) = group.and_then(|it| it.members.get_mut(&session)) {
+            *member = member.charged(holder, bytes);
+        }
     }
 
     /// What a heartbeat adds to the charges of its connection. One that repeats the last adds nothing.

@@ -65,14 +65,14 @@ pub fn heartbeat(
     // A heartbeat without a fingerprint always has the full subscriptions; Apache answers true.
     let mut must_resend = heartbeat.heartbeat_fingerprint == 0;
     for data in accepted {
-        let bytes = scope.shared.clients.consumer_bytes(&heartbeat, data);
         must_resend |= scope.shared.clients.register_consumer(
             responder.session,
-            client.charged(holder, bytes),
+            client.clone(),
             data,
             heartbeat.heartbeat_fingerprint,
             heartbeat.without_sub,
         );
+        (scope.shared.clients).charge_consumer((responder.session, holder), &heartbeat, data);
     }
     for data in &heartbeat.producer_data_set {
         if group::is_too_long(&data.group_name) {
