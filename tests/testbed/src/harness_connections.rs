@@ -281,6 +281,10 @@ impl Connections for HarnessConnections {
 }
 
 impl ConnectionBuffers for HarnessConnections {
+    fn is_read_paused(&self, session: SessionId) -> bool {
+        self.get(session).is_some_and(|it| it.read_paused)
+    }
+
     fn relieve(&mut self, _commands: &mut CommandBatch) {
         for session in &self.written {
             let connection = &self.all[session];

@@ -28,7 +28,8 @@ section! {
         /// machine, container or service.
         memory_percent: u64 = 60, range(1..=100), unit("percent"), reloaded;
         /// Non-durable queues may use this much memory, and the excess goes to `volatile/` in `data_dir`.
-        volatile_bytes: usize = 32 << 20, range(1..), unit("bytes");
+        volatile_bytes: Option<usize>, range(1..), unit("bytes"),
+            unset("32 MB, or an eighth of a memory limit from 64 to 256 MB");
         /// The disk alarm blocks publishers while the disk of `data_dir` has less free space than this.
         disk_free_bytes: u64 = 50_000_000, unit("bytes"), reloaded;
         /// The disk alarm also blocks publishers while the free space is less than this share of the memory.

@@ -3,13 +3,22 @@
 //! A user may hold as much as stays free. The whole is twice the largest share: the first user can
 //! take one half, the next one half of the rest. So no user can take everything, and nothing has to be
 //! taken back. [`shared_table`](crate::shared_table) shows such a table to operators.
+//!
+//! A table that can be large is also [charged](UserShares::charge_to) to the account of memory.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::id::NamespaceId;
+use crate::limits_met::{Limit, LimitedParty, LimitsMet};
+use crate::memory::{MemoryAccount, MemoryCharge, MemoryKind};
 use crate::shared_table::{HolderKind, TableHolder, TableUsage};
+use crate::topology::Topology;
+
+/// Each user can have this part of the memory limit in a charged table, because consumers need some entries.
+const FREE_DIVISOR: u64 = 64;
 
 /// Whether a user who holds `held` of `total` may take `amount` more.
 pub fn has_room((held, total): (usize, usize), amount: usize, share_max: usize) -> bool {
@@ -17,13 +26,76 @@ pub fn has_room((held, total): (usize, usize), amount: usize, share_max: usize) 
 }
 
 /// How much each user holds. Users who hold nothing need no memory.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct UserShares {
     held: BTreeMap<Arc<str>, usize>,
     total: usize,
+    memory: Option<Box<ShareCharges>>,
+}
+
+#[derive(Debug)]
+struct ShareCharges {
+    account: MemoryAccount,
+    limits_met: LimitsMet,
+    unit_bytes: u64,
+    by_user: BTreeMap<Arc<str>, MemoryCharge>,
+}
+
+impl ShareCharges {
+    fn set(&mut self, user: &str, held: usize) {
+        let bytes = held as u64 * self.unit_bytes;
+        if held == 0 {
+            self.by_user.remove(user);
+        } else if let Some(charge) = self.by_user.get_mut(user) {
+            charge.set(bytes);
+        } else {
+            let holder = self.account.holder(user, NamespaceId::DEFAULT);
+            let charge = holder.charge(MemoryKind::Stored, bytes);
+            self.by_user.insert(Arc::clone(holder.user()), charge);
+        }
+    }
+
+    fn admits(&self, user: &str, amount: usize) -> bool {
+        let (Some(limit), Some(charge)) = (self.account.limit_bytes(), self.by_user.get(user))
+        else {
+            return true;
+        };
+        let more = amount as u64 * self.unit_bytes;
+        let fits = charge.bytes() + more <= limit / FREE_DIVISOR
+            || charge.holder().admits(MemoryKind::Stored, more).is_ok();
+        if !fits {
+            self.limits_met
+                .note(Limit::MEMORY, LimitedParty::user(user));
+        }
+        fits
+    }
+}
+
+/// A copy is for reports, and has no charges.
+impl Clone for UserShares {
+    fn clone(&self) -> UserShares {
+        UserShares {
+            held: self.held.clone(),
+            total: self.total,
+            memory: None,
+        }
+    }
 }
 
 impl UserShares {
+    /// From now on, each unit costs its user `unit_bytes`, and a user that has used up its memory has no room.
+    pub fn charge_to(&mut self, topology: &Topology, unit_bytes: usize) {
+        let memory = self.memory.insert(Box::new(ShareCharges {
+            account: topology.memory().clone(),
+            limits_met: topology.limits_met().clone(),
+            unit_bytes: unit_bytes as u64,
+            by_user: BTreeMap::new(),
+        }));
+        for (user, held) in &self.held {
+            memory.set(user, *held);
+        }
+    }
+
     pub fn held_by(&self, user: &str) -> usize {
         self.held.get(user).copied().unwrap_or(0)
     }
@@ -36,6 +108,11 @@ impl UserShares {
     /// Whether the user may take `amount` more. A single user can hold `share_max`.
     pub fn has_room(&self, user: &str, amount: usize, share_max: usize) -> bool {
         has_room((self.held_by(user), self.total), amount, share_max)
+            && (amount == 0
+                || self
+                    .memory
+                    .as_ref()
+                    .is_none_or(|it| it.admits(user, amount)))
     }
 
     /// What the user may hold at present.
@@ -48,7 +125,11 @@ impl UserShares {
         if amount == 0 {
             return;
         }
-        *self.held.entry(Arc::clone(user)).or_default() += amount;
+        let held = self.held.entry(Arc::clone(user)).or_default();
+        *held += amount;
+        if let Some(memory) = &mut self.memory {
+            memory.set(user, *held);
+        }
         self.total += amount;
     }
 
@@ -59,6 +140,9 @@ impl UserShares {
         }
         let held = self.held.get_mut(user).expect("the user has taken it");
         *held -= amount;
+        if let Some(memory) = &mut self.memory {
+            memory.set(user, *held);
+        }
         if *held == 0 {
             self.held.remove(user);
         }
@@ -144,6 +228,30 @@ impl Drop for ShareClaim {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::topology::TopologyLimits;
+
+    #[test]
+    fn a_charged_table_ends_at_the_memory_of_its_user() {
+        const MB: usize = 1 << 20;
+        let (topology, mut shares, ann) = (
+            Topology::new(&[], |_| None, TopologyLimits::default()),
+            UserShares::default(),
+            "ann".into(),
+        );
+        let account = topology.memory();
+        account.set_limit(Some(64 << 20));
+        shares.take(&ann, 1);
+        shares.charge_to(&topology, MB);
+        assert_eq!(account.charged_bytes(), MB as u64);
+        while shares.has_room("ann", 1, 1000) {
+            shares.take(&ann, 1);
+        }
+        assert_eq!(shares.total(), 42);
+        assert_eq!(topology.limits_met().report()[0].limit, Limit::MEMORY);
+        assert!(shares.has_room("bob", 1, 1000));
+        shares.release("ann", 42);
+        assert_eq!(account.charged_bytes(), 0);
+    }
 
     #[test]
     fn each_user_leaves_half_of_what_is_free() {

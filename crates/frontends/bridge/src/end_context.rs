@@ -29,8 +29,8 @@ use crate::window::Window;
 const WINDOW_BYTES_MAX: usize = 16 << 20;
 /// Settled messages keep their slots behind one that is not settled.
 const WINDOW_SLOTS_MAX: u64 = 1 << 17;
-/// Beyond it, only an empty window takes a message.
-const ALL_WINDOWS_BYTES_MAX: usize = 256 << 20;
+/// Beyond it, or beyond an eighth of the memory limit, only an empty window takes a message.
+const ALL_WINDOWS_BYTES_MAX: u64 = 256 << 20;
 /// The time that a peer has to read the last bytes.
 const CLOSE_MS_MAX: u64 = 2_000;
 /// The token of the commands that execute a [`EndCall`].
@@ -127,9 +127,11 @@ impl EndContext<'_, '_> {
     }
 
     pub fn alarms(&self, target: NamespaceId) -> Alarms {
-        self.shared
-            .alarms
-            .in_namespace(target, self.cx.topology.full_namespaces())
+        let topology = self.cx.topology;
+        let mut alarms = (self.shared.alarms).in_namespace(target, topology.full_namespaces());
+        let (blocked, mut own) = (topology.blocked_publishers(), self.attempt.sessions.iter());
+        alarms.memory |= own.any(|(session, _)| blocked.sessions.contains(session));
+        alarms
     }
 
     /// Why this broker takes no messages for a namespace now.
@@ -252,7 +254,13 @@ impl EndContext<'_, '_> {
         window.bytes() >= WINDOW_BYTES_MAX
             || window.open() > usize::from(self.prefetch())
             || window.end() - window.first() >= WINDOW_SLOTS_MAX
-            || (window.bytes() > 0 && self.shared.window_bytes >= ALL_WINDOWS_BYTES_MAX)
+            || (window.bytes() > 0
+                && self.shared.window_bytes as u64 >= self.all_windows_bytes_max())
+    }
+
+    fn all_windows_bytes_max(&self) -> u64 {
+        let limit = self.cx.topology.memory().limit_bytes();
+        ALL_WINDOWS_BYTES_MAX.min(limit.unwrap_or(u64::MAX) / 8)
     }
 
     /// Whether the link will forward no further message of this source.

@@ -6,6 +6,7 @@ use std::ops::Bound;
 
 use broker::id::SessionId;
 use broker::map::IdMap;
+use broker::memory::{MemoryCharge, MemoryKind};
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use gateway::clock::{Clocks, SteadyTime};
 use gateway::frontend::{Alarms, Context};
@@ -26,6 +27,8 @@ struct LinkEntry {
     is_touched: bool,
     /// What [`BridgeLinks::take_progress`] has last been given.
     remaining: Option<u64>,
+    /// For its window, to its namespace. `None` until it is first driven.
+    charge: Option<MemoryCharge>,
 }
 
 #[derive(Default)]
@@ -61,6 +64,7 @@ impl BridgeLinks {
             timer: Some(SteadyTime(0)),
             is_touched: false,
             remaining: None,
+            charge: None,
         };
         self.entries.insert(key, entry);
         self.timers.insert((SteadyTime(0), key));
@@ -226,6 +230,11 @@ impl BridgeLinks {
             self.timers.extend(timer.map(|at| (at, key)));
         }
         let link = &mut entry.link;
+        let charge = entry.charge.get_or_insert_with(|| {
+            let holder = cx.topology.memory().holder("", link.id.namespace);
+            holder.charge(MemoryKind::Output, 0)
+        });
+        charge.set(link.core.window.memory_bytes() as u64);
         let remaining = link.remaining();
         if !matches!(link.goal, LinkGoal::Leave(_))
             && std::mem::replace(&mut entry.remaining, remaining) != remaining

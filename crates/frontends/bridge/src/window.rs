@@ -184,6 +184,11 @@ impl Window {
         self.bytes
     }
 
+    /// Its records in whole chunks, and its slots.
+    pub fn memory_bytes(&self) -> usize {
+        (self.bytes + self.slots.len() * size_of::<Slot>()).next_multiple_of(CHUNK_BYTES)
+    }
+
     pub fn open(&self) -> usize {
         self.open
     }

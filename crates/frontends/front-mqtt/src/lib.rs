@@ -52,7 +52,7 @@ mod wills;
 
 use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId};
-use broker::topology::TopologyFact;
+use broker::topology::{Topology, TopologyFact};
 use gateway::access::locked_out;
 use gateway::clock::Clocks;
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer};
@@ -142,6 +142,10 @@ impl FrontendHooks for MqttFrontend {}
 impl Service for MqttFrontend {
     const REVOCATION: Revocation = Revocation::EndsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = &[operated::WAITING_WILLS];
+
+    fn charge_tables(&mut self, topology: &Topology) {
+        self.shared.wills.shares.charge_to(topology, 1);
+    }
 
     fn shell(&self) -> &Shell<impl Connection> {
         &self.shell

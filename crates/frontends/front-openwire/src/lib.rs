@@ -63,7 +63,7 @@ pub use settings::OpenwireSettings;
 
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
-use broker::topology::TopologyFact;
+use broker::topology::{Topology, TopologyFact};
 use gateway::clock::Clocks;
 use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, Protocol};
@@ -189,6 +189,10 @@ impl Service for OpenwireFrontend {
     /// As in ActiveMQ.
     const REVOCATION: Revocation = Revocation::KeepsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = tables::TABLES;
+
+    fn charge_tables(&mut self, topology: &Topology) {
+        self.jms.state().recovery_buffers.charge_to(topology);
+    }
 
     fn shell(&self) -> &Shell<impl Connection> {
         &self.shell

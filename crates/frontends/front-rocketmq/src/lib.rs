@@ -50,7 +50,7 @@ use crate::coordinator::tables::TABLES;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId, Token};
 use broker::refusal::{Refusal, ResourceKind};
-use broker::topology::TopologyFact;
+use broker::topology::{Topology, TopologyFact};
 use gateway::clock::{Clocks, SteadyTime};
 use gateway::dial::DialFailure;
 use gateway::frontend::{Context, DiskUsage, Frontend, FrontendHooks, Peer, Protocol};
@@ -237,6 +237,11 @@ impl Service for RocketmqFrontend {
     /// A pull or a pop is a request, so it is checked even while it waits: see `consume::changes`.
     const REVOCATION: Revocation = Revocation::KeepsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = TABLES;
+
+    fn charge_tables(&mut self, topology: &Topology) {
+        self.shared.locks.charge_to(topology);
+        self.shared.halves.charge_to(topology);
+    }
 
     fn shell(&self) -> &Shell<impl Connection> {
         &self.shell

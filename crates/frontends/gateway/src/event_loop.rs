@@ -34,10 +34,13 @@ mod output;
 mod recording;
 mod turns;
 
+use std::sync::Arc;
+
 use broker::command_batch::{Command, CommandBatch};
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
 use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
+use broker::memory::BlockedPublishers;
 use broker::node::{Node, PublisherPace};
 use broker::padded_bytes::PaddedBytes;
 use broker::shared_bytes::SharedBytes;
@@ -151,6 +154,16 @@ pub trait ConnectionBuffers: Connections {
     /// Tries soon to write to a socket that has not become writable, to see whether its peer has taken bytes.
     fn offer_output(&mut self, _session: SessionId) {}
 
+    /// Whether the front end has [paused](Connections::pause_reading) the connection.
+    fn is_read_paused(&self, _session: SessionId) -> bool {
+        false
+    }
+
+    /// The memory of input that has left the socket, and was not offered to the front end yet.
+    fn read_ahead_bytes(&self, _session: SessionId) -> usize {
+        0
+    }
+
     /// The user, the name and the addresses of a connection, for timelines.
     fn describe(&self, _session: SessionId) -> Option<ClientDescription> {
         None
@@ -186,6 +199,7 @@ pub struct EventLoop<E, C, A> {
     alarms: Alarms,
     /// As the front ends know them.
     full: FullNamespaces,
+    blocked: Arc<BlockedPublishers>,
     decisions: Decisions,
     shares: InputShares,
     expiries: Expiries,
@@ -219,6 +233,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             clocks: Clocks::default(),
             alarms: Alarms::NONE,
             full: FullNamespaces::default(),
+            blocked: Arc::default(),
             decisions: Decisions::default(),
             shares: InputShares::default(),
             expiries: Expiries::default(),
@@ -237,6 +252,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.internal_events.clear();
         self.alarms = Alarms::NONE;
         self.full = FullNamespaces::default();
+        self.blocked = Arc::default();
         self.decisions = Decisions::default();
         self.shares = InputShares::default();
         self.expiries = Expiries::default();
@@ -591,6 +607,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.finish_recording();
         self.dispatch();
         self.follow_full_namespaces();
+        self.follow_blocked_publishers();
         self.turns.rounds_spent += self.work().spent() - spent;
         Ok(Some(messages))
     }
@@ -687,6 +704,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             turns: &mut self.turns.input,
             conversions: &self.turns.conversions,
             share: topology.work().share(),
+            session: SessionId::default(),
         };
         let result = act(&mut self.frontends, &mut cx);
         self.frontends.end_call();

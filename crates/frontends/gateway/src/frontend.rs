@@ -206,8 +206,9 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// Ends a batch: writes what was collected during it (confirms, credit).
     fn finish(&mut self, cx: &mut Context<'_>);
 
-    /// The alarms or the [full namespaces](Topology::full_namespaces) have changed. Called once per change, for every
-    /// front end; a new front end starts without either.
+    /// The alarms, the [full namespaces](Topology::full_namespaces) or the
+    /// [blocked publishers](Topology::blocked_publishers) have changed. Called once per change, for every front end; a new
+    /// front end starts without any.
     fn alarms_changed(&mut self, _alarms: Alarms, _cx: &mut Context<'_>) {}
 
     /// Closes a connection because its node is drained or stops. Its unsettled deliveries must only be released.
@@ -224,6 +225,14 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     fn state_bytes(&self, _session: SessionId) -> usize {
         0
     }
+
+    /// See [`Connection::has_waiting_sends`](crate::shell::Connection::has_waiting_sends).
+    fn has_waiting_sends(&self, _session: SessionId) -> bool {
+        false
+    }
+
+    /// See [`Service::charge_tables`](crate::shell::Service::charge_tables). Called in the first turn of a lead.
+    fn begin_charging(&mut self, _topology: &Topology) {}
 
     /// Closes a connection because others need its memory.
     fn evict(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use broker::id::{Millis, QueueId};
 use broker::limits_met::{Limit, LimitedParty, LimitsMet};
 use broker::shared_table::TableUsage;
-use broker::topology::{BindingTarget, TopologyFact, TopologyScope};
+use broker::topology::{BindingTarget, Topology, TopologyFact, TopologyScope};
 use broker::user_shares::UserShares;
 use declarations::activemq::names::{LISTENER, SUBSCRIPTION};
 use openwire::{DestinationKind, MESSAGE_WINDOW_BYTES, decode_canonical, encode_canonical};
@@ -76,6 +76,11 @@ impl RecoveryBuffer {
 }
 
 impl RecoveryBuffers {
+    /// The buffers count in the account of memory from now on.
+    pub fn charge_to(&mut self, topology: &Topology) {
+        self.shares.charge_to(topology, 1);
+    }
+
     /// If the sender's share is used up, older messages of the topic make room. If that is not enough, the topic
     /// keeps nothing: an outdated last message would be worse.
     pub(crate) fn keep(

@@ -25,7 +25,7 @@
 //! - Data that waits to be written may take `limits.unsynced_bytes` in addition to the budget.
 //!   While the disk fails, only the memory alarm limits it.
 //! - A message larger than the budget is in memory when it is published and when it is read back.
-//! - A message in several volatile queues takes some 30 bytes in `broker`, wherever its record is.
+//! - A message in several volatile queues takes up to 60 bytes in `broker`, wherever its record is.
 
 mod entry;
 #[cfg(test)]

@@ -78,6 +78,28 @@ impl AmqpActor {
         self.exchange(channel, &out)
     }
 
+    /// Publishes an empty message for each de-duplication key.
+    pub fn publish_keys(
+        &mut self,
+        channel: u16,
+        (exchange, key): (&str, &str),
+        keys: impl Iterator<Item = String>,
+    ) -> bool {
+        let (mut out, method) = (Vec::new(), client::publish(exchange, key));
+        for key in keys {
+            let headers = Table::new()
+                .with("x-deduplication-header", &*key)
+                .to_bytes();
+            let properties = BasicProperties {
+                headers: TableRef::parse(&headers).ok(),
+                ..PLAIN
+            };
+            (self.client).content(ChannelNumber(channel), &method, &properties, &[], &mut out);
+        }
+        encode::method(&mut out, ChannelNumber(channel), &PROBE);
+        self.exchange(channel, &out)
+    }
+
     /// Sends frames, and waits for the answer to the last one.
     fn exchange(&mut self, channel: u16, frames: &[u8]) -> bool {
         let (mut out, number) = (Vec::new(), ChannelNumber(channel));

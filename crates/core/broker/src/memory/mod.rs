@@ -21,6 +21,7 @@
 //! Charges are estimates. The [measured size](MemoryAccount::set_resident) of the process covers what they miss. Other
 //! threads charge, too, so the sums are atomic, and a report may show them at slightly different times.
 
+mod blocked;
 mod holder;
 mod report;
 #[cfg(test)]
@@ -33,6 +34,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use crate::id::{NamespaceId, SessionId};
+pub use blocked::BlockedPublishers;
 use holder::HolderSums;
 pub use holder::{MemoryCharge, MemoryHolder, MemoryKind, MemoryShortage};
 pub use report::{ConnectionMemory, MemoryReport};

@@ -133,6 +133,7 @@ impl Node {
                     self.record_end(session);
                 }
                 self.paced.ended(session);
+                self.stored_memory.backlogs.session_ended(session);
                 self.end_session(session, token);
             }
         }

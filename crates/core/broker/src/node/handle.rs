@@ -29,6 +29,9 @@ impl Node {
         self.note_congesting(&batch);
         self.note_filling(&batch);
         self.note_floods(&batch);
+        if self.stored_memory.backlogs.has_overfull() {
+            self.count_backlog_entries(&batch);
+        }
         let backlog = batch.backlog();
         let CommandBatch {
             commands, batches, ..

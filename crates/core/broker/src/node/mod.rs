@@ -544,7 +544,6 @@ impl Node {
                 | Fact::Forwarded { .. } => {}
             }
         }
-        self.stored_memory.survey.note_change();
         if self.storage_limits.is_used() {
             self.count_arrivals(&pending.heads, &pending.facts);
             if source == ShardId::LOG {
@@ -555,7 +554,10 @@ impl Node {
         if source == ShardId::LOG {
             self.page_cache.stored(&pending.heads);
         }
-        let units = self.shards[source].apply(pending, effects);
+        let shard = &mut self.shards[source];
+        let units = shard.apply(pending, effects);
+        let survey = &mut self.stored_memory.survey;
+        survey.note_applied(source, shard.keys_and_shared_messages());
         self.visible.work().charge(units);
         if !self.shards[source].forgotten.is_empty() {
             self.count_forgotten(source);

@@ -644,6 +644,23 @@ impl Shard {
         released
     }
 
+    /// The number of volatile messages that are in several queues.
+    pub(super) fn shared_messages(&self) -> usize {
+        self.held.len()
+    }
+
+    #[inline]
+    pub(super) fn keys_and_shared_messages(&self) -> usize {
+        self.state.key_count() + self.held.len()
+    }
+
+    /// Frees what a backlog has left.
+    pub(super) fn shrink_shared_messages(&mut self) {
+        if self.held.len() < self.held.capacity() / 8 {
+            self.held.shrink_to(2 * self.held.len());
+        }
+    }
+
     pub(super) fn release(&mut self, messages: Vec<MessageRef>, effects: &mut Effects) {
         for message in messages {
             match self.held.get_mut(&message) {

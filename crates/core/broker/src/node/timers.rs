@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use super::routing::RepublishTargets;
+use crate::command_batch::Destination;
 use crate::dispatch::missing_records;
 use crate::drops::DropReason;
 use crate::event::{DelayedPlace, Effects, Records};
@@ -386,6 +387,14 @@ impl Node {
         self.await_room(envelope.body.end - envelope.body.start, destinations);
         self.admit_republished(envelope, native, destinations, DropReason::Refused);
         if !targets.is_empty() {
+            if self.stored_memory.backlogs.has_overfull() {
+                let keyed = targets
+                    .found
+                    .keys
+                    .iter()
+                    .map(|it| Destination::Queue(it.queue));
+                self.note_fired_into(&Vec::from_iter(keyed));
+            }
             self.store_republished(ShardId::LOG, envelope, native, targets, None, records);
         }
     }

@@ -18,7 +18,7 @@ use crate::topology::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 
 /// The maximum number of keys in all windows. At the limit, windows do not grow any more.
 const KEYS_MAX: usize = 4 << 20;
-const KEY_BYTES: u64 = 160;
+pub(crate) const KEY_BYTES: u64 = 160;
 /// A new key replaces at most this many expired ones, so that no message waits for the removal of very
 /// many.
 const EXPIRED_MAX: usize = 4;
@@ -234,6 +234,34 @@ impl KeyWindows {
 }
 
 impl ShardState {
+    /// The number of keys in all windows.
+    #[inline]
+    pub(crate) fn key_count(&self) -> usize {
+        self.keys.count
+    }
+
+    /// The memory of the keys of a queue if new keys only replace them, and otherwise 0. That is so if no more may be
+    /// added, or if the oldest eighth has expired.
+    pub(crate) fn replaced_key_bytes(&self, queue: QueueId, now: Millis) -> u64 {
+        let (Some(spec), Some(window)) =
+            (self.keys.specs.get(&queue), self.keys.windows.get(&queue))
+        else {
+            return 0;
+        };
+        let (Some((first, oldest)), Some((last, _))) =
+            (window.keys.first_key_value(), window.keys.last_key_value())
+        else {
+            return 0;
+        };
+        let later = window.keys.range(first + (last - first) / 8..).next();
+        let is_full = window.keys.len() as u64 >= spec.keys_max() || self.keys.count >= KEYS_MAX;
+        if is_full || oldest.has_expired(now) && later.is_some_and(|(_, it)| it.has_expired(now)) {
+            self.keys.memory_bytes(queue)
+        } else {
+            0
+        }
+    }
+
     /// Whether some queue recognises duplicates.
     pub fn has_key_windows(&self) -> bool {
         !self.keys.specs.is_empty()

@@ -56,6 +56,7 @@ pub use forgotten::ForgottenEntry;
 pub use group_leases::LeaseKey;
 pub(crate) use group_leases::lease_keys_of;
 pub use held::HolderKey;
+pub(crate) use key_windows::KEY_BYTES;
 pub use key_windows::KnownKey;
 pub use leases::{LeaseChange, LeaseTerms, PartitionLeases};
 pub use ledger::IntakeLedger;

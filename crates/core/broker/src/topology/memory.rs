@@ -1,10 +1,13 @@
 //! The memory of the objects that clients create, for the [account](crate::memory). A test compares these estimates
 //! with the allocator's count.
 
+use std::sync::Arc;
+
 use super::pattern_trie::PatternTrie;
 use super::spec::*;
 use super::{QueuePolicies, Topology};
 use crate::id::{AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId};
+use crate::memory::BlockedPublishers;
 
 /// The nodes of an object in one topology, without its texts.
 const QUEUE_BYTES: usize = 650;
@@ -49,6 +52,16 @@ impl StoredObject {
 }
 
 impl Topology {
+    /// Only a leader knows them. They are not logged. A clone is a snapshot.
+    #[inline]
+    pub fn blocked_publishers(&self) -> &Arc<BlockedPublishers> {
+        &self.blocked_publishers
+    }
+
+    pub(crate) fn blocked_publishers_mut(&mut self) -> &mut BlockedPublishers {
+        Arc::make_mut(&mut self.blocked_publishers)
+    }
+
     /// The size of the object that a fact creates or replaces.
     pub(crate) fn size_after<'t>(&'t self, fact: &'t TopologyFact) -> Option<ObjectSize<'t>> {
         match fact {

@@ -94,7 +94,7 @@ use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
 };
 use crate::limits_met::LimitsMet;
-use crate::memory::MemoryAccount;
+use crate::memory::{BlockedPublishers, MemoryAccount};
 use crate::work::WorkAccount;
 
 pub use access_rule::{
@@ -233,6 +233,7 @@ pub struct Topology {
     limits_met: LimitsMet,
     full_namespaces: FullNamespaces,
     memory: MemoryAccount,
+    blocked_publishers: Arc<BlockedPublishers>,
     work: WorkAccount,
     counters: IdCounters,
     /// Every namespace has these.
@@ -299,6 +300,7 @@ impl Topology {
             limits_met: LimitsMet::default(),
             full_namespaces: FullNamespaces::default(),
             memory: MemoryAccount::default(),
+            blocked_publishers: Arc::default(),
             work: WorkAccount::default(),
             version: 0,
             access_version: 0,

@@ -3,6 +3,7 @@
 
 mod allocator;
 mod annotations;
+mod backlogs;
 mod bookmark;
 mod branches;
 mod cold_queues;

@@ -3,4 +3,5 @@
 mod amqp_client;
 mod clock;
 mod fuzz_corpus;
+mod memory;
 mod shovel_definitions;

@@ -63,10 +63,12 @@ impl Connection for ServedConnection {
 
     fn state_bytes(&self) -> usize {
         let own = &self.connection;
-        let consumers = own
-            .consumers
-            .iter()
-            .map(|it| 2 * size_of_val(it) + consumer_bytes(&it.info));
+        let consumers = own.consumers.iter().map(|it| {
+            // The broker charges a filter that it shares.
+            let filter = it.filter.as_ref().filter(|it| Arc::strong_count(it) == 1);
+            let filter_bytes = filter.map_or(0, |it| it.memory_bytes() as usize);
+            2 * size_of_val(it) + consumer_bytes(&it.info) + filter_bytes
+        });
         self.client.state_bytes()
             + self.wire.codec.cache_bytes()
             + self.wire.stomp.as_ref().map_or(0, |it| it.state_bytes())
@@ -81,6 +83,10 @@ impl Connection for ServedConnection {
     }
 
     fn is_blocked(&self) -> bool {
+        !self.connection.blocked_sends.is_empty()
+    }
+
+    fn has_waiting_sends(&self) -> bool {
         !self.connection.blocked_sends.is_empty()
     }
 

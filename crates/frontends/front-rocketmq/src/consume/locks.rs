@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use broker::id::BrokerGroup;
 use broker::shared_table::TableUsage;
+use broker::topology::Topology;
 use broker::user_shares::UserShares;
 use gateway::clock::SteadyTime;
 
@@ -129,6 +130,12 @@ impl QueueLocks {
             self.unsaved.add(&key.group);
             self.shares.release(&lock.user, lock.weight);
         }
+    }
+
+    /// The nodes of a map are about half full.
+    pub fn charge_to(&mut self, topology: &Topology) {
+        let entry_bytes = 2 * size_of::<(LockKey, QueueLock)>();
+        self.shares.charge_to(topology, entry_bytes + LOCK_BYTES);
     }
 
     pub fn usage(&self) -> TableUsage {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{MessageRef, Millis, Position};
 use broker::shared_table::TableUsage;
+use broker::topology::Topology;
 use broker::user_shares::UserShares;
 use declarations::rocketmq::error::RocketmqError;
 use remoting::ResponseCode;
@@ -167,6 +168,12 @@ impl HalfMessages {
         self.remove(position);
         self.shares.take(&half.user, 1);
         self.undecided.insert(position, (message, half));
+    }
+
+    /// The nodes of a map are about half full. Topic and group have at most 400 bytes, and usually far fewer.
+    pub fn charge_to(&mut self, topology: &Topology) {
+        let entry_bytes = 2 * size_of::<(Position, MessageRef, HalfMessage)>();
+        self.shares.charge_to(topology, entry_bytes + 300);
     }
 
     pub fn usage(&self) -> TableUsage {

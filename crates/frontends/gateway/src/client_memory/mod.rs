@@ -9,13 +9,13 @@
 //! | [`BufferedBytes::kept`] | after each read | [refused](crate::frontend::Context::admit_memory) |
 //! | the state, which takes a walk | after input of a sixteenth of its size | refused, or else closed |
 //! | output | in each sweep | [rationed](crate::output_budget) |
+//! | what an I/O thread has read ahead | in each sweep | the socket waits in line |
 //!
 //! A sweep also measures the other three again, because they can change without input.
 //!
 //! # Caveats
 //!
-//! A connection is charged from its login on. Before that, fixed limits apply. The input that an I/O thread has read
-//! ahead is not charged.
+//! A connection is charged from its login on. Before that, fixed limits apply.
 
 mod upload_line;
 
@@ -28,7 +28,8 @@ use broker::memory::{MemoryCharge, MemoryHolder, MemoryKind, MemoryShortage};
 
 use crate::clock::SteadyTime;
 pub use upload_line::UPLOAD_STALL_MS;
-use upload_line::UploadLine;
+pub(crate) use upload_line::UploadVerdict;
+use upload_line::{HeldUploads, LineMember, UploadLine};
 
 /// The estimate for an entry of a map or for a small allocation, without its text.
 pub const ENTRY_BYTES: usize = 64;
@@ -45,6 +46,8 @@ const FULL_READ_BYTES: usize = 256 << 10;
 const SHORT_READ_BYTES: usize = 16 << 10;
 /// An overdrawn connection is closed when its input has added this much to its state.
 const OVERDRAFT_BYTES_MAX: usize = 32 << 10;
+/// Uploads that the server holds back can always keep this part of the limit.
+const HELD_DIVISOR: u64 = 4;
 /// A sweep measures this many connections, or state of this size.
 const SWEPT_MAX: usize = 256;
 const SWEPT_BYTES_MAX: usize = 16 << 20;
@@ -58,6 +61,16 @@ pub struct BufferedBytes {
     pub kept: usize,
 }
 
+/// What a sweep has measured of one connection.
+pub(crate) struct SweptBytes {
+    pub buffered: BufferedBytes,
+    pub state: usize,
+    pub output: usize,
+    pub read_ahead: usize,
+    /// An I/O thread may still read ahead, so the next sweep must look again.
+    pub is_read_paused: bool,
+}
+
 /// The charges of all connections that have logged in.
 #[derive(Default)]
 pub(crate) struct ClientMemory {
@@ -67,6 +80,8 @@ pub(crate) struct ClientMemory {
     last_swept: SessionId,
     pub next_sweep: SteadyTime,
     pub line: UploadLine,
+    /// The front ends were told to charge their tables.
+    pub charges_tables: bool,
 }
 
 struct ClientCharges {
@@ -75,6 +90,7 @@ struct ClientCharges {
     output: MemoryCharge,
     socket_bytes: usize,
     unread_bytes: usize,
+    read_ahead_bytes: usize,
     /// With the unread bytes.
     unfinished_bytes: usize,
     state_bytes: usize,
@@ -107,6 +123,7 @@ impl ClientMemory {
             output: holder.charge(MemoryKind::Output, 0),
             socket_bytes,
             unread_bytes: 0,
+            read_ahead_bytes: 0,
             unfinished_bytes: 0,
             state_bytes: 0,
             unmeasured_bytes: 0,
@@ -216,13 +233,8 @@ impl ClientMemory {
     }
 
     /// Charges what a sweep has measured.
-    pub fn swept(
-        &mut self,
-        session: SessionId,
-        buffered: BufferedBytes,
-        state_bytes: usize,
-        output_bytes: usize,
-    ) -> ReadVerdict {
+    pub fn swept(&mut self, session: SessionId, found: SweptBytes) -> ReadVerdict {
+        let (buffered, state_bytes, output_bytes) = (found.buffered, found.state, found.output);
         let Some(client) = self.clients.get_mut(&session) else {
             return ReadVerdict::Continue;
         };
@@ -230,11 +242,14 @@ impl ClientMemory {
         (client.state_bytes, client.unmeasured_bytes) = (state_bytes, 0);
         client.admitted_bytes.set(0);
         client.output.set(output_bytes as u64);
+        client.read_ahead_bytes = found.read_ahead;
         client.charge(buffered);
         self.line
             .count(session, unfinished_before, client.unfinished_bytes);
         let changing_bytes = buffered.unfinished + buffered.kept + output_bytes;
         if changing_bytes <= FREE_INPUT_BYTES
+            && found.read_ahead == 0
+            && !found.is_read_paused
             && state_bytes == state_before
             && state_bytes < UPLOAD_BYTES_MIN
         {
@@ -253,13 +268,40 @@ impl ClientMemory {
         !self.unsettled.is_empty() || !self.line.is_idle()
     }
 
-    /// Takes the connections out of the line that may be read again.
-    pub fn release(&mut self) -> Vec<SessionId> {
-        let clients = &self.clients;
-        self.line.release(|session| {
+    /// Takes the connections out of the line that may be read again. `held` are those that the server holds back.
+    pub fn release(&mut self, held: &[SessionId]) -> Vec<SessionId> {
+        let (held, clients) = (self.held_uploads(held), &self.clients);
+        self.line.release(&held, |session| {
             let client = clients.get(&session).filter(|it| !it.may_read())?;
-            Some((client.own.holder().user_bytes(), client.unfinished_bytes))
+            Some(LineMember {
+                user_bytes: client.own.holder().user_bytes(),
+                unfinished_bytes: client.unfinished_bytes,
+            })
         })
+    }
+
+    /// Must be called in each sweep. `is_delayed`: the connection with the pass waits for its turn or for a backend.
+    pub fn tick(&mut self, held: &[SessionId], is_delayed: bool) -> Option<UploadVerdict> {
+        let (held, clients) = (self.held_uploads(held), &self.clients);
+        let user = |session: SessionId| clients.get(&session).map(|it| it.own.holder().user());
+        (self.line).tick(&held, is_delayed, |one, other| user(one) == user(other))
+    }
+
+    fn held_uploads<'s>(&self, sessions: &'s [SessionId]) -> HeldUploads<'s> {
+        let clients = sessions
+            .iter()
+            .filter_map(|it| Some((*it, self.clients.get(it)?)));
+        let bytes: usize = clients.clone().map(|(_, it)| it.unfinished_bytes).sum();
+        let largest = clients.max_by_key(|(_, it)| it.unfinished_bytes);
+        let crowding = largest.filter(|(_, it)| {
+            let account = it.own.holder().account();
+            let limit = account.limit_bytes().unwrap_or(u64::MAX);
+            bytes as u64 > limit / HELD_DIVISOR && account.charged_bytes() > limit
+        });
+        HeldUploads {
+            sessions,
+            crowding: crowding.map(|(session, _)| session),
+        }
     }
 }
 
@@ -269,8 +311,12 @@ impl ClientCharges {
         self.unfinished_bytes = self.unread_bytes + buffered.unfinished;
         let is_upload = self.unfinished_bytes > UPLOAD_BYTES_MIN;
         let upload = if is_upload { self.unfinished_bytes } else { 0 };
-        let own =
-            self.socket_bytes + self.state_bytes + buffered.kept + self.unfinished_bytes - upload;
+        let own = self.socket_bytes
+            + self.read_ahead_bytes
+            + self.state_bytes
+            + buffered.kept
+            + self.unfinished_bytes
+            - upload;
         // With the rounding, most reads change no sum.
         self.own.set(own.next_multiple_of(1024) as u64);
         self.upload.set(2 * upload as u64);

@@ -4,7 +4,10 @@
 //! nothing. So all of them can be unfinished when the memory is used up. Then one connection at a time has the *pass*:
 //! it is read until its message is complete. The user with the least memory gets it first, then the longest wait.
 //!
-//! While others wait, a connection that keeps the pass without sending is closed.
+//! While others wait, a connection that keeps the pass without sending is closed. One that the server itself *holds
+//! back*, because its virtual host or destination is full, only gives the pass up. Each of those can keep a whole
+//! message. So when they *crowd* the memory, no other connection gets the pass, and the largest of them is closed if
+//! another user has waited for [`UPLOAD_STALL_MS`].
 
 use std::collections::BTreeMap;
 
@@ -25,6 +28,36 @@ pub(crate) struct UploadLine {
     pass: Option<UploadPass>,
     /// Memory may have become free since the line was last served.
     is_due: bool,
+    /// For how long held uploads have kept another user from the pass.
+    crowded_ms: u64,
+}
+
+/// The members of the line whose messages the server does not take now.
+#[derive(Default)]
+pub(super) struct HeldUploads<'s> {
+    /// Sorted.
+    pub sessions: &'s [SessionId],
+    /// The largest one, if they leave no memory for a further message.
+    pub crowding: Option<SessionId>,
+}
+
+impl HeldUploads<'_> {
+    fn contains(&self, session: SessionId) -> bool {
+        self.sessions.binary_search(&session).is_ok()
+    }
+}
+
+/// A waiting connection that still has no room.
+pub(super) struct LineMember {
+    pub user_bytes: u64,
+    pub unfinished_bytes: usize,
+}
+
+/// Why a connection must be closed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum UploadVerdict {
+    Stalled(SessionId),
+    Crowding(SessionId),
 }
 
 /// Its times are counted in sweeps, so a pause of the server does not count.
@@ -62,6 +95,18 @@ impl UploadLine {
         self.waiting.keys().copied().collect()
     }
 
+    pub fn pass_holder(&self) -> Option<SessionId> {
+        self.pass.as_ref().map(|it| it.session)
+    }
+
+    /// Those that wait, and the one with the pass. Sorted.
+    pub fn members(&self) -> Vec<SessionId> {
+        let mut members = self.waiting();
+        members.extend(self.pass_holder());
+        members.sort_unstable();
+        members
+    }
+
     /// Returns whether the connection begins to wait.
     pub(super) fn join(&mut self, session: SessionId) -> bool {
         let is_new = !self.has_pass(session) && !self.holds(session);
@@ -95,35 +140,62 @@ impl UploadLine {
 
     /// The server itself does not take messages now, so the connection with the pass is not at fault.
     pub fn excuse(&mut self) {
+        self.crowded_ms = 0;
         if let Some(pass) = &mut self.pass {
             (pass.stalled_ms, pass.contended_ms) = (0, 0);
         }
     }
 
-    /// Must be called in each sweep. Returns the connection that must be closed.
-    pub fn tick(&mut self) -> Option<SessionId> {
+    /// Must be called in each sweep.
+    pub(super) fn tick(
+        &mut self,
+        held: &HeldUploads<'_>,
+        is_delayed: bool,
+        have_same_user: impl Fn(SessionId, SessionId) -> bool,
+    ) -> Option<UploadVerdict> {
         self.is_due = true;
-        let pass = self.pass.as_mut().filter(|_| !self.waiting.is_empty())?;
-        pass.stalled_ms += SWEEP_MS;
-        pass.contended_ms += SWEEP_MS;
-        (pass.stalled_ms >= UPLOAD_STALL_MS || pass.contended_ms >= PASS_MS_MAX)
-            .then_some(pass.session)
+        let crowded_ms = std::mem::take(&mut self.crowded_ms) + SWEEP_MS;
+        let mut eager = self.waiting.keys().filter(|it| !held.contains(**it));
+        let has_eager = eager.clone().next().is_some();
+        if let Some(pass) = self.pass.as_mut().filter(|it| !held.contains(it.session)) {
+            if has_eager && !is_delayed {
+                pass.stalled_ms += SWEEP_MS;
+                pass.contended_ms += SWEEP_MS;
+            }
+            return (pass.stalled_ms >= UPLOAD_STALL_MS || pass.contended_ms >= PASS_MS_MAX)
+                .then_some(UploadVerdict::Stalled(pass.session));
+        }
+        if let Some(largest) = held.crowding {
+            if eager.any(|it| !have_same_user(*it, largest)) {
+                self.crowded_ms = crowded_ms;
+            }
+            return (self.crowded_ms >= UPLOAD_STALL_MS)
+                .then_some(UploadVerdict::Crowding(largest));
+        }
+        if let Some(pass) = self.pass.take_if(|_| has_eager) {
+            self.join(pass.session);
+        }
+        None
     }
 
-    /// `lack` returns the bytes of the user and of the unfinished input, for a connection that still has no room.
+    /// `lack` returns `None` for a connection that has room again.
     pub(super) fn release(
         &mut self,
-        lack: impl Fn(SessionId) -> Option<(u64, usize)>,
+        held: &HeldUploads<'_>,
+        lack: impl Fn(SessionId) -> Option<LineMember>,
     ) -> Vec<SessionId> {
         self.is_due = false;
         let (mut released, mut first) = (Vec::new(), None);
         for (&session, &ticket) in &self.waiting {
             match lack(session) {
                 None => released.push(session),
-                Some((user_bytes, bytes)) => {
-                    let rank = (user_bytes, ticket, session, bytes);
+                // A held connection may have the acknowledgements that end its wait, so a sole one is always read.
+                Some(it) if held.crowding.is_none() || held.sessions == [session] => {
+                    let is_held = held.contains(session);
+                    let rank = (is_held, it.user_bytes, ticket, session, it.unfinished_bytes);
                     first = Some(rank.min(first.unwrap_or(rank)));
                 }
+                Some(_) => {}
             }
         }
         if let (None, Some((.., session, bytes))) = (&self.pass, first) {
@@ -151,8 +223,22 @@ mod tests {
 
     /// Each has 1 MB, and the user of the third has the least.
     fn release(line: &mut UploadLine) -> Vec<u64> {
-        let released = line.release(|it| Some((u64::from(it.0 != 3), MB)));
+        release_with(line, &HeldUploads::default())
+    }
+
+    fn release_with(line: &mut UploadLine, held: &HeldUploads<'_>) -> Vec<u64> {
+        let released = line.release(held, |it| {
+            Some(LineMember {
+                user_bytes: u64::from(it.0 != 3),
+                unfinished_bytes: MB,
+            })
+        });
         Vec::from_iter(released.iter().map(|it| it.0))
+    }
+
+    /// The third has a user of its own.
+    fn tick(line: &mut UploadLine, held: &HeldUploads<'_>) -> Option<UploadVerdict> {
+        line.tick(held, false, |one, other| (one.0 == 3) == (other.0 == 3))
     }
 
     fn line_of(sessions: &[u64]) -> UploadLine {
@@ -179,13 +265,51 @@ mod tests {
         for (sent_bytes, limit_ms) in [(1, UPLOAD_STALL_MS), (MB, PASS_MS_MAX)] {
             let mut line = line_of(&[1]);
             release(&mut line);
-            assert!((0..1_000).all(|_| line.tick().is_none()));
+            assert!((0..1_000).all(|_| tick(&mut line, &HeldUploads::default()).is_none()));
             line.join(SessionId(2));
             let sweeps = (1..1_000).find(|_| {
                 line.count(SessionId(1), MB, MB + sent_bytes);
-                line.tick().is_some()
+                tick(&mut line, &HeldUploads::default()).is_some()
             });
             assert_eq!(sweeps, Some(limit_ms / SWEEP_MS));
         }
+    }
+
+    #[test]
+    fn a_wait_for_the_next_turn_is_no_stall() {
+        let mut line = line_of(&[1, 2]);
+        release(&mut line);
+        let none = HeldUploads::default();
+        assert!((0..1_000).all(|_| line.tick(&none, true, |_, _| false).is_none()));
+    }
+
+    #[test]
+    fn a_held_upload_gives_up_the_pass_and_gets_it_last() {
+        let (mut line, mut held) = (line_of(&[3]), HeldUploads::default());
+        release(&mut line);
+        held.sessions = &[SessionId(3)];
+        assert!((0..1_000).all(|_| tick(&mut line, &held).is_none()));
+        assert!(line.has_pass(SessionId(3)));
+        line.join(SessionId(1));
+        assert_eq!(tick(&mut line, &held), None);
+        assert_eq!(release_with(&mut line, &held), [1]);
+        assert!((0..1_000).all(|_| tick(&mut line, &held).is_none()));
+        line.count(SessionId(1), MB, 0);
+        assert_eq!(release_with(&mut line, &held), [3]);
+    }
+
+    #[test]
+    fn held_uploads_that_crowd_the_memory_are_closed_only_for_another_user() {
+        let mut line = line_of(&[1, 2, 4]);
+        let held = HeldUploads {
+            sessions: &[SessionId(1), SessionId(2)],
+            crowding: Some(SessionId(2)),
+        };
+        assert!(release_with(&mut line, &held).is_empty());
+        assert!((0..1_000).all(|_| tick(&mut line, &held).is_none()));
+        line.join(SessionId(3));
+        let closed = (1..1_000).find_map(|sweeps| Some((sweeps, tick(&mut line, &held)?)));
+        let verdict = UploadVerdict::Crowding(SessionId(2));
+        assert_eq!(closed, Some((UPLOAD_STALL_MS / SWEEP_MS, verdict)));
     }
 }

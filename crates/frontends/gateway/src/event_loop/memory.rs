@@ -1,22 +1,37 @@
 //! Measures the connections for the [account of memory](crate::client_memory), and acts on its verdicts.
 
+use std::sync::Arc;
+
 use broker::id::{Millis, SessionId};
 use broker::limits_met::Limit;
 use broker::memory::MemoryShortage;
 
 use super::{AccessControl, ConnectionBuffers, Engine, EventLoop};
-use crate::client_memory::{ReadVerdict, SWEEP_MS};
+use crate::client_memory::{ReadVerdict, SWEEP_MS, SweptBytes, UploadVerdict};
 use crate::frontend::CloseMode;
 use crate::output_budget::OutputBudget;
 
 const UPLOADS: Limit = Limit::set_by("uploads in memory", "limits.memory_bytes");
 const STALL_REASON: &str =
     "the message does not arrive, and others need its memory (limits.memory_bytes)";
+const HELD_REASON: &str =
+    "the message cannot be stored now, and other users need its memory (limits.memory_bytes)";
 
 impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// Must be called in each turn in which the server reads no client, so that no upload counts as stalled.
     pub fn excuse_uploads(&mut self) {
         self.memory.line.excuse();
+    }
+
+    /// Must follow the events of each step.
+    #[inline]
+    pub(super) fn follow_blocked_publishers(&mut self) {
+        let blocked = self.engine.topology().blocked_publishers();
+        if !Arc::ptr_eq(&self.blocked, blocked) {
+            let alarms = self.alarms;
+            (self.blocked, self.must_advance) = (Arc::clone(blocked), true);
+            self.for_each_frontend(|frontend, cx| frontend.alarms_changed(alarms, cx));
+        }
     }
 
     /// How many bytes the memory allows a read to take. `None`: the connection waits in line.
@@ -73,12 +88,32 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             self.sweep();
         }
         if self.memory.line.is_due() {
-            self.turns.continued.extend(self.memory.release());
+            let held = self.held_uploads();
+            self.turns.continued.extend(self.memory.release(&held));
         }
+    }
+
+    /// The connections in the line, and the one with its pass, whose messages the server does not take now. Sorted.
+    fn held_uploads(&self) -> Vec<SessionId> {
+        let topology = self.engine.topology();
+        let mut sessions = self.memory.line.members();
+        sessions.retain(|&session| {
+            let is_barred = self.memory.holder(session).is_some_and(|it| {
+                topology.is_full(it.namespace()) || self.blocked.contains(session, Some(it.user()))
+            });
+            let frontend = self.frontends.serving(session);
+            is_barred
+                || self.connections.is_read_paused(session)
+                || frontend.is_some_and(|it| it.has_waiting_sends(session))
+        });
+        sessions
     }
 
     #[cold]
     fn sweep(&mut self) {
+        if !std::mem::replace(&mut self.memory.charges_tables, true) {
+            self.for_each_frontend(|frontend, cx| frontend.begin_charging(cx.topology));
+        }
         let with_output = self.connections.output_budget().map(OutputBudget::sessions);
         for session in self.memory.begin_sweep(with_output.unwrap_or_default()) {
             let Some(frontend) = self.frontends.serving(session) else {
@@ -88,11 +123,14 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 .connections
                 .output_budget()
                 .map_or(0, |it| it.bytes_of(session));
-            let (buffered, state) = (
-                frontend.buffered_bytes(session),
-                frontend.state_bytes(session),
-            );
-            let verdict = self.memory.swept(session, buffered, state, output);
+            let found = SweptBytes {
+                buffered: frontend.buffered_bytes(session),
+                state: frontend.state_bytes(session),
+                output,
+                read_ahead: self.connections.read_ahead_bytes(session),
+                is_read_paused: self.connections.is_read_paused(session),
+            };
+            let verdict = self.memory.swept(session, found);
             self.follow_verdict(session, verdict);
         }
         // Their heartbeats are not read.
@@ -102,8 +140,13 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         if self.alarms.any() {
             self.excuse_uploads();
         }
-        if let Some(session) = self.memory.line.tick() {
-            self.evict(session, STALL_REASON);
+        let pass = self.memory.line.pass_holder();
+        let is_delayed = pass.is_some_and(|it| self.awaits_turn(it) || self.decisions.holds(it));
+        let held = self.held_uploads();
+        match self.memory.tick(&held, is_delayed) {
+            Some(UploadVerdict::Stalled(session)) => self.evict(session, STALL_REASON),
+            Some(UploadVerdict::Crowding(session)) => self.evict(session, HELD_REASON),
+            None => {}
         }
     }
 

@@ -52,6 +52,8 @@ pub struct Context<'a> {
     pub(crate) turns: &'a mut InputTurns,
     /// The work that this call may do.
     pub(crate) share: WorkShare,
+    /// The connection that the shell runs.
+    pub(crate) session: SessionId,
 }
 
 impl<'a> Context<'a> {
@@ -97,6 +99,12 @@ impl<'a> Context<'a> {
     pub fn admit_memory(&self, session: SessionId, bytes: usize) -> Result<(), MemoryShortage> {
         let admitted = self.memory.admit(session, bytes);
         admitted.inspect_err(|_| self.topology.limit_met(session, Limit::MEMORY))
+    }
+
+    /// Whether a session must not publish, because of the [memory of its messages](Topology::blocked_publishers).
+    pub fn is_blocked_publisher(&self, session: SessionId) -> bool {
+        let user = self.memory.holder(session).map(MemoryHolder::user);
+        self.topology.blocked_publishers().contains(session, user)
     }
 
     /// Counts and logs the limit that an error names, if any. Each protocol calls it where it sends its errors.

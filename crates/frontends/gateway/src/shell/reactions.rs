@@ -78,6 +78,15 @@ impl<S: Service> Frontend for S {
             .map_or(0, |it| size_of_val(it) + it.state_bytes())
     }
 
+    fn has_waiting_sends(&self, session: SessionId) -> bool {
+        let connection = self.shell().get(session);
+        connection.is_some_and(Connection::has_waiting_sends)
+    }
+
+    fn begin_charging(&mut self, topology: &Topology) {
+        self.charge_tables(topology);
+    }
+
     fn evict(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
         self.close_all(&[session], CloseReason::Memory(reason), cx);
     }
@@ -114,14 +123,16 @@ impl<S: Service> Frontend for S {
     fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {
         let before = std::mem::replace(&mut self.shell_mut().state.alarms, alarms);
         let (full, own) = (cx.topology.full_namespaces(), cx.names.namespace());
-        self.shell_mut().state.full = (!full.is_empty()).then(|| Arc::clone(full));
+        let state = &mut self.shell_mut().state;
+        state.has_blocked_publishers = !cx.topology.blocked_publishers().is_empty();
+        state.full = (!full.is_empty() || state.has_blocked_publishers).then(|| Arc::clone(full));
         self.on_alarms(before, cx);
         if alarms.any() {
             return;
         }
         for session in std::mem::take(&mut self.shell_mut().indexes.blocked) {
             let namespace = self.shell().get(session).and_then(Connection::namespace);
-            if full.contains(&namespace.unwrap_or(own)) {
+            if full.contains(&namespace.unwrap_or(own)) || cx.is_blocked_publisher(session) {
                 self.shell_mut().indexes.blocked.insert(session);
             } else {
                 send(self, session, Signal::Unblocked, cx);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId};
-use broker::topology::TopologyFact;
+use broker::topology::{Topology, TopologyFact};
 
 use super::{CloseReason, Input, Shell, Signal};
 use crate::client_memory::BufferedBytes;
@@ -34,6 +34,11 @@ pub trait Connection {
 
     /// Whether it needs [`Signal::Unblocked`]. Only asked during an alarm.
     fn is_blocked(&self) -> bool;
+
+    /// Whether [`BufferedBytes::unfinished`] includes complete messages that wait for the server.
+    fn has_waiting_sends(&self) -> bool {
+        false
+    }
 
     /// Whether it must outlast its socket, to get the broker's last answer.
     fn lingers(&self) -> bool {
@@ -110,6 +115,10 @@ pub trait Service: OperatedFrontend + FrontendHooks + Sized + 'static {
     fn shared_bytes(&self, _session: SessionId) -> usize {
         0
     }
+
+    /// Calls [`charge_to`](broker::user_shares::UserShares::charge_to) for each table that can be large, and whose
+    /// entries no connection is charged for. Precedes the first connection.
+    fn charge_tables(&mut self, _topology: &Topology) {}
 
     /// Adds the lines for the operator's log that the shared state has collected.
     fn drain_log(&mut self, _lines: &mut Vec<String>) {}

@@ -17,8 +17,9 @@ const LOG_PAUSE_MS: u64 = 10_000;
 #[derive(Default)]
 pub struct ShellState {
     pub(super) alarms: Alarms,
-    /// `None` if no namespace is full, which is the cheapest to test.
+    /// `None` if no namespace is full and no publisher is blocked, which is the cheapest to test.
     pub(super) full: Option<FullNamespaces>,
+    pub(super) has_blocked_publishers: bool,
     /// The namespaces whose messages are copied to the firehose.
     pub(super) traced: BTreeSet<NamespaceId>,
     pub is_stopping: bool,
@@ -31,7 +32,17 @@ impl ShellState {
     /// What blocks the current connection from publishing.
     #[inline]
     pub fn alarms(&self, cx: &Context<'_>) -> Alarms {
-        self.alarms_in(cx.names.namespace())
+        match self.full {
+            None => self.alarms,
+            Some(_) => self.own_alarms(cx),
+        }
+    }
+
+    #[cold]
+    fn own_alarms(&self, cx: &Context<'_>) -> Alarms {
+        let mut alarms = self.alarms_in(cx.names.namespace());
+        alarms.memory |= self.has_blocked_publishers && cx.is_blocked_publisher(cx.session);
+        alarms
     }
 
     /// A namespace that has reached its limit of stored bytes has a disk alarm of its own.

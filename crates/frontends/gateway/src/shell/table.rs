@@ -77,7 +77,9 @@ impl<C: Connection> Shell<C> {
         work: impl FnOnce(&mut C, &mut ShellState, &mut Context<'c>) -> T,
     ) -> Option<T> {
         let slot = &mut **self.slots.get_mut(&session)?;
+        let outer = std::mem::replace(&mut cx.session, session);
         let done = work(slot.enter(cx), &mut self.state, cx);
+        cx.session = outer;
         if !self.indexes.update(session, slot, &self.state) {
             self.slots.remove(&session);
         }
@@ -93,7 +95,9 @@ impl<C: Connection> Shell<C> {
         work: impl FnOnce(&mut C, &mut Shell<C>, &mut Context<'c>) -> T,
     ) -> Option<T> {
         let mut slot = self.slots.remove(&session)?;
+        let outer = std::mem::replace(&mut cx.session, session);
         let done = work(slot.enter(cx), self, cx);
+        cx.session = outer;
         if self.indexes.update(session, &mut slot, &self.state) {
             self.slots.insert(session, slot);
         }
@@ -182,8 +186,10 @@ impl Indexes {
             entries.is_unfinished = true;
             self.unfinished.push_back(id);
         }
-        let is_full =
-            |full: &FullNamespaces| connection.namespace().is_none_or(|id| full.contains(&id));
+        let is_full = |full: &FullNamespaces| {
+            state.has_blocked_publishers
+                || connection.namespace().is_none_or(|id| full.contains(&id))
+        };
         if (state.alarms.any() || state.full.as_ref().is_some_and(is_full))
             && connection.is_blocked()
         {

@@ -792,6 +792,14 @@ impl ConnectionBuffers for ConnectionTable {
         }
     }
 
+    fn is_read_paused(&self, session: SessionId) -> bool {
+        self.get(session).is_some_and(|it| it.read_paused)
+    }
+
+    fn read_ahead_bytes(&self, session: SessionId) -> usize {
+        self.get(session).map_or(0, Connection::read_ahead_bytes)
+    }
+
     fn describe(&self, session: SessionId) -> Option<ClientDescription> {
         self.get(session).map(Connection::description)
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use broker::memory::MEMORY_LIMIT_MIN;
 use broker::node::Retention;
 use broker::timeline::TimelineSettings;
 use broker::topology::TopologyLimits;
@@ -9,6 +10,20 @@ use cluster::ReplicaSettings;
 use config::{AmqpConfig, ClusterConfig, ConfiguredRole, RetentionConfig, ServerConfig};
 use engine::EngineSettings;
 use store::ScrubPace;
+
+use crate::system::alarm::AlarmLimits;
+
+const VOLATILE_BYTES: u64 = 32 << 20;
+
+/// By default, volatile messages alone cannot raise the memory alarm, which would block the publishers of all users.
+fn volatile_bytes(config: &ServerConfig) -> u64 {
+    let limit = AlarmLimits::of(config).memory_bytes;
+    match config.limits.volatile_bytes {
+        Some(bytes) => bytes as u64,
+        None if limit < MEMORY_LIMIT_MIN => VOLATILE_BYTES,
+        None => VOLATILE_BYTES.min(limit / 8),
+    }
+}
 
 pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
     let cached = config.activemq.cached_bytes_max().unwrap_or(u64::MAX);
@@ -23,7 +38,7 @@ pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
             pause: Duration::from_secs(config.scrub.pause_seconds.into()),
         }),
         sync_pause_max: Duration::from_micros(config.limits.sync_pause_us),
-        volatile_bytes: cached.min(config.limits.volatile_bytes as u64) as usize,
+        volatile_bytes: cached.min(volatile_bytes(config)) as usize,
         timelines: TimelineSettings {
             bytes_max: config.timeline.bytes,
             records_sampled: config.timeline.sampled,
@@ -94,6 +109,18 @@ mod tests {
         let budget = |bytes: u64| parse(&format!("activemq.memory_usage = {bytes}")).volatile_bytes;
         assert_eq!(budget(1_000_000), 700_000);
         assert_eq!(budget(1 << 30), parse("").volatile_bytes);
+    }
+
+    #[test]
+    fn the_default_budget_of_volatile_messages_follows_a_small_memory_limit() {
+        let budget = |mb: u64, more| {
+            parse(&format!("limits.memory_bytes = {}\n{more}", mb << 20)).volatile_bytes >> 20
+        };
+        assert_eq!(
+            [16, 64, 128, 1024].map(|mb| budget(mb, "")),
+            [32, 8, 16, 32]
+        );
+        assert_eq!(budget(64, "limits.volatile_bytes = 41943040"), 40);
     }
 
     #[test]

@@ -427,7 +427,7 @@ fn a_volatile_backlog_is_spilled() {
     const COUNT: usize = 50_000;
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path());
-    config.limits.volatile_bytes = 1 << 20;
+    config.limits.volatile_bytes = Some(1 << 20);
     // Fifty megabytes are published. If all of them were in memory, publishers would be blocked.
     config.limits.memory_bytes = Some(40 << 20);
     let server = TestServer::start(config);

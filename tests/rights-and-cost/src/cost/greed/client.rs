@@ -219,6 +219,16 @@ impl TopicClient {
         }
     }
 
+    /// Sends empty messages, each with a new de-duplication key.
+    pub fn send_keys(&mut self, count: usize) -> bool {
+        let name = self.new_name();
+        let Actor::Amqp(it, channel) = &mut self.actor else {
+            unreachable!("only AMQP sends keys");
+        };
+        let keys = (0..count).map(|number| format!("{name}-{number}"));
+        it.publish_keys(*channel, (TOPICS, &self.topic), keys)
+    }
+
     /// `detail` is a text that the subscription keeps: its selector, else an argument or a property. In MQTT it has
     /// further levels of the filter.
     pub fn subscribe(&mut self, detail: Option<&str>) -> bool {

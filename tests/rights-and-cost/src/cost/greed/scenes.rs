@@ -2,6 +2,7 @@
 
 use broker::id::NamespaceId;
 use gateway::event_loop::Engine;
+use serde_json::{Value, json};
 
 use super::client::TopicClient;
 use super::stage::{Stage, TOPIC};
@@ -9,6 +10,7 @@ use super::turns::WATCHED_QUEUE;
 use super::{GREEDY, LIMIT_BYTES, MB, Omission};
 use crate::attempt::{Nature, TOPICS};
 use crate::chance::Chance;
+use crate::clients::RandomClient;
 use crate::clients::management::ManagementActor;
 use crate::cost::{allocator, declare_queues, take_traffic};
 use crate::interface::Interface;
@@ -20,6 +22,8 @@ const LARGE_BYTES: usize = 900_000;
 const DEMAND_BYTES: usize = LIMIT_BYTES * 5 / 4;
 const CONNECTIONS_MAX: usize = 200;
 const BURST_QUEUES: usize = 1_000;
+/// Its name begins with that of the greedy user, so it is deleted at the end.
+const HOARD_QUEUE: &str = "ann-hoard";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Scene {
@@ -35,20 +39,33 @@ pub enum Scene {
     Output,
     /// Sends small messages to many queues, all at once.
     Burst,
+    /// Sends tiny messages, each with a de-duplication key, to a queue without consumers.
+    Keys,
+    /// Asks for large messages over HTTP, and does not read the answers.
+    Answers,
 }
 
 impl Scene {
     pub fn of(interface: Interface) -> &'static [Scene] {
-        use Scene::{Burst, Output, Repeats, Subscriptions, Transactions, Uploads};
+        use Scene::{Answers, Burst, Keys, Output, Repeats, Subscriptions, Transactions, Uploads};
         match interface {
-            Interface::Amqp | Interface::Amqp10 | Interface::Openwire | Interface::Stomp => {
+            Interface::Amqp => &[
+                Repeats,
+                Uploads,
+                Subscriptions,
+                Transactions,
+                Output,
+                Burst,
+                Keys,
+            ],
+            Interface::Amqp10 | Interface::Openwire | Interface::Stomp => {
                 &[Repeats, Uploads, Subscriptions, Transactions, Output, Burst]
             }
             Interface::WebStomp => &[Repeats, Uploads, Transactions, Output, Burst],
             Interface::Mqtt => &[Repeats, Uploads, Subscriptions, Output, Burst],
             Interface::Stream => &[Repeats, Uploads, Subscriptions, Output],
             Interface::Remoting => &[Repeats, Uploads, Subscriptions, Burst],
-            Interface::Management => &[Repeats, Uploads, Subscriptions],
+            Interface::Management => &[Repeats, Uploads, Subscriptions, Answers],
             Interface::Grpc | Interface::ActivemqApi => &[Repeats, Uploads],
         }
     }
@@ -68,7 +85,13 @@ impl Scene {
             Scene::Repeats => repeat(stage, chance)?,
             Scene::Uploads => upload(stage, chance),
             Scene::Subscriptions => {
-                stage.narrow();
+                // The idle server has 1.3 MB, so this allows 1.3 times the charges. RocketMQ also logs its groups.
+                let logged = if interface == Interface::Remoting {
+                    2 * MB
+                } else {
+                    0
+                };
+                stage.narrow(13 * MB + logged);
                 let detail = long_detail(interface, chance);
                 fill(stage, chance, |_| true, |it| it.subscribe(Some(&detail)))?;
             }
@@ -78,9 +101,14 @@ impl Scene {
             }
             Scene::Output => leave_unread(stage)?,
             Scene::Burst => burst(stage, chance)?,
+            Scene::Keys => send_keys(stage)?,
+            Scene::Answers => leave_answers(stage)?,
         }
         stage.check_bounds()?;
         stage.serve_bystander()?;
+        if self == Scene::Keys {
+            purge_keys(stage)?;
+        }
         stage.check_return()
     }
 }
@@ -124,8 +152,13 @@ fn repeat(stage: &mut Stage, chance: &mut Chance) -> Result<(), String> {
 }
 
 fn upload(stage: &mut Stage, chance: &mut Chance) {
-    let body = "x".repeat(LARGE_BYTES - chance.below(LARGE_BYTES / 3));
+    let mut body = "x".repeat(LARGE_BYTES - chance.below(LARGE_BYTES / 3));
     let (is_http, mut request) = (stage.interface.is_http(), Vec::new());
+    if is_http {
+        // A user has only three requests at a time.
+        stage.narrow(18 * MB);
+        body = "x".repeat(stage.limit_bytes / 3);
+    }
     for _ in 0..DEMAND_BYTES / body.len() {
         if let Some(client) = stage.connect() {
             // All requests of HTTP are equal, and slow to encode.
@@ -192,8 +225,8 @@ fn fill(
         stopped = if is_accepted { 0 } else { stopped + 1 };
     }
     let peak = allocator::so_far().peak_bytes;
-    // RocketMQ charges the worst case for a filter, which is three times the size of these.
-    if peak < limit / 6 {
+    // A narrow limit has less room for the program.
+    if peak < limit / if limit < LIMIT_BYTES { 3 } else { 4 } {
         let answer = stage
             .crowd
             .last_mut()
@@ -226,7 +259,7 @@ fn bind_queues(stage: &Stage) {
     let mut operator = ManagementActor::open(&stage.server, OPERATOR);
     for (source, key) in [(TOPICS, TOPIC), (TOPIC, "#")] {
         let path = format!("/bindings/%2F/e/{source}/e/amq.fanout");
-        operator.must("POST", &path, &serde_json::json!({"routing_key": key}));
+        operator.must("POST", &path, &json!({"routing_key": key}));
     }
 }
 
@@ -258,4 +291,79 @@ fn burst(stage: &mut Stage, chance: &mut Chance) -> Result<(), String> {
     is_stored
         .then_some(())
         .ok_or("not all messages are stored".into())
+}
+
+/// Binds a queue of the greedy user to its topic.
+fn declare_hoard(stage: &Stage, arguments: &Value) {
+    let mut api = ManagementActor::open(&stage.server, GREEDY);
+    let queue = json!({"durable": true, "arguments": arguments});
+    api.must("PUT", &format!("/queues/%2F/{HOARD_QUEUE}"), &queue);
+    let path = format!("/bindings/%2F/e/{TOPICS}/q/{HOARD_QUEUE}");
+    api.must("POST", &path, &json!({"routing_key": TOPIC}));
+    api.wire().close();
+}
+
+fn blocked_users(stage: &Stage) -> usize {
+    let count = |topology: &broker::topology::Topology| topology.blocked_publishers().users.len();
+    (stage.server).inspect(move |view| count(view.event_loop.engine.topology()))
+}
+
+/// Connects again whenever its connection is blocked.
+fn send_keys(stage: &mut Stage) -> Result<(), String> {
+    // Busy publishers also fill the buffers and the cache of the log, which no holder pays for.
+    stage.narrow(24 * MB);
+    declare_hoard(stage, &json!({"x-message-deduplication": true}));
+    let (mailbox, limit) = (stage.server.mailbox.clone(), stage.limit_bytes);
+    let is_within = || allocator::so_far().peak_bytes <= limit;
+    while is_within() && blocked_users(stage) == 0 {
+        let client = stage.connect().ok_or("a login is refused")?;
+        client.wire().lose_patience(&mailbox);
+        while is_within() && client.send_keys(4_000) {
+            take_traffic(client.actor());
+        }
+    }
+    Ok(())
+}
+
+fn purge_keys(stage: &mut Stage) -> Result<(), String> {
+    let mut operator = ManagementActor::open(&stage.server, OPERATOR);
+    // The blocked connections have further messages in their sockets, which would fill the queue again.
+    let binding = format!("/bindings/%2F/e/{TOPICS}/q/{HOARD_QUEUE}/{TOPIC}");
+    operator.must("DELETE", &binding, &Value::Null);
+    let path = format!("/queues/%2F/{HOARD_QUEUE}/contents");
+    let is_free = stage.until(|stage| {
+        operator.must("DELETE", &path, &Value::Null);
+        blocked_users(stage) == 0
+    });
+    (is_free && stage.connect().is_some_and(|it| it.send_keys(1)))
+        .then_some(())
+        .ok_or("the publishers stay blocked".into())
+}
+
+fn leave_answers(stage: &mut Stage) -> Result<(), String> {
+    declare_hoard(stage, &json!({}));
+    // The kernel takes about 4 MB for each connection.
+    let (body, messages) = ("x".repeat(LARGE_BYTES), 8);
+    let sender = stage.connect().ok_or("a login is refused")?;
+    if !(0..messages).all(|_| sender.send(&body)) {
+        return Err("a request is refused".into());
+    }
+    let get = json!({"count": messages, "ackmode": "ack_requeue_true", "encoding": "auto"});
+    for _ in 0..DEMAND_BYTES / (messages * LARGE_BYTES) {
+        let mut api = ManagementActor::open(&stage.server, GREEDY);
+        api.wire().sendable_bytes = 0;
+        api.call("POST", &format!("/queues/%2F/{HOARD_QUEUE}/get"), &get);
+        let wire = stage.connect().ok_or("a login is refused")?.wire();
+        wire.send(&api.wire().withheld);
+        let is_waiting = |stage: &mut Stage| {
+            let met = (stage.server)
+                .inspect(|view| view.event_loop.engine.topology().limits_met().report());
+            met.iter().any(|it| it.limit.name.contains("HTTP"))
+        };
+        stage.until(|stage| {
+            let wire = stage.crowd.last_mut().expect("it has connected").wire();
+            !wire.read_arrived().is_empty() || is_waiting(stage)
+        });
+    }
+    Ok(())
 }

@@ -66,14 +66,14 @@ impl Stage {
     }
 
     /// For requests that take long to fill the memory. A third user holds 39 of the 48 MB that can be charged, and the
-    /// bound of the allocator's count falls by more than that.
-    pub fn narrow(&mut self) {
+    /// bound of the allocator's count falls by more than that, to `limit_bytes`.
+    pub fn narrow(&mut self, limit_bytes: usize) {
         let account = self
             .server
             .inspect(|view| view.event_loop.engine.topology().memory().clone());
         let holder = account.holder("ballast", NamespaceId::DEFAULT);
         self.ballast = Some(holder.charge(MemoryKind::Stored, 39 * MB as u64));
-        self.limit_bytes = 18 * MB;
+        self.limit_bytes = limit_bytes;
     }
 
     /// Turns count from now on.

@@ -2,8 +2,9 @@
 
 use broker::id::NamespaceId;
 use broker::memory::{MemoryCharge, MemoryKind};
+use broker::topology::{NamespaceSpec, TopologyChange};
 use gateway::client_memory::{SWEEP_MS, UPLOAD_STALL_MS};
-use gateway::frontend::{CloseMode, Protocol, StompDialect};
+use gateway::frontend::{Alarms, CloseMode, Protocol, StompDialect};
 
 use super::expected::Expected;
 use super::scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
@@ -95,6 +96,68 @@ pub fn stalled_upload(wire: Wire, _: &Expected) {
     );
     scene.world.disconnect(scene.subject.id());
     assert_bystander_finishes(&mut scene);
+}
+
+/// The server itself keeps the upload with the pass from finishing, so it is not closed.
+pub fn held_upload(wire: Wire, _: &Expected) {
+    let mut scene = Scene::new(wire);
+    let _others = occupy(&scene, LIMIT_BYTES);
+    let end = begin_uploads(&mut scene);
+    let limit = |scene: &mut Scene, stored_bytes_max| {
+        scene
+            .world
+            .change(TopologyChange::SetNamespace(NamespaceSpec {
+                stored_bytes_max,
+                ..NamespaceSpec::new("/")
+            }));
+    };
+    limit(&mut scene, Some(0));
+    scene.world.socket(scene.subject.id()).extend(end);
+    read_for(&mut scene, UPLOAD_STALL_MS + 2_000);
+    assert_eq!(scene.world.closing(scene.subject.id()), None);
+    limit(&mut scene, None);
+    assert_bystander_finishes(&mut scene);
+    assert_eq!(scene.world.closing(scene.subject.id()), None);
+}
+
+/// A publisher whose messages have used up the memory sees a memory alarm, and no other client does.
+pub fn backlog(wire: Wire, _: &Expected) {
+    let [mut alarmed, mut scene] = [Scene::new(wire), Scene::new(wire)];
+    let account = scene.world.topology().memory().clone();
+    let is_blocked = |scene: &Scene| !scene.world.topology().blocked_publishers().is_empty();
+    account.set_exact_limit(16 << 10);
+    for _ in 0..1_000 {
+        if is_blocked(&scene) {
+            break;
+        }
+        for it in [&mut alarmed, &mut scene] {
+            it.subject.produce(&mut it.world, BYSTANDER, "x");
+            it.world.advance_time(10);
+        }
+    }
+    assert!(is_blocked(&scene));
+    alarmed.world.alarm(Alarms {
+        memory: true,
+        disk: false,
+    });
+    let send = |it: &mut Scene| it.subject.produce(&mut it.world, BYSTANDER, "urgent");
+    assert_eq!(send(&mut scene), send(&mut alarmed));
+    alarmed.world.alarm(Alarms::NONE);
+    let answer = without_noise(&alarmed.subject.listen(&mut alarmed.world));
+    let greet = |it: &mut Scene| {
+        it.bystander.listen(&mut it.world);
+        let seen = without_noise(&it.bystander.produce(&mut it.world, BYSTANDER, "free"));
+        // Only one of them has had the last message, so the numbers of their deliveries differ.
+        seen.replace(char::is_numeric, "")
+    };
+    assert_eq!(greet(&mut scene), greet(&mut alarmed));
+    account.set_limit(Some(LIMIT_BYTES));
+    scene.world.advance_time(1_100);
+    assert!(!is_blocked(&scene));
+    assert_eq!(
+        without_noise(&scene.subject.listen(&mut scene.world)),
+        answer
+    );
 }
 
 /// STOMP does not ask the account before it begins a transaction.

@@ -22,7 +22,7 @@ use scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
 
 type Play = fn(Wire, &Expected);
 
-const EVENTS: [(&str, Play); 19] = [
+const EVENTS: [(&str, Play); 21] = [
     ("deleted user", deleted_user),
     ("disabled user", disabled_user),
     ("deleted virtual host", deleted_vhost),
@@ -36,6 +36,8 @@ const EVENTS: [(&str, Play); 19] = [
     ("shortage of memory", memory::shortage),
     ("uploads in line", memory::uploads_in_line),
     ("stalled upload", memory::stalled_upload),
+    ("upload of a full virtual host", memory::held_upload),
+    ("backlog without memory", memory::backlog),
     ("silence before login", silence_before_login),
     ("silence after login", silence_after_login),
     ("skip of the clock", clock_skip),

@@ -7,6 +7,8 @@
 //! | a retained message or will | its sender | the same |
 //! | index entries, keys, bookmarks, cursors | the payer of their queue, address or group | at the next [`survey`] |
 //!
+//! The last row is never refused: [`backlogs`] blocks the publishers instead.
+//!
 //! Dispatch charges consumers and deliveries, and [`stream_tracking`](super::stream_tracking) offsets and sequences.
 //!
 //! # Invariants
@@ -19,6 +21,7 @@
 //! The charges belong to a lead, and the log names a user only for queues and retained messages. So a new lead charges
 //! a binding to the user of its queue, and addresses and groups to their namespace alone.
 
+mod backlogs;
 mod survey;
 
 use std::collections::BTreeMap;
@@ -30,6 +33,7 @@ use crate::memory::{MemoryAccount, MemoryCharge, MemoryHolder, MemoryKind};
 use crate::refusal::Refusal;
 use crate::retained::RetainedSet;
 use crate::topology::{ObjectSize, StoredObject, Topology, TopologyFact};
+use backlogs::Backlogs;
 use survey::MemorySurvey;
 
 /// One step begins or ends the charges of so many objects.
@@ -56,12 +60,15 @@ pub(super) struct StoredMemory {
     /// Consecutive objects of one user share it.
     last_holder: Option<MemoryHolder>,
     pub survey: MemorySurvey,
+    pub backlogs: Backlogs,
 }
 
 struct ObjectCharge {
     charge: MemoryCharge,
     /// The part of the charge that is for the contents.
     contents_bytes: u64,
+    /// The part of the contents that is a [backlog](backlogs).
+    backlog_bytes: u64,
 }
 
 impl ObjectCharge {
@@ -128,6 +135,7 @@ impl StoredMemory {
             ObjectCharge {
                 charge,
                 contents_bytes: 0,
+                backlog_bytes: 0,
             },
         );
     }

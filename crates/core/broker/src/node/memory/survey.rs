@@ -1,7 +1,8 @@
 //! Measures the contents of queues, addresses and groups in the background, so that a message pays nothing for it.
 //!
 //! A pass visits all partitions, cursors and objects in small steps. The next one begins a second after its end, if
-//! anything has happened since its beginning. So an idle node does not wake.
+//! anything has happened since its beginning. So an idle node does not wake. Keys and shared volatile messages can fill
+//! the memory in less than a second, so their growth ends these pauses.
 //!
 //! Caveat: the charges lag by a pass, which takes a second for 20,000 queues.
 
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 use super::{Node, OBJECTS_PER_STEP};
 use crate::id::{BindingId, ConsumerGroupId, Millis, NamespaceId, PartitionId, ShardId};
 use crate::memory::{MemoryCharge, MemoryKind};
+use crate::shard_state::KEY_BYTES;
 use crate::topology::StoredObject;
 
 const PASS_PAUSE_MS: u64 = 1000;
@@ -24,6 +26,11 @@ const PARTITION_BYTES: u64 = 450;
 const CURSOR_BYTES: u64 = 120;
 /// Consecutive messages share a lease, so this is a mean.
 const LEASED_MESSAGE_BYTES: u64 = 40;
+/// The count of a volatile message in several queues, while its table doubles.
+const SHARED_MESSAGE_BYTES: u64 = 60;
+/// A pass is due when new keys or shared messages have taken this part of the free memory.
+const URGENT_DIVISOR: u64 = 8;
+const URGENT_ENTRIES_MIN: u64 = 1024;
 
 #[derive(Default)]
 pub(in crate::node) struct MemorySurvey {
@@ -32,9 +39,19 @@ pub(in crate::node) struct MemorySurvey {
     has_changes: bool,
     next_step: Millis,
     /// The partitions of each address, and the cursors of each group, as far as this pass has seen them.
-    found_bytes: BTreeMap<StoredObject, u64>,
+    found_bytes: BTreeMap<StoredObject, FoundBytes>,
+    /// The messages of all volatile queues in the last pass, and as far as this one has seen them.
+    volatile_messages: (u64, u64),
+    /// For the log shard and the volatile shard: with more keys and shared messages, the survey makes no pause.
+    urgent_above: [usize; 2],
     /// Timers, and the offsets and sequences of earlier leads.
     without_user: Option<MemoryCharge>,
+}
+
+#[derive(Default)]
+struct FoundBytes {
+    all: u64,
+    backlog: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -48,6 +65,15 @@ impl MemorySurvey {
     #[inline]
     pub fn note_change(&mut self) {
         self.has_changes = true;
+    }
+
+    /// Must follow each applied entry. `entries` are the keys and shared messages of its shard.
+    #[inline]
+    pub fn note_applied(&mut self, shard: ShardId, entries: usize) {
+        self.has_changes = true;
+        if entries > self.urgent_above[usize::from(shard != ShardId::LOG)] {
+            self.next_step = Millis(0);
+        }
     }
 
     #[inline]
@@ -99,7 +125,7 @@ impl Node {
             place = match from {
                 SurveyPlace::AfterPartition(last) => Some(self.survey_partitions(last, &mut left)),
                 SurveyPlace::AfterCursor(last) => Some(self.survey_cursors(last, &mut left)),
-                SurveyPlace::AtObject(first) => self.survey_objects(first, &mut left),
+                SurveyPlace::AtObject(first) => self.survey_objects(first, now, &mut left),
             };
         }
         self.visible
@@ -123,8 +149,9 @@ impl Node {
             .partitions_after(last)
             .take(*left)
         {
-            *found.entry(StoredObject::Address(id.address)).or_default() +=
-                PARTITION_BYTES + pages.memory_bytes();
+            let found = found.entry(StoredObject::Address(id.address)).or_default();
+            found.all += PARTITION_BYTES + pages.memory_bytes();
+            found.backlog += pages.memory_bytes();
             (last, *left) = (Some(id), *left - 1);
         }
         if *left == 0 {
@@ -145,8 +172,10 @@ impl Node {
             .cursors_after(last)
             .take(*left)
         {
-            *found.entry(StoredObject::Group(cursor.group)).or_default() +=
-                CURSOR_BYTES + cursor.leased * LEASED_MESSAGE_BYTES;
+            found
+                .entry(StoredObject::Group(cursor.group))
+                .or_default()
+                .all += CURSOR_BYTES + cursor.leased * LEASED_MESSAGE_BYTES;
             (last, *left) = (Some((cursor.partition, cursor.group)), *left - 1);
         }
         if *left == 0 {
@@ -156,7 +185,12 @@ impl Node {
         }
     }
 
-    fn survey_objects(&mut self, first: StoredObject, left: &mut usize) -> Option<SurveyPlace> {
+    fn survey_objects(
+        &mut self,
+        first: StoredObject,
+        now: Millis,
+        left: &mut usize,
+    ) -> Option<SurveyPlace> {
         let (objects, survey) = (
             &mut self.stored_memory.objects,
             &mut self.stored_memory.survey,
@@ -174,12 +208,28 @@ impl Node {
                 *left = left.saturating_sub(found.sampled);
                 // Memory can become free without a change in this node.
                 survey.has_changes |= found.has_paused_sessions;
-                found.bytes + shard.state.queue_memory_bytes(id)
+                let mut stored = shard.state.queue_memory_bytes(id);
+                if shard.id == ShardId::VOLATILE {
+                    // Each queue pays by its length. A shared message is in at least two.
+                    let messages = shard.state.queue(id).map_or(0, |it| it.message_count());
+                    let shared = shard.shared_messages() as u64;
+                    let all = survey.volatile_messages.0.max(2 * shared).max(1);
+                    stored += SHARED_MESSAGE_BYTES * shared.saturating_mul(messages).div_ceil(all);
+                    survey.volatile_messages.1 += messages;
+                }
+                FoundBytes {
+                    all: found.bytes + stored,
+                    backlog: stored - shard.state.replaced_key_bytes(id, now),
+                }
             } else {
-                survey.found_bytes.remove(object).unwrap_or(0)
+                survey.found_bytes.remove(object).unwrap_or_default()
             };
-            charged.charge.set(charged.own_bytes() + bytes);
-            charged.contents_bytes = bytes;
+            charged.charge.set(charged.own_bytes() + bytes.all);
+            (charged.contents_bytes, charged.backlog_bytes) = (bytes.all, bytes.backlog);
+            if bytes.backlog > 0 {
+                let holder = charged.charge.holder();
+                self.stored_memory.backlogs.add_found(holder, bytes.backlog);
+            }
         }
         None
     }
@@ -194,11 +244,20 @@ impl Node {
             .tracked_bytes()
             .saturating_sub(self.tracking.owned_bytes());
         let nobody = self.planned.memory().holder("", NamespaceId::DEFAULT);
-        survey.without_user = Some(nobody.charge(
-            MemoryKind::Stored,
-            state.timer_memory_bytes() + tracked as u64,
-        ));
+        let timer_bytes = state.timer_memory_bytes();
+        survey.without_user = Some(nobody.charge(MemoryKind::Stored, timer_bytes + tracked as u64));
         survey.found_bytes.clear();
+        survey.volatile_messages = (survey.volatile_messages.1, 0);
         survey.next_step = now.plus(PASS_PAUSE_MS);
+        let free = nobody.account().free_bytes(MemoryKind::Stored);
+        let more = (free / URGENT_DIVISOR / KEY_BYTES).max(URGENT_ENTRIES_MIN);
+        survey.urgent_above = [ShardId::LOG, ShardId::VOLATILE].map(|id| {
+            let above = self.shards[id].keys_and_shared_messages() as u64 + more;
+            usize::try_from(above).unwrap_or(usize::MAX)
+        });
+        self.shards[ShardId::VOLATILE].shrink_shared_messages();
+        self.judge_backlogs(&nobody, timer_bytes);
+        // Memory can become free, and keys can expire, without a change in this node.
+        self.stored_memory.survey.has_changes |= self.stored_memory.backlogs.has_overfull();
     }
 }

@@ -42,6 +42,15 @@ impl Connection {
         self.delegation.is_some()
     }
 
+    /// The memory of the input that its thread has read, and that the front end has not seen.
+    pub(crate) fn read_ahead_bytes(&self) -> usize {
+        self.delegation.as_ref().map_or(0, |delegation| {
+            let buffers = delegation.shared.buffers();
+            let chunks = delegation.input.iter().chain(&buffers.input);
+            chunks.map(InputChunk::memory_bytes).sum()
+        })
+    }
+
     /// Whether only the bytes of a logged-in client are left to pass. Other kinds stay with the reactor:
     /// - WebSocket, whose frames are made in the buffer of unsent bytes;
     /// - gRPC and local clients, whose socket leads to another thread already;

@@ -4,17 +4,25 @@
 //! so that a front end gets one slice without a copy of the new bytes.
 //!
 //! A thread reads into a large chunk, and hands it over if the read was large. It copies a small read to a
-//! chunk of that size. The number of large chunks is limited. Without one, a read is small.
+//! chunk of that size. The number of large chunks is limited. Without one, a read is small. The sum of
+//! the small chunks is limited, too. Beyond it, a read is tiny, so a connection that is not read keeps only 10 KB.
 
 use std::ops::Range;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
 use super::lock;
+use super::stream::ROOM_BYTES_MIN;
 use crate::net::connection::READ_BYTES;
 
 /// The most bytes in a small chunk, and the space in front of them.
-pub(super) const SMALL_BYTES_MAX: usize = 32 << 10;
+const SMALL_BYTES_MAX: usize = 32 << 10;
 const SMALL_FRONT_BYTES: usize = 2 << 10;
+/// The most bytes in a small chunk that is not counted.
+const TINY_BYTES_MAX: usize = ROOM_BYTES_MIN;
+/// The sum of the other small chunks.
+const COUNTED_BYTES_MAX: usize = 4 << 20;
 /// Each has [`READ_BYTES`] for input, and as many in front.
 const LARGE_CHUNKS_PER_THREAD: usize = 16;
 
@@ -26,6 +34,8 @@ pub(crate) struct InputChunk {
     pub has_more: bool,
     /// A large chunk returns there.
     pool: Option<Arc<ChunkPool>>,
+    /// Counts a small chunk that is not tiny.
+    counter: Option<Arc<ChunkPool>>,
 }
 
 impl InputChunk {
@@ -40,11 +50,16 @@ impl InputChunk {
             content: READ_BYTES..READ_BYTES,
             has_more: false,
             pool,
+            counter: None,
         }
     }
 
     pub fn bytes(&self) -> &[u8] {
         &self.buffer[self.content.clone()]
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.buffer.capacity()
     }
 
     pub(super) fn is_large(&self) -> bool {
@@ -83,11 +98,16 @@ impl InputChunk {
         self.buffer[self.content.clone()].copy_from_slice(bytes);
     }
 
-    pub(super) fn small_copy(&self) -> InputChunk {
+    pub(super) fn small_copy(&self, pool: &Arc<ChunkPool>) -> InputChunk {
         let mut buffer = Vec::with_capacity(SMALL_FRONT_BYTES + self.content.len());
         buffer.resize(SMALL_FRONT_BYTES, 0);
         buffer.extend_from_slice(self.bytes());
+        let counter = (self.content.len() > TINY_BYTES_MAX).then(|| {
+            pool.counted_bytes.fetch_add(buffer.len(), Relaxed);
+            Arc::clone(pool)
+        });
         InputChunk {
+            counter,
             content: SMALL_FRONT_BYTES..buffer.len(),
             buffer,
             has_more: self.has_more,
@@ -100,6 +120,8 @@ impl Drop for InputChunk {
     fn drop(&mut self) {
         if let Some(pool) = &self.pool {
             lock(&pool.free).push(std::mem::take(&mut self.buffer));
+        } else if let Some(pool) = &self.counter {
+            pool.counted_bytes.fetch_sub(self.buffer.len(), Relaxed);
         }
     }
 }
@@ -108,12 +130,23 @@ impl Drop for InputChunk {
 pub(super) struct ChunkPool {
     /// Those that were never needed are first, and have no memory yet.
     free: Mutex<Vec<Vec<u8>>>,
+    counted_bytes: AtomicUsize,
 }
 
 impl ChunkPool {
     pub fn for_threads(threads: usize) -> ChunkPool {
         ChunkPool {
             free: Mutex::new(vec![Vec::new(); threads * LARGE_CHUNKS_PER_THREAD]),
+            counted_bytes: AtomicUsize::new(0),
+        }
+    }
+
+    /// The most bytes that a new small chunk may have.
+    pub fn small_bytes_max(&self) -> usize {
+        if self.counted_bytes.load(Relaxed) < COUNTED_BYTES_MAX {
+            SMALL_BYTES_MAX
+        } else {
+            TINY_BYTES_MAX
         }
     }
 
@@ -142,10 +175,26 @@ mod tests {
     }
 
     #[test]
+    fn reads_are_tiny_while_many_small_chunks_wait() {
+        let (pool, mut large) = (
+            Arc::new(ChunkPool::for_threads(1)),
+            InputChunk::for_reading(),
+        );
+        let waiting = Vec::from_iter((0..1_000).map(|_| {
+            large.fill(&vec![0; pool.small_bytes_max()]);
+            large.small_copy(&pool)
+        }));
+        let bytes: usize = waiting.iter().map(InputChunk::memory_bytes).sum();
+        assert!(bytes < COUNTED_BYTES_MAX + 1_000 * (10 << 10), "{bytes}");
+        drop(waiting);
+        assert_eq!(pool.small_bytes_max(), SMALL_BYTES_MAX);
+    }
+
+    #[test]
     fn processed_bytes_make_space_in_front() {
         let mut large = InputChunk::for_reading();
         large.fill(b"abcdef");
-        let mut chunk = large.small_copy();
+        let mut chunk = large.small_copy(&Arc::new(ChunkPool::for_threads(1)));
         assert_eq!(chunk.behind(b"12", 3), b"12abc");
         let long = [b'x'; SMALL_FRONT_BYTES + 3];
         assert!(!chunk.has_space_for(&long));

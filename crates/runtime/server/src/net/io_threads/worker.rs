@@ -8,7 +8,6 @@ use std::time::Duration;
 use mio::event::Event;
 use mio::{Events, Poll, Token};
 
-use super::chunk::SMALL_BYTES_MAX;
 use super::inbox::Inbox;
 use super::stream::{ROOM_BYTES_MIN, ThreadStream};
 use super::{InputChunk, IoCommon, IoOrder, IoReport, SharedSocket, SocketBuffers};
@@ -197,7 +196,11 @@ impl IoWorker {
         let mut chunk = self.chunk_to_extend(waiting);
         let bytes_max = match chunk.is_large() {
             true => READ_BYTES,
-            false => SMALL_BYTES_MAX,
+            false => self
+                .common
+                .chunks
+                .small_bytes_max()
+                .max(chunk.bytes().len()),
         };
         let end = stream.read(&mut chunk, bytes_max, &mut self.records);
         let is_full = chunk.room(bytes_max).len() < ROOM_BYTES_MIN;
@@ -227,10 +230,11 @@ impl IoWorker {
     }
 
     fn chunk_to_hand_over(&mut self, chunk: InputChunk) -> Option<InputChunk> {
-        if chunk.bytes().len() > SMALL_BYTES_MAX {
+        let pool = &self.common.chunks;
+        if chunk.is_large() && chunk.bytes().len() > pool.small_bytes_max() {
             return Some(chunk);
         }
-        let small = (!chunk.bytes().is_empty()).then(|| chunk.small_copy());
+        let small = (!chunk.bytes().is_empty()).then(|| chunk.small_copy(pool));
         if !chunk.is_large() {
             self.scratch = Some(chunk);
         }
