@@ -32,6 +32,8 @@ const SWEEP_INTERVAL_MS: u64 = 500;
 const AWAITED_BYTES_MAX: usize = 256 << 20;
 const IDLE_BYTES_MAX: usize = 16 << 20;
 const IDLE_MAX: usize = 64;
+/// With a smaller memory limit, the limits of bytes shrink in proportion. One conversion always fits.
+const FULL_MEMORY_BYTES: u64 = 4 << 30;
 
 type ConversionKey = (MessageRef, ConvertedForm);
 
@@ -51,6 +53,8 @@ pub(crate) struct LargeConversions {
     now: Millis,
     /// `None` while nothing is known.
     next_sweep: Option<Millis>,
+    /// As of the last step in which something was known.
+    memory_limit_bytes: Option<u64>,
 }
 
 struct KnownConversion {
@@ -116,7 +120,7 @@ impl LargeConversions {
         let Some(record) = is_needed.then(share).flatten() else {
             return false;
         };
-        if self.unfinished_bytes.get() < UNFINISHED_BYTES_MAX {
+        if self.unfinished_bytes.get() < self.scaled(UNFINISHED_BYTES_MAX) {
             let (key, mut asked) = ((message, form), self.asked.borrow_mut());
             let (_, receivers) = asked.entry(key).or_insert_with(|| {
                 self.unfinished_bytes.update(|sum| sum + record.len());
@@ -177,8 +181,9 @@ impl LargeConversions {
 
     /// Starts conversions. Must be called at the end of each step.
     #[inline]
-    pub fn advance(&mut self, now: Millis) {
+    pub fn advance(&mut self, now: Millis, memory_limit_bytes: Option<u64>) {
         if self.next_sweep.is_some() || !self.asked.get_mut().is_empty() {
+            self.memory_limit_bytes = memory_limit_bytes;
             self.advance_known(now);
         }
     }
@@ -194,6 +199,12 @@ impl LargeConversions {
     /// When the next step is due.
     pub fn deadline(&self) -> Option<Millis> {
         self.next_sweep
+    }
+
+    fn scaled(&self, bytes_max: usize) -> usize {
+        let limit = self.memory_limit_bytes.unwrap_or(FULL_MEMORY_BYTES);
+        let scaled = bytes_max as u64 * limit.min(FULL_MEMORY_BYTES) / FULL_MEMORY_BYTES;
+        (scaled as usize).max(1)
     }
 
     #[cold]
@@ -239,8 +250,9 @@ impl LargeConversions {
 
     #[cold]
     fn sweep(&mut self) {
-        let (now, mut idle) = (self.now, 0);
-        let (mut awaited_room, mut idle_room) = (AWAITED_BYTES_MAX, IDLE_BYTES_MAX);
+        let (now, mut idle, mut awaited) = (self.now, 0, 0);
+        let mut awaited_room = self.scaled(AWAITED_BYTES_MAX);
+        let mut idle_room = self.scaled(IDLE_BYTES_MAX);
         self.known.retain(|_, known| {
             let Some(result) = &known.result else {
                 return true;
@@ -258,10 +270,12 @@ impl LargeConversions {
                 &mut awaited_room
             };
             let bytes = result.as_ref().map_or(0, LargeConversion::memory_bytes);
-            let is_kept = now < until && bytes <= *room && (!is_idle || idle < IDLE_MAX);
+            let fits = bytes <= *room || !is_idle && awaited == 0;
+            let is_kept = now < until && fits && (!is_idle || idle < IDLE_MAX);
             if is_kept {
-                *room -= bytes;
+                *room = room.saturating_sub(bytes);
                 idle += usize::from(is_idle);
+                awaited += usize::from(!is_idle);
             }
             is_kept
         });
@@ -317,7 +331,7 @@ mod tests {
         let receivers = Vec::from_iter((0..100).map(|number| Protocol::Openwire.session(number)));
         assert!(!awaits(&all, Protocol::Amqp.session(1)));
         assert!(receivers.iter().all(|it| awaits(&all, *it)));
-        all.advance(Millis(0));
+        all.advance(Millis(0), None);
         assert_eq!((all.running.len(), all.waiting.len()), (1, 0));
         woken.recv().unwrap();
         assert!(all.collect() && all.record(message).is_some());
@@ -328,19 +342,37 @@ mod tests {
             assert!(!awaits(&all, receiver));
             let body = all.take(message, receiver).unwrap().body(&decoded);
             bodies.push(all.share(message, body).unwrap());
-            all.advance(Millis(1));
+            all.advance(Millis(1), None);
             all.trim();
         }
         assert!(all.record(message).is_none());
         assert!(bodies.iter().all(|it| it.as_ptr() == bodies[0].as_ptr()));
         assert_eq!(bodies[0].len(), 6 << 18);
 
-        all.advance(Millis(2 * KEPT_MS));
+        all.advance(Millis(2 * KEPT_MS), None);
         all.trim();
         assert!(all.deadline().is_some(), "it is still being sent");
         drop(bodies);
-        all.advance(all.deadline().unwrap());
+        all.advance(all.deadline().unwrap(), None);
         all.trim();
         assert!(all.known.is_empty() && all.deadline().is_none());
+    }
+
+    #[test]
+    fn a_small_memory_limit_keeps_one_result_for_waiting_receivers() {
+        for (limit, kept) in [(None, 3), (Some(16 << 20), 1)] {
+            let (wake, woken) = channel();
+            let mut all = LargeConversions::new(Arc::new(move || wake.send(()).unwrap()));
+            let (record, receiver) = (text_record(1 << 18), Protocol::Openwire.session(1));
+            for slot in 0..3 {
+                let message = MessageRef::new(ShardId::LOG, Index(9), slot);
+                assert!(all.awaits((message, receiver), &record, || Some(record.clone())));
+                all.advance(Millis(0), limit);
+                woken.recv().unwrap();
+                assert!(all.collect());
+                all.trim();
+            }
+            assert_eq!(all.known.len(), kept);
+        }
     }
 }

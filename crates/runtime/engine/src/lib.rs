@@ -670,7 +670,8 @@ impl Engine for BrokerEngine {
         for load in std::mem::take(&mut self.effects.loads) {
             self.load(load);
         }
-        self.records.conversions.advance(now);
+        let memory_limit_bytes = self.node.topology().memory().limit_bytes();
+        self.records.conversions.advance(now, memory_limit_bytes);
         self.spill(now);
         Ok(messages)
     }
