@@ -54,10 +54,12 @@ pub enum UserVerb {
     Limits {
         name: String,
         /// Refuse more connections; -1 removes the limit
-        #[arg(long, value_name = "COUNT", allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
+        #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
+        #[arg(value_parser = clap::value_parser!(i64).range(-1..))]
         max_connections: Option<i64>,
         /// Refuse more channels on all connections together; -1 removes the limit
-        #[arg(long, value_name = "COUNT", allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
+        #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
+        #[arg(value_parser = clap::value_parser!(i64).range(-1..))]
         max_channels: Option<i64>,
     },
     /// Try a login: show what each backend says, and the rights

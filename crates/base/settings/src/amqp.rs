@@ -33,7 +33,8 @@ section! {
         heartbeat: u16 = 60, unit("seconds");
         /// A client may choose a maximum frame size up to this one.
         frame_max: u32 = FrameMax::DEFAULT.octets(), range(FRAME_BYTES), unit("bytes");
-        /// A client that chooses a smaller maximum frame size is refused. The value must be from 4096 to `amqp.frame_max`.
+        /// A client that chooses a smaller maximum frame size is refused. The value must be from 4096 to
+        /// `amqp.frame_max`.
         frame_max_min: u64 = 4096, unit("bytes");
         /// Each version of AMQP may have this many connections. With 0, only `limits.connections` applies.
         connection_max: usize, range(0..=U32_MAX);

@@ -3,7 +3,8 @@
 //! The result has the body as its receivers get it, and the message with an empty body of the same kind. A front end
 //! converts that for each receiver like any small message, and sends the body in place of the empty one.
 //!
-//! Caveat: maps and lists for OpenWire's front end, and maps in a form that STOMP asks for, are converted by the front end.
+//! Caveat: maps and lists for OpenWire's front end, and maps in a form that STOMP asks for, are converted by the front
+//! end.
 
 use std::ops::Range;
 use std::sync::Arc;

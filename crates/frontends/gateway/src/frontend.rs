@@ -206,9 +206,9 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// Ends a batch: writes what was collected during it (confirms, credit).
     fn finish(&mut self, cx: &mut Context<'_>);
 
-    /// The alarms, the [full namespaces](Topology::full_namespaces) or the
-    /// [blocked publishers](Topology::blocked_publishers) have changed. Called once per change, for every front end; a new
-    /// front end starts without any.
+    /// The alarms, the [full namespaces](Topology::full_namespaces) or the [blocked
+    /// publishers](Topology::blocked_publishers) have changed. Called once per change, for every front end; a new front
+    /// end starts without any.
     fn alarms_changed(&mut self, _alarms: Alarms, _cx: &mut Context<'_>) {}
 
     /// Closes a connection because its node is drained or stops. Its unsettled deliveries must only be released.

@@ -306,8 +306,8 @@ impl MessageBatch {
         (self.heads.len() - 1) as u16
     }
 
-    /// Like [`MessageBatch::push`], with a gap of `gap_bytes` between two lists of parts. Also returns the offset of the
-    /// gap. No record may be read until the gaps are closed.
+    /// Like [`MessageBatch::push`], with a gap of `gap_bytes` between two lists of parts. Also returns the offset of
+    /// the gap. No record may be read until the gaps are closed.
     pub(crate) fn push_with_gap(
         &mut self,
         envelope: &Envelope<'_>,

@@ -37,7 +37,8 @@ impl Node {
         }
     }
 
-    /// The deliveries that [wait for a conversion](crate::event::Records::awaits_conversion) ask again in the next step.
+    /// The deliveries that [wait for a conversion](crate::event::Records::awaits_conversion) ask again in the next
+    /// step.
     pub fn conversion_ended(&mut self) {
         for shard in self.shards.values_mut() {
             shard.dispatch.conversion_ended();

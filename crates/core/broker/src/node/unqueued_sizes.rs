@@ -1,9 +1,9 @@
 //! The size of each namespace's messages that are stored but in no queue: delayed ones, and those of prepared
 //! transactions.
 //!
-//! Only the record of a delayed message names its namespace. So the leader reads each such record once, in bounded steps:
-//! those that it finds when the first limit of stored bytes appears, and those that arrive later. Nothing is logged, and
-//! each lead counts again.
+//! Only the record of a delayed message names its namespace. So the leader reads each such record once, in bounded
+//! steps: those that it finds when the first limit of stored bytes appears, and those that arrive later. Nothing is
+//! logged, and each lead counts again.
 //!
 //! Invariant: a delayed message is in exactly one of `uncounted`, `unread` and `bytes`. A message that is removed in an
 //! unknown way causes a new count, so an error does not last.

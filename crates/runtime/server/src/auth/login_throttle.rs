@@ -4,10 +4,10 @@
 //! own clients elsewhere. The limit is high, because a client with an old password tries again every
 //! few seconds, and others at its address may have the new one.
 //!
-//! A guess must count as soon as the peer can learn its result. If the right password would be accepted at once, the wait
-//! for a slow hash already tells that a guess is wrong. Such a guess counts when it [arrives](LoginThrottle::arrive),
-//! so its client gains nothing by hanging up. Any other login counts only when it has [failed](LoginThrottle::conclude),
-//! so clients with right passwords may time out and reconnect without limit.
+//! A guess must count as soon as the peer can learn its result. If the right password would be accepted at once, the
+//! wait for a slow hash already tells that a guess is wrong. Such a guess counts when it
+//! [arrives](LoginThrottle::arrive), so its client gains nothing by hanging up. Any other login counts only when it has
+//! [failed](LoginThrottle::conclude), so clients with right passwords may time out and reconnect without limit.
 //!
 //! Caveat: clients on this machine are not limited. Behind a proxy without PROXY headers, all clients
 //! look local, and one of them could lock out the others.

@@ -6,8 +6,8 @@
 //! A wrong password costs one slow hash for each name, whether or not that user exists and has a slow hash. So the
 //! time of a refusal does not tell which users exist. Wrong passwords have their own table, and never evict right ones.
 //!
-//! During a [lockout](super::login_throttle), the right password is treated like a wrong one: it takes one slow hash, and
-//! is then remembered as refused. So the time of a refusal does not tell whether a guess was right.
+//! During a [lockout](super::login_throttle), the right password is treated like a wrong one: it takes one slow hash,
+//! and is then remembered as refused. So the time of a refusal does not tell whether a guess was right.
 //!
 //! Caveat: with a copy of the server's memory, which has the key, recent passwords can be guessed
 //! fast.
@@ -192,8 +192,8 @@ impl PasswordChecker {
         }
     }
 
-    /// Whether a password that waits for a slow hash is known to be wrong, because the right one would not wait. The wait
-    /// itself then answers the guess. A repeated guess tells nothing new, so this holds only once for each.
+    /// Whether a password that waits for a slow hash is known to be wrong, because the right one would not wait. The
+    /// wait itself then answers the guess. A repeated guess tells nothing new, so this holds only once for each.
     pub fn refutes(&self, attempt: PasswordAttempt<'_>) -> bool {
         let stored = attempt.stored;
         let knows_right = !password::is_slow(stored) || self.right_proof(stored).is_some();
