@@ -545,10 +545,11 @@ fn check_connect(connect: &MqttConnect<'_>, settings: &MqttSettings) -> Result<(
     let bytes_min = usize::from(!may_be_empty);
     if !(bytes_min..=CLIENT_ID_BYTES_MAX).contains(&connect.client_id.len()) {
         let text = format!("the client id must have {bytes_min} to {CLIENT_ID_BYTES_MAX} bytes");
-        return Err(MqttFault::new(
-            MqttReason::CLIENT_IDENTIFIER_NOT_VALID,
-            text,
-        ));
+        let fault = MqttFault::new(MqttReason::CLIENT_IDENTIFIER_NOT_VALID, text);
+        if connect.client_id.is_empty() {
+            return Err(fault);
+        }
+        return Err(fault.at(Limit::NAME));
     }
     let Some(will) = &connect.will else {
         return Ok(());

@@ -190,8 +190,8 @@ impl Api {
         } = presented;
         let (logins, guessed) = (&self.node.logins, guessed_name(&name));
         let topology = self.own_topology().await?;
-        let throttled = |name| {
-            note_lockout(&topology, peer.remote.ip());
+        let throttled = |name: String| {
+            note_lockout(&topology, &name, peer.remote.ip());
             ChainedLogin::Refused(name, ChainRefusal::because(TOO_MANY_FAILURES))
         };
         let attempt = PasswordAttempt::new(&topology, &name, password.reveal());

@@ -323,7 +323,7 @@ impl Logins {
         let verified = verify_password(topology, name, password.as_bytes(), check);
         let verified = match topology.user(name) {
             Some(user) if self.has_guessed(peer.remote, &user.name, guess, verified.is_ok()) => {
-                note_lockout(topology, peer.remote.ip());
+                note_lockout(topology, &user.name, peer.remote.ip());
                 Err(TOO_MANY_FAILURES)
             }
             _ => verified,

@@ -79,6 +79,11 @@ fn a_refusal_has_the_code_of_its_version() {
             format!("connack {code}; closed")
         );
     }
+    let met = node.topology().limits_met().report();
+    assert_eq!(
+        Vec::from_iter(met.iter().map(|it| (it.limit.name, it.times))),
+        [("bytes of a name or key", 1)]
+    );
     let mut peer = MqttPeer::dial(node, MqttVersion::V311);
     assert_eq!(
         peer.send_bytes(node, b"\x10\x0d\0\x04MQTT\x02\x02\0\0\0\x01a"),

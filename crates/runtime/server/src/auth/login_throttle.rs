@@ -34,12 +34,13 @@ const COUNTED_MAX: usize = 10_000;
 /// Between two searches for counts whose window has ended.
 const SWEEP_MS: u64 = 1000;
 
-/// Counts a login that [`LoginThrottle::refuses`] among the limits that were met.
-pub fn note_lockout(topology: &Topology, address: IpAddr) {
+/// Counts a login that [`LoginThrottle::refuses`] among the limits that were met. The peer has chosen `name`.
+pub fn note_lockout(topology: &Topology, name: &str, address: IpAddr) {
     const LIMIT: Limit = Limit::fixed("failed logins of a user from one address");
-    topology
-        .limits_met()
-        .note(LIMIT, LimitedParty::named(address));
+    const SHOWN_CHARS_MAX: usize = 48;
+    let name = String::from_iter(name.chars().take(SHOWN_CHARS_MAX));
+    let party = LimitedParty::named(format!("{address} as {name:?}"));
+    topology.limits_met().note(LIMIT, party);
 }
 
 /// What was decided about a login when its password arrived.

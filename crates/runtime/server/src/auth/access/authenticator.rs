@@ -206,7 +206,7 @@ impl Authenticator<'_> {
         let mut logins = self.rules.logins.borrow_mut();
         match logins.conclude(self.now, peer.remote.ip(), name, self.guess, is_proven) {
             true => {
-                note_lockout(self.topology, peer.remote.ip());
+                note_lockout(self.topology, name, peer.remote.ip());
                 Err(TOO_MANY_FAILURES)
             }
             false => Ok(()),

@@ -121,7 +121,7 @@ impl Authenticator<'_> {
             && (is_locked_out(*self)
                 || is_locked_out(self.arrive(peer, &guessed_name(name), || false)))
         {
-            note_lockout(self.topology, peer.remote.ip());
+            note_lockout(self.topology, name, peer.remote.ip());
             return Login::Finished(Err(self.deny(peer, name, TOO_MANY_FAILURES, None)));
         }
         if is_right && chain.begins_with_stored_users() && self.topology.user(name).is_some() {

@@ -350,6 +350,9 @@ fn a_guess_counts_although_its_client_hangs_up() {
         assert!(!logins.finish(right.expect_err("it waits like a wrong one")));
         assert_eq!(logins.begin(FAR, name, "sesame"), Ok(false));
         assert_eq!(logins.begin(NEAR, name, "sesame"), Ok(true));
+        let met = logins.topology.limits_met().report();
+        let subject = met[0].party.subject.as_deref().unwrap();
+        assert!(subject.ends_with(&format!(" as \"{name}\"")), "{subject}");
     }
 }
 
