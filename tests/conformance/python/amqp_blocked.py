@@ -1,6 +1,6 @@
 """connection.blocked and unblocked: a server with little memory blocks who publishes, and nobody else.
 
-To be run with a memory limit of the server that a few tens of megabytes exceed.
+To be run with a memory limit of the server that its process always exceeds.
 """
 
 from hog import BODY_BYTES, UNREAD_MAX, Hog, body, watched

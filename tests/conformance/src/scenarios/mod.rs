@@ -211,6 +211,13 @@ const SMALL_MEMORY: &[(&str, &str)] = &[
     ("TROIKA__LIMITS__VOLATILE_BYTES", "536870912"),
 ];
 
+/// 8 MB, which the process always exceeds, so that only its messages raise and end the alarm. A larger limit is within
+/// the size of the program's own pages, and the kernel can drop those at any time.
+const LEAST_MEMORY: &[(&str, &str)] = &[
+    ("TROIKA__LIMITS__MEMORY_BYTES", "8388608"),
+    ("TROIKA__LIMITS__VOLATILE_BYTES", "536870912"),
+];
+
 /// Each message queue keeps little more than a page of 512 messages.
 const SHORT_RETENTION: &[(&str, &str)] = &[("TROIKA__RETENTION__PARTITION_BYTES", "100000")];
 
@@ -420,7 +427,7 @@ fn by_subject() -> Vec<Case> {
         ..plain(ProgramLanguage::Python, "amqp_memory_share")
     });
     cases.push(Case {
-        environment: SMALL_MEMORY,
+        environment: LEAST_MEMORY,
         ..plain(ProgramLanguage::Python, "amqp_blocked")
     });
     cases.push(Case {
