@@ -28,9 +28,13 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub(super) fn follow_blocked_publishers(&mut self) {
         let blocked = self.engine.topology().blocked_publishers();
         if !Arc::ptr_eq(&self.blocked, blocked) {
-            let alarms = self.alarms;
-            (self.blocked, self.must_advance) = (Arc::clone(blocked), true);
-            self.for_each_frontend(|frontend, cx| frontend.alarms_changed(alarms, cx));
+            // A new lead has another copy of the same set.
+            let before = std::mem::replace(&mut self.blocked, Arc::clone(blocked));
+            if before != self.blocked {
+                let alarms = self.alarms;
+                self.must_advance = true;
+                self.for_each_frontend(|frontend, cx| frontend.alarms_changed(alarms, cx));
+            }
         }
     }
 
