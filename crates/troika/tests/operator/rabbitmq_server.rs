@@ -341,6 +341,7 @@ fn no_message_is_dropped_unless_an_operator_says_so() {
 
     // A member loses its disk, and takes a message before the cluster dials it.
     machine.says_soon(1, "cluster join rabbit2", "");
+    machine.says_soon(2, "cluster status", "pair: in step");
     machine.kill(1);
     machine.says_soon(2, "cluster status", "pair: serving without");
     machine.kill(2);
