@@ -129,6 +129,7 @@ fn every_listed_key_is_read() {
             )),
             "rocketmq.name_server_tls" => Value::String("verified".into()),
             "limits.disk_cleaning_percent" => Value::Integer(85),
+            "amqp.frame_max_min" => Value::Integer(8192),
             "jolokia.commands" => Value::String("read".into()),
             "jolokia.methods" => Value::String("post".into()),
             "jolokia.networks" => Value::String("10.0.0.0/8".into()),
