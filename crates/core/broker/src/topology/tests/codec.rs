@@ -603,7 +603,7 @@ fn an_unknown_required_option_is_refused() {
         "user \"u\"",
         "permission of user \"u\"",
         "topic permission of user \"u\"",
-        "namespace \"n\"",
+        "virtual host \"n\"",
     ];
     for (newer, object) in objects.into_iter().enumerate() {
         let mut topology = fresh();
