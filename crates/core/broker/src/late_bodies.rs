@@ -36,7 +36,7 @@ impl BodyGap {
 }
 
 impl LateBodies {
-    /// The start of a body is copied at once, because in AMQP 1.0 it has the size of the section.
+    /// The start of a body is copied at once, because in one format it has the size of the section.
     pub const EARLY_BYTES: usize = 64;
     /// What the event loop copies in one go.
     pub const SLICE_BYTES: usize = 1 << 20;

@@ -196,7 +196,7 @@ fn the_limits_of_http_patterns_selectors_and_keys_are_counted() {
             "",
         );
     }
-    let met = await_limit(dir, "de-duplication keys of a queue or exchange", 1);
+    let met = await_limit(dir, "de-duplication keys of a destination", 1);
     assert_eq!(met["raised_by"], "x-cache-size");
 }
 

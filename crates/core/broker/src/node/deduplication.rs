@@ -151,7 +151,7 @@ impl Node {
     ) {
         let (records, now) = (context.records, context.now);
         let expires = context.writes[shard].head(copy).summary.expires;
-        // The properties of AMQP 1.0 are found only if all sections of the body can be skipped.
+        // In one format, the properties are found only if all sections of the body can be skipped.
         context.writes[shard].batch(copy.batch).fill_bodies();
         let record = Record::decode(context.writes[shard].record(copy));
         records.with_properties(&record.expect("laid out by us"), &mut |properties| {

@@ -5,7 +5,7 @@ use crate::id::ShardId;
 use crate::limits_met::{Limit, LimitedParty};
 use crate::shard_state::ForgottenEntry;
 
-const OWN_KEYS: Limit = Limit::set_by("de-duplication keys of a queue or exchange", "x-cache-size");
+const OWN_KEYS: Limit = Limit::set_by("de-duplication keys of a destination", "x-cache-size");
 const ALL_KEYS: Limit = Limit::fixed("de-duplication keys");
 const PRODUCERS: Limit = Limit::fixed("active producers whose resends are recognized");
 const COMMITS: Limit = Limit::fixed("recent XA commits whose resends are recognized");
